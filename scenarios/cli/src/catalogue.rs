@@ -182,14 +182,9 @@ mod tests {
     #[test]
     fn similar_names_are_suggested() {
         let names = ["crash_storm", "restart_loop", "boot_order"];
-        assert_eq!(
-            suggestions("crashstorm", names.into_iter()),
-            ["crash_storm"]
-        );
-        assert_eq!(
-            suggestions("restrat_loop", names.into_iter()),
-            ["restart_loop"]
-        );
-        assert!(suggestions("zzz", names.into_iter()).is_empty());
+        let suggest = |name| suggestions(name, names.into_iter());
+        assert_eq!(suggest("crashstorm"), ["crash_storm"]);
+        assert_eq!(suggest("restrat_loop"), ["restart_loop"]);
+        assert!(suggest("zzz").is_empty());
     }
 }

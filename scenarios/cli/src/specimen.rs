@@ -93,19 +93,17 @@ mod tests {
             index: 0,
             time: 0,
         });
-        let exact = CaughtBy::Invariant {
+        let of_orphans = |invariant| CaughtBy::Invariant {
             checker: "orphans",
-            invariant: "no task outlives its owner",
+            invariant,
         };
+        let exact = of_orphans("no task outlives its owner");
         assert!(CaughtBy::Checker("orphans").matches(&violated));
         assert!(exact.matches(&violated));
         assert!(violated.key().starts_with(&exact.to_string()));
         let others = [
             CaughtBy::Checker("budget"),
-            CaughtBy::Invariant {
-                checker: "orphans",
-                invariant: "another",
-            },
+            of_orphans("another"),
             CaughtBy::Stalled,
             CaughtBy::Panicked,
         ];

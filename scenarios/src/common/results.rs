@@ -209,14 +209,9 @@ mod tests {
     fn error_that_no_fault_explains_is_a_violation() {
         let call = |error| violated(&Err(RestartChildError::Call(error)));
         assert_eq!(call(SupervisorCallError::Gone), None);
-        assert_eq!(
-            call(SupervisorCallError::WouldDeadlock),
-            Some(EXPECTED_ERRORS)
-        );
+        let unexpected = Some(EXPECTED_ERRORS);
+        assert_eq!(call(SupervisorCallError::WouldDeadlock), unexpected);
         assert_eq!(violated(&Err(RestartChildError::Running)), None);
-        assert_eq!(
-            violated(&Err(RestartChildError::NotFound)),
-            Some(EXPECTED_ERRORS)
-        );
+        assert_eq!(violated(&Err(RestartChildError::NotFound)), unexpected);
     }
 }

@@ -267,33 +267,18 @@ mod tests {
 
     #[test]
     fn overlaps_and_gaps_are_reported() {
-        for (parts, message) in [
-            (
-                &[("0..9", "1/2"), ("0..9", "1/2")][..],
-                "file 0 has shard 1/2 of seeds 0..9, and file 1 has 1/2: they overlap",
-            ),
-            (
-                &[("0..9", "1/2"), ("0..9", "2/3")],
-                "file 0 has shard 1/2 of seeds 0..9, and file 1 has 2/3: they overlap",
-            ),
-            (
-                &[("0..9", "1/3"), ("0..9", "3/3")],
-                "shard 2/3 of seeds 0..9 is missing from the journals",
-            ),
-            (
-                &[("0..9", "1/2")],
-                "shard 2/2 of seeds 0..9 is missing from the journals",
-            ),
-            (
-                &[("0..9", "1/1"), ("5..12", "1/1")],
-                "file 0 has seeds 0..9, and file 1 has 5..12: they overlap",
-            ),
-            (
-                &[("0..9", "1/1"), ("10..12", "1/1")],
-                "seeds 9..10 are missing from the journals",
-            ),
-        ] {
-            assert_eq!(checked(parts), Err(message.to_owned()));
+        let error = |parts: &[(&str, &str)]| checked(parts).unwrap_err();
+        for shard in ["1/2", "2/3"] {
+            let overlap =
+                format!("file 0 has shard 1/2 of seeds 0..9, and file 1 has {shard}: they overlap");
+            assert_eq!(error(&[("0..9", "1/2"), ("0..9", shard)]), overlap);
         }
+        let missing = |shard| format!("shard {shard} of seeds 0..9 is missing from the journals");
+        assert_eq!(error(&[("0..9", "1/3"), ("0..9", "3/3")]), missing("2/3"));
+        assert_eq!(error(&[("0..9", "1/2")]), missing("2/2"));
+        let overlap = "file 0 has seeds 0..9, and file 1 has 5..12: they overlap";
+        assert_eq!(error(&[("0..9", "1/1"), ("5..12", "1/1")]), overlap);
+        let gap = "seeds 9..10 are missing from the journals";
+        assert_eq!(error(&[("0..9", "1/1"), ("10..12", "1/1")]), gap);
     }
 }

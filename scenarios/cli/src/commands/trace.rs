@@ -451,10 +451,8 @@ mod tests {
             ("1.2.3s..", "invalid duration"),
             ("3s..1s", "ends before"),
         ] {
-            assert!(
-                parse_time_range(wrong).unwrap_err().contains(why),
-                "{wrong}"
-            );
+            let error = parse_time_range(wrong).unwrap_err();
+            assert!(error.contains(why), "{wrong}");
         }
     }
 }

@@ -165,15 +165,11 @@ mod tests {
         progress.record(&result(0, 1));
         assert_eq!(progress.line(), "1,001 of 2,000 runs done");
         progress.record(&result(0, 0));
-        assert_eq!(
-            progress.line(),
-            "1,002 of 2,000 runs done, 1 FAILED in 1 way"
-        );
+        let one_way = "1,002 of 2,000 runs done, 1 FAILED in 1 way";
+        assert_eq!(progress.line(), one_way);
         progress.record(&result(0, 0));
         progress.record(&result(1, 3));
-        assert_eq!(
-            progress.line(),
-            "1,004 of 2,000 runs done, 3 FAILED in 2 ways"
-        );
+        let two_ways = "1,004 of 2,000 runs done, 3 FAILED in 2 ways";
+        assert_eq!(progress.line(), two_ways);
     }
 }

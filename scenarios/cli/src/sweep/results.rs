@@ -563,14 +563,8 @@ pub(crate) mod tests {
         assert!(results.last().is_none());
         results.drop_unstarted_seeds();
         let totals = Totals::of(vec![results]);
-        assert_eq!(
-            (
-                totals.sum().stalled,
-                totals.groups.len(),
-                totals.seeds.range()
-            ),
-            (1, 1, 0..9)
-        );
+        assert_eq!((totals.sum().stalled, totals.groups.len()), (1, 1));
+        assert_eq!(totals.seeds.range(), 0..9);
     }
 
     /// Completes all runs, in small batches.
@@ -590,9 +584,8 @@ pub(crate) mod tests {
                 results.add_batch(batch).unwrap();
             }
         }
-        results
-            .add_batch(builder.take_batch(Duration::ZERO))
-            .unwrap();
+        let rest = builder.take_batch(Duration::ZERO);
+        results.add_batch(rest).unwrap();
         assert!(results.is_complete());
         results
     }
@@ -628,10 +621,7 @@ pub(crate) mod tests {
         let mut results = completed(runs);
         let mut builder = BatchBuilder::new(NAMES.to_vec());
         builder.add(&result(0, 1), None);
-        assert!(
-            results
-                .add_batch(builder.take_batch(Duration::ZERO))
-                .is_err()
-        );
+        let batch = builder.take_batch(Duration::ZERO);
+        assert!(results.add_batch(batch).is_err());
     }
 }

@@ -33,6 +33,40 @@ fn row(value: &str, changed: u64, version: u64, lease: Option<u64>) -> Row {
     }
 }
 
+fn invoked(call: &str, request: Call) -> Note {
+    let call = call.to_owned();
+    Note::Invoked { call, request }
+}
+
+fn returned(call: &str, response: Response) -> Note {
+    let call = call.to_owned();
+    Note::Returned { call, response }
+}
+
+/// Returns the note of a change that a watch of all keys has received.
+fn watched(revision: u64, change: Change) -> Note {
+    Note::Watched {
+        keys: Keys::Prefix(String::new()),
+        from: revision,
+        revision,
+        changes: vec![change],
+    }
+}
+
+fn granted(lease: u64, ttl_ms: u64) -> Response {
+    Response::Granted {
+        lease,
+        ttl_ms,
+        revision: 1,
+    }
+}
+
+/// Returns a history of one request for a new lease.
+fn new_lease(ttl_ms: u64, response: Response) -> History {
+    let lease = None;
+    History::new().call("grant", Call::Grant { lease, ttl_ms }, response)
+}
+
 /// A sequence of notes, one per millisecond, to check for invariant violations.
 #[derive(Default)]
 struct History(Vec<(u64, Note)>, u64);
@@ -54,12 +88,8 @@ impl History {
     }
 
     fn call(self, call: &str, request: Call, response: Response) -> Self {
-        let invoked = Note::Invoked {
-            call: call.to_owned(),
-            request,
-        };
-        let call = call.to_owned();
-        self.note(invoked).note(Note::Returned { call, response })
+        self.note(invoked(call, request))
+            .note(returned(call, response))
     }
 
     fn put(self, call: &str, new: Row, old: Option<Row>) -> Self {
@@ -69,15 +99,8 @@ impl History {
             lease: new.lease,
         };
         let revision = new.changed;
-        let watched = Note::Watched {
-            keys: Keys::Prefix(String::new()),
-            from: revision,
-            revision,
-            changes: vec![Change::Put {
-                row: new,
-                before: old.clone(),
-            }],
-        };
+        let before = old.clone();
+        let watched = watched(revision, Change::Put { row: new, before });
         let change = Call::write(vec![put]);
         let response = Response::Changed {
             succeeded: true,
@@ -94,11 +117,8 @@ impl History {
             rows,
             more: false,
         };
-        self.call(
-            "read",
-            Call::read("a".to_owned(), at),
-            Response::Found(found),
-        )
+        let read = Call::read("a".to_owned(), at);
+        self.call("read", read, Response::Found(found))
     }
 
     fn violations(self) -> Vec<String> {
@@ -152,16 +172,11 @@ fn version_that_does_not_increase_is_detected() {
 
 #[test]
 fn change_without_a_request_is_detected() {
-    let watched = Note::Watched {
-        keys: Keys::Prefix(String::new()),
-        from: 3,
-        revision: 3,
-        changes: vec![Change::Deleted {
-            key: "a".to_owned(),
-            before: Some(row("x", 2, 1, None)),
-        }],
+    let deleted = Change::Deleted {
+        key: "a".to_owned(),
+        before: Some(row("x", 2, 1, None)),
     };
-    let gone = one().note(watched);
+    let gone = one().note(watched(3, deleted));
     assert_eq!(gone.violations(), ["every_change_was_asked_for"]);
 }
 
@@ -182,25 +197,12 @@ fn read_of_a_compacted_revision_is_detected() {
 
 #[test]
 fn wrong_ttl_or_early_expiry_is_detected() {
-    let granted = |ttl_ms| {
-        let lease = None;
-        let wanted = 1_000;
-        let grant = Call::Grant {
-            lease,
-            ttl_ms: wanted,
-        };
-        let response = Response::Granted {
-            lease: 5,
-            ttl_ms,
-            revision: 1,
-        };
-        History::new().call("grant", grant, response)
-    };
-    assert_eq!(granted(1_000).violations(), NONE);
-    assert_eq!(granted(900).violations(), ["leases_last"]);
+    let lease = |ttl_ms| new_lease(1_000, granted(5, ttl_ms));
+    assert_eq!(lease(1_000).violations(), NONE);
+    assert_eq!(lease(900).violations(), ["leases_last"]);
     let gone = |ms| {
         let rejected = Response::Rejected(Rejection::NoLease(5));
-        granted(1_000)
+        lease(1_000)
             .after(ms)
             .call("renew", Call::Renew(5), rejected)
     };
@@ -211,32 +213,19 @@ fn wrong_ttl_or_early_expiry_is_detected() {
 #[test]
 fn response_may_refer_to_an_earlier_or_indeterminate_grant() {
     let lease = 1_000;
-    let invoked = |call: &str, request| Note::Invoked {
-        call: call.to_owned(),
-        request,
-    };
-    let returned = |call: &str, response| Note::Returned {
-        call: call.to_owned(),
-        response,
-    };
     let grant = |ttl_ms| Call::Grant {
         lease: Some(lease),
         ttl_ms,
     };
-    let granted = |ttl_ms| Response::Granted {
-        lease,
-        ttl_ms,
-        revision: 1,
-    };
     let gone = || Response::Rejected(Rejection::NoLease(lease));
     let before = History::new()
         .note(invoked("renew", Call::Renew(lease)))
-        .call("grant", grant(900), granted(900))
+        .call("grant", grant(900), granted(lease, 900))
         .note(returned("renew", gone()));
     assert_eq!(before.violations(), NONE);
     let again = |ttl_ms| {
         History::new()
-            .call("grant", grant(900), granted(900))
+            .call("grant", grant(900), granted(lease, 900))
             .note(invoked("unanswered", grant(500)))
             .call("renew", Call::Renew(lease), Response::Renewed(ttl_ms))
     };
@@ -246,17 +235,9 @@ fn response_may_refer_to_an_earlier_or_indeterminate_grant() {
 
 #[test]
 fn only_requests_over_a_limit_may_be_rejected() {
-    let grant = |ttl_ms, response| {
-        let lease = None;
-        History::new().call("grant", Call::Grant { lease, ttl_ms }, response)
-    };
     let invalid = || Response::Rejected(Rejection::Invalid("no".to_owned()));
-    assert_eq!(grant(5_001, invalid()).violations(), NONE);
-    assert_eq!(grant(5_000, invalid()).violations(), ["limits_hold"]);
-    let response = Response::Granted {
-        lease: 5,
-        ttl_ms: 5_001,
-        revision: 1,
-    };
-    assert_eq!(grant(5_001, response).violations(), ["limits_hold"]);
+    assert_eq!(new_lease(5_001, invalid()).violations(), NONE);
+    assert_eq!(new_lease(5_000, invalid()).violations(), ["limits_hold"]);
+    let response = granted(5, 5_001);
+    assert_eq!(new_lease(5_001, response).violations(), ["limits_hold"]);
 }

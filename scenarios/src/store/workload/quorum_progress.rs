@@ -266,27 +266,7 @@ mod tests {
         use AdminCall::{Changed, Removed, Transferred, Transfers};
         let nodes = |ids: &[u32]| Nodes::from_iter(ids.iter().copied().map(NodeId));
         let (single, joint) = (vec![nodes(&[1, 2])], vec![nodes(&[1, 2]), nodes(&[3])]);
-        for (committed, calls, expected) in [
-            (
-                &single,
-                vec![Changed(nodes(&[1, 2])), Removed(NodeId(3))],
-                None,
-            ),
-            (&single, vec![Changed(nodes(&[1]))], Some(VOTERS_COMMITTED)),
-            (
-                &joint,
-                vec![Changed(nodes(&[1, 2]))],
-                Some(VOTERS_COMMITTED),
-            ),
-            (&joint, vec![Removed(NodeId(3))], Some(VOTERS_COMMITTED)),
-            (&single, vec![Transferred(NodeId(2))], None),
-            (&single, vec![Transferred(NodeId(1))], Some(TARGET_ELECTED)),
-            (
-                &single,
-                vec![Transfers, Transferred(NodeId(2))],
-                Some(TARGET_ELECTED),
-            ),
-        ] {
+        let check = |committed: &Vec<Nodes>, calls: Vec<AdminCall>, expected: Option<&str>| {
             let mut checker = QuorumProgress::new(Duration::MAX);
             let position = LogPosition {
                 term: 1,
@@ -298,18 +278,25 @@ mod tests {
             let mut findings = Findings::new();
             for call in calls {
                 let event = findings.attach(call);
-                checker.observe(
-                    &Record {
-                        index: 0,
-                        time: 0,
-                        node: None,
-                        event,
-                    },
-                    &mut findings,
-                );
+                let record = Record {
+                    index: 0,
+                    time: 0,
+                    node: None,
+                    event,
+                };
+                checker.observe(&record, &mut findings);
             }
             let violation = findings.violations().first();
-            assert_eq!(violation.map(|it| it.invariant.as_str()), expected);
-        }
+            assert_eq!(violation.map(|found| found.invariant.as_str()), expected);
+        };
+        let (uncommitted, unelected) = (Some(VOTERS_COMMITTED), Some(TARGET_ELECTED));
+        let removed = || Removed(NodeId(3));
+        check(&single, vec![Changed(nodes(&[1, 2])), removed()], None);
+        check(&single, vec![Changed(nodes(&[1]))], uncommitted);
+        check(&joint, vec![Changed(nodes(&[1, 2]))], uncommitted);
+        check(&joint, vec![removed()], uncommitted);
+        check(&single, vec![Transferred(NodeId(2))], None);
+        check(&single, vec![Transferred(NodeId(1))], unelected);
+        check(&single, vec![Transfers, Transferred(NodeId(2))], unelected);
     }
 }

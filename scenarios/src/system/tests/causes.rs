@@ -18,10 +18,6 @@ fn call(action: &str, before: fn(Run) -> Run, during: fn(Run) -> Run) -> Run {
     run.note(Note::Called(topic, Some("error".to_owned())))
 }
 
-fn stop(run: Run, node: u32) -> Run {
-    run.note(Note::Stops(member(node, 1)))
-}
-
 #[test]
 fn call_may_fail_only_through_a_node_that_it_needs() {
     let same = |run| run;
@@ -59,19 +55,17 @@ fn store_needs_a_follower_only_for_its_first_write() {
 #[test]
 fn call_may_fail_in_a_planned_stop_only_without_its_node_or_a_quorum() {
     let same = |run| run;
-    let returns = |run| stop(stop(run, 2), 3).note(Note::Recovered(NodeId(2)));
+    let returns = |run: Run| run.stop(2).stop(3).note(Note::Recovered(NodeId(2)));
     let removed = |run: Run| run.note(Note::Removed(NodeId(3)));
-    call("cluster.call", same, |run| stop(run, 1)).ends(OK);
-    call("cluster.call", same, |run| stop(run, 2)).ends(ERROR);
-    call("cluster.task", same, |run| stop(run, 2)).ends(OK);
-    call("cluster.call", same, |run| {
-        run.note(Note::Stops(member(1, 2)))
-    })
-    .ends(ERROR);
+    call("cluster.call", same, |run| run.stop(1)).ends(OK);
+    call("cluster.call", same, |run| run.stop(2)).ends(ERROR);
+    call("cluster.task", same, |run| run.stop(2)).ends(OK);
+    let later_incarnation = |run: Run| run.note(Note::Stops(member(1, 2)));
+    call("cluster.call", same, later_incarnation).ends(ERROR);
     call("cluster.call", same, returns).ends(OK);
     call("cluster.call", returns, same).ends(ERROR);
-    call("cluster.call", removed, |run| stop(run, 3)).ends(ERROR);
-    call("cluster.call", removed, |run| stop(run, 2)).ends(OK);
+    call("cluster.call", removed, |run| run.stop(3)).ends(ERROR);
+    call("cluster.call", removed, |run| run.stop(2)).ends(OK);
 }
 
 #[test]
@@ -100,15 +94,7 @@ fn system_must_settle_unless_a_fault_is_active() {
     gives_up(Run::start().pause(1).heal(1)).ends(NODE_RECOVERS);
     gives_up(Run::start().pause(1)).ends(OK);
     // The last stop is an accident for etcd, but explains no failure of the inspection.
-    let engine = Engine::Etcd;
-    let etcd = || {
-        Run::start()
-            .note(Note::Store {
-                engine,
-                voters: Vec::new(),
-            })
-            .crash(HOST)
-    };
+    let etcd = || Run::start().store(Engine::Etcd, &[]).crash(HOST);
     gives_up(etcd().crash(member(2, 1))).ends(NODE_RECOVERS);
     let late = etcd().note(Note::Settling).crash(member(2, 1));
     late.note(Note::Unsettled(String::new())).ends(OK);
@@ -116,49 +102,40 @@ fn system_must_settle_unless_a_fault_is_active() {
 
 #[test]
 fn incident_needs_its_own_program() {
+    let other = process(1, 2);
     let hostile = || {
         Run::start()
             .misbehave("wallets/a")
-            .spawn(process(1, 2), "wallets/b")
+            .spawn(other, "wallets/b")
     };
-    for (name, instance, expected) in [("wallets/a", A, OK), ("wallets/b", process(1, 2), NO_ERROR)]
-    {
+    for (name, instance, expected) in [("wallets/a", A, OK), ("wallets/b", other, NO_ERROR)] {
         let mentions = format!("{instance} failed after {A}");
         for concern in [Concern::Child(key(name)), Concern::Process(instance)] {
-            hostile()
-                .about(concern)
-                .incident(Severity::Error, &mentions)
-                .ends(expected);
+            hostile().about(concern).error(&mentions).ends(expected);
         }
-        hostile()
-            .incident(Severity::Error, &mentions)
-            .ends(NO_ERROR);
+        hostile().error(&mentions).ends(NO_ERROR);
         let by = FailureEvidence::Settling {
             by: Some(instance),
             panicking: false,
         };
-        let reported = hostile().incident(Severity::Error, "failed").evidence(by);
+        let reported = hostile().error("failed").evidence(by);
         reported.ends(expected);
     }
     for (on, expected) in [(HOST, OK), (member(1, 2), INCIDENT)] {
         let run = Run::start().note(Note::Misbehaves(Program::Path(on, "app/a".into())));
-        run.about(Concern::Unstarted("app/a".into()))
-            .incident(Severity::Warning, "failed")
-            .ends(expected);
+        let unstarted = Concern::Unstarted("app/a".into());
+        run.about(unstarted).warning("failed").ends(expected);
     }
 }
 
 #[test]
 fn incident_needs_a_disturbance_of_its_peer_and_an_error_needs_an_accident() {
-    let unreachable = |run: Run| {
-        run.about(Concern::Node(NodeId(3)))
-            .incident(Severity::Warning, "unreachable")
-    };
-    unreachable(stop(Run::start(), 3)).ends(OK);
+    let unreachable = |run: Run| run.about(Concern::Node(NodeId(3))).warning("unreachable");
+    unreachable(Run::start().stop(3)).ends(OK);
     unreachable(Run::start().pause(2)).ends(INCIDENT);
     unreachable(Run::start().pause(3).heal(3).settle()).ends(INCIDENT);
-    let error = |run: Run| run.incident(Severity::Error, "failed");
-    error(stop(Run::start(), 3)).ends(NO_ERROR);
+    let error = |run: Run| run.error("failed");
+    error(Run::start().stop(3)).ends(NO_ERROR);
     error(Run::start().pause(1)).ends(OK);
     error(Run::start().pause(2)).ends(OK);
     error(Run::start().pause(3)).ends(INCIDENT);
@@ -168,24 +145,20 @@ fn incident_needs_a_disturbance_of_its_peer_and_an_error_needs_an_accident() {
 fn incident_about_a_healthy_program_needs_a_disturbance_of_a_node_that_it_needs() {
     let other = process(1, 2);
     for concern in [Concern::Child(key("wallets/a")), Concern::Process(A)] {
-        let warn = |run: Run| {
-            run.about(concern.clone())
-                .incident(Severity::Warning, "stuck")
-        };
+        let warn = |run: Run| run.about(concern.clone()).warning("stuck");
         let start = || Run::start().spawn(other, "wallets/b");
         warn(start().pause(1)).ends(OK);
         warn(start().pause(2)).ends(OK);
         warn(start().pause(3)).ends(INCIDENT);
-        warn(stop(start(), 3)).ends(INCIDENT);
+        warn(start().stop(3)).ends(INCIDENT);
         warn(start().note(Note::CallsOthers(A))).ends(INCIDENT);
         warn(start().note(Note::CallsOthers(A)).pause(3)).ends(OK);
         warn(start().note(Note::CallsOthers(other)).pause(3)).ends(INCIDENT);
     }
     for (name, expected) in [("wallets/a", OK), ("wallets/b", INCIDENT)] {
         let run = Run::start().spawn(process(3, 1), name).pause(3);
-        run.about(Concern::Child(key("wallets/a")))
-            .incident(Severity::Error, "given up")
-            .ends(expected);
+        let child = Concern::Child(key("wallets/a"));
+        run.about(child).error("given up").ends(expected);
     }
 }
 
@@ -214,9 +187,6 @@ fn revocation_exempts_only_the_instances_under_its_lease() {
         session: LeaseId(7),
         end: steadfast::coordination::SessionEnd::Lapsed,
     };
-    stale(
-        session(revoked(1), 1, ended).spawn(later, "wallets/b"),
-        later,
-    )
-    .ends("stale");
+    let after_end = session(revoked(1), 1, ended).spawn(later, "wallets/b");
+    stale(after_end, later).ends("stale");
 }

@@ -43,7 +43,7 @@ fn successful_drain_has_no_loss_unless_its_node_was_the_last_resort() {
     lost(3).returns(Drained, &[2]).ends(OK);
     lost(1).undrain(1).returns(Drained, &[2]).ends(OK);
     lost(1).undrain(3).returns(Drained, &[2]).ends(HIDDEN);
-    let stopping = || lost(1).note(Note::Stops(member(3, 1)));
+    let stopping = || lost(1).stop(3);
     stopping().returns(Drained, &[2, 3]).ends(HIDDEN);
     stopping().returns(Drained, &[3]).ends(OK);
 }
@@ -54,9 +54,8 @@ fn successful_drain_drops_no_message_from_a_mailbox() {
         let run = Run::start().misbehave("wallets/a").drain(1);
         let run = run.accept(1, "wallets/a", Route::FromChild);
         let exited = run.exit(A, ExitReason::Normal);
-        exited
-            .report_on(HOST, subject, 0, 1)
-            .returns(Drained, spare)
+        let reported = exited.report_on(HOST, subject, 0, 1);
+        reported.returns(Drained, spare)
     };
     drops(Concern::Process(A), &[2]).ends(HIDDEN);
     drops(Concern::Process(A), &[]).ends(OK);
@@ -66,12 +65,8 @@ fn successful_drain_drops_no_message_from_a_mailbox() {
 
 #[test]
 fn successful_drain_follows_the_start_of_each_migrating_child_on_another_node() {
-    let left = || {
-        Run::start()
-            .drain(1)
-            .note(Note::Migrates(A))
-            .exit(A, ExitReason::Normal)
-    };
+    let migrating = || Run::start().drain(1).note(Note::Migrates(A));
+    let left = || migrating().exit(A, ExitReason::Normal);
     let starts = |node, name| left().spawn(process(node, 2), name).returns(Drained, &[2]);
     starts(2, "wallets/a").ends(OK);
     starts(2, "wallets/b").ends(DRAIN_VACATES);
@@ -88,16 +83,11 @@ fn successful_drain_follows_the_exit_of_each_child_that_it_found() {
     drain().pause(3).returns(Drained, &[]).ends(DRAIN_VACATES);
     drain().pause(1).returns(Drained, &[]).ends(OK);
     exited().returns(Drained, &[]).ends(OK);
-    exited()
-        .spawn(other, "wallets/b")
-        .returns(Drained, &[])
-        .ends(OK);
+    let replaced = exited().spawn(other, "wallets/b");
+    replaced.returns(Drained, &[]).ends(OK);
     let local = Run::start().note(Note::Serves(other, key("wallets/b")));
-    local
-        .drain(1)
-        .exit(A, ExitReason::Normal)
-        .returns(Drained, &[])
-        .ends(OK);
+    let vacated = local.drain(1).exit(A, ExitReason::Normal);
+    vacated.returns(Drained, &[]).ends(OK);
 }
 
 #[test]
@@ -110,11 +100,8 @@ fn failed_handover_needs_a_loss_of_that_child_during_the_drains_of_that_node() {
     // The write that records an exit may follow the drain's mark, but precedes the next start.
     let earlier = || Run::start().kill();
     fails(earlier().drain(1), "wallets/a").ends(OK);
-    fails(
-        earlier().spawn(process(1, 2), "wallets/a").drain(1),
-        "wallets/a",
-    )
-    .ends(FALSE_REPORT);
+    let restarted = earlier().spawn(process(1, 2), "wallets/a");
+    fails(restarted.drain(1), "wallets/a").ends(FALSE_REPORT);
     fails(Run::start().pause(1).drain(1), "wallets/a").ends(OK);
     fails(Run::start().pause(3).drain(1), "wallets/a").ends(FALSE_REPORT);
 }
@@ -122,10 +109,7 @@ fn failed_handover_needs_a_loss_of_that_child_during_the_drains_of_that_node() {
 #[test]
 fn failed_handover_needs_a_failed_arrival_for_a_loss_on_another_node() {
     let fails = |run: Run| run.returns(HandoverFailed("wallets/a".into()), &[2]);
-    let drops = |run: Run| {
-        let killed = run.send(1).kill();
-        killed.report(HOST, "wallets/a", 0, 1)
-    };
+    let drops = |run: Run| run.send(1).kill().report(HOST, "wallets/a", 0, 1);
     fails(drops(Run::start().drain(3))).ends(OK);
     fails(drops(Run::start().drain(3).note(Note::Works(A)))).ends(FALSE_REPORT);
     let moved = drops(Run::start()).spawn(process(3, 1), "wallets/a");
@@ -144,14 +128,11 @@ fn missing_host_needs_a_child_that_fails_or_the_lack_of_a_spare_node() {
     fails(drain(), &[3]).ends(NO_CAUSE);
     fails(drain(), &[]).ends(OK);
     fails(drain(), &[2]).ends(OK);
-    fails(drain().note(Note::Stops(member(3, 1))), &[3]).ends(OK);
-    fails(drain().note(Note::Stops(member(2, 1))), &[3]).ends(NO_CAUSE);
-    let only_voter = || {
-        let (engine, voters) = (Engine::Raft, vec![NodeId(2)]);
-        drain().note(Note::Store { engine, voters })
-    };
-    fails(only_voter().note(Note::Stops(member(2, 1))), &[3]).ends(OK);
-    fails(only_voter().note(Note::Stops(member(1, 1))), &[3]).ends(NO_CAUSE);
+    fails(drain().stop(3), &[3]).ends(OK);
+    fails(drain().stop(2), &[3]).ends(NO_CAUSE);
+    let only_voter = || drain().store(Engine::Raft, &[2]);
+    fails(only_voter().stop(2), &[3]).ends(OK);
+    fails(only_voter().stop(1), &[3]).ends(NO_CAUSE);
     fails(drain().misbehave("wallets/a"), &[3]).ends(OK);
     fails(drain().misbehave("wallets/b"), &[3]).ends(NO_CAUSE);
     let killed = |run: Run| {
@@ -185,8 +166,6 @@ fn drain_counts_as_able_to_fail_only_if_another_result_is_rejected() {
     assert_eq!(succeeds(drain(1)).share(DRAIN_RULE), (1, 1));
     assert_eq!(succeeds(drain(3)).share(DRAIN_RULE), (0, 1));
     assert_eq!(drain(1).share(DRAIN_RULE), (0, 1));
-    assert_eq!(
-        succeeds(drain(1).undrain(1).pause(1)).share(DRAIN_RULE),
-        (0, 1)
-    );
+    let cancelled = drain(1).undrain(1).pause(1);
+    assert_eq!(succeeds(cancelled).share(DRAIN_RULE), (0, 1));
 }

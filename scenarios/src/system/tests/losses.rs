@@ -18,6 +18,11 @@ impl Run {
         run.spawn(process(1, 2), "wallets/b")
     }
 
+    /// Returns a hostile run in which `A` has begun its work.
+    fn working() -> Self {
+        Self::hostile().note(Note::Works(A))
+    }
+
     /// Accepts a message from n2.
     pub(super) fn accept(self, id: u64, to: &str, route: Route) -> Self {
         let id = MessageId(id);
@@ -69,7 +74,7 @@ impl Run {
     }
 
     fn signal(self) -> Self {
-        self.note(Note::Stops(HOST)).note(Note::CountsLosses(HOST))
+        self.stop(1).note(Note::CountsLosses(HOST))
     }
 
     fn stopped(self, result: StopResult) -> Self {
@@ -105,10 +110,8 @@ fn crash_accounts_only_for_the_work_that_its_incarnation_holds() {
     ] {
         Run::start().send(1).crash(of).ends(send);
         for route in [Route::Cast, Route::FromChild] {
-            Run::start()
-                .accept(1, "wallets/a", route)
-                .crash(of)
-                .ends(cast);
+            let accepted = Run::start().accept(1, "wallets/a", route);
+            accepted.crash(of).ends(cast);
         }
         Run::start().crash(of).lose(false).ends(state);
     }
@@ -134,19 +137,14 @@ fn crash_of_the_sender_accounts_for_a_message_only_while_its_outbox_holds_it() {
 
 #[test]
 fn lost_state_needs_a_report_of_its_own_instance() {
-    let killed = || {
-        Run::hostile()
-            .note(Note::Works(A))
-            .exit(A, ExitReason::Killed)
-    };
+    let killed = || Run::working().exit(A, ExitReason::Killed);
     killed().ends(UNREPORTED);
     killed().report_exit().ends(OK);
     killed().report_exit().lose(true).ends(UNREPORTED);
     killed().report_state().lose(false).ends(OK);
     killed().report(HOST, "wallets/b", 1, 0).ends(UNREPORTED);
-    killed()
-        .report(member(1, 2), "wallets/a", 1, 0)
-        .ends(FALSE_REPORT);
+    let by_successor = killed().report(member(1, 2), "wallets/a", 1, 0);
+    by_successor.ends(FALSE_REPORT);
     let restarted = killed().spawn(process(1, 3), "wallets/a");
     restarted.report_state().ends(UNREPORTED);
 }
@@ -162,21 +160,15 @@ fn failed_handler_may_discard_only_its_own_change() {
 #[test]
 fn report_needs_a_loss_or_a_write_in_doubt() {
     let plain = process(1, 3);
-    let returned = |run: Run| {
-        let run = run
-            .spawn(plain, "accounts/a")
-            .exit(plain, ExitReason::Normal);
-        run.exit(A, ExitReason::Normal)
+    let returned = |paused| {
+        let run = Run::start().pause(paused).spawn(plain, "accounts/a");
+        run.exit(plain, ExitReason::Normal)
+            .exit(A, ExitReason::Normal)
     };
-    returned(Run::start().pause(2))
-        .report(HOST, "accounts/a", 1, 0)
-        .ends(OK);
-    returned(Run::start().pause(3))
-        .report(HOST, "accounts/a", 1, 0)
-        .ends(FALSE_REPORT);
-    returned(Run::start().pause(2))
-        .report_state()
-        .ends(FALSE_REPORT);
+    let report = |run: Run| run.report(HOST, "accounts/a", 1, 0);
+    report(returned(2)).ends(OK);
+    report(returned(3)).ends(FALSE_REPORT);
+    returned(2).report_state().ends(FALSE_REPORT);
 }
 
 #[test]
@@ -203,28 +195,21 @@ fn loss_needs_a_cause_that_affects_its_instance() {
 #[test]
 fn result_of_a_stop_equals_the_reports_since_its_signal() {
     let lost = |children, messages| StopResult::Lost { children, messages };
-    let lose = |run: Run| run.report_state();
-    lose(Run::hostile().signal()).stopped(lost(1, 0)).ends(OK);
-    lose(Run::hostile().signal())
-        .stopped(lost(2, 0))
-        .ends(UNCLEAN);
-    lose(Run::hostile().signal()).stopped(Unclean).ends(UNCLEAN);
-    lose(Run::hostile().signal()).stopped(Clean).ends(HIDDEN);
-    lose(Run::hostile()).signal().stopped(Clean).ends(OK);
-    lose(Run::hostile())
-        .signal()
-        .stopped(lost(1, 0))
-        .ends(UNCLEAN);
-    Run::hostile()
-        .pause(1)
-        .signal()
-        .stopped(Unclean)
-        .ends(UNCLEAN);
+    let lost_after = || Run::hostile().signal().report_state();
+    lost_after().stopped(lost(1, 0)).ends(OK);
+    lost_after().stopped(lost(2, 0)).ends(UNCLEAN);
+    lost_after().stopped(Unclean).ends(UNCLEAN);
+    lost_after().stopped(Clean).ends(HIDDEN);
+    let lost_before = || Run::hostile().report_state().signal();
+    lost_before().stopped(Clean).ends(OK);
+    lost_before().stopped(lost(1, 0)).ends(UNCLEAN);
+    let paused = Run::hostile().pause(1).signal();
+    paused.stopped(Unclean).ends(UNCLEAN);
 }
 
 #[test]
 fn kill_fails_a_stop_unless_a_pause_has_delayed_the_signal_past_it() {
-    let stopping = || Run::hostile().note(Note::Works(A)).note(Note::Stops(HOST));
+    let stopping = || Run::working().stop(1);
     let resume = |run: Run| run.event(1, TraceEvent::Node(NodeEvent::Resumed));
     let kill = |run: Run| run.exit(A, ExitReason::Killed).report_state();
     let clean = |run: Run| run.note(Note::CountsLosses(HOST)).stopped(Clean);
@@ -238,12 +223,11 @@ fn kill_fails_a_stop_unless_a_pause_has_delayed_the_signal_past_it() {
 
 #[test]
 fn failed_handler_fails_a_stop_once_the_signal_has_arrived() {
-    let stopping = || Run::hostile().note(Note::Works(A)).note(Note::Stops(HOST));
+    let stopping = || Run::working().stop(1);
     let fail = |run: Run| run.exit(A, "injected".into());
     let arrive = |run: Run| run.note(Note::CountsLosses(HOST));
-    arrive(fail(stopping()).report_exit())
-        .stopped(Clean)
-        .ends(OK);
+    let reported = fail(stopping()).report_exit();
+    arrive(reported).stopped(Clean).ends(OK);
     arrive(fail(stopping())).stopped(Clean).ends(UNREPORTED);
     fail(arrive(stopping())).stopped(Clean).ends(HIDDEN);
 }
@@ -256,10 +240,8 @@ fn lost_cast_needs_an_incident_about_its_receiver_before_its_node_stops() {
         (Concern::Node(NodeId(2)), UNREPORTED),
     ] {
         let lost = Run::start().pause(1).report_cast(HOST, "accounts/a");
-        lost.about(concern)
-            .incident(Severity::Warning, "lost")
-            .stopped(Clean)
-            .ends(expected);
+        let warned = lost.about(concern).warning("lost");
+        warned.stopped(Clean).ends(expected);
     }
 }
 
@@ -267,7 +249,7 @@ fn lost_cast_needs_an_incident_about_its_receiver_before_its_node_stops() {
 fn each_dropped_mailbox_of_a_plain_child_needs_an_incident_about_it() {
     let warned = |name| {
         let run = Run::start().pause(1).about(Concern::Child(key(name)));
-        run.incident(Severity::Warning, "lost")
+        run.warning("lost")
     };
     let lose = |run: Run| run.report(HOST, "accounts/a", 0, 1);
     lose(warned("accounts/a")).ends(OK);

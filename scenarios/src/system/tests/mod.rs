@@ -60,11 +60,8 @@ struct Run(Oracle, Findings, Arc<Mutex<Shares>>);
 impl Run {
     fn start() -> Self {
         let shares = Arc::<Mutex<Shares>>::default();
-        let mut run =
-            Self(Oracle::new(shares.clone()), Findings::new(), shares).note(Note::Store {
-                engine: Engine::Raft,
-                voters: [1, 2, 3].map(NodeId).to_vec(),
-            });
+        let run = Self(Oracle::new(shares.clone()), Findings::new(), shares);
+        let mut run = run.store(Engine::Raft, &[1, 2, 3]);
         for node in 1..=3 {
             let incarnation = Incarnation(1);
             run = run.event(node, TraceEvent::Node(NodeEvent::Started { incarnation }));
@@ -105,6 +102,24 @@ impl Run {
 
     fn about(self, concern: Concern) -> Self {
         self.extended(&ExtendedEvidence::About(concern))
+    }
+
+    fn store(self, engine: Engine, voters: &[u32]) -> Self {
+        let voters = voters.iter().copied().map(NodeId).collect();
+        self.note(Note::Store { engine, voters })
+    }
+
+    /// Begins a planned stop of the first incarnation of a node.
+    fn stop(self, node: u32) -> Self {
+        self.note(Note::Stops(member(node, 1)))
+    }
+
+    fn warning(self, what: &str) -> Self {
+        self.incident(Severity::Warning, what)
+    }
+
+    fn error(self, what: &str) -> Self {
+        self.incident(Severity::Error, what)
     }
 
     fn lead(self, node: u32) -> Self {
@@ -200,10 +215,8 @@ fn plans_have_each_kind_and_keep_it_without_their_contents() {
     }
     let percents = counts.map(|count: u32| count / 4);
     let mut pairs = percents.into_iter().zip([40, 20, 40]);
-    assert!(
-        pairs.all(|(it, goal)| it.abs_diff(goal) <= 6),
-        "{percents:?}"
-    );
+    let are_close = pairs.all(|(percent, goal)| percent.abs_diff(goal) <= 6);
+    assert!(are_close, "{percents:?}");
 }
 
 /// Also prints the share of each rule for the seeds in `STEADFAST_ALL_SEEDS`, such as `0..500`.

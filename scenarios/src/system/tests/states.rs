@@ -42,11 +42,8 @@ fn state_after_a_crash_is_one_that_a_handler_has_left() {
         (state(2, 6, ""), Some(IMPOSSIBLE)),
         (state(2, 5, "padding"), Some(IMPOSSIBLE)),
     ] {
-        assert_eq!(
-            history().violation(&state, Checkpoint),
-            expected,
-            "{state:?}"
-        );
+        let violation = history().violation(&state, Checkpoint);
+        assert_eq!(violation, expected, "{state:?}");
     }
 }
 
@@ -71,17 +68,15 @@ fn handover_has_exactly_the_state_after_the_stop_hook() {
     let mut history = history();
     let marked = state(2, 5, "mark");
     history.reach(marked.clone());
-    history.reach(state(2, 5, ""));
-    assert_eq!(history.violation(&state(2, 5, ""), Handover), None);
+    let last = state(2, 5, "");
+    history.reach(last.clone());
+    assert_eq!(history.violation(&last, Handover), None);
     assert_eq!(history.violation(&marked, Handover), Some(INCOMPLETE));
     assert_eq!(history.violation(&marked, Checkpoint), None);
     history.store_last();
     assert_eq!(history.violation(&marked, Checkpoint), Some(IMPOSSIBLE));
     history.awaits_stop = true;
-    assert_eq!(
-        history.violation(&state(2, 5, ""), Handover),
-        Some(INCOMPLETE)
-    );
+    assert_eq!(history.violation(&last, Handover), Some(INCOMPLETE));
 }
 
 #[test]
@@ -107,14 +102,10 @@ fn state_counts_as_able_to_fail_only_once_it_is_compared() {
     assert_eq!(works().share(STATE_RULE), (0, 1));
     assert_eq!(works().note(Note::Deleted(A)).share(STATE_RULE), (0, 0));
     assert_eq!(works().note(Note::Deleted(A)).share(exact), (0, 0));
-    assert_eq!(
-        works().pause(3).note(Note::Deleted(A)).share(STATE_RULE),
-        (0, 1)
-    );
-    assert_eq!(
-        resumes(works(), Expected::LastUnlessLost).share(exact),
-        (1, 1)
-    );
+    let deleted_in_fault = works().pause(3).note(Note::Deleted(A));
+    assert_eq!(deleted_in_fault.share(STATE_RULE), (0, 1));
+    let compared = resumes(works(), Expected::LastUnlessLost);
+    assert_eq!(compared.share(exact), (1, 1));
     assert_eq!(resumes(works(), Expected::AnyOrNone).share(exact), (0, 1));
     let crashed = |expected| resumes(works().crash(HOST), expected);
     assert_eq!(crashed(Expected::LastUnlessLost).share(STATE_RULE), (1, 1));

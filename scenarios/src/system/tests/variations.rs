@@ -75,11 +75,11 @@ fn failover_needs_an_unhealthy_backend_and_an_accident_on_its_node() {
 fn explicit_bootstrap_explains_one_warning_of_its_node_about_the_identity() {
     let unexplained = "every_incident_has_an_excuse";
     let after = |on| Run::start().note(Note::Bootstrapped(on));
-    let warn = |run: Run| run.incident(Severity::Warning, "the file `identity` is missing");
+    let warn = |run: Run| run.warning("the file `identity` is missing");
     warn(after(HOST)).ends(OK);
     warn(warn(after(HOST))).ends(unexplained);
     warn(after(member(2, 1))).ends(unexplained);
     warn(after(HOST).about(Concern::Node(NodeId(2)))).ends(unexplained);
-    let error = after(HOST).incident(Severity::Error, "failed");
+    let error = after(HOST).error("failed");
     error.ends(crate::system::calm::NO_ERROR);
 }

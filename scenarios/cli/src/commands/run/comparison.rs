@@ -220,14 +220,9 @@ mod tests {
     #[test]
     fn median_includes_unsuccessful_searches() {
         let mut costs = SearchCosts::default();
-        for (runs, is_caught) in [
-            (9, true),
-            (1_000, false),
-            (2, true),
-            (1_000, false),
-            (5, true),
-        ] {
-            costs.record(runs, is_caught);
+        // The searches of 1,000 runs are unsuccessful.
+        for runs in [9, 1_000, 2, 1_000, 5] {
+            costs.record(runs, runs < 1_000);
         }
         assert_eq!(costs.median(), Some(9));
         costs.record(1_000, false);

@@ -245,14 +245,19 @@ mod tests {
     use super::super::kinds::{KINDS, Kind};
     use super::*;
 
+    fn random(kinds: &[Random], targets: &[NodeId], duration: Duration) -> RandomFaults {
+        RandomFaults {
+            kinds: kinds.to_vec(),
+            targets: targets.to_vec(),
+            duration,
+            ..RandomFaults::default()
+        }
+    }
+
     /// Returns the random crashes of three hosts, for each of 100 seeds without a shape.
     fn crashes(seconds: u64, targets: &[NodeId]) -> Vec<Vec<Episode>> {
-        let random = RandomFaults {
-            kinds: vec![Random::Basic(FaultKind::Crash)],
-            targets: targets.to_vec(),
-            duration: Duration::from_secs(seconds),
-            ..RandomFaults::default()
-        };
+        let kinds = [Random::Basic(FaultKind::Crash)];
+        let random = random(&kinds, targets, Duration::from_secs(seconds));
         let draw = |seed| {
             let mut plan = Plan::new("t.toml", seed, 3);
             random.add_mix(&mut plan, seed);
@@ -285,10 +290,8 @@ mod tests {
                 };
                 let samples = Vec::from_iter((0..1_000).map(is_up));
                 uptime += samples.iter().filter(|is_up| **is_up).count();
-                restarts += samples
-                    .windows(2)
-                    .filter(|pair| pair[0] && !pair[1])
-                    .count();
+                let pairs = samples.windows(2);
+                restarts += pairs.filter(|pair| pair[0] && !pair[1]).count();
             }
             assert!(uptime > 35_000, "{seconds} s: {uptime} of 100,000");
             let ratio = restarts as f64 / expected;
@@ -299,12 +302,8 @@ mod tests {
 
     #[test]
     fn each_of_ten_kinds_has_several_episodes_in_twenty_seeds() {
-        let random = RandomFaults {
-            kinds: KINDS.map(|kind| kind.random)[2..12].into(),
-            targets: Vec::new(),
-            duration: Duration::from_secs(10),
-            ..RandomFaults::default()
-        };
+        let kinds = KINDS.map(|kind| kind.random);
+        let random = random(&kinds[2..12], &[], Duration::from_secs(10));
         for first in (0..200).step_by(20) {
             let mut faults = Vec::new();
             for seed in first..first + 20 {
@@ -329,16 +328,9 @@ mod tests {
     #[test]
     fn each_kind_alone_draws_only_valid_faults_of_that_kind_on_its_selector() {
         let selected = steadfast_sim::__private::selected(1);
-        for Kind {
-            name, random: kind, ..
-        } in KINDS
-        {
-            let random = RandomFaults {
-                kinds: vec![kind],
-                targets: vec![selected],
-                duration: Duration::from_secs(10),
-                ..RandomFaults::default()
-            };
+        for kind in KINDS {
+            let name = kind.name;
+            let random = random(&[kind.random], &[selected], Duration::from_secs(10));
             let mut plan = Plan::new("t.toml", 0, 3);
             for seed in 0..10 {
                 plan.seed = seed;
@@ -346,16 +338,11 @@ mod tests {
             }
             assert_eq!(plan.validate(), Ok(()));
             assert!(plan.episodes.len() >= 5, "{name}");
-            for Episode {
-                fault,
-                target,
-                start,
-                ..
-            } in &plan.episodes
-            {
-                assert_eq!(kind_of(fault.word_on(target)), name);
+            for episode in &plan.episodes {
+                let target = &episode.target;
+                assert_eq!(kind_of(episode.fault.word_on(target)), name);
                 assert!([Target::Node(selected), Target::disk(selected)].contains(target));
-                assert!(matches!(start, Start::At(_)), "{name}");
+                assert!(matches!(episode.start, Start::At(_)), "{name}");
             }
         }
     }
@@ -377,12 +364,7 @@ mod tests {
             ..crash.clone()
         };
         for targets in [vec![], vec![NodeId(1), NodeId(3)]] {
-            let random = RandomFaults {
-                kinds: TORN_CRASH.into(),
-                targets,
-                duration: PERIOD_MIN,
-                ..RandomFaults::default()
-            };
+            let random = random(&TORN_CRASH, &targets, PERIOD_MIN);
             let mut power_failures = 0;
             for seed in 0..50 {
                 let episodes = random.retarget(vec![torn.clone(), crash.clone()], seed);
@@ -402,11 +384,8 @@ mod tests {
         let chosen = [NodeId(1), NodeId(3)];
         let episodes = crashes(10, &chosen).concat();
         let targets = chosen.map(Target::Node);
-        assert!(
-            episodes
-                .iter()
-                .all(|episode| targets.contains(&episode.target))
-        );
+        let is_chosen = |episode: &Episode| targets.contains(&episode.target);
+        assert!(episodes.iter().all(is_chosen));
         let is_joint =
             |pair: &&[Episode]| pair[0].start == pair[1].start && pair[0].target != pair[1].target;
         assert!(episodes.windows(2).filter(is_joint).count() > 50);

@@ -142,32 +142,20 @@ mod tests {
     #[test]
     fn strength_has_the_unit_of_its_kind() {
         let bytes_per_second = 1_500_000;
+        let throughput = ExtendedFault::DiskThroughput { bytes_per_second };
+        let zero_page = ExtendedFault::Corrupt(Corruption::ZeroPage);
+        let offset = |offset_ms| Fault::ClockOffset { offset_ms };
+        let drift = Fault::ClockDrift { rate_ppm: -100 };
         for (kind, text, fault) in [
             ("drop", "50%", Fault::Drop { probability: 0.5 }),
             ("disk_error", "100 %", Fault::DiskError { probability: 1.0 }),
             ("disk_delay", "2s", delay_up_to(Duration::from_secs(2))),
             ("slow", "2.5x", Fault::Slow { factor: 2.5 }),
-            (
-                "clock_offset",
-                "-1m",
-                Fault::ClockOffset { offset_ms: -60_000 },
-            ),
-            ("clock_offset", "+5ms", Fault::ClockOffset { offset_ms: 5 }),
-            (
-                "clock_drift",
-                "-0.01%",
-                Fault::ClockDrift { rate_ppm: -100 },
-            ),
-            (
-                "corrupt",
-                "zero_page",
-                ExtendedFault::Corrupt(Corruption::ZeroPage).into(),
-            ),
-            (
-                "disk_throughput",
-                "1.5MB/s",
-                ExtendedFault::DiskThroughput { bytes_per_second }.into(),
-            ),
+            ("clock_offset", "-1m", offset(-60_000)),
+            ("clock_offset", "+5ms", offset(5)),
+            ("clock_drift", "-0.01%", drift),
+            ("corrupt", "zero_page", zero_page.into()),
+            ("disk_throughput", "1.5MB/s", throughput.into()),
         ] {
             assert_eq!(parsed(kind, text), Some(fault), "{kind} {text}");
         }
