@@ -77,15 +77,12 @@ impl CheckpointStore for Connection {
 
     async fn list(&self, after: &str, limit: usize) -> ActorResult<Vec<Checkpoint>> {
         Self::transact(|rows| {
-            let page = rows
-                .iter()
-                .filter(|(key, _)| key.as_str() > after)
-                .take(limit);
+            let page = rows.iter().filter(|(key, _)| key.as_str() > after);
             let row = |(key, row): (&String, &Row)| {
                 let (token, sequence) = row.version;
                 Checkpoint::new(key.as_str(), token, sequence, row.state.clone())
             };
-            Ok(page.map(row).collect())
+            Ok(page.take(limit).map(row).collect())
         })
     }
 
@@ -93,23 +90,17 @@ impl CheckpointStore for Connection {
         let latency = *shared::<Database>().latency.lock().unwrap();
         let locked = *shared::<Database>().locked.lock().unwrap();
         SimRuntime::current().unwrap().sleep(latency).await;
-        if checkpoints
-            .iter()
-            .any(|checkpoint| checkpoint.key == locked)
-        {
+        let is_locked = |checkpoint: &Checkpoint| checkpoint.key == locked;
+        if checkpoints.iter().any(is_locked) {
             return std::future::pending().await;
         }
         Self::transact(|rows| {
             for checkpoint in checkpoints {
                 let version = (checkpoint.token, checkpoint.sequence);
                 let row = rows.get_mut(checkpoint.key.as_str());
-                let row = row
-                    .filter(|row| row.version <= version)
-                    .ok_or("stale token")?;
-                *row = Row {
-                    version,
-                    state: checkpoint.state.clone(),
-                };
+                let row = row.filter(|row| row.version <= version);
+                let state = checkpoint.state.clone();
+                *row.ok_or("stale token")? = Row { version, state };
             }
             Ok(())
         })
@@ -144,11 +135,8 @@ fn saves_and_activations_wait_for_an_outage_of_a_custom_checkpoint_store() {
         let cluster = all[0].cluster()?;
         assert!(world.until(LIMIT, || cluster.children().is_empty()).await);
         assert_eq!(active.call(READ).await?, 3);
-        let stored = all[0]
-            .store()?
-            .get("steadfast-actors/accounts/active")
-            .await?;
-        assert_eq!(stored, None);
+        let store = all[0].store()?;
+        assert_eq!(store.get("steadfast-actors/accounts/active").await?, None);
         Ok(())
     });
 }
@@ -250,10 +238,8 @@ fn states_move_to_a_database_in_a_rolling_restart() {
             let balances = call_all(&all[0], 0..10, || Request::Add(1)).await;
             assert_eq!(balances, vec![Ok(balance); 10]);
         }
-        let report = all[0]
-            .cluster()?
-            .convert_states(Account::NAME, LIMIT)
-            .await?;
+        let cluster = all[0].cluster()?;
+        let report = cluster.convert_states(Account::NAME, LIMIT).await?;
         assert_eq!((report.current, report.outdated), (20, 0));
         let left = Read::new(KeyRange::prefix("steadfast-actors/"));
         assert_eq!(all[0].store()?.read(left).await?.count, 0);
@@ -276,23 +262,18 @@ fn interrupted_move_resumes_and_a_row_takes_precedence() {
             ("1", vec![0, 1, 5], Some(vec![1, 5])),
             ("2", vec![1, 9], Some(vec![1, 5])),
         ] {
-            let revision = store
-                .put(format!("steadfast-actors/accounts/{key}"), value)
-                .await?;
+            let stored_key = format!("steadfast-actors/accounts/{key}");
+            let revision = store.put(stored_key, value).await?;
             database.insert(key, (FencingToken(revision), 0), row);
         }
         assert_eq!(call_all(&all[0], 0..3, || READ).await, vec![Ok(5); 3]);
         let kept = store.get("steadfast-superseded/accounts/2").await?;
         assert_eq!(*kept.unwrap().value, [1, 9]);
-        let report = all[0]
-            .cluster()?
-            .convert_states(Account::NAME, LIMIT)
-            .await?;
+        let cluster = all[0].cluster()?;
+        let report = cluster.convert_states(Account::NAME, LIMIT).await?;
         assert_eq!((report.current, report.outdated), (3, 0));
-        assert_eq!(
-            call_all(&all[0], 0..3, || Request::Deposit(1)).await,
-            vec![Ok(6); 3]
-        );
+        let balances = call_all(&all[0], 0..3, || Request::Deposit(1)).await;
+        assert_eq!(balances, vec![Ok(6); 3]);
         Ok(())
     });
 }
@@ -311,10 +292,8 @@ fn conversion_moves_the_state_of_an_actor_that_is_passivated_meanwhile() {
         deploy(&world, 3, 1).await;
         account.send(Request::Sleep(SECOND / 2)).await?;
         account.stop().await?;
-        assert_eq!(
-            cluster.convert_states(Account::NAME, LIMIT).await?.current,
-            1
-        );
+        let report = cluster.convert_states(Account::NAME, LIMIT).await?;
+        assert_eq!(report.current, 1);
         Ok(())
     });
 }
@@ -339,33 +318,28 @@ impl ClusterActor for Sorted {
 fn conversion_of_only_the_order_is_stored_or_reported() {
     let test = short("sorted", 60).nodes(1).end_early();
     let settings = || ActorType::<Sorted>::new().checkpoints(Connection);
-    test.system(move |builder| builder.actors_with(settings()))
-        .run(async |world| {
-            let system = systems(&world).await.remove(0);
-            let database = world.shared_state::<Database>();
-            let state = vec![2, 1, 0, 0x92, 9, 7];
-            database.insert("a", (FencingToken(Revision(1)), 1), Some(state));
-            for (locked, outdated, last) in [("a", 1, 7), ("", 0, 9)] {
-                *database.locked.lock().unwrap() = locked;
-                let report = system
-                    .cluster()?
-                    .convert_states(Sorted::NAME, LIMIT * 3)
-                    .await?;
-                assert_eq!(
-                    (report.outdated, report.problems.len()),
-                    (outdated, outdated)
-                );
-                assert_eq!(database.rows()["a"].state.as_ref().unwrap()[5], last);
-            }
-            Ok(())
-        });
+    let test = test.system(move |builder| builder.actors_with(settings()));
+    test.run_first(async |world, system| {
+        let cluster = system.cluster()?;
+        let database = world.shared_state::<Database>();
+        let state = vec![2, 1, 0, 0x92, 9, 7];
+        database.insert("a", (FencingToken(Revision(1)), 1), Some(state));
+        for (locked, outdated, last) in [("a", 1, 7), ("", 0, 9)] {
+            *database.locked.lock().unwrap() = locked;
+            let report = cluster.convert_states(Sorted::NAME, LIMIT * 3).await?;
+            assert_eq!(report.outdated, outdated);
+            assert_eq!(report.problems.len(), outdated);
+            assert_eq!(database.rows()["a"].state.as_ref().unwrap()[5], last);
+        }
+        Ok(())
+    });
 }
 
 #[test]
 fn hung_saves_do_not_prolong_a_stop_for_each_queued_message() {
     let test = cluster("hung_backlog", 400, in_database).nodes(1);
-    test.seeds(0..1).end_early().run(async |world| {
-        let system = systems(&world).await.remove(0);
+    let test = test.seeds(0..1).end_early();
+    test.run_first(async |world, system| {
         *world.shared_state::<Database>().locked.lock().unwrap() = "a";
         let account = system.actor::<Account>("a")?;
         // The checkpoint fails during the stop, so the next instance saves after each message.

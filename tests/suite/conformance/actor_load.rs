@@ -16,8 +16,8 @@ use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 use super::actors::{count_incidents, is_reported, move_actor};
-use super::cluster_moves::{LIMIT, TENTH, shared, short, systems, this_node};
-use super::harness::{SECOND, SharedLog, assert_matches};
+use super::cluster_moves::{LIMIT, TENTH, TestExt as _, one_run, shared, systems, this_node};
+use super::harness::{SECOND, SharedLog, assert_contains, assert_matches};
 
 const STATE: &str = "steadfast-actors/clerks/a";
 const PACE: Duration = Duration::from_millis(20);
@@ -111,8 +111,7 @@ impl ClusterActor for Clerk {
 }
 
 fn clerks(name: &'static str, seconds: u32) -> Test {
-    let test = short(name, seconds).seeds(0..1).end_early();
-    let test = test.allow_site(std::any::type_name::<Clerk>());
+    let test = one_run(name, seconds).allow_site(std::any::type_name::<Clerk>());
     test.system(SystemBuilder::actors::<Clerk>)
 }
 
@@ -207,13 +206,8 @@ fn overloaded_actor_with_slow_handlers_keeps_replying() {
         let [clerk, ..] = every_route(&world).await?;
         for pace in [TENTH * 3, TENTH * 6] {
             // It could handle 40 of these calls.
-            let results = paced(
-                &world,
-                &clerk.within(SECOND),
-                (400, pace / 10),
-                Job::Work(pace),
-            )
-            .await;
+            let hurried = clerk.within(SECOND);
+            let results = paced(&world, &hurried, (400, pace / 10), Job::Work(pace)).await;
             let replied = results.iter().filter(|result| result.is_ok()).count();
             assert!(replied >= 35, "{replied} at {pace:?}");
             world.sleep(SECOND * 3).await;
@@ -299,8 +293,7 @@ fn queued_messages_survive_a_batch_of_panics_in_order() {
 /// Returns a test in which a failed clerk waits for 2 s.
 fn slow_restarts(name: &'static str) -> Test {
     let slow = || ActorType::<Clerk>::new().backoff(SECOND * 2, SECOND * 2);
-    let test = short(name, 40).seeds(0..1).end_early();
-    let test = test.allow_site(std::any::type_name::<Clerk>());
+    let test = one_run(name, 40).allow_site(std::any::type_name::<Clerk>());
     test.system(move |builder| builder.actors_with(slow()))
 }
 
@@ -332,8 +325,7 @@ fn drain_and_stop_handle_the_messages_behind_bad_ones() {
 
 #[test]
 fn waiting_call_does_not_keep_an_actor_restarting_that_never_reaches_it() {
-    clerks("doomed", 90).run(async |world| {
-        let system = systems(&world).await.remove(0);
+    clerks("doomed", 90).run_first(async |world, system| {
         let clerk = system.actor::<Clerk>("doomed")?.within(SECOND * 3_600);
         assert_matches!(clerk.call(QUICK).await, Err(ActorError::NotDelivered(_)));
         assert!(count_incidents(&world, "the clerk has failed") < 20);
@@ -362,8 +354,8 @@ fn drain_keeps_the_messages_of_an_actor_that_cannot_restart() {
 
 #[test]
 fn unchanged_checkpoint_writes_nothing_and_fails_in_a_stale_instance() {
-    clerks("unchanged", 20).seeds(0..4).run(async |world| {
-        let system = systems(&world).await.remove(0);
+    let test = clerks("unchanged", 20).seeds(0..4);
+    test.run_first(async |_, system| {
         let clerk = system.actor::<Clerk>("a")?;
         clerk.call(Job::Confirm).await?;
         let stored = system.store()?.get(STATE).await?;
@@ -401,8 +393,7 @@ fn checkpoint_after_a_cancelled_one_is_written_although_the_state_is_as_before()
 
 #[test]
 fn actor_that_cannot_start_on_some_nodes_runs_on_another_and_stays_there() {
-    clerks("unstartable", 60).run(async |world| {
-        let system = systems(&world).await.remove(0);
+    clerks("unstartable", 60).run_first(async |world, system| {
         *world.shared_state::<Broken>().0.lock().unwrap() = vec![1, 2];
         for number in 0..6 {
             let clerk = system.actor::<Clerk>(number.to_string())?;
@@ -416,10 +407,8 @@ fn actor_that_cannot_start_on_some_nodes_runs_on_another_and_stays_there() {
         world.sleep(SECOND * 20).await;
         let children = cluster.children();
         let here = ChildLocation::Node(NodeId(3));
-        assert!(
-            children.iter().all(|child| child.location == here),
-            "{children:?}"
-        );
+        let is_here = children.iter().all(|child| child.location == here);
+        assert!(is_here, "{children:?}");
         assert_eq!(count_incidents(&world, "printer"), failures);
         Ok(())
     });
@@ -427,8 +416,7 @@ fn actor_that_cannot_start_on_some_nodes_runs_on_another_and_stays_there() {
 
 #[test]
 fn actor_whose_start_fails_slowly_leaves_the_node_despite_queued_messages() {
-    clerks("slow_failure", 90).run(async |world| {
-        let system = systems(&world).await.remove(0);
+    clerks("slow_failure", 90).run_first(async |world, system| {
         *world.shared_state::<Broken>().0.lock().unwrap() = vec![1];
         let clerk = |number| system.actor::<Clerk>(format!("slow{number}")).unwrap();
         let clerks = Vec::from_iter((0..8).map(clerk));
@@ -469,38 +457,26 @@ fn actor_that_was_given_up_for_bad_messages_serves_others_although_they_continue
 
 #[test]
 fn error_of_a_call_names_the_reason_why_the_actor_has_no_instance() {
-    let test = short("causes", 40).seeds(0..1).end_early();
-    test.system(SystemBuilder::actors::<Clerk>)
-        .run(async |world| {
-            let system = systems(&world).await.remove(0);
-            let error = async |key: &str| {
-                let clerk = system.actor::<Clerk>(key).unwrap().within(SECOND);
-                clerk.call(QUICK).await.unwrap_err().to_string()
-            };
-            system.store()?.put(STATE, vec![2, 1, 0, 0xc3]).await?;
-            let undecodable = error("a").await;
-            assert!(
-                undecodable.contains("no node can decode its state"),
-                "{undecodable}"
-            );
-            let child = system
-                .cluster()?
-                .find_child(Clerk::NAME, "a", LIMIT)
-                .await?;
-            assert!(child.unwrap().problem.unwrap().contains("decode"));
+    let test = one_run("causes", 40).system(SystemBuilder::actors::<Clerk>);
+    test.run_first(async |world, system| {
+        let error = async |key: &str| {
+            let clerk = system.actor::<Clerk>(key).unwrap().within(SECOND);
+            clerk.call(QUICK).await.unwrap_err().to_string()
+        };
+        system.store()?.put(STATE, vec![2, 1, 0, 0xc3]).await?;
+        assert_contains(error("a").await, "no node can decode its state");
+        let cluster = system.cluster()?;
+        let child = cluster.find_child(Clerk::NAME, "a", LIMIT).await?;
+        assert!(child.unwrap().problem.unwrap().contains("decode"));
 
-            *world.shared_state::<Broken>().0.lock().unwrap() = vec![1, 2, 3];
-            let broken = error("b").await;
-            assert!(
-                broken.contains("cannot start: error: the printer"),
-                "{broken}"
-            );
+        *world.shared_state::<Broken>().0.lock().unwrap() = vec![1, 2, 3];
+        assert_contains(error("b").await, "cannot start: error: the printer");
 
-            let account = system.actor::<super::actors::Account>("a")?.within(SECOND);
-            let unknown = account.call(super::actors::READ).await;
-            assert_matches!(unknown, Err(ActorError::NotDelivered(Rejection::NoHost(_))));
-            Ok(())
-        });
+        let account = system.actor::<super::actors::Account>("a")?.within(SECOND);
+        let unknown = account.call(super::actors::READ).await;
+        assert_matches!(unknown, Err(ActorError::NotDelivered(Rejection::NoHost(_))));
+        Ok(())
+    });
 }
 
 #[test]
@@ -508,13 +484,11 @@ fn stuck_handler_full_mailbox_and_large_state_each_raise_one_warning() {
     clerks("warnings", 120).run(async |world| {
         let [local, clerk, _] = every_route(&world).await?;
         let system = world.system(NodeId(2)).await;
+        let count = |text| count_incidents(&world, text);
         for len in [100_000, 10_000, 1] {
             clerk.call(Job::Grow(len)).await?;
         }
-        assert_eq!(
-            count_incidents(&world, "the state of the actor clerks/a"),
-            1
-        );
+        assert_eq!(count("the state of the actor clerks/a"), 1);
 
         // A busy actor that makes progress is not stuck.
         for _ in 0..10 {
@@ -525,17 +499,12 @@ fn stuck_handler_full_mailbox_and_large_state_each_raise_one_warning() {
             clerk.send(QUICK).await?;
         }
         world.sleep(SECOND * 65).await;
-        assert_eq!(count_incidents(&world, "is stuck"), 1);
+        assert_eq!(count("is stuck"), 1);
         assert!(is_reported(&world, "the actor clerks/a is stuck"));
-        assert_eq!(
-            count_incidents(&world, "the mailbox of the actor clerks/a"),
-            1
-        );
+        assert_eq!(count("the mailbox of the actor clerks/a"), 1);
         let actors = system.status().await.actors;
-        assert_eq!(
-            (&*actors.stuck[0].name, actors.stuck[0].queued),
-            ("clerks/a", 1_024)
-        );
+        let stuck = &actors.stuck[0];
+        assert_eq!((&*stuck.name, stuck.queued), ("clerks/a", 1_024));
         let busiest = world.system(NodeId(1)).await.status().await.actors.busiest;
         assert!(busiest[0].name.contains("Clerk"), "{busiest:?}");
         clerk.call(QUICK).await?;
@@ -563,7 +532,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Spans {
 fn span_of_a_handler_is_connected_to_that_of_its_call() {
     let export = |_: &Span| format!("trace of n{}", this_node());
     let import = |_: &Span, text: &str| shared::<SharedLog<String>>().write(text.to_owned());
-    let test = short("spans", 20).seeds(0..1).end_early();
+    let test = one_run("spans", 20);
     let test = test.system(move |builder| builder.actors::<Clerk>().trace_context(export, import));
     test.run(async |world| {
         let [local, nearby, remote] = every_route(&world).await?;

@@ -11,8 +11,8 @@ use steadfast_sim::{Test, TestError, World};
 use super::actor_databases::Connection;
 use super::actor_replies::failure_of;
 use super::actors::is_reported;
-use super::cluster_moves::{CRASH, LIMIT, TENTH, TestExt as _, on_note, shared, short, systems};
-use super::harness::{SECOND, SharedLog};
+use super::cluster_moves::{CRASH, LIMIT, TENTH, TestExt as _, on_note, shared, short};
+use super::harness::{SECOND, SharedLog, assert_contains};
 
 const ALARMS: &str = "steadfast-cluster/alarms/";
 
@@ -34,11 +34,8 @@ enum Request {
 }
 
 fn ring(name: &str, seconds: u32) -> Request {
-    Request::Set(
-        name.into(),
-        SECOND * seconds,
-        Box::new(Request::Ring(name.into())),
-    )
+    let message = Box::new(Request::Ring(name.into()));
+    Request::Set(name.into(), SECOND * seconds, message)
 }
 
 impl Actor for Bell {
@@ -100,24 +97,24 @@ fn bells(name: &'static str, settings: fn() -> ActorType<Bell>) -> Test {
         .system(move |builder| builder.actors_with(settings()))
 }
 
+fn lone_bell(name: &'static str) -> Test {
+    bells(name, in_store).nodes(1)
+}
+
 async fn rung_within(world: &World, time: Duration) -> Vec<String> {
     world.sleep(time).await;
     world.shared_state::<SharedLog<String>>().take()
 }
 
 async fn count_alarms(system: &System) -> Result<usize, TestError> {
-    Ok(system
-        .store()?
-        .read(Read::new(KeyRange::prefix(ALARMS)))
-        .await?
-        .count)
+    let alarms = Read::new(KeyRange::prefix(ALARMS));
+    Ok(system.store()?.read(alarms).await?.count)
 }
 
 #[test]
 fn reminder_activates_its_actor_unless_it_is_replaced_cancelled_or_deleted() {
     for settings in [in_store, in_database] {
-        bells("reminders", settings).run(async |world| {
-            let system = &systems(&world).await[0];
+        bells("reminders", settings).run_first(async |world, system| {
             let bell = system.actor::<Bell>("a")?;
             for request in [
                 ring("deleted", 3),
@@ -139,7 +136,7 @@ fn reminder_activates_its_actor_unless_it_is_replaced_cancelled_or_deleted() {
                 assert_eq!(rung_within(&world, TENTH * 14).await, [name]);
             }
             assert_eq!(bell.call(Request::Read).await?, 3);
-            assert_eq!(count_alarms(system).await?, 0);
+            assert_eq!(count_alarms(&system).await?, 0);
             Ok(())
         });
     }
@@ -149,17 +146,11 @@ fn reminder_activates_its_actor_unless_it_is_replaced_cancelled_or_deleted() {
 fn backlog_fires_after_a_crash_of_all_nodes_and_its_actors_leave_early() {
     let crash = |node| on_note(1, CRASH, Target::Node(NodeId(node)), LIMIT);
     let test = bells("backlog", ActorType::new).faults(move |_| (1..=3).map(crash).collect());
-    test.run(async |world| {
-        let system = systems(&world).await.remove(0);
-        for key in 0..12 {
-            system
-                .actor::<Bell>(key.to_string())?
-                .call(ring("due", 8))
-                .await?;
-            system
-                .cluster()?
-                .stop_child(Bell::NAME, key.to_string(), LIMIT)
-                .await?;
+    test.run_first(async |world, system| {
+        let cluster = system.cluster()?;
+        for key in (0..12).map(|key| key.to_string()) {
+            system.actor::<Bell>(&key)?.call(ring("due", 8)).await?;
+            cluster.stop_child(Bell::NAME, key, LIMIT).await?;
         }
         world.note("fault");
         assert_eq!(rung_within(&world, LIMIT * 3).await, ["due"; 12]);
@@ -171,30 +162,25 @@ fn backlog_fires_after_a_crash_of_all_nodes_and_its_actors_leave_early() {
 
 #[test]
 fn failing_reminder_backs_off_and_blocks_nothing() {
-    bells("failing", || in_store().intensity(0, LIMIT))
-        .nodes(1)
-        .run(async |world| {
-            let bell = systems(&world).await[0].actor::<Bell>("a")?;
-            bell.call(ring("good", 2)).await?;
-            bell.call(Request::Set(
-                "bad".into(),
-                Duration::ZERO,
-                Box::new(Request::Panic),
-            ))
-            .await?;
-            // The attempts are 1, 2, 4 and 8 seconds apart.
-            let rung = rung_within(&world, SECOND * 13).await;
-            assert_eq!(rung, ["panic", "panic", "good", "panic", "panic"]);
-            assert_eq!(bell.call(Request::Cancel("bad".into())).await?, 1);
-            assert_eq!(rung_within(&world, LIMIT).await, [""; 0]);
-            Ok(())
-        });
+    let test = bells("failing", || in_store().intensity(0, LIMIT)).nodes(1);
+    test.run_first(async |world, system| {
+        let bell = system.actor::<Bell>("a")?;
+        bell.call(ring("good", 2)).await?;
+        let bad = Request::Set("bad".into(), Duration::ZERO, Box::new(Request::Panic));
+        bell.call(bad).await?;
+        // The attempts are 1, 2, 4 and 8 seconds apart.
+        let rung = rung_within(&world, SECOND * 13).await;
+        assert_eq!(rung, ["panic", "panic", "good", "panic", "panic"]);
+        assert_eq!(bell.call(Request::Cancel("bad".into())).await?, 1);
+        assert_eq!(rung_within(&world, LIMIT).await, [""; 0]);
+        Ok(())
+    });
 }
 
 #[test]
 fn reminder_does_not_overtake_a_timely_cancellation() {
-    bells("overtaking", in_store).nodes(1).run(async |world| {
-        let bell = systems(&world).await[0].actor::<Bell>("a")?;
+    lone_bell("overtaking").run_first(async |world, system| {
+        let bell = system.actor::<Bell>("a")?;
         for request in [
             ring("cancelled", 1),
             ring("due", 1),
@@ -213,10 +199,8 @@ fn reminder_does_not_overtake_a_timely_cancellation() {
 fn backoff_outlasts_a_start_hook_that_replaces_the_reminder() {
     let test = bells("stubborn", ActorType::new).nodes(1);
     test.run_systems(async |world, all| {
-        all[0]
-            .actor::<Bell>("stubborn")?
-            .call(Request::Read)
-            .await?;
+        let bell = all[0].actor::<Bell>("stubborn")?;
+        bell.call(Request::Read).await?;
         assert_eq!(rung_within(&world, SECOND * 5).await, ["panic"; 3]);
         Ok(())
     });
@@ -224,8 +208,7 @@ fn backoff_outlasts_a_start_hook_that_replaces_the_reminder() {
 
 #[test]
 fn start_hook_does_not_postpone_the_reminder_that_has_activated_it() {
-    let test = bells("eager", in_store).nodes(1);
-    test.run_systems(async |world, all| {
+    lone_bell("eager").run_systems(async |world, all| {
         all[0].actor::<Bell>("eager")?.call(Request::Read).await?;
         assert_eq!(rung_within(&world, SECOND * 6).await, ["start"]);
         Ok(())
@@ -234,33 +217,30 @@ fn start_hook_does_not_postpone_the_reminder_that_has_activated_it() {
 
 #[test]
 fn conversion_restores_a_missing_alarm_and_an_instance_removes_a_stale_one() {
-    bells("alarms", in_database).nodes(1).run(async |world| {
-        let system = &systems(&world).await[0];
+    let test = bells("alarms", in_database).nodes(1);
+    test.run_first(async |world, system| {
         system.actor::<Bell>("a")?.call(ring("due", 5)).await?;
-        system.store()?.delete(KeyRange::prefix(ALARMS)).await?;
-        system
-            .store()?
-            .put(format!("{ALARMS}bells/stale"), "")
-            .await?;
+        let store = system.store()?;
+        store.delete(KeyRange::prefix(ALARMS)).await?;
+        store.put(format!("{ALARMS}bells/stale"), "").await?;
         assert_eq!(rung_within(&world, LIMIT).await, [""; 0]);
         system.cluster()?.convert_states(Bell::NAME, LIMIT).await?;
         assert_eq!(rung_within(&world, SECOND).await, ["due"]);
-        assert_eq!(count_alarms(system).await?, 0);
+        assert_eq!(count_alarms(&system).await?, 0);
         Ok(())
     });
 }
 
 #[test]
 fn undecodable_reminder_is_kept_and_an_outdated_one_is_converted() {
-    bells("undecodable", in_store).nodes(1).run(async |world| {
-        let system = &systems(&world).await[0];
+    lone_bell("undecodable").run_first(async |world, system| {
         let (bell, store) = (system.actor::<Bell>("a")?, system.store()?);
         let cluster = system.cluster()?;
         let rename = async |from: &[u8], to: &[u8]| {
             cluster.stop_child(Bell::NAME, "a", LIMIT).await?;
             let entry = store.get("steadfast-actors/bells/a").await?.unwrap();
             let mut value = entry.value.to_vec();
-            let at = value.windows(4).position(|it| it == from).unwrap();
+            let at = value.windows(4).position(|bytes| bytes == from).unwrap();
             value[at..at + 4].copy_from_slice(to);
             Ok::<_, TestError>(store.put(entry.key, value).await?)
         };
@@ -281,8 +261,7 @@ fn undecodable_reminder_is_kept_and_an_outdated_one_is_converted() {
 
 #[test]
 fn reminder_that_cannot_be_stored_is_refused() {
-    bells("refused", in_store).nodes(1).run(async |world| {
-        let system = &systems(&world).await[0];
+    lone_bell("refused").run_first(async |_, system| {
         let named = |len| Request::Set("n".repeat(len), LIMIT, Box::new(Request::Read));
         let local = system.spawn(Bell::default).await?;
         let bell = system.actor::<Bell>("a")?;
@@ -290,7 +269,7 @@ fn reminder_that_cannot_be_stored_is_refused() {
         bell.call(named(65_505)).await?;
         for (actor, cause) in [(local, "use `send_after`"), (bell, "exceed 65536 bytes")] {
             let error = actor.call(named(0)).await.unwrap_err();
-            assert!(error.to_string().contains(cause), "{error}");
+            assert_contains(&error, cause);
         }
         Ok(())
     });

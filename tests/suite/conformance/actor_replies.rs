@@ -11,7 +11,7 @@ use steadfast_sim::Test;
 use steadfast_sim::fault::Target;
 
 use super::cluster_moves::{CRASH, LIMIT, TENTH, TestExt as _, short, systems, this_node};
-use super::harness::{SECOND, assert_matches};
+use super::harness::{SECOND, assert_contains, assert_matches};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Desk<const NAMED: bool = false> {
@@ -47,14 +47,12 @@ impl<const NAMED: bool> Actor for Desk<NAMED> {
     async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
         if context.key().is_empty() {
             for load in [1, 2] {
-                context
-                    .publish("groups", "desks", Metadata::new().with("load", load))
-                    .await?;
+                let metadata = Metadata::new().with("load", load);
+                context.publish("groups", "desks", metadata).await?;
             }
             let metadata = Metadata::new().with("node", i64::from(this_node()));
-            context
-                .publish("names", this_node().to_string(), metadata)
-                .await?;
+            let name = this_node().to_string();
+            context.publish("names", name, metadata).await?;
         }
         Ok(())
     }
@@ -79,9 +77,8 @@ impl<const NAMED: bool> Actor for Desk<NAMED> {
             Request::Unwatch(process) => context.unwatch(process),
             Request::Ignore(_) => {}
             Request::Forward(reply) => {
-                let desk = context
-                    .system()?
-                    .actor_named::<Desk>("names", this_node().to_string())?;
+                let name = this_node().to_string();
+                let desk = context.system()?.actor_named::<Desk>("names", name)?;
                 desk.send(Request::Identify(reply)).await?;
             }
             Request::Sleep => context.sleep(SECOND).await,
@@ -113,22 +110,18 @@ fn desks(name: &'static str) -> Test {
 }
 
 pub(super) fn failure_of(test: impl FnOnce()) -> String {
-    *catch_unwind(AssertUnwindSafe(test))
-        .unwrap_err()
-        .downcast()
-        .unwrap()
+    let panic = catch_unwind(AssertUnwindSafe(test)).unwrap_err();
+    *panic.downcast().unwrap()
 }
 
 /// Checks each way in which the deferred replies of one actor end, through all its addresses.
 async fn check_deferred<const NAMED: bool>(system: &System, addresses: Vec<ActorRef<Desk<NAMED>>>) {
     let failed = |cause| Err(ActorError::Failed(cause));
+    let exited = ReceiverError::Exited("requested".into());
     for (event, expected) in [
         (Some(Request::Release("done".into())), Ok("done".into())),
         (Some(Request::Forget), failed(ReceiverError::NoReply)),
-        (
-            Some(Request::Fail),
-            failed(ReceiverError::Exited("requested".into())),
-        ),
+        (Some(Request::Fail), failed(exited)),
         (None, failed(ReceiverError::Stopped)),
     ] {
         let end = async {
@@ -169,11 +162,8 @@ fn typed_reply_is_withheld_if_its_checkpoint_fails() {
     desks("withheld").run(async |world| {
         for (len, system) in (1..).zip(systems(&world).await) {
             let desk = system.actor::<Desk>("a")?;
-            let error = desk
-                .ask(|reply| Request::Grow(140_000, reply))
-                .await
-                .unwrap_err();
-            assert!(error.to_string().contains("but the limit is"), "{error}");
+            let grown = desk.ask(|reply| Request::Grow(140_000, reply)).await;
+            assert_contains(grown.unwrap_err(), "but the limit is");
             assert_eq!(desk.ask(|reply| Request::Grow(1, reply)).await?, len);
         }
         Ok(())
@@ -200,22 +190,15 @@ fn name_follows_a_restart_but_an_entry_does_not() {
         assert_eq!(by_entry.ask(Request::Identify).await?, first);
 
         let members = all[1].registry()?.members("groups", "desks")?;
-        assert_eq!(
-            Vec::from_iter(members.iter().map(|it| &it.metadata)),
-            [&Metadata::new().with("load", 2)]
-        );
+        let metadata = Vec::from_iter(members.iter().map(|member| &member.metadata));
+        assert_eq!(metadata, [&Metadata::new().with("load", 2)]);
 
         let plain = all[0].cluster()?.address("names", "2");
-        let sent = plain.send(LIMIT, Request::Forget).await;
-        assert_matches!(
-            sent,
-            Err(ActorError::NotDelivered(Rejection::UnknownType(_)))
-        );
+        let error = plain.send(LIMIT, Request::Forget).await.unwrap_err();
+        assert_matches!(error, ActorError::NotDelivered(Rejection::UnknownType(_)));
 
-        assert_matches!(
-            by_entry.call(Request::Fail).await,
-            Err(ActorError::Failed(_))
-        );
+        let failed = by_entry.call(Request::Fail).await;
+        assert_matches!(failed, Err(ActorError::Failed(_)));
         world.sleep(SECOND).await;
         assert_ne!(by_name.ask(Request::Identify).await?, first);
         let stale = by_entry.ask(Request::Identify).await;
@@ -246,10 +229,8 @@ fn watch_reports_an_exit_or_a_lost_node_unless_it_is_cancelled() {
         let watch = Request::Watch(crashing.ask(Request::Identify).await?);
         assert_eq!(join(wait_after(watch), events).await.0?, "Unreachable");
         let watched_at = world.time();
-        assert_eq!(
-            wait_after(Request::Watch(process)).await?,
-            "Exited(NoProcess)"
-        );
+        let down = wait_after(Request::Watch(process)).await?;
+        assert_eq!(down, "Exited(NoProcess)");
         assert!(world.time() >= watched_at + TENTH);
         Ok(())
     });
@@ -257,21 +238,14 @@ fn watch_reports_an_exit_or_a_lost_node_unless_it_is_cancelled() {
 
 #[test]
 fn exit_does_not_overtake_accepted_messages() {
-    desks("watch_order").nodes(1).run(async |world| {
-        let system = &systems(&world).await[0];
-        let (watcher, worker) = (
-            system.actor::<Desk>("a")?,
-            system.spawn(<Desk>::default).await?,
-        );
-        watcher
-            .call(Request::Watch(worker.ask(Request::Identify).await?))
-            .await?;
+    desks("watch_order").nodes(1).run_first(async |_, system| {
+        let watcher = system.actor::<Desk>("a")?;
+        let worker = system.spawn(<Desk>::default).await?;
+        let process = worker.ask(Request::Identify).await?;
+        watcher.call(Request::Watch(process)).await?;
         let work = async {
-            for request in [
-                Request::Sleep,
-                Request::Sleep,
-                Request::Release("result".into()),
-            ] {
+            let release = Request::Release("result".into());
+            for request in [Request::Sleep, Request::Sleep, release] {
                 watcher.send(request).await.unwrap();
             }
             worker.stop().await.unwrap();
@@ -283,46 +257,31 @@ fn exit_does_not_overtake_accepted_messages() {
 
 #[test]
 fn reply_that_could_bypass_a_checkpoint_fails_the_call() {
-    desks("forwarded").nodes(1).run(async |world| {
-        let system = &systems(&world).await[0];
+    desks("forwarded").nodes(1).run_first(async |_, system| {
         system.spawn(<Desk>::default).await?;
         let reply = system.actor::<Desk>("a")?.ask(Request::Forward).await;
-        assert_matches!(
-            reply,
-            Err(ActorError::Failed(ReceiverError::InvalidResult(_)))
-        );
+        let error = reply.unwrap_err();
+        assert_matches!(error, ActorError::Failed(ReceiverError::InvalidResult(_)));
         Ok(())
     });
 }
 
 #[test]
 fn rebalancing_fails_no_deferred_reply() {
-    desks("rebalanced").run(async |world| {
-        let system = &systems(&world).await[0];
-        system.cluster()?.drain(NodeId(2), LIMIT).await?;
+    desks("rebalanced").run_first(async |world, system| {
+        let cluster = system.cluster()?;
+        cluster.drain(NodeId(2), LIMIT).await?;
         let desks =
             Vec::from_iter((0..9).map(|key| system.actor::<Desk>(key.to_string()).unwrap()));
         let release = async {
             world.sleep(SECOND).await;
-            system
-                .cluster()
-                .unwrap()
-                .undrain(NodeId(2), LIMIT)
-                .await
-                .unwrap();
+            cluster.undrain(NodeId(2), LIMIT).await.unwrap();
             world.sleep(LIMIT).await;
-            join_all(
-                desks
-                    .iter()
-                    .map(|it| it.send(Request::Release("done".into()))),
-            )
-            .await
+            let done = || Request::Release("done".into());
+            join_all(desks.iter().map(|desk| desk.send(done()))).await
         };
-        let (replies, _) = join(
-            join_all(desks.iter().map(|it| it.ask(Request::Wait))),
-            release,
-        )
-        .await;
+        let waits = join_all(desks.iter().map(|desk| desk.ask(Request::Wait)));
+        let (replies, _) = join(waits, release).await;
         assert_eq!(replies, vec![Ok("done".into()); 9]);
         Ok(())
     });
@@ -334,10 +293,7 @@ fn ignored_caller_fails_the_test_of_an_actor() {
         0 => Request::Ignore(reply),
         _ => Request::Grow(1, reply),
     };
-    let report = failure_of(|| {
-        short("ignored", 20)
-            .nodes(1)
-            .run_actor_asking::<Desk, _>(request);
-    });
+    let test = short("ignored", 20).nodes(1);
+    let report = failure_of(|| test.run_actor_asking::<Desk, _>(request));
     assert!(report.contains("dropped its `ReplyTo`"), "{report}");
 }

@@ -8,14 +8,14 @@ use steadfast::actor::{Actor, ActorContext, ActorError, ActorResult, ClusterActo
 use steadfast::cluster::{Child, ChildError, ChildType};
 use steadfast::process::ExitReason;
 use steadfast::runtime::NodeId;
-use steadfast::store::{Operation, Transaction};
+use steadfast::store::{LeaseId, Operation, Store, Transaction};
 use steadfast::{System, SystemBuilder};
 use steadfast_sim::fault::{ExtendedFault, Target};
 use steadfast_sim::{Test, TestError, World};
 
 use super::actors::is_reported;
 use super::cluster_moves::{LIMIT, TestExt as _, on_note, shared, short, systems};
-use super::harness::{SECOND, assert_matches};
+use super::harness::{SECOND, assert_contains, assert_matches};
 
 /// Returns the release with which a node starts.
 pub(super) fn release() -> u32 {
@@ -25,12 +25,8 @@ pub(super) fn release() -> u32 {
 /// Prepares the calls of [`deploy`] for these nodes.
 pub(super) fn with_deployments(test: Test, nodes: &'static [u32]) -> Test {
     let restart = |(count, node): (u32, &u32)| {
-        on_note(
-            count,
-            ExtendedFault::Stop.into(),
-            Target::Node(NodeId(*node)),
-            SECOND * 2,
-        )
+        let target = Target::Node(NodeId(*node));
+        on_note(count, ExtendedFault::Stop.into(), target, SECOND * 2)
     };
     test.end_early()
         .faults(move |_| (1..).zip(nodes).map(restart).collect())
@@ -112,6 +108,11 @@ fn releases(name: &'static str) -> Test {
     })
 }
 
+fn one_node_with<A: ClusterActor>(name: &'static str, seconds: u32) -> Test {
+    let test = short(name, seconds).nodes(1);
+    test.system(SystemBuilder::actors::<A>)
+}
+
 async fn call<A>(all: &[System], new: Option<&Value>) -> Result<Value, ActorError>
 where
     A: ClusterActor<Message = Option<String>, Reply = String>,
@@ -119,6 +120,15 @@ where
     let customer = all[0].actor::<A>("ann").unwrap().within(SECOND);
     let reply = customer.call(new.map(Value::to_string)).await?;
     Ok(reply.parse().unwrap())
+}
+
+/// Stores the record of a host that does not run, and returns its lease.
+async fn announce_host(store: &Store, record: Vec<u8>) -> Result<LeaseId, TestError> {
+    let lease = store.grant(LIMIT).await?.lease;
+    let host = format!("steadfast-cluster/hosts/{:016x}", lease.0);
+    let put = Operation::put_leased(host, record, lease);
+    store.transact(Transaction::of([put])).await?;
+    Ok(lease)
 }
 
 fn first_state() -> Value {
@@ -130,17 +140,13 @@ fn new_field_is_stored_only_after_a_message_and_then_refused_by_the_earlier_rele
     releases("rollback").run(async |world| {
         call::<First>(&systems(&world).await, Some(&first_state())).await?;
         deploy(&world, 1, 1).await;
-        assert_eq!(
-            call::<First>(&deploy(&world, 1, 0).await, None).await?,
-            first_state()
-        );
+        let all = deploy(&world, 1, 0).await;
+        assert_eq!(call::<First>(&all, None).await?, first_state());
         let extended = call::<Extended>(&deploy(&world, 1, 1).await, None).await?;
         assert_eq!(extended, json!({ "credit": 1_000, "debt": 7, "starts": 1 }));
         let all = deploy(&world, 1, 0).await;
-        assert_matches!(
-            call::<First>(&all, None).await,
-            Err(ActorError::NotDelivered(_))
-        );
+        let refused = call::<First>(&all, None).await;
+        assert_matches!(refused, Err(ActorError::NotDelivered(_)));
         assert!(is_reported(&world, "field \"starts\" would be dropped"));
         let report = all[0].cluster()?.convert_states(First::NAME, LIMIT).await?;
         assert_eq!((report.unreadable, &*report.problems[0].0), (1, "ann"));
@@ -162,9 +168,8 @@ fn state_of_another_version_is_migrated_or_refused() {
         assert_eq!(cluster.check_states(First::NAME, LIMIT).await?.outdated, 1);
         assert_eq!(cluster.convert_states(First::NAME, LIMIT).await?.current, 1);
         call::<Merged>(&all, Some(&json!({ "balance": 1 }))).await?;
-        call::<First>(&deploy(&world, 1, 0).await, None)
-            .await
-            .unwrap_err();
+        let all = deploy(&world, 1, 0).await;
+        call::<First>(&all, None).await.unwrap_err();
         assert!(is_reported(&world, "from state version 2 to 1"));
         Ok(())
     });
@@ -175,39 +180,22 @@ fn version_1_is_written_while_an_old_host_runs_and_is_converted_afterwards() {
     releases("old_host").run_systems(async |world, all| {
         let store = all[0].store()?;
         let cluster = all[0].cluster()?;
-        let lease = store.grant(LIMIT).await?.lease;
-        let host = format!("steadfast-cluster/hosts/{:016x}", lease.0);
-        store
-            .transact(Transaction::of([Operation::put_leased(
-                host,
-                vec![1, 9, 0],
-                lease,
-            )]))
-            .await?;
+        let lease = announce_host(store, vec![1, 9, 0]).await?;
         call::<First>(&all, Some(&first_state())).await?;
         let stored = store.get(KEY).await?.unwrap().value;
         assert_eq!(*stored, [1, 0xe8, 7, 7]);
-        assert_matches!(
-            cluster.convert_states(First::NAME, LIMIT).await,
-            Err(ChildError::States(_))
-        );
+        let convert = || cluster.convert_states(First::NAME, LIMIT);
+        assert_matches!(convert().await, Err(ChildError::States(_)));
         store.revoke(lease).await?;
         for number in 0..150 {
             store.put(format!("{KEY}{number}"), &stored).await?;
         }
-        assert_eq!(
-            cluster.check_states(First::NAME, LIMIT).await?.outdated,
-            151
-        );
-        assert_eq!(
-            cluster.convert_states(First::NAME, LIMIT).await?.current,
-            151
-        );
+        let report = cluster.check_states(First::NAME, LIMIT).await?;
+        assert_eq!(report.outdated, 151);
+        assert_eq!(convert().await?.current, 151);
         assert_eq!(cluster.children().len(), 1);
-        assert_eq!(
-            call::<Extended>(&deploy(&world, 1, 1).await, None).await?["debt"],
-            7
-        );
+        let all = deploy(&world, 1, 1).await;
+        assert_eq!(call::<Extended>(&all, None).await?["debt"], 7);
         Ok(())
     });
 }
@@ -216,15 +204,10 @@ customer!(WriteOnly { #[serde(rename(serialize = "b"), skip_serializing_if = "Op
 
 #[test]
 fn checkpoint_that_could_not_be_loaded_fails_and_keeps_the_last_state() {
-    let test = short("unloadable", 10)
-        .nodes(1)
-        .system(SystemBuilder::actors::<WriteOnly>);
-    test.run_systems(async |_, all| {
+    one_node_with::<WriteOnly>("unloadable", 10).run_systems(async |_, all| {
         call::<WriteOnly>(&all, Some(&json!({}))).await?;
-        let error = call::<WriteOnly>(&all, Some(&json!({ "a": 1 })))
-            .await
-            .unwrap_err();
-        assert!(error.to_string().contains("could not be loaded"), "{error}");
+        let refused = call::<WriteOnly>(&all, Some(&json!({ "a": 1 }))).await;
+        assert_contains(refused.unwrap_err(), "could not be loaded");
         assert_eq!(call::<WriteOnly>(&all, None).await?, json!({}));
         Ok(())
     });
@@ -280,10 +263,7 @@ customer!(Staged { stage: Stage, is_saved_at_stop: bool } hooks {
 
 #[test]
 fn conversion_in_start_is_stored_only_on_request_unlike_other_changes() {
-    let test = short("converted", 20)
-        .nodes(1)
-        .system(SystemBuilder::actors::<Staged>);
-    test.run_systems(async |world, all| {
+    one_node_with::<Staged>("converted", 20).run_systems(async |world, all| {
         for (stage, is_saved_at_stop, is_stored) in [
             (json!({ "V1": 1 }), false, false),
             (json!({ "V1": 1 }), true, true),
@@ -369,21 +349,17 @@ impl<const IS_RANDOM: bool> ClusterActor for Disk<IS_RANDOM> {
 }
 
 fn disks<const IS_RANDOM: bool>(name: &'static str) -> Test {
-    let test = short(name, 20).nodes(1).end_early();
-    test.system(SystemBuilder::actors::<Disk<IS_RANDOM>>)
+    one_node_with::<Disk<IS_RANDOM>>(name, 20).end_early()
 }
 
 async fn restart(system: &System) -> Result<(), TestError> {
-    Ok(system
-        .cluster()?
-        .restart_child("customers", "ann", LIMIT)
-        .await?)
+    let cluster = system.cluster()?;
+    Ok(cluster.restart_child("customers", "ann", LIMIT).await?)
 }
 
 #[test]
 fn each_checkpoint_of_a_state_with_a_rounded_readable_form_loads_exactly() {
-    disks::<false>("rounded").run(async |world| {
-        let system = systems(&world).await.remove(0);
+    disks::<false>("rounded").run_first(async |_, system| {
         let disk = system.actor::<Disk<false>>("ann")?;
         for bytes in [1_234_567, 1, 1] {
             let before = system.store()?.get(KEY).await?;
@@ -400,13 +376,10 @@ fn each_checkpoint_of_a_state_with_a_rounded_readable_form_loads_exactly() {
 
 #[test]
 fn compact_form_is_avoided_while_one_host_cannot_read_it() {
-    disks::<false>("compact").run(async |world| {
-        let system = systems(&world).await.remove(0);
+    disks::<false>("compact").run_first(async |world, system| {
         let store = system.store()?;
-        let lease = store.grant(LIMIT).await?.lease;
-        let host = format!("steadfast-cluster/hosts/{:016x}", lease.0);
-        let of_release_4 = Operation::put_leased(host, vec![1, 9, 0, 0, 0, 1, 0], lease);
-        store.transact(Transaction::of([of_release_4])).await?;
+        let of_release_4 = vec![1, 9, 0, 0, 0, 1, 0];
+        let lease = announce_host(store, of_release_4).await?;
         system.actor::<Disk<false>>("ann")?.call(Some(1)).await?;
         assert_eq!(store.get(KEY).await?.unwrap().value[0], 2);
         store.revoke(lease).await?;
@@ -419,8 +392,7 @@ fn compact_form_is_avoided_while_one_host_cannot_read_it() {
 
 #[test]
 fn value_that_decoding_has_converted_is_stored_by_a_checkpoint_or_a_conversion() {
-    disks::<false>("decoded").run(async |world| {
-        let system = systems(&world).await.remove(0);
+    disks::<false>("decoded").run_first(async |_, system| {
         let (store, cluster) = (system.store()?, system.cluster()?);
         let with_null = b"\x02\x01\x00\x82\xa2id\xc0\xa4used\x00".to_vec();
         let inactive = format!("{KEY}e");
@@ -439,8 +411,7 @@ fn value_that_decoding_has_converted_is_stored_by_a_checkpoint_or_a_conversion()
 
 #[test]
 fn deleted_actor_stays_deleted_until_its_state_changes() {
-    disks::<false>("deleted").run(async |world| {
-        let system = systems(&world).await.remove(0);
+    disks::<false>("deleted").run_first(async |world, system| {
         let disk = system.actor::<Disk<false>>("ann")?;
         disk.call(Some(1)).await?;
         disk.call(None).await?;
@@ -461,8 +432,7 @@ fn deleted_actor_stays_deleted_until_its_state_changes() {
 
 #[test]
 fn default_state_that_differs_each_time_is_stored_by_a_checkpoint_after_a_deletion() {
-    disks::<true>("random_default").run(async |world| {
-        let system = systems(&world).await.remove(0);
+    disks::<true>("random_default").run_first(async |_, system| {
         let disk = system.actor::<Disk<true>>("ann")?;
         disk.call(None).await?;
         let acknowledged = disk.call(Some(0)).await?;

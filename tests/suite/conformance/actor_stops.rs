@@ -90,13 +90,10 @@ impl Actor for Worker {
             }
             Job::After(delay, job) => drop(context.send_after(delay, *job)?),
             Job::AtStop(job) => self.at_stop.push(*job),
-            Job::PayLocal => drop(
-                shared::<LocalAccount>()
-                    .get()
-                    .unwrap()
-                    .call(Request::Add(1))
-                    .await?,
-            ),
+            Job::PayLocal => {
+                let account = shared::<LocalAccount>();
+                account.get().unwrap().call(Request::Add(1)).await?;
+            }
             Job::PayCluster => pay_cluster(context).await?,
             Job::FailChild(text) => {
                 context.spawn_child(ProcessSpec::new("child"), async |_| Err::<(), _>(text))?;
@@ -131,11 +128,8 @@ impl ClusterActor for Worker {
 }
 
 async fn pay_cluster(context: &Context) -> ActorResult {
-    context
-        .system()?
-        .actor::<Account>("a")?
-        .call(Request::Add(1))
-        .await?;
+    let account = context.system()?.actor::<Account>("a")?;
+    account.call(Request::Add(1)).await?;
     Ok(())
 }
 
@@ -173,11 +167,8 @@ fn failures_of_children_during_the_stop_hook_are_reported() {
     nodes("failed_children", 1).run(async |world| {
         let (_, worker) = on_first_node(&world).await?;
         let texts = ["first upload", "second upload"];
-        send_all(
-            &worker,
-            texts.map(|text| at_stop(Job::FailChild(text.into()))),
-        )
-        .await;
+        let jobs = texts.map(|text| at_stop(Job::FailChild(text.into())));
+        send_all(&worker, jobs).await;
         worker.stop().await?;
         world.sleep(SECOND).await;
         assert_eq!(texts.map(|text| is_reported(&world, text)), [true; 2]);
@@ -192,11 +183,8 @@ fn busy_actor_sees_its_timers_and_signals_promptly() {
         all[0].supervisor()?.start_child(spec).await?;
         let timer = Job::After(SECOND, Box::new(Job::FailChild("the feed".into())));
         send_all(&worker, [timer, Job::Chain(600)]).await;
-        assert!(
-            world
-                .until(SECOND * 2, || is_reported(&world, "the feed"))
-                .await
-        );
+        let has_failed = || is_reported(&world, "the feed");
+        assert!(world.until(SECOND * 2, has_failed).await);
         worker.call(Job::Tick).await?;
         assert_eq!(world.within(SECOND, all[0].stop()).await, Some(true));
         Ok(())
@@ -228,15 +216,8 @@ fn cluster_and_spawned_actors_can_use_an_earlier_spawned_actor_while_they_stop()
         world.shared_state::<LocalAccount>().set(account).unwrap();
         let spawned = all[0].spawn(Worker::default).await?;
         for (worker, seconds) in [(in_cluster, 1), (spawned, 9)] {
-            send_all(
-                &worker,
-                [
-                    Job::Sleep(SECOND * seconds),
-                    Job::PayLocal,
-                    at_stop(Job::PayLocal),
-                ],
-            )
-            .await;
+            let sleep = Job::Sleep(SECOND * seconds);
+            send_all(&worker, [sleep, Job::PayLocal, at_stop(Job::PayLocal)]).await;
         }
         // A second call must keep the order too.
         assert_eq!(join_all([all[0].stop(), all[0].stop()]).await, [true; 2]);
@@ -253,10 +234,8 @@ fn every_kind_of_process_can_use_a_cluster_actor_while_all_nodes_stop() {
             context.exit_requested().await;
             pay_cluster(&context).await
         };
-        all[1]
-            .supervisor()?
-            .start_child(ChildSpec::worker("flush", flush).trap_exit(true))
-            .await?;
+        let flush = ChildSpec::worker("flush", flush).trap_exit(true);
+        all[1].supervisor()?.start_child(flush).await?;
         for worker in [in_cluster, all[2].spawn(Worker::default).await?] {
             send_all(&worker, [Job::Sleep(SECOND * 8), at_stop(Job::PayCluster)]).await;
         }
@@ -294,11 +273,8 @@ fn stop_fails_if_any_kind_of_actor_loses_work() {
             at_stop(Job::FailChild("the upload".into())),
         ];
         all[0].actor::<Account>("a")?.call(Request::Add(5)).await?;
-        send_all(
-            &workers[case % 3],
-            [Job::Sleep(TENTH), jobs[case / 3].clone()],
-        )
-        .await;
+        let job = jobs[case / 3].clone();
+        send_all(&workers[case % 3], [Job::Sleep(TENTH), job]).await;
         assert_eq!(world.within(SECOND * 13, all[0].stop()).await, Some(false));
         assert!(hooks(&world).contains(&"stop 5".to_owned()));
         assert!(!world.incidents().is_empty());
@@ -407,11 +383,9 @@ fn drain_fails_until_an_undrain_if_a_handler_fails_or_the_node_crashes() {
 #[test]
 fn supervised_actor_with_a_sender_and_linked_actor_stop_without_a_loss() {
     nodes("final_requests", 1).run_systems(async |world, all| {
-        all[0]
-            .spawn(Worker::default)
-            .await?
-            .call(Job::LinkToApplication)
-            .await?;
+        let linked = all[0].spawn(Worker::default).await?;
+        linked.call(Job::LinkToApplication).await?;
+        drop(linked);
         let (spec, worker) = child_spec("worker", Worker::default);
         all[0].supervisor()?.start_child(spec).await?;
         let mut sent = 0;

@@ -3,7 +3,6 @@
 use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
-use std::panic::catch_unwind;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -19,8 +18,11 @@ use steadfast::{System, SystemBuilder};
 use steadfast_sim::fault::{ExtendedFault, Target};
 use steadfast_sim::{Test, TestError, World};
 
-use super::cluster_moves::{CRASH, LIMIT, TENTH, TestExt as _, on_note, shared, short, this_node};
-use super::harness::{SECOND, SharedLog, assert_matches, has_incident};
+use super::actor_replies::failure_of;
+use super::cluster_moves::{
+    CRASH, LIMIT, TENTH, TestExt as _, on_note, one_run, shared, short, this_node,
+};
+use super::harness::{SECOND, SharedLog, assert_contains, assert_matches, has_incident};
 
 /// Replies with its balance, and logs its hooks.
 #[derive(Default, Serialize, Deserialize)]
@@ -142,10 +144,9 @@ pub(super) async fn move_actor<A: ClusterActor>(
 }
 
 pub(super) fn count_incidents(world: &World, text: &str) -> usize {
-    let incidents = world.incidents().into_iter();
-    incidents
-        .filter(|incident| incident.what.contains(text))
-        .count()
+    let mut incidents = world.incidents();
+    incidents.retain(|incident| incident.what.contains(text));
+    incidents.len()
 }
 
 pub(super) fn is_reported(world: &World, text: &str) -> bool {
@@ -172,7 +173,7 @@ fn errors_of_a_handler_reach_the_caller_with_their_causes() {
         ] {
             let error = account.call(request).await.unwrap_err();
             assert_matches!(error, ActorError::Failed(ReceiverError::Exited(_)));
-            assert!(error.to_string().contains(text), "{error}");
+            assert_contains(&error, text);
             world.sleep(SECOND).await;
             assert!(has_incident(&system, text).await);
         }
@@ -397,13 +398,8 @@ fn actors_that_message_each_other_or_themselves_during_a_stop_keep_their_states(
         }
         assert!(all[0].stop().await);
         world.sleep(SECOND).await;
-        for (key, balance) in [
-            ("a", 100),
-            ("b", 100),
-            ("c", 100),
-            ("d", 90),
-            ("inactive", 10),
-        ] {
+        let keys = ["a", "b", "c", "d", "inactive"];
+        for (key, balance) in keys.into_iter().zip([100, 100, 100, 90, 10]) {
             assert_eq!(account(key)?.call(READ).await?, balance, "account {key}");
         }
         Ok(())
@@ -418,13 +414,11 @@ fn actor_with_checkpoints_is_linearizable_under_faults() {
 
 #[test]
 fn actor_without_checkpoints_fails_the_linearizability_check() {
-    let run = || {
-        // The witness of this seed is quick to minimize.
-        let test = steadfast_sim::test("without_checkpoints").seeds(2..3);
-        test.shrink(Duration::ZERO)
-            .run_actor::<Account>(Request::Add);
-    };
-    let report = catch_unwind(run).unwrap_err().downcast::<String>().unwrap();
+    // The witness of this seed is quick to minimize.
+    let test = steadfast_sim::test("without_checkpoints")
+        .seeds(2..3)
+        .shrink(Duration::ZERO);
+    let report = failure_of(|| test.run_actor::<Account>(Request::Add));
     assert!(report.contains("clients: linearizable"), "{report}");
 }
 
@@ -476,11 +470,8 @@ fn long_queue_is_linearizable_under_faults() {
 
 #[test]
 fn repeated_item_of_a_long_queue_fails_the_linearizability_check() {
-    let run = || {
-        let test = steadfast_sim::this_test().seeds(3..10).jobs(1);
-        run_queue(test.shrink(Duration::ZERO), false);
-    };
-    let report = catch_unwind(run).unwrap_err().downcast::<String>().unwrap();
+    let test = steadfast_sim::this_test().seeds(3..10).jobs(1);
+    let report = failure_of(|| run_queue(test.shrink(Duration::ZERO), false));
     assert!(report.contains("clients: linearizable"), "{report}");
 }
 
@@ -536,14 +527,10 @@ fn rebalancing_leaves_an_actor_whose_state_is_too_large_to_store() {
 
 #[test]
 fn actor_can_delete_its_state_after_final_saves_have_used_up_the_reserve() {
-    let test = short("used_reserve", 60)
-        .nodes(1)
-        .seeds(0..1)
-        .end_early()
-        .system(|builder| {
-            let builder = builder.nodes([1]).actors::<Buffer>();
-            builder.configure(|config| config.quota_bytes = Some(1 << 10))
-        });
+    let test = one_run("used_reserve", 60).nodes(1).system(|builder| {
+        let builder = builder.nodes([1]).actors::<Buffer>();
+        builder.configure(|config| config.quota_bytes = Some(1 << 10))
+    });
     test.run_systems(async |world, all| {
         let buffer = |number: usize| all[0].actor::<Buffer>(format!("{number:03}"));
         let lens = [[130_500; 32], [10; 32]].concat();
@@ -563,24 +550,20 @@ fn actor_can_delete_its_state_after_final_saves_have_used_up_the_reserve() {
 #[test]
 fn failover_of_more_actors_than_the_store_admits_requests_fails_none() {
     const COUNT: usize = 1_200;
-    let test = short("large_failover", 60)
-        .seeds(0..1)
-        .end_early()
-        .fault_on_note(CRASH, Target::Node(NodeId(3)), SECOND * 30);
-    test.system(|builder| builder.actors_with(ActorType::<Account>::new().rebalance(0)))
-        .run_systems(async |world, all| {
-            let cluster = all[0].cluster()?;
-            cluster.drain(NodeId(1), LIMIT).await?;
-            cluster.drain(NodeId(2), LIMIT).await?;
-            call_all(&all[2], 0..COUNT, || Request::Deposit(1)).await;
-            cluster.undrain(NodeId(1), LIMIT).await?;
-            world.note("fault");
-            world.sleep(SECOND * 15).await;
-            assert_eq!(
-                call_all(&all[0], 0..COUNT, || READ).await,
-                vec![Ok(1); COUNT]
-            );
-            assert!(!is_reported(&world, "requests in flight"));
-            Ok(())
-        });
+    let test = one_run("large_failover", 60)
+        .fault_on_note(CRASH, Target::Node(NodeId(3)), SECOND * 30)
+        .system(|builder| builder.actors_with(ActorType::<Account>::new().rebalance(0)));
+    test.run_systems(async |world, all| {
+        let cluster = all[0].cluster()?;
+        cluster.drain(NodeId(1), LIMIT).await?;
+        cluster.drain(NodeId(2), LIMIT).await?;
+        call_all(&all[2], 0..COUNT, || Request::Deposit(1)).await;
+        cluster.undrain(NodeId(1), LIMIT).await?;
+        world.note("fault");
+        world.sleep(SECOND * 15).await;
+        let balances = call_all(&all[0], 0..COUNT, || READ).await;
+        assert_eq!(balances, vec![Ok(1); COUNT]);
+        assert!(!is_reported(&world, "requests in flight"));
+        Ok(())
+    });
 }

@@ -16,7 +16,7 @@ use steadfast::{Context, System, SystemBuilder, SystemConfig};
 use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Start, Target, Trigger};
 use steadfast_sim::{SimRuntime, Test, TestError, World, test};
 
-use super::harness::{SECOND, SharedLog, assert_matches, has_incident};
+use super::harness::{SECOND, SharedLog, assert_contains, assert_matches, has_incident};
 
 pub(super) const LIMIT: Duration = Duration::from_secs(10);
 pub(super) const TENTH: Duration = Duration::from_millis(100);
@@ -83,6 +83,11 @@ pub(super) fn short(name: &'static str, seconds: u32) -> Test {
     test.duration(SECOND * seconds)
 }
 
+/// Returns a test of one seed, which ends with its body.
+pub(super) fn one_run(name: &'static str, seconds: u32) -> Test {
+    short(name, seconds).seeds(0..1).end_early()
+}
+
 pub(super) fn with_system(name: &'static str, seconds: u32, system: Configure) -> Test {
     short(name, seconds).system(system)
 }
@@ -136,6 +141,15 @@ pub(super) trait TestExt {
     fn run_systems<F>(self, body: impl Fn(World, Vec<System>) -> F + Copy + Send + Sync + 'static)
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static;
+
+    /// Like [`run_systems`](Self::run_systems), but passes only the first system.
+    fn run_first<F>(self, body: impl Fn(World, System) -> F + Copy + Send + Sync + 'static)
+    where
+        F: Future<Output = Result<(), TestError>> + Send + 'static,
+        Self: Sized,
+    {
+        self.run_systems(move |world, mut all| body(world, all.remove(0)));
+    }
 }
 
 impl TestExt for Test {
@@ -151,6 +165,11 @@ impl TestExt for Test {
     }
 }
 
+/// Returns the leader of the store, as `system` reports it.
+pub(super) fn leader_of(system: &System) -> Option<NodeId> {
+    system.raft().unwrap().status()?.leader
+}
+
 async fn add(cluster: &Cluster, number: usize, amount: usize) -> Result<usize, RemoteError> {
     let to = cluster.address(ACCOUNTS, number.to_string());
     to.call(LIMIT, |reply| Request::Add(amount, reply)).await
@@ -162,10 +181,8 @@ where
     S: Default + Serialize + 'static,
 {
     for number in 0..count {
-        let name = number.to_string();
-        cluster
-            .start_child(ACCOUNTS, name, LIMIT, S::default())
-            .await?;
+        let (name, state) = (number.to_string(), S::default());
+        cluster.start_child(ACCOUNTS, name, LIMIT, state).await?;
         add(cluster, number, 100).await?;
     }
     Ok(())
@@ -173,22 +190,16 @@ where
 
 async fn assert_balances(cluster: &Cluster, count: usize, balance: usize) -> Result<(), TestError> {
     for number in 0..count {
-        assert_eq!(
-            add(cluster, number, 0).await,
-            Ok(balance),
-            "account {number}"
-        );
+        let found = add(cluster, number, 0).await;
+        assert_eq!(found, Ok(balance), "account {number}");
     }
     Ok(())
 }
 
 fn count_on(cluster: &Cluster, node: u32) -> usize {
     let location = ChildLocation::Node(NodeId(node));
-    let children = cluster.children();
-    children
-        .iter()
-        .filter(|child| child.location == location)
-        .count()
+    let children = cluster.children().into_iter();
+    children.filter(|child| child.location == location).count()
 }
 
 fn is_given_up(cluster: &Cluster, name: &str) -> bool {
@@ -226,18 +237,13 @@ fn singleton_runs_again_after_a_database_outage_and_readiness_warns_while_it_is_
             scheduler.is_database_down.store(true, Relaxed);
             world.sleep(outage).await;
             let ready = all[0].ready().await;
-            let warns = ready
-                .reasons
-                .iter()
-                .any(|reason| reason.contains("given up: 1"));
+            let mut reasons = ready.reasons.iter();
+            let warns = reasons.any(|reason| reason.contains("given up: 1"));
             assert_eq!((ready.ok, warns), (true, gives_up), "{ready:?}");
             scheduler.is_database_down.store(false, Relaxed);
             let before = scheduler.rounds.load(Relaxed);
-            assert!(
-                world
-                    .until(LIMIT, || scheduler.rounds.load(Relaxed) > before)
-                    .await
-            );
+            let has_run = || scheduler.rounds.load(Relaxed) > before;
+            assert!(world.until(LIMIT, has_run).await);
             world.sleep(SECOND * 6).await;
         }
         assert!(all[0].ready().await.reasons.is_empty());
@@ -254,27 +260,16 @@ fn singleton_runs_again_after_each_of_four_network_outages() {
         let scheduler = world.shared_state::<Scheduler>();
         for outages in 1..=4 {
             // A host that leads the store would keep the reset of the count in its own log.
-            let other = if count_on(all[0].cluster()?, 1) == 1 {
-                2
-            } else {
-                1
-            };
-            let leader = all[other - 1]
-                .raft()?
-                .status()
-                .and_then(|status| status.leader);
+            let is_on_first = count_on(all[0].cluster()?, 1) == 1;
+            let other = NodeId(if is_on_first { 2 } else { 1 });
+            let leader = leader_of(&all[other.0 as usize - 1]);
             let leader = world.system(leader.unwrap()).await;
-            leader
-                .raft()?
-                .transfer_lead(NodeId(other as u32), SECOND)
-                .await?;
+            leader.raft()?.transfer_lead(other, SECOND).await?;
             world.sleep(TENTH * 35).await;
             world.note("fault");
             let has_started = || scheduler.starts.load(Relaxed) > outages;
-            assert!(
-                world.until(SECOND * 50, has_started).await,
-                "outage {outages}"
-            );
+            let has_started = world.until(SECOND * 50, has_started).await;
+            assert!(has_started, "outage {outages}");
             world.sleep(TENTH).await;
         }
         Ok(())
@@ -328,11 +323,8 @@ fn given_up_child_without_retries_waits_for_a_restart_and_keeps_its_stored_state
         let child = cluster.address(ACCOUNTS, "0");
         child.send(LIMIT, Request::Fail).await?;
         world.sleep(SECOND * 5).await;
-        let result = add(cluster, 0, 0).await;
-        assert_matches!(
-            result,
-            Err(RemoteError::NotDelivered(Rejection::GivenUp(_)))
-        );
+        let error = add(cluster, 0, 0).await.unwrap_err();
+        assert_matches!(error, RemoteError::NotDelivered(Rejection::GivenUp(_)));
         cluster.restart_child(ACCOUNTS, "0", LIMIT).await?;
         assert_balances(cluster, 1, 100).await?;
         child.send(LIMIT, Request::Fail).await?;
@@ -383,22 +375,20 @@ fn mixed_releases(builder: SystemBuilder) -> SystemBuilder {
 
 #[test]
 fn node_that_cannot_decode_a_state_leaves_the_child_to_one_that_can() {
-    short("mixed_releases", 15)
-        .nodes(5)
-        .system(mixed_releases)
-        .run_systems(async |_, all| {
-            let cluster = all[1].cluster()?;
-            open::<New>(cluster, 60).await?;
-            assert!(all[0].stop().await);
-            assert_balances(cluster, 60, 100).await?;
-            assert!(has_incident(&all[2], "can decode its state").await);
-            assert!(all[2].stop().await);
-            for name in (0..60).map(|number| number.to_string()) {
-                let again = cluster.start_child(ACCOUNTS, name, LIMIT, New::Plain(0));
-                assert_matches!(again.await, Err(ChildError::AlreadyStarted(_)));
-            }
-            assert_balances(cluster, 60, 100).await
-        });
+    let test = short("mixed_releases", 15).nodes(5).system(mixed_releases);
+    test.run_systems(async |_, all| {
+        let cluster = all[1].cluster()?;
+        open::<New>(cluster, 60).await?;
+        assert!(all[0].stop().await);
+        assert_balances(cluster, 60, 100).await?;
+        assert!(has_incident(&all[2], "can decode its state").await);
+        assert!(all[2].stop().await);
+        for name in (0..60).map(|number| number.to_string()) {
+            let again = cluster.start_child(ACCOUNTS, name, LIMIT, New::Plain(0));
+            assert_matches!(again.await, Err(ChildError::AlreadyStarted(_)));
+        }
+        assert_balances(cluster, 60, 100).await
+    });
 }
 
 #[derive(Clone, Copy)]
@@ -450,24 +440,20 @@ fn assert_order_during_a_move(sending: Sending) {
             (_, builder) => builder,
         }
     };
-    short("order", 10)
-        .seeds(0..3)
-        .system(system)
-        .run_systems(async |world, all| {
-            all[2]
-                .cluster()?
-                .start_child("journals", "main", LIMIT, 0_u8)
-                .await?;
-            world.sleep(TENTH * 2).await;
-            world.shared_state::<AtomicBool>().store(true, Relaxed);
-            world.sleep(TENTH).await;
-            assert!(all[0].stop().await);
-            world.sleep(SECOND * 3).await;
-            let handled = world.shared_state::<SharedLog<usize>>().take();
-            assert_eq!(handled, Vec::from_iter(0..200));
-            assert!(!has_incident(&all[2], "cast messages").await);
-            Ok(())
-        });
+    let test = short("order", 10).seeds(0..3).system(system);
+    test.run_systems(async |world, all| {
+        let cluster = all[2].cluster()?;
+        cluster.start_child("journals", "main", LIMIT, 0_u8).await?;
+        world.sleep(TENTH * 2).await;
+        world.shared_state::<AtomicBool>().store(true, Relaxed);
+        world.sleep(TENTH).await;
+        assert!(all[0].stop().await);
+        world.sleep(SECOND * 3).await;
+        let handled = world.shared_state::<SharedLog<usize>>().take();
+        assert_eq!(handled, Vec::from_iter(0..200));
+        assert!(!has_incident(&all[2], "cast messages").await);
+        Ok(())
+    });
 }
 
 #[test]
@@ -592,14 +578,11 @@ fn growing_states_are_handed_over_when_the_store_is_full() {
     test.run_systems(async |world, all| {
         let cluster = all[1].cluster()?;
         open::<Vec<u8>>(cluster, 12).await?;
+        let store = all[1].store()?;
         let mut keys = (0..).map(|number| format!("filler/{number}"));
         for len in [4_096, 256, 16, 0] {
-            while all[1]
-                .store()?
-                .put(keys.next().unwrap(), vec![0; len])
-                .await
-                .is_ok()
-            {}
+            let mut put = || store.put(keys.next().unwrap(), vec![0; len]);
+            while put().await.is_ok() {}
         }
         for number in 0..12 {
             add(cluster, number, 5_000).await?;
@@ -683,21 +666,14 @@ fn moved_child_stays_on_its_node_until_it_is_restarted() {
 
 #[test]
 fn leader_whose_removal_would_end_the_quorum_stays_the_leader() {
-    short("refused_removal", 20)
-        .system(SystemBuilder::store)
-        .run_systems(async |_, all| {
-            let leader = |system: &System| system.raft().unwrap().status().unwrap().leader.unwrap();
-            let before = leader(&all[0]);
-            let follower = &all[before.0 as usize % 3];
-            let other = &all[(before.0 as usize + 1) % 3];
-            other.stop().await;
-            let error = follower
-                .remove_node(before.0)
-                .await
-                .unwrap_err()
-                .to_string();
-            assert!(error.contains("without a quorum"), "{error}");
-            assert_eq!(leader(follower), before);
-            Ok(())
-        });
+    with_system("refused_removal", 20, SystemBuilder::store).run_systems(async |_, all| {
+        let before = leader_of(&all[0]).unwrap();
+        let follower = &all[before.0 as usize % 3];
+        let other = &all[(before.0 as usize + 1) % 3];
+        other.stop().await;
+        let error = follower.remove_node(before.0).await.unwrap_err();
+        assert_contains(error, "without a quorum");
+        assert_eq!(leader_of(follower), Some(before));
+        Ok(())
+    });
 }

@@ -12,8 +12,8 @@ use steadfast_sim::{Test, TestError, World};
 
 use super::actor_states::Size;
 use super::actors::count_incidents;
-use super::cluster_moves::{LIMIT, short, systems, this_node};
-use super::harness::{SECOND, assert_matches};
+use super::cluster_moves::{LIMIT, TestExt as _, one_run, short, systems, this_node};
+use super::harness::{SECOND, assert_contains, assert_matches};
 
 /// Defines a release of an actor that replies with its message.
 macro_rules! echo {
@@ -91,7 +91,7 @@ const PATCH: First = First::Patch {
 
 /// Returns a test in which node 1 has the release `A`, and the others have `B`.
 fn mixed<A: ClusterActor, B: ClusterActor>(name: &'static str) -> Test {
-    let test = short(name, 100).seeds(0..1).end_early();
+    let test = one_run(name, 100);
     test.system(|builder| match this_node() {
         1 => builder.actors::<A>(),
         _ => builder.actors::<B>(),
@@ -150,16 +150,11 @@ fn named_message_and_reply_gain_fields_and_variants_in_both_directions() {
         let Err(RemoteError::NotDelivered(Rejection::Undecodable(problem))) = unknown else {
             panic!("{unknown:?}");
         };
-        assert!(
-            problem.contains("First`: unknown variant `Undo`"),
-            "{problem}"
-        );
+        assert_contains(problem, "First`: unknown variant `Undo`");
         assert_eq!(next?, moved(""));
         // By position, its bytes are also those of a `Second::Patch` with other values.
-        assert_matches!(
-            forth.call(PATCH).await,
-            Err(RemoteError::NotDelivered(Rejection::Undecodable(_)))
-        );
+        let error = forth.call(PATCH).await.unwrap_err();
+        assert_matches!(error, RemoteError::NotDelivered(Rejection::Undecodable(_)));
         Ok(())
     });
 }
@@ -174,7 +169,7 @@ fn undecodable_message_names_its_type_and_the_remedy_in_the_error_and_one_incide
                     `serde_json::Value`, `tag` and `untagged` need `const ENCODING";
             for _ in 0..20 {
                 let error = actor.call(First::Json(json!(1))).await.unwrap_err();
-                assert!(error.to_string().contains(text), "{error}");
+                assert_contains(&error, text);
             }
             assert_eq!(count_incidents(&world, text), 1);
             Ok(())
@@ -193,7 +188,7 @@ fn variant_after_a_skipped_one_fails_with_the_remedy() {
                 (Order::Refresh, "remove that attribute"),
             ] {
                 let error = actor.call(order).await.unwrap_err();
-                assert!(error.to_string().contains(remedy), "{error}");
+                assert_contains(&error, remedy);
                 assert_matches!(error, RemoteError::NotDelivered(_));
             }
             assert_eq!(actor.call(Order::Open).await?, Order::Open);
@@ -229,9 +224,8 @@ type Orders<T> = Vec<Result<u8, T>>;
 
 async fn bank(context: Context) -> Result<(), SystemError> {
     let (address, mut mailbox) = context.mailbox(2, FullPolicy::Wait);
-    context
-        .serve("names", format!("bank-{}", this_node()), &address)
-        .await?;
+    let name = format!("bank-{}", this_node());
+    context.serve("names", name, &address).await?;
     while let Some(request) = mailbox.receive().await {
         let Statement::<Reply<Orders<Order>>>(amount, reply) = request;
         let last = amount.map_or(Order::Open, Order::Deposit);
@@ -254,7 +248,7 @@ where
 
 #[test]
 fn plain_reply_with_a_variant_after_a_skipped_one_fails_with_the_remedy() {
-    let test = short("skipped-reply", 20).seeds(0..1).end_early();
+    let test = one_run("skipped-reply", 20);
     let test = test.system(|builder| builder.messaging().names("names").worker("bank", bank));
     test.run(async |world| {
         systems(&world).await;
@@ -263,7 +257,7 @@ fn plain_reply_with_a_variant_after_a_skipped_one_fails_with_the_remedy() {
             last_order::<Aliased>(&world, Some(9)).await.unwrap_err(),
         ] {
             let remedy = "to the end of their enum";
-            assert!(error.to_string().contains(remedy), "{error}");
+            assert_contains(&error, remedy);
             assert_matches!(error, RemoteError::Failed(ReceiverError::InvalidResult(_)));
         }
         assert_eq!(last_order::<Order>(&world, None).await?, Order::Open);
@@ -335,9 +329,8 @@ impl Task for Relabel {
 
 async fn server(context: Context) -> Result<(), SystemError> {
     let (address, mut mailbox) = context.mailbox(2, FullPolicy::Wait);
-    context
-        .serve("names", format!("server-{}", this_node()), &address)
-        .await?;
+    let name = format!("server-{}", this_node());
+    context.serve("names", name, &address).await?;
     while let Some(request) = mailbox.receive().await {
         match request {
             Request::Quota(reply) => reply.answer(Size(1_234)),
@@ -354,35 +347,27 @@ async fn server(context: Context) -> Result<(), SystemError> {
 
 #[test]
 fn named_replies_of_processes_and_tasks_are_exact_or_fail() {
-    let test = short("replies", 20)
-        .seeds(0..1)
-        .end_early()
-        .system(|builder| {
-            let builder = builder.names("names").worker("server", server);
-            builder.task(async |_, Relabel(value)| Ok::<_, ExitReason>(json!([value])))
-        });
-    test.run(async |world| {
-        let system = systems(&world).await.remove(0);
+    let test = one_run("replies", 20).system(|builder| {
+        let builder = builder.names("names").worker("server", server);
+        builder.task(async |_, Relabel(value)| Ok::<_, ExitReason>(json!([value])))
+    });
+    test.run_first(async |world, system| {
         let cluster = system.cluster()?;
-        let output = cluster
-            .run(NodeId(2), LIMIT, Relabel(json!({ "a": 1 })))
-            .await?;
-        assert_eq!(output, json!([{ "a": 1 }]));
+        let output = cluster.run(NodeId(2), LIMIT, Relabel(json!({ "a": 1 })));
+        assert_eq!(output.await?, json!([{ "a": 1 }]));
         let server = cluster.address("names", "server-2");
         assert_eq!(server.call(LIMIT, Request::Quota).await?, Size(1_234));
         let text = |reply| Request::Either(Either::Text(Some(reply), "a".into()));
         assert_eq!(server.call(LIMIT, text).await?, 7);
         assert_eq!(server.call(LIMIT, Request::Lookup).await?, Some(None));
         assert_eq!(server.call(LIMIT, Request::Host).await?, Host::example());
-        assert_matches!(
-            server.call(LIMIT, Request::Patch).await,
-            Err(RemoteError::Failed(ReceiverError::InvalidResult(_)))
-        );
+        let error = server.call(LIMIT, Request::Patch).await.unwrap_err();
+        assert_matches!(error, RemoteError::Failed(ReceiverError::InvalidResult(_)));
 
         let other = cluster.address("names", "server-2");
         let error = other.call(LIMIT, OtherRequest::Quota).await.unwrap_err();
         let text = format!("the reply to `{}`", std::any::type_name::<OtherRequest>());
-        assert!(error.to_string().contains(&text), "{error}");
+        assert_contains(&error, &text);
         assert_eq!(count_incidents(&world, &text), 1);
         let second = world.system(NodeId(2)).await;
         let first = second.cluster()?.address("names", "server-1");
@@ -437,11 +422,9 @@ fn named_type_is_sent_by_position_to_an_earlier_release() {
         1 => builder.messaging(),
         _ => builder.worker("earlier", earlier_release),
     });
-    test.run(async |world| {
-        let system = systems(&world).await.remove(0);
-        let task = system
-            .cluster()?
-            .run(NodeId(2), SECOND, Resize { width: 7 });
+    test.run_first(async |_, system| {
+        let cluster = system.cluster()?;
+        let task = cluster.run(NodeId(2), SECOND, Resize { width: 7 });
         assert_eq!(task.await?, 14);
         Ok(())
     });

@@ -16,7 +16,7 @@ use steadfast_sim::fault::{Delay, Fault, Target};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
 use super::cluster_moves::{
-    CRASH, LIMIT, TENTH, TestExt as _, on_note, shared, short, systems, this_node, with_system,
+    CRASH, LIMIT, TENTH, TestExt as _, leader_of, shared, short, systems, this_node, with_system,
 };
 use super::harness::{SECOND, SharedLog, assert_matches};
 
@@ -62,9 +62,8 @@ async fn server(context: Context) {
 }
 
 async fn parent_of_server(context: Context, _: Child) -> Result<(), ExitReason> {
-    context
-        .spawn_child(ProcessSpec::new("server"), server)
-        .unwrap();
+    let spec = ProcessSpec::new("server");
+    context.spawn_child(spec, server).unwrap();
     pending().await
 }
 
@@ -128,8 +127,7 @@ async fn register_application(system: &System) -> Result<(), RegistryError> {
 
 /// Returns a test in which the node of the first instance crashes.
 fn crashing(name: &'static str, seconds: u32, downtime: Duration) -> Test {
-    let crash = move || on_note(1, CRASH, Target::Node(Target::EVENT_NODE), downtime);
-    short(name, seconds).faults(move |_| vec![crash()])
+    short(name, seconds).fault_on_note(CRASH, Target::Node(Target::EVENT_NODE), downtime)
 }
 
 /// Waits for `count` more registrations, and asserts that all have succeeded.
@@ -202,23 +200,20 @@ fn child_registers_the_name_that_an_earlier_incarnation_of_its_node_held() {
 
 #[test]
 fn child_registers_its_name_after_moves_over_a_slow_link() {
-    let slow = || {
-        let delay = Fault::Delay(Delay::Uniform {
-            min: TENTH,
-            max: TENTH + TENTH / 10,
-        });
-        let link = Target::Between {
-            left: vec![NodeId(1)],
-            right: vec![NodeId(2)],
-        };
-        on_note(1, delay, link, SECOND * 15)
+    let delay = Fault::Delay(Delay::Uniform {
+        min: TENTH,
+        max: TENTH + TENTH / 10,
+    });
+    let link = Target::Between {
+        left: vec![NodeId(1)],
+        right: vec![NodeId(2)],
     };
     short("slow_link_name", 25)
-        .faults(move |_| vec![slow()])
+        .fault_on_note(delay, link, SECOND * 15)
         .system(|builder| replicated(builder, SECOND * 40).child_type(on_last_node()))
         .run_systems(async |world, all| {
             // A move overtakes the release of the name only if the store avoids the slow link.
-            let leader = all[0].raft()?.status().and_then(|status| status.leader);
+            let leader = leader_of(&all[0]);
             if leader != Some(NodeId(3)) {
                 let leader = world.system(leader.unwrap()).await;
                 leader.raft()?.transfer_lead(NodeId(3), SECOND).await?;

@@ -11,9 +11,12 @@ mod engines;
 #[allow(dead_code, reason = "the cases that are not run here use the rest")]
 #[path = "../../../../tests/suite/conformance/coordination/fixture.rs"]
 mod fixture;
+#[path = "../../../../tests/suite/conformance/harness/matching.rs"]
+mod matching;
 #[path = "../../../../tests/suite/conformance/coordination/semaphores.rs"]
 mod semaphores;
 #[path = "../../../../tests/suite/conformance/coordination/sharing.rs"]
 mod sharing;
 
 use engines::coordination_cases;
+use matching::assert_matches;

@@ -2,12 +2,12 @@
 
 use std::future::pending;
 
-use steadfast::cluster::{Child, ChildError, ChildLocation, ChildType, Down, Rejection};
+use steadfast::cluster::{Child, ChildError, ChildLocation, ChildType, Cluster, Down, Rejection};
 use steadfast::process::ExitReason;
 use steadfast::runtime::NodeId;
 use steadfast::{Context, SystemBuilder};
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::test;
+use steadfast_sim::{TestError, test};
 
 use super::{
     FAULT_START, LIMIT, LONG_TIMEOUT, Request, connected_cluster, handle, increment, isolate_third,
@@ -20,6 +20,14 @@ async fn counter(_: Context, mut child: Child<Request, usize>) -> Result<usize, 
         handle(request, &mut child.state).await?;
     }
     Ok(child.state)
+}
+
+/// Starts a counter with a count of 7.
+async fn start_counter(cluster: &Cluster, name: &str) -> Result<(), TestError> {
+    cluster
+        .start_child("counters", name, LIMIT, 7_usize)
+        .await?;
+    Ok(())
 }
 
 /// Places all counters on the last available node.
@@ -36,9 +44,7 @@ fn graceful_shutdown_moves_state_without_failing_calls_and_reports_a_stuck_child
     three_nodes("graceful_move", supervising).run(async |world| {
         let cluster = connected_cluster(&world).await?;
         for name in ["moves", "stuck"] {
-            cluster
-                .start_child("counters", name, LIMIT, 7_usize)
-                .await?;
+            start_counter(&cluster, name).await?;
         }
         let [moves, stuck] = ["moves", "stuck"].map(|name| cluster.address("counters", name));
         stuck.cast(LIMIT, increment()).await?;
@@ -65,7 +71,7 @@ fn child_of_a_partitioned_node_restarts_elsewhere_from_its_stored_state() {
     let test = three_nodes("partitioned_child", supervising).faults(isolate_third);
     test.run(async |world| {
         let cluster = connected_cluster(&world).await?;
-        cluster.start_child("counters", "a", LIMIT, 7_usize).await?;
+        start_counter(&cluster, "a").await?;
         let child = cluster.address("counters", "a");
         child.send(LIMIT, increment()).await?;
         let old = child.process(LIMIT).await?;
@@ -86,16 +92,15 @@ fn lagging_host_whose_writes_conflict_gives_up_its_children() {
     let test = three_nodes("conflicting_host", supervising).faults(stall_third_disk);
     test.run(async |world| {
         let cluster = connected_cluster(&world).await?;
-        cluster.start_child("counters", "a", LIMIT, 7_usize).await?;
+        start_counter(&cluster, "a").await?;
         world.sleep_until(FAULT_START + SECOND).await;
         // This changes the record without the host seeing it.
         let stopped = cluster.stop_child("counters", "a", SECOND).await;
         assert!(matches!(stopped, Err(ChildError::TimedOut(_))));
         let child = cluster.address("counters", "a");
         child.send(LIMIT, Request::Fail).await?;
-        Ok(cluster
-            .stop_child("counters", "a", LONG_TIMEOUT * 3)
-            .await?)
+        let stop = cluster.stop_child("counters", "a", LONG_TIMEOUT * 3);
+        Ok(stop.await?)
     });
 }
 
@@ -104,7 +109,7 @@ fn host_that_cannot_follow_the_store_gives_up_its_children() {
     let test = three_nodes("lagging_host", supervising).faults(stall_third_disk);
     test.run(async |world| {
         let cluster = connected_cluster(&world).await?;
-        cluster.start_child("counters", "a", LIMIT, 7_usize).await?;
+        start_counter(&cluster, "a").await?;
         let child = cluster.address("counters", "a");
         world.sleep_until(FAULT_START + SECOND).await;
         child.send(LIMIT, Request::Fail).await?;

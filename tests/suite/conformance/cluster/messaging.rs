@@ -62,16 +62,14 @@ async fn member(context: Context) -> Result<(), SystemError> {
 }
 
 fn messaging(builder: SystemBuilder) -> SystemBuilder {
+    let waits = |context| server(context, "waits", FullPolicy::Wait);
+    let rejects = |context| server(context, "rejects", FullPolicy::Reject);
     builder
         .names("names")
         .groups("groups")
         .task(|_, Forever| pending::<Result<(), ExitReason>>())
-        .worker("waits", |context| {
-            server(context, "waits", FullPolicy::Wait)
-        })
-        .worker("rejects", |context| {
-            server(context, "rejects", FullPolicy::Reject)
-        })
+        .worker("waits", waits)
+        .worker("rejects", rejects)
         .worker("member", member)
 }
 
@@ -127,10 +125,8 @@ fn local_and_remote_receivers_give_the_same_results() {
             let timed_out = RemoteError::Unknown(Interruption::TimedOut(SECOND));
             assert_eq!(to.call(SECOND, Request::Count).await, Err(timed_out));
             to.send(LIMIT, increment()).await?;
-            assert_eq!(
-                rejection(to.send(LIMIT, increment()).await),
-                Rejection::Full
-            );
+            let full = to.send(LIMIT, increment()).await;
+            assert_eq!(rejection(full), Rejection::Full);
         }
         let absent = cluster.address("names", "absent").send(SECOND, ()).await;
         assert!(matches!(rejection(absent), Rejection::NotFound(_)));
@@ -154,10 +150,8 @@ fn stalled_receiver_exhausts_only_its_own_credit() {
             queued += 1;
         }
         assert_eq!(queued, 2 + CREDIT);
-        assert_eq!(
-            rejection(stalled.cast(SECOND, increment()).await),
-            Rejection::Full
-        );
+        let full = stalled.cast(SECOND, increment()).await;
+        assert_eq!(rejection(full), Rejection::Full);
         let neighbour = cluster.address("names", "rejects-2");
         assert_eq!(neighbour.call(SECOND, Request::Count).await?, 0);
         let status = world.system(NodeId(1)).await.status().await;
@@ -176,10 +170,8 @@ fn partition_fires_monitors_and_kills_tasks() {
         let monitor = cluster.monitor(process.process(LIMIT).await?);
         let before = third.node().process_count();
         let lost = RemoteError::Unknown(Interruption::Disconnected(NodeId(3)));
-        assert_eq!(
-            cluster.run(NodeId(3), LONG_TIMEOUT * 2, Forever).await,
-            Err(lost)
-        );
+        let result = cluster.run(NodeId(3), LONG_TIMEOUT * 2, Forever).await;
+        assert_eq!(result, Err(lost));
         assert_eq!(monitor.await, Down::Unreachable);
         assert!(world.time() < FAULT_START + DETECTION_LIMIT);
         world.sleep(SECOND).await;

@@ -23,7 +23,11 @@ const STEPS: usize = 6;
 
 /// Polls a future `steps` times, then drops it.
 async fn poll_then_drop<F: Future>(fixture: &Fixture, work: F, steps: usize) {
-    let mut work: Pin<Box<F>> = Box::pin(work);
+    poll(fixture, Box::pin(work).as_mut(), steps).await;
+}
+
+/// Polls a future `steps` times, or until it completes.
+async fn poll<F: Future>(fixture: &Fixture, mut work: Pin<&mut F>, steps: usize) {
     for _ in 0..steps {
         let polled = work.as_mut().poll(&mut Context::from_waker(Waker::noop()));
         if polled.is_ready() {
@@ -52,15 +56,7 @@ async fn unpolled_lock_request_expires_with_its_session(fixture: Fixture) {
         let [stalled, next] = fixture.sessions().await;
         let lock = Mutex::new(&stalled, "x");
         let mut request = Box::pin(lock.lock(LONG));
-        for _ in 0..steps {
-            let polled = request
-                .as_mut()
-                .poll(&mut Context::from_waker(Waker::noop()));
-            if polled.is_ready() {
-                break;
-            }
-            fixture.sleep(Duration::from_millis(10)).await;
-        }
+        poll(&fixture, request.as_mut(), steps).await;
         // The request is neither polled nor dropped, so only its session limits its
         // lifetime.
         stalled.orphan();
@@ -98,24 +94,21 @@ async fn dropped_candidate_is_never_elected(fixture: Fixture) {
         next.resign().await.unwrap();
     }
     fixture.assert_no_keys().await;
-    let elected = coordination_events(&fixture).into_iter().filter(|event| {
+    let mut events = coordination_events(&fixture);
+    events.retain(|event| {
         matches!(
             event,
             CoordinationEvent::Election(ElectionEvent::Elected { .. })
         )
     });
-    assert_eq!(elected.count(), 2 * STEPS);
+    assert_eq!(events.len(), 2 * STEPS);
 }
 
 async fn dropped_participant_is_not_counted(fixture: Fixture) {
     for steps in 0..STEPS {
         let [gone, a, b] = fixture.sessions().await;
-        poll_then_drop(
-            &fixture,
-            DoubleBarrier::new(&gone, "x", 2).enter(LONG),
-            steps,
-        )
-        .await;
+        let barrier = DoubleBarrier::new(&gone, "x", 2);
+        poll_then_drop(&fixture, barrier.enter(LONG), steps).await;
         fixture.settle().await;
         let first = DoubleBarrier::new(&a, "x", 2);
         let first = fixture.spawn(async move { first.enter(LONG).await });

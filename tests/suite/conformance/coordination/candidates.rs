@@ -113,10 +113,8 @@ async fn session_on_an_unavailable_store_fails_cleanly(fixture: Fixture) {
     let node = fixture.bench.node();
     let options = CoordinatorOptions::default();
     let store = store.within(TTL);
-    let alone = Coordinator::start(node, "alone", store, options)
-        .await
-        .unwrap();
-    let none = alone.session(SessionOptions::ttl(TTL)).await;
+    let alone = Coordinator::start(node, "alone", store, options).await;
+    let none = alone.unwrap().session(SessionOptions::ttl(TTL)).await;
     assert_matches!(none, Err(SessionError::Lease(_)));
     // The bench checks for a graceful shutdown when it finishes.
 }
@@ -133,30 +131,17 @@ async fn election_events_never_show_two_leaders(fixture: Fixture) {
     let mut leading = BTreeMap::<LeaseId, FencingToken>::new();
     let mut elected = 0;
     for event in coordination_events(&fixture) {
-        match event {
-            CoordinationEvent::Election(ElectionEvent::Elected { session, term, .. }) => {
-                elected += 1;
-                assert_eq!(leading.insert(session, term), None, "elected twice");
-                assert_eq!(leading.len(), 1, "two leaders");
-            }
-            CoordinationEvent::Election(
-                ElectionEvent::Resigned { session, term, .. }
-                | ElectionEvent::Lost { session, term, .. },
-            ) => assert_eq!(leading.remove(&session), Some(term)),
-            CoordinationEvent::Election(
-                ElectionEvent::Campaigned { .. }
-                | ElectionEvent::Resumed { .. }
-                | ElectionEvent::Proclaimed { .. }
-                | ElectionEvent::Refused { .. }
-                | ElectionEvent::Withdrawn { .. }
-                | ElectionEvent::Removed { .. }
-                | ElectionEvent::Observed { .. },
-            )
-            | CoordinationEvent::Session(_)
-            | CoordinationEvent::Lock(_)
-            | CoordinationEvent::Barrier(_)
-            | CoordinationEvent::Counter(_)
-            | CoordinationEvent::Consensus(_) => {}
+        let CoordinationEvent::Election(event) = event else {
+            continue;
+        };
+        if let ElectionEvent::Elected { session, term, .. } = event {
+            elected += 1;
+            assert_eq!(leading.insert(session, term), None, "elected twice");
+            assert_eq!(leading.len(), 1, "two leaders");
+        } else if let ElectionEvent::Resigned { session, term, .. }
+        | ElectionEvent::Lost { session, term, .. } = event
+        {
+            assert_eq!(leading.remove(&session), Some(term));
         }
     }
     assert_eq!((elected, leading.len()), (11, 0));

@@ -39,13 +39,10 @@ async fn concurrent_increments_each_count_once(fixture: Fixture) {
 async fn compare_and_set_is_conditional_and_store_is_not(fixture: Fixture) {
     let counter = hits(&fixture);
     let early = counter.compare_and_set(5, 6, LONG).await;
-    let name = "hits".into();
-    let expected = 5;
-    let found = 0;
     let unexpected = CounterError::Unexpected {
-        counter: name,
-        expected,
-        found,
+        counter: "hits".into(),
+        expected: 5,
+        found: 0,
     };
     assert_eq!(early, Err(unexpected));
     assert_eq!(counter.load(LONG).await, Ok(0));
@@ -57,32 +54,22 @@ async fn compare_and_set_is_conditional_and_store_is_not(fixture: Fixture) {
     assert_eq!(counter.store(-3, LONG).await, Ok(Some(5)));
     assert_eq!(counter.load(LONG).await, Ok(-3));
     assert_eq!(counter.compare_and_set(-3, 6, LONG).await, Ok(()));
-    let stored = coordination_events(&fixture)
-        .into_iter()
-        .filter_map(|event| {
-            let CoordinationEvent::Counter(CounterEvent::Stored { from, to, .. }) = event else {
-                return None;
-            };
-            Some((from, to))
-        });
-    assert_eq!(
-        stored.collect::<Vec<_>>(),
-        [(None, 5), (Some(5), -3), (Some(-3), 6)]
-    );
+    let events = coordination_events(&fixture).into_iter();
+    let stored = events.filter_map(|event| {
+        let CoordinationEvent::Counter(CounterEvent::Stored { from, to, .. }) = event else {
+            return None;
+        };
+        Some((from, to))
+    });
+    let expected = [(None, 5), (Some(5), -3), (Some(-3), 6)];
+    assert_eq!(Vec::from_iter(stored), expected);
 }
 
 async fn overflow_and_corrupt_values_are_errors(fixture: Fixture) {
     let counter = hits(&fixture);
     assert_eq!(counter.store(i64::MAX, LONG).await, Ok(None));
     let full = counter.add(1, LONG).await;
-    assert_matches!(
-        full,
-        Err(CounterError::Overflow {
-            value: i64::MAX,
-            by: 1,
-            ..
-        })
-    );
+    assert_matches!(full, Err(CounterError::Overflow { value, by: 1, .. }) if *value == i64::MAX);
     assert_eq!(counter.load(LONG).await, Ok(i64::MAX));
     assert_eq!(counter.add(-1, LONG).await, Ok(i64::MAX - 1));
     let key = fixture.keys().await.remove(0);

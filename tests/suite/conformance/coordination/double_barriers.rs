@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use steadfast::coordination::{BarrierError, DoubleBarrier, DoubleBarrierGuard};
 
-use super::coordination_cases;
 use super::fixture::{Fixture, JoinHandle, LONG, TTL};
+use super::{assert_matches, coordination_cases};
 
 coordination_cases! {
     enter_blocks_until_all_participants_arrive,
@@ -20,11 +20,16 @@ coordination_cases! {
 }
 
 type Entered = Result<DoubleBarrierGuard, BarrierError>;
+type Left = Result<(), BarrierError>;
 
 /// Starts a participant of a barrier of size `expected`.
 async fn spawn_enter(fixture: &Fixture, expected: u64) -> JoinHandle<Entered> {
     let barrier = DoubleBarrier::new(&fixture.session().await, "x", expected);
     fixture.spawn(async move { barrier.enter(LONG).await })
+}
+
+async fn spawn_two_of_three(fixture: &Fixture) -> [JoinHandle<Entered>; 2] {
+    [spawn_enter(fixture, 3).await, spawn_enter(fixture, 3).await]
 }
 
 /// Enters the barrier with `expected` participants.
@@ -37,18 +42,14 @@ async fn all_inside(fixture: &Fixture, expected: u64) -> Vec<DoubleBarrierGuard>
     all.map(|one| one.unwrap()).collect()
 }
 
-fn spawn_leave(
-    fixture: &Fixture,
-    inside: DoubleBarrierGuard,
-) -> JoinHandle<Result<(), BarrierError>> {
-    fixture.spawn(async move { inside.leave(LONG).await })
+/// Lets each participant leave in a process of its own.
+fn spawn_leaves(fixture: &Fixture, inside: Vec<DoubleBarrierGuard>) -> Vec<JoinHandle<Left>> {
+    let leave = |guard: DoubleBarrierGuard| fixture.spawn(async move { guard.leave(LONG).await });
+    inside.into_iter().map(leave).collect()
 }
 
 async fn enter_blocks_until_all_participants_arrive(fixture: Fixture) {
-    let waiting = [
-        spawn_enter(&fixture, 3).await,
-        spawn_enter(&fixture, 3).await,
-    ];
+    let waiting = spawn_two_of_three(&fixture).await;
     fixture.sleep(TTL * 2).await;
     assert!(!waiting.iter().any(JoinHandle::is_done));
     let last = spawn_enter(&fixture, 3).await;
@@ -63,10 +64,7 @@ async fn enter_blocks_until_all_participants_arrive(fixture: Fixture) {
 async fn leave_blocks_until_all_participants_leave(fixture: Fixture) {
     let mut all = all_inside(&fixture, 3).await;
     let stays = all.pop().unwrap();
-    let waiting: Vec<_> = all
-        .into_iter()
-        .map(|one| spawn_leave(&fixture, one))
-        .collect();
+    let waiting = spawn_leaves(&fixture, all);
     fixture.sleep(TTL * 2).await;
     assert!(!waiting.iter().any(JoinHandle::is_done));
     assert_eq!(stays.leave(LONG).await, Ok(()));
@@ -97,10 +95,7 @@ async fn participant_that_crashes_while_waiting_is_not_counted(fixture: Fixture)
     dying.orphan();
     fixture.sleep(TTL * 2).await;
     let ended = dead.take();
-    assert!(matches!(
-        ended,
-        Some(Err(BarrierError::SessionEnded { .. }))
-    ));
+    assert_matches!(ended, Some(Err(BarrierError::SessionEnded { .. })));
     let third = spawn_enter(&fixture, 3).await;
     fixture.sleep(TTL).await;
     assert!(!waiting.is_done() && !third.is_done());
@@ -113,19 +108,13 @@ async fn crashed_participant_blocks_peers_until_lease_expires(fixture: Fixture) 
     let mut all = all_inside(&fixture, 3).await;
     let dead = all.pop().unwrap();
     dead.session().orphan();
-    let waiting: Vec<_> = all
-        .into_iter()
-        .map(|one| spawn_leave(&fixture, one))
-        .collect();
+    let waiting = spawn_leaves(&fixture, all);
     fixture.settle().await;
     assert!(!waiting.iter().any(JoinHandle::is_done));
     fixture.sleep(TTL * 2).await;
     assert!(waiting.iter().all(|one| one.take() == Some(Ok(()))));
     let late = dead.leave(LONG).await;
-    assert!(
-        matches!(late, Err(BarrierError::SessionEnded { .. })),
-        "{late:?}"
-    );
+    assert_matches!(late, Err(BarrierError::SessionEnded { .. }));
     fixture.assert_no_keys().await;
 }
 
@@ -152,10 +141,7 @@ async fn reused_barrier_starts_a_new_generation(fixture: Fixture) {
 async fn reset_fails_all_waiters(fixture: Fixture) {
     let operator = DoubleBarrier::new(&fixture.session().await, "x", 3);
     assert_eq!(operator.reset().await, Ok(None));
-    let waiting = [
-        spawn_enter(&fixture, 3).await,
-        spawn_enter(&fixture, 3).await,
-    ];
+    let waiting = spawn_two_of_three(&fixture).await;
     fixture.settle().await;
     let ended = operator.reset().await.unwrap();
     assert!(ended.is_some());
@@ -164,10 +150,7 @@ async fn reset_fails_all_waiters(fixture: Fixture) {
         assert_eq!(result.err(), Some(BarrierError::Reset { barrier }));
     }
     // The next generation counts from zero.
-    let next = [
-        spawn_enter(&fixture, 3).await,
-        spawn_enter(&fixture, 3).await,
-    ];
+    let next = spawn_two_of_three(&fixture).await;
     fixture.settle().await;
     assert!(!next.iter().any(JoinHandle::is_done));
     let last = spawn_enter(&fixture, 3).await;
@@ -176,10 +159,7 @@ async fn reset_fails_all_waiters(fixture: Fixture) {
     // A reset also fails the participants that wait to leave.
     let stays = inside.pop().unwrap();
     assert!(Some(stays.generation()) > ended);
-    let leaving: Vec<_> = inside
-        .into_iter()
-        .map(|guard| spawn_leave(&fixture, guard))
-        .collect();
+    let leaving = spawn_leaves(&fixture, inside);
     fixture.settle().await;
     assert_eq!(operator.reset().await, Ok(Some(stays.generation())));
     for result in fixture.join_all(leaving).await {
@@ -222,24 +202,17 @@ async fn mismatched_or_invalid_participant_count_is_rejected(fixture: Fixture) {
     let keys = fixture.keys().await;
     let other = DoubleBarrier::new(&fixture.session().await, "x", 2);
     let rejected = other.enter(LONG).await;
-    let expected = 2;
-    let found = 3;
     let mismatch = BarrierError::Mismatch {
         barrier: "x".into(),
-        expected,
-        found,
+        expected: 2,
+        found: 3,
     };
     assert_eq!(rejected.err(), Some(mismatch));
     let session = fixture.session().await;
     for expected in [0, other.expected_max() + 1] {
-        let invalid = DoubleBarrier::new(&session, "y", expected)
-            .enter(LONG)
-            .await
-            .err();
-        assert!(
-            matches!(invalid, Some(BarrierError::Count { .. })),
-            "{invalid:?}"
-        );
+        let barrier = DoubleBarrier::new(&session, "y", expected);
+        let invalid = barrier.enter(LONG).await.err();
+        assert_matches!(invalid, Some(BarrierError::Count { .. }));
         assert_eq!(fixture.keys().await, keys);
     }
     assert!(!waiting.is_done());

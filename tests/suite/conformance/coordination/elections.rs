@@ -4,7 +4,7 @@ use steadfast::coordination::{
     Election, ElectionError, FencingToken, LossCause, ReleaseError, SessionEnd,
 };
 
-use super::fixture::{Fixture, LONG, TTL};
+use super::fixture::{Fixture, JoinHandle, LONG, TTL};
 use super::{coordination_cases, elect};
 use crate::conformance::harness::assert_matches;
 
@@ -28,18 +28,13 @@ async fn one_candidate_is_elected_and_all_sessions_agree(fixture: Fixture) {
             .push(fixture.spawn(async move { election.campaign(number.to_string(), LONG).await }));
     }
     fixture.settle().await;
-    let elected: Vec<_> = campaigns
-        .iter()
-        .filter_map(super::fixture::JoinHandle::take)
-        .collect();
+    let elected = Vec::from_iter(campaigns.iter().filter_map(JoinHandle::take));
     assert_eq!(elected.len(), 1);
     let leadership = elected.into_iter().next().unwrap().unwrap();
     for session in &sessions {
         let leader = Election::new(session, "x").leader().await.unwrap();
-        assert_eq!(
-            (leader.term, leader.session),
-            (leadership.term(), Some(leadership.session().id()))
-        );
+        assert_eq!(leader.term, leadership.term());
+        assert_eq!(leader.session, Some(leadership.session().id()));
     }
 }
 
@@ -135,11 +130,8 @@ async fn elections_with_a_common_name_prefix_are_independent(fixture: Fixture) {
     for (session, name) in [(&a, "x"), (&b, "x/"), (&b, "x/1"), (&a, "xy")] {
         let election = Election::new(session, name);
         let leadership = fixture.within(TTL, election.campaign(name, LONG)).await;
-        leaders.push(
-            leadership
-                .expect("another election blocks this one")
-                .unwrap(),
-        );
+        let leadership = leadership.expect("another election blocks this one");
+        leaders.push(leadership.unwrap());
         let leader = election.leader().await.unwrap();
         assert_eq!(leader.value, name.into());
     }

@@ -38,9 +38,8 @@ impl Fixture {
         let spec = SupervisorSpec::new(Strategy::OneForOne)
             .child(spec)
             .child(coordinator.child_spec());
-        let supervisor = Supervisor::start(bench.node(), "fixture", spec)
-            .await
-            .unwrap();
+        let supervisor = Supervisor::start(bench.node(), "fixture", spec).await;
+        let supervisor = supervisor.unwrap();
         let fixture = Self {
             bench,
             store,
@@ -101,11 +100,8 @@ impl Fixture {
 
     /// Returns all coordination keys except those of sessions.
     pub(super) async fn keys(&self) -> Vec<String> {
-        let all = self
-            .store
-            .read(Read::new(KeyRange::prefix("steadfast/")))
-            .await;
-        let all = all.unwrap().entries.into_iter();
+        let read = Read::new(KeyRange::prefix("steadfast/"));
+        let all = self.store.read(read).await.unwrap().entries.into_iter();
         let all = all.map(|entry| entry.key.to_string());
         all.filter(|key| !key.starts_with("steadfast/session/"))
             .collect()

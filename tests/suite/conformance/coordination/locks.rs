@@ -103,14 +103,8 @@ async fn waiter_whose_session_ends_does_not_get_the_lock(fixture: Fixture) {
     fixture.settle().await;
     b.orphan();
     fixture.sleep(TTL * 2).await;
-    let ended = waiting.take();
-    assert_matches!(
-        ended,
-        Some(Err(LockError::SessionEnded {
-            end: SessionEnd::Orphaned,
-            ..
-        }))
-    );
+    let error = waiting.take().unwrap().unwrap_err();
+    assert_matches!(error, LockError::SessionEnded { end, .. } if *end == SessionEnd::Orphaned);
     assert_eq!(fixture.keys().await.len(), 1);
     drop(held);
     fixture.assert_no_keys().await;
@@ -144,10 +138,8 @@ async fn late_release_does_not_affect_the_next_holder(fixture: Fixture) {
 
 async fn waiters_acquire_in_fifo_order(fixture: Fixture) {
     let order = Arc::new(std::sync::Mutex::new(Vec::new()));
-    let first = Mutex::new(&fixture.session().await, "x")
-        .lock(LONG)
-        .await
-        .unwrap();
+    let session = fixture.session().await;
+    let first = Mutex::new(&session, "x").lock(LONG).await.unwrap();
     let mut waiting = Vec::new();
     for number in 0..5 {
         let lock = Mutex::new(&fixture.session().await, "x");
@@ -164,12 +156,7 @@ async fn waiters_acquire_in_fifo_order(fixture: Fixture) {
     let order = order.lock().unwrap();
     let numbers: Vec<_> = order.iter().map(|(number, _)| *number).collect();
     assert_eq!(numbers, [0, 1, 2, 3, 4]);
-    assert!(
-        order
-            .iter()
-            .map(|(_, token)| token)
-            .is_sorted_by(|a, b| a < b)
-    );
+    assert!(order.is_sorted_by(|(_, earlier), (_, later)| earlier < later));
 }
 
 async fn locks_with_a_common_name_prefix_are_independent(fixture: Fixture) {

@@ -19,15 +19,14 @@ mod sharing;
 use steadfast::coordination::{Election, Leadership, Session};
 use steadfast::event::{CoordinationEvent, Event};
 
+use super::harness::assert_matches;
 use engines::coordination_cases;
 use fixture::{Fixture, LONG};
 
 /// Campaigns in the election `x` until `session` is elected.
 async fn elect(session: &Session, value: &str) -> Leadership {
-    Election::new(session, "x")
-        .campaign(value, LONG)
-        .await
-        .unwrap()
+    let election = Election::new(session, "x");
+    election.campaign(value, LONG).await.unwrap()
 }
 
 /// Returns the coordination events emitted so far.

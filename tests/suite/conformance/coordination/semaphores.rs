@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use steadfast::coordination::{LockError, Semaphore};
 
-use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
+use super::{assert_matches, coordination_cases};
 
 coordination_cases! {
     permits_are_acquired_atomically,
@@ -13,33 +13,19 @@ coordination_cases! {
 }
 
 async fn permits_are_acquired_atomically(fixture: Fixture) {
-    let [a, b] = fixture
-        .sessions()
-        .await
-        .map(|session| Semaphore::new(&session, "x", 3));
+    let sessions = fixture.sessions().await;
+    let [a, b] = sessions.map(|session| Semaphore::new(&session, "x", 3));
     let two = a.acquire(2, LONG).await.unwrap();
     let rejected = b.try_acquire(2).await;
-    assert!(
-        matches!(rejected, Err(LockError::Locked { .. })),
-        "{rejected:?}"
-    );
+    assert_matches!(rejected, Err(LockError::Locked { .. }));
     let one = b.try_acquire(1).await.unwrap();
     let waited = b.acquire(1, Duration::from_millis(100)).await;
-    assert!(
-        matches!(waited, Err(LockError::TimedOut { .. })),
-        "{waited:?}"
-    );
+    assert_matches!(waited, Err(LockError::TimedOut { .. }));
     let too_many = a.acquire(4, LONG).await;
-    assert!(
-        matches!(too_many, Err(LockError::Permits { .. })),
-        "{too_many:?}"
-    );
+    assert_matches!(too_many, Err(LockError::Permits { .. }));
     let session = fixture.session().await;
     let other = Semaphore::new(&session, "x", 4).acquire(1, LONG).await;
-    assert!(
-        matches!(other, Err(LockError::Capacity { found: 3, .. })),
-        "{other:?}"
-    );
+    assert_matches!(other, Err(LockError::Capacity { found: 3, .. }));
     two.release().await.unwrap();
     one.release().await.unwrap();
     // Only the key with the agreed permit count remains.

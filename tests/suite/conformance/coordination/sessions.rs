@@ -56,11 +56,8 @@ async fn lock_delay_blocks_successors_after_a_lost_session(fixture: Fixture) {
 }
 
 async fn session_closes_when_its_last_handle_is_dropped(fixture: Fixture) {
-    let session = fixture
-        .coordinator
-        .session(SessionOptions::ttl(LONG))
-        .await
-        .unwrap();
+    let options = SessionOptions::ttl(LONG);
+    let session = fixture.coordinator.session(options).await.unwrap();
     let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
     let id = session.id();
     drop(session);

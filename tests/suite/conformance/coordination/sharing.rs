@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use steadfast::coordination::{LockError, MultiLock, Mutex, ReadWriteLock};
 
-use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
+use super::{assert_matches, coordination_cases};
 
 coordination_cases! {
     readers_share_and_a_writer_excludes,
@@ -15,19 +15,18 @@ coordination_cases! {
     multi_lock_is_acquired_atomically,
 }
 
+/// Returns the lock `x` in three sessions.
+async fn three_locks(fixture: &Fixture) -> [ReadWriteLock; 3] {
+    let sessions = fixture.sessions().await;
+    sessions.map(|session| ReadWriteLock::new(&session, "x"))
+}
+
 async fn readers_share_and_a_writer_excludes(fixture: Fixture) {
-    let locks = fixture
-        .sessions::<3>()
-        .await
-        .map(|session| ReadWriteLock::new(&session, "x"));
-    let [a, b, c] = locks;
+    let [a, b, c] = three_locks(&fixture).await;
     let first = a.read(LONG).await.unwrap();
     let second = b.read(LONG).await.unwrap();
     let rejected = c.try_write().await;
-    assert!(
-        matches!(rejected, Err(LockError::Locked { .. })),
-        "{rejected:?}"
-    );
+    assert_matches!(rejected, Err(LockError::Locked { .. }));
     first.release().await.unwrap();
     second.release().await.unwrap();
     let writing = c.write(LONG).await.unwrap();
@@ -37,11 +36,7 @@ async fn readers_share_and_a_writer_excludes(fixture: Fixture) {
 }
 
 async fn later_readers_do_not_overtake_a_waiting_writer(fixture: Fixture) {
-    let locks = fixture
-        .sessions::<3>()
-        .await
-        .map(|session| ReadWriteLock::new(&session, "x"));
-    let [a, b, c] = locks;
+    let [a, b, c] = three_locks(&fixture).await;
     let reading = a.read(LONG).await.unwrap();
     let writes = fixture.spawn(async move { b.write(LONG).await });
     fixture.settle().await;
@@ -61,18 +56,13 @@ async fn reader_cannot_upgrade(fixture: Fixture) {
     let lock = ReadWriteLock::new(&fixture.session().await, "x");
     let reading = lock.read(LONG).await.unwrap();
     for upgraded in [lock.write(LONG).await, lock.try_write().await] {
-        let rejected = matches!(upgraded, Err(LockError::NoUpgrade { .. }));
-        assert!(rejected, "{upgraded:?}");
+        assert_matches!(upgraded, Err(LockError::NoUpgrade { .. }));
     }
     assert!(reading.is_held());
 }
 
 async fn downgrade_admits_readers_but_not_writers(fixture: Fixture) {
-    let locks = fixture
-        .sessions::<3>()
-        .await
-        .map(|session| ReadWriteLock::new(&session, "x"));
-    let [a, b, c] = locks;
+    let [a, b, c] = three_locks(&fixture).await;
     let writing = a.write(LONG).await.unwrap();
     let reads = fixture.spawn(async move { b.read(LONG).await });
     fixture.settle().await;
@@ -81,10 +71,7 @@ async fn downgrade_admits_readers_but_not_writers(fixture: Fixture) {
     let shared = fixture.join_all([reads]).await.remove(0).unwrap();
     assert!(reading.is_held() && shared.is_held());
     let rejected = c.try_write().await;
-    assert!(
-        matches!(rejected, Err(LockError::Locked { .. })),
-        "{rejected:?}"
-    );
+    assert_matches!(rejected, Err(LockError::Locked { .. }));
 }
 
 async fn multi_lock_is_acquired_atomically(fixture: Fixture) {
@@ -93,10 +80,7 @@ async fn multi_lock_is_acquired_atomically(fixture: Fixture) {
     let all = MultiLock::new(&b, ["z", "y", "x"]);
     assert!(all.try_lock().await.is_err());
     let waited = all.lock(Duration::from_millis(100)).await;
-    assert!(
-        matches!(waited, Err(LockError::TimedOut { .. })),
-        "{waited:?}"
-    );
+    assert_matches!(waited, Err(LockError::TimedOut { .. }));
     fixture.settle().await;
     assert_eq!(fixture.keys().await.len(), 1);
     held.release().await.unwrap();

@@ -2,18 +2,16 @@
 
 use futures_util::future::try_join_all;
 use steadfast::registry::ClusterBackend::{Consistent, Replicated};
-use steadfast::registry::{
-    Query, Registration, Registry, RegistryError, SwitchError, SwitchOptions,
-};
+use steadfast::registry::{Query, Registration, Registry, SwitchError, SwitchOptions};
 use steadfast::runtime::NodeId;
 use steadfast::status::MemberState;
 
 use super::systems::{
-    GROUPS, SCOPE, changes, cluster, consistent, consistent_config, register, registries,
-    replicated, with_store,
+    GROUPS, SCOPE, assert_held, changes, cluster, consistent, consistent_config, register,
+    registries, registry, replicated, with_store,
 };
 use crate::conformance::actors::is_reported;
-use crate::conformance::harness::{SECOND, assert_matches};
+use crate::conformance::harness::{SECOND, assert_contains, assert_matches};
 
 #[test]
 fn switch_keeps_names_revisions_and_values_without_a_notice() {
@@ -21,20 +19,16 @@ fn switch_keeps_names_revisions_and_values_without_a_notice() {
         let all = registries(&world).await;
         for (registry, name) in all.iter().zip(["a", "b", "c"]) {
             let holder = register(registry, name).await?;
-            registry
-                .register_all(vec![Registration::new(GROUPS, "pool", holder); 2])
-                .await?;
+            let joins = vec![Registration::new(GROUPS, "pool", holder); 2];
+            registry.register_all(joins).await?;
         }
         all[1].put_meta("old", true).await?;
         world.sleep(SECOND).await;
-        let views = || {
-            all.each_ref()
-                .map(|it| [SCOPE, GROUPS].map(|scope| it.list(scope)))
-        };
+        let view = |registry: &Registry| [SCOPE, GROUPS].map(|scope| registry.list(scope));
+        let views = || all.each_ref().map(view);
         let before = views();
-        let mut watches = all
-            .each_ref()
-            .map(|it| it.watch(SCOPE, Query::all()).unwrap());
+        let watch = |registry: &Registry| registry.watch(SCOPE, Query::all()).unwrap();
+        let mut watches = all.each_ref().map(watch);
         for (round, backend) in (0..).zip([Consistent, Replicated, Consistent, Consistent]) {
             all[2].put_meta("round", round).await?;
             if round == 2 {
@@ -45,10 +39,7 @@ fn switch_keeps_names_revisions_and_values_without_a_notice() {
                 assert_eq!(registry.backend_kind(), backend.to_string());
                 assert_eq!(registry.meta("round"), Some(round.into()));
                 assert_eq!(registry.meta("old").is_some(), round < 2);
-                assert_matches!(
-                    register(registry, "a").await,
-                    Err(RegistryError::AlreadyRegistered { .. })
-                );
+                assert_held(registry, "a").await;
                 assert!(registry.audit().is_empty());
             }
         }
@@ -57,12 +48,8 @@ fn switch_keeps_names_revisions_and_values_without_a_notice() {
         assert_eq!(watches.each_mut().map(changes), [[], [], []]);
         assert!(world.incidents().is_empty(), "{:?}", world.incidents());
         let status = world.system(NodeId(1)).await.status().await;
-        assert!(
-            status
-                .members
-                .iter()
-                .all(|it| it.state != MemberState::Left)
-        );
+        let mut members = status.members.iter();
+        assert!(members.all(|member| member.state != MemberState::Left));
         Ok(())
     });
 }
@@ -88,31 +75,22 @@ fn restarted_node_follows_the_cluster() {
 #[test]
 fn switch_is_refused_if_a_node_cannot_take_part() {
     // Like a node of an earlier release, n3 is a member without a record.
-    let test = cluster(3).system_per_node(|id, it| {
-        if id.0 == 3 {
-            it.store()
-        } else {
-            consistent(it)
-        }
+    let test = cluster(3).system_per_node(|id, builder| match id.0 {
+        3 => builder.store(),
+        _ => consistent(builder),
     });
     test.run(|world| async move {
         world.sleep(SECOND * 2).await;
-        let system = world.system(NodeId(1)).await;
-        let refused = system
-            .registry()?
-            .switch_cluster(Replicated, SECOND * 10)
-            .await;
-        assert!(
-            matches!(refused, Err(SwitchError::NodesAbsent { nodes, .. }) if nodes == [NodeId(3)])
-        );
+        let first = registry(&world, 1).await;
+        let refused = first.switch_cluster(Replicated, SECOND * 10).await;
+        let error = refused.unwrap_err();
+        assert_matches!(error, SwitchError::NodesAbsent { nodes, .. } if *nodes == [NodeId(3)]);
         Ok(())
     });
     cluster(3).system(replicated).run(|world| async move {
         let [first, ..] = registries(&world).await;
-        assert_eq!(
-            first.switch_cluster(Consistent, SECOND).await,
-            Err(SwitchError::NoCluster)
-        );
+        let refused = first.switch_cluster(Consistent, SECOND).await;
+        assert_eq!(refused, Err(SwitchError::NoCluster));
         Ok(())
     });
 }
@@ -122,38 +100,23 @@ fn switch_repairs_a_split_unless_a_name_or_a_value_conflicts() {
     for backend in [Consistent, Replicated] {
         cluster(3).system(with_store).run(move |world| async move {
             let all = registries(&world).await;
-            all[2]
-                .switch_to(
-                    consistent_config().backend_spec()?,
-                    SwitchOptions::within(SECOND * 5),
-                )
-                .await?;
+            let spec = consistent_config().backend_spec()?;
+            let options = SwitchOptions::within(SECOND * 5);
+            all[2].switch_to(spec, options).await?;
+            let switch = || all[0].switch_cluster(backend, SECOND * 20);
             let holders = [
                 register(&all[0], "billing").await?,
                 register(&all[2], "billing").await?,
             ];
-            let undone = all[0]
-                .switch_cluster(backend, SECOND * 20)
-                .await
-                .unwrap_err();
-            assert!(
-                undone.to_string().contains("s:billing is also held by"),
-                "{undone}"
-            );
-            assert_eq!(
-                all.each_ref().map(Registry::backend_kind),
-                ["replicated", "replicated", "consistent"]
-            );
+            assert_contains(switch().await.unwrap_err(), "s:billing is also held by");
+            let kinds = all.each_ref().map(Registry::backend_kind);
+            assert_eq!(kinds, ["replicated", "replicated", "consistent"]);
             all[0].node().kill(holders[0]);
             all[2].put_meta("release", 1).await?;
             all[0].put_meta("release", 2).await?;
-            let undone = all[0]
-                .switch_cluster(backend, SECOND * 20)
-                .await
-                .unwrap_err();
-            assert!(undone.to_string().contains("values differ"), "{undone}");
+            assert_contains(switch().await.unwrap_err(), "values differ");
             all[2].put_meta("release", 2).await?;
-            all[0].switch_cluster(backend, SECOND * 20).await?;
+            switch().await?;
             assert_eq!(all[0].whereis(SCOPE, "billing")?, Some(holders[1]));
             Ok(())
         });
@@ -171,10 +134,8 @@ fn switch_replaces_the_values_of_an_earlier_use_at_the_limit() {
             first.put_meta(format!("new {number}"), true).await?;
         }
         first.switch_cluster(Consistent, SECOND * 10).await?;
-        assert_eq!(
-            ["old 7", "new 7"].map(|it| second.meta(it)),
-            [None, Some(true.into())]
-        );
+        assert_eq!(second.meta("old 7"), None);
+        assert_eq!(second.meta("new 7"), Some(true.into()));
         Ok(())
     });
 }
@@ -202,12 +163,8 @@ fn invalid_record_is_reported() {
     test.run(|world| async move {
         registries(&world).await;
         let key = "steadfast/registry-backend/shop/choice";
-        world
-            .system(NodeId(1))
-            .await
-            .store()?
-            .put(key, "text")
-            .await?;
+        let system = world.system(NodeId(1)).await;
+        system.store()?.put(key, "text").await?;
         world.sleep(SECOND * 2).await;
         assert!(is_reported(&world, key));
         Ok(())

@@ -95,19 +95,15 @@ async fn restarted_loser_finds_the_name_taken(fixture: Fixture) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(1, 60 * SECOND)
         .child(child.acknowledged(SECOND));
-    let top = Supervisor::start(&fixture.node(2), "loser", spec)
-        .await
-        .unwrap();
+    let node = fixture.node(2);
+    let top = Supervisor::start(&node, "loser", spec).await.unwrap();
     let registered = || fixture.holder(2, "k").is_some();
     assert!(fixture.world.until(SECOND, registered).await);
     fixture.sleep_secs(10).await;
     let winner = fixture.converged_holder("k").await;
     fixture.sleep_secs(10).await;
     fixture.converge_on("k", Some(winner)).await;
-    assert!(
-        fixture.node(2).is_alive(top.id()),
-        "the loser restarts only once"
-    );
+    assert!(node.is_alive(top.id()), "the loser restarts only once");
     assert!(winner == first || winner.node.0 == 2);
 }
 
@@ -116,11 +112,9 @@ async fn exit_of_the_loser_does_not_affect_the_winner(fixture: Fixture) {
     fixture.sleep_secs(10).await;
     let winner = fixture.converged_holder("k").await;
     let loser = both.into_iter().find(|process| *process != winner).unwrap();
-    assert!(
-        fixture.node(loser.node.0).is_alive(loser),
-        "it was only notified"
-    );
-    fixture.node(loser.node.0).kill(loser);
+    let node = fixture.node(loser.node.0);
+    assert!(node.is_alive(loser), "it was only notified");
+    node.kill(loser);
     fixture.sleep_secs(3).await;
     fixture.converge_on("k", Some(winner)).await;
 }
@@ -138,15 +132,8 @@ async fn winner_exit_during_a_merge_leaves_no_stale_entry(fixture: Fixture) {
         both.iter()
             .any(|process| fixture.holder(3, "k") == Some(*process) && process.node.0 == 1)
     };
-    fixture
-        .world
-        .until(20 * SECOND, || {
-            is_replicated()
-                || fixture
-                    .common_holder("k")
-                    .is_some_and(|holder| holder.is_some())
-        })
-        .await;
+    let is_merging = || is_replicated() || fixture.common_holder("k").flatten().is_some();
+    fixture.world.until(20 * SECOND, is_merging).await;
     let winner = both[0];
     fixture.node(1).kill(winner);
     let is_other_alive = || fixture.node(2).is_alive(both[1]);

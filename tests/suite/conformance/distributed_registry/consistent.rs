@@ -14,7 +14,8 @@ use steadfast_sim::Test;
 use steadfast_sim::fault::{Episode, Fault, Target};
 
 use super::systems::{
-    GROUPS, SCOPE, changes, cluster, consistent, idle, register, registries, replicated,
+    GROUPS, SCOPE, assert_held, changes, cluster, consistent, idle, register, registries,
+    replicated,
 };
 use crate::conformance::harness::{SECOND, assert_matches};
 
@@ -47,8 +48,7 @@ fn minority_times_out_while_the_majority_stays_available() {
         let winner = register(&first, "k").await?;
         world.sleep_until(SECOND * 12).await;
         for (registry, name, expected) in [(third, "k", winner), (first, "before", before)] {
-            let result = register(&registry, name).await;
-            assert!(matches!(result, Err(RegistryError::AlreadyRegistered { holder, .. }) if holder == expected));
+            assert_eq!(assert_held(&registry, name).await, expected);
         }
         Ok(())
     });
@@ -80,11 +80,8 @@ fn reader_behind_a_stalled_disk_catches_up_and_is_degraded() {
         let [first, _, third] = registries(&world).await;
         world.sleep_until(SECOND * 8).await;
         let holder = Ok(Some(register(&first, "billing").await?));
-        assert!(
-            world
-                .until(SECOND * 14, || third.whereis(SCOPE, "billing") == holder)
-                .await
-        );
+        let has_caught_up = || third.whereis(SCOPE, "billing") == holder;
+        assert!(world.until(SECOND * 14, has_caught_up).await);
         assert_ne!(third.health().status, HealthStatus::Healthy);
         Ok(())
     });
@@ -98,10 +95,8 @@ fn late_response_gives_an_exact_result() {
         let join = Registration::new(GROUPS, "pool", idle(&third));
         let joined = third.register_all(vec![join]).await;
         world.sleep(SECOND * 4).await;
-        assert_eq!(
-            third.members(GROUPS, "pool")?.len(),
-            usize::from(joined.is_ok())
-        );
+        let members = third.members(GROUPS, "pool")?;
+        assert_eq!(members.len(), usize::from(joined.is_ok()));
         Ok(())
     });
 }
@@ -115,20 +110,16 @@ fn lookup_after_a_timeout_shows_the_final_outcome() {
             world.sleep_until(SECOND * 3 + SECOND / 1_000).await;
             let hasty = third.clone().with_limit(SECOND);
             let error = if removes {
-                hasty
-                    .unregister(Removal::new(SCOPE, "old"))
-                    .await
-                    .unwrap_err()
+                let removal = Removal::new(SCOPE, "old");
+                hasty.unregister(removal).await.unwrap_err()
             } else {
                 register(&hasty, "new").await.unwrap_err()
             };
             assert!(error.may_have_happened(), "{error}");
             let seen = third.names(SCOPE)?;
             world.sleep(SECOND * 5).await;
-            assert_eq!(
-                [first.names(SCOPE)?, third.names(SCOPE)?],
-                [seen.clone(), seen]
-            );
+            assert_eq!(first.names(SCOPE)?, seen);
+            assert_eq!(third.names(SCOPE)?, seen);
             Ok(())
         });
     }
@@ -145,18 +136,13 @@ fn late_removal_is_not_reported_as_a_lost_session() {
         let removal = || Removal::new(SCOPE, "old");
         let error = hasty.unregister(removal()).await.unwrap_err();
         assert!(error.may_have_happened(), "{error}");
-        assert_matches!(
-            third.unregister(removal()).await,
-            Ok(_) | Err(RegistryError::NotRegistered { .. })
-        );
+        let again = third.unregister(removal()).await;
+        assert_matches!(again, Ok(_) | Err(RegistryError::NotRegistered { .. }));
         world.sleep(SECOND).await;
-        assert_matches!(
-            changes(&mut watch).last(),
-            Some(RegistryChange::Unregistered {
-                cause: Cause::Unregistered,
-                ..
-            })
-        );
+        let Some(RegistryChange::Unregistered { cause, .. }) = changes(&mut watch).pop() else {
+            panic!("the last change is not a removal");
+        };
+        assert_eq!(cause, Cause::Unregistered);
         assert!(third.node().is_alive(holder));
         Ok(())
     });
@@ -195,11 +181,8 @@ fn late_value_does_not_undo_a_confirmed_one_of_another_node() {
         held(&[3], &[1, 2], SECOND * 3..SECOND * 7).run(move |world| async move {
             let [first, _, third] = registries(&world).await;
             world.sleep_until(SECOND * 3 + SECOND / 1_000).await;
-            third
-                .with_limit(SECOND)
-                .put_meta("release", 1)
-                .await
-                .unwrap_err();
+            let hasty = third.with_limit(SECOND);
+            hasty.put_meta("release", 1).await.unwrap_err();
             first.put_meta("release", 2).await?;
             if deletes {
                 first.delete_meta("release").await?;
@@ -240,11 +223,9 @@ fn burst_of_registrations_completes_within_the_timeout() {
         let results = join_all((0..2_000).map(|it| second.register(row(it)))).await;
         let errors = Vec::from_iter(results.into_iter().filter_map(Result::err));
         assert_eq!(errors.len(), 500);
-        assert!(
-            errors
-                .iter()
-                .all(|it| matches!(it, RegistryError::AlreadyRegistered { .. }))
-        );
+        for error in errors {
+            assert_matches!(error, RegistryError::AlreadyRegistered { .. });
+        }
         Ok(())
     });
 }
@@ -254,10 +235,8 @@ fn large_batch_is_atomic_on_all_nodes_with_every_backend() {
     for backend in [consistent, replicated] {
         cluster(3).system(backend).run(|world| async move {
             let [first, second, _] = registries(&world).await;
-            let (rival, process) = (
-                register(&first, "299").await?,
-                register(&second, "0").await?,
-            );
+            let rival = register(&first, "299").await?;
+            let process = register(&second, "0").await?;
             world.sleep(SECOND).await;
             let mut watch = first.watch(SCOPE, Query::all())?;
             let row = |it: u32| {
@@ -281,43 +260,36 @@ fn large_batch_is_atomic_on_all_nodes_with_every_backend() {
 #[test]
 fn remote_watch_has_the_same_causes_with_every_backend() {
     for backend in [consistent, replicated] {
-        cluster(3)
-            .system(backend)
-            .crash("n3", SECOND * 6..SECOND * 90)
-            .run(|world| async move {
-                let [first, second, third] = registries(&world).await;
-                let mut watch = first.watch(SCOPE, Query::all())?;
-                watch.add(GROUPS, Query::all())?;
-                let exits = register(&second, "a").await?;
-                register(&second, "b").await?;
-                second
-                    .register(Registration::new(GROUPS, "c", idle(&second)))
-                    .await?;
-                register(&second, "d").await?;
-                register(&third, "e").await?;
-                second.node().kill(exits);
-                second.node().exited(exits).await;
-                second.unregister(Removal::new(SCOPE, "b")).await?;
-                second.close_scope(GROUPS).await?;
-                second.drain().await?;
-                world
-                    .until(SECOND * 40, || {
-                        world.time() > SECOND * 6 && first.stats().entries() == 0
-                    })
-                    .await;
-                let mut causes = Vec::new();
-                for change in changes(&mut watch) {
-                    if let RegistryChange::Unregistered { cause, .. } = change {
-                        causes.push(cause);
-                    }
+        let test = cluster(3).system(backend);
+        let test = test.crash("n3", SECOND * 6..SECOND * 90);
+        test.run(|world| async move {
+            let [first, second, third] = registries(&world).await;
+            let mut watch = first.watch(SCOPE, Query::all())?;
+            watch.add(GROUPS, Query::all())?;
+            let exits = register(&second, "a").await?;
+            register(&second, "b").await?;
+            let member = Registration::new(GROUPS, "c", idle(&second));
+            second.register(member).await?;
+            register(&second, "d").await?;
+            register(&third, "e").await?;
+            second.node().kill(exits);
+            second.node().exited(exits).await;
+            second.unregister(Removal::new(SCOPE, "b")).await?;
+            second.close_scope(GROUPS).await?;
+            second.drain().await?;
+            let is_empty = || world.time() > SECOND * 6 && first.stats().entries() == 0;
+            world.until(SECOND * 40, is_empty).await;
+            let mut causes = Vec::new();
+            for change in changes(&mut watch) {
+                if let RegistryChange::Unregistered { cause, .. } = change {
+                    causes.push(cause);
                 }
-                use Cause::{Exited, NodeGone, ScopeClosed, Unregistered};
-                assert_eq!(
-                    causes,
-                    [Exited, Unregistered, ScopeClosed, NodeGone, NodeGone]
-                );
-                Ok(())
-            });
+            }
+            use Cause::{Exited, NodeGone, ScopeClosed, Unregistered};
+            let expected = [Exited, Unregistered, ScopeClosed, NodeGone, NodeGone];
+            assert_eq!(causes, expected);
+            Ok(())
+        });
     }
 }
 
@@ -347,11 +319,8 @@ fn full_store_degrades_the_registry_and_accepts_a_deletion() {
         while store.put(format!("{key}"), vec![0; 256]).await.is_ok() {
             key += 1;
         }
-        let (put, deleted) = join(
-            first.put_meta("new", "x".repeat(900)),
-            first.delete_meta("old"),
-        )
-        .await;
+        let put = first.put_meta("new", "x".repeat(900));
+        let (put, deleted) = join(put, first.delete_meta("old")).await;
         assert_matches!(put, Err(RegistryError::Unavailable { .. }));
         deleted?;
         assert_eq!(first.health().status, HealthStatus::Degraded);

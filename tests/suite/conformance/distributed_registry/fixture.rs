@@ -158,21 +158,17 @@ impl Fixture {
 
     /// Starts a process that idles until it receives an exit request.
     pub(super) fn process(&self, node: u32) -> ProcessId {
-        let started = self
-            .node(node)
-            .start(ProcessSpec::new("person"), |_context| {
-                std::future::pending::<()>()
-            });
+        let body = |_context| std::future::pending::<()>();
+        let started = self.node(node).start(ProcessSpec::new("person"), body);
         started.unwrap()
     }
 
     /// Registers a fresh process.
     pub(super) async fn register(&self, node: u32, name: &str) -> Result<ProcessId, RegistryError> {
         let process = self.process(node);
-        self.registry(node)
-            .register(Registration::new(NAMES, name, process))
-            .await
-            .map(|_| process)
+        let registration = Registration::new(NAMES, name, process);
+        self.registry(node).register(registration).await?;
+        Ok(process)
     }
 
     /// Registers a fresh process, and waits until all nodes see it.
@@ -182,12 +178,31 @@ impl Fixture {
         process
     }
 
+    /// Registers a fresh process on each of three nodes, as `k1` to `k3`.
+    pub(super) async fn register_on_each(&self) -> Vec<(ProcessId, String)> {
+        let mut held = Vec::new();
+        for node in 1..=3 {
+            let name = format!("k{node}");
+            held.push((self.register(node, &name).await.unwrap(), name));
+        }
+        held
+    }
+
+    /// Waits until all nodes see each process under its name.
+    pub(super) async fn converge_on_all(&self, held: Vec<(ProcessId, String)>) {
+        for (process, name) in held {
+            self.converge_on(&name, Some(process)).await;
+        }
+    }
+
+    /// Returns the number of members of the group `g` that a node sees.
+    pub(super) fn group_size(&self, node: u32) -> usize {
+        self.registry(node).members(GROUPS, "g").unwrap().len()
+    }
+
     pub(super) async fn unregister(&self, node: u32, name: &str) {
-        let gone = self
-            .registry(node)
-            .unregister(Removal::new(NAMES, name))
-            .await;
-        assert!(gone.is_ok(), "{gone:?}");
+        let removal = Removal::new(NAMES, name);
+        self.registry(node).unregister(removal).await.unwrap();
     }
 
     pub(super) fn holder(&self, node: u32, name: &str) -> Option<ProcessId> {
@@ -203,41 +218,29 @@ impl Fixture {
     /// Adds `process` to the group `g`, through the registry of its own node.
     pub(super) async fn join(&self, process: ProcessId) {
         let registration = Registration::new(GROUPS, "g", process);
-        self.registry(process.node.0)
-            .register(registration)
-            .await
-            .unwrap();
+        let registry = self.registry(process.node.0);
+        registry.register(registration).await.unwrap();
     }
 
     /// Returns the holder of a name if all nodes agree on it.
     pub(super) fn common_holder(&self, name: &str) -> Option<Option<ProcessId>> {
-        let mut seen: Vec<_> = self
-            .up()
-            .iter()
-            .map(|node| self.holder(*node, name))
-            .collect();
+        let mut seen = Vec::from_iter(self.seen(name).into_iter().map(|(_, holder)| holder));
         seen.dedup();
         (seen.len() == 1).then(|| seen[0])
     }
 
     /// Waits until all nodes see this under a name.
     pub(super) async fn converge_on(&self, name: &str, holder: Option<ProcessId>) {
-        let agreed = self
-            .world
-            .until(CONVERGENCE, || self.common_holder(name) == Some(holder));
-        assert!(
-            agreed.await,
-            "{name}: {:?}, not {holder:?}",
-            self.seen(name)
-        );
+        let agrees = || self.common_holder(name) == Some(holder);
+        let agreed = self.world.until(CONVERGENCE, agrees).await;
+        assert!(agreed, "{name}: {:?}, not {holder:?}", self.seen(name));
         self.audit();
     }
 
     /// Waits until all nodes agree on the holder of a name, and returns it.
     pub(super) async fn converged_holder(&self, name: &str) -> ProcessId {
-        let agreed = self.world.until(CONVERGENCE, || {
-            matches!(self.common_holder(name), Some(Some(_)))
-        });
+        let agrees = || matches!(self.common_holder(name), Some(Some(_)));
+        let agreed = self.world.until(CONVERGENCE, agrees);
         assert!(agreed.await, "{name}: {:?}", self.seen(name));
         self.common_holder(name).flatten().unwrap()
     }

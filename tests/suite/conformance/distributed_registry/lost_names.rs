@@ -122,14 +122,9 @@ async fn usurp(system: &System, names: &[String]) -> Result<ProcessId, TestError
 /// n3 is away for 20 s, and n1 holds its names for another 30 s.
 fn local_holders_return(test: Test, fault: Fault) {
     let away = SECOND * 6..SECOND * 26;
-    let faults = move |_| {
-        vec![Episode::during(
-            fault,
-            Target::Node(NodeId(3)),
-            away.clone(),
-        )]
-    };
-    test.faults(faults).run(|world| async move {
+    let away = Episode::during(fault, Target::Node(NodeId(3)), away);
+    let test = test.faults(move |_| vec![away.clone()]);
+    test.run(|world| async move {
         let (first, third) = (world.system(NodeId(1)).await, world.system(NodeId(3)).await);
         let names = start_holders(&world, &third).await?;
         let before = Vec::from_iter(names.iter().map(|name| holder(&third, name).unwrap()));
@@ -188,10 +183,8 @@ fn cluster_holders_return_after_a_conflict() {
             let (first, third) = (world.system(NodeId(1)).await, world.system(NodeId(3)).await);
             world.sleep_until(SECOND * 22).await;
             first.actor::<Desk>("a")?.call(()).await?;
-            first
-                .cluster()?
-                .start_child("child", "a", SECOND * 5, ())
-                .await?;
+            let cluster = first.cluster()?;
+            cluster.start_child("child", "a", SECOND * 5, ()).await?;
             let names = ["actor", "child", "single"].map(String::from);
             let usurper = usurp(&third, &names).await?;
             world.sleep_until(SECOND * 100).await;
@@ -238,14 +231,8 @@ fn holder_finishes_only_if_it_regains_all_its_names() {
                 world.sleep_until(SECOND * 35).await;
                 first.supervisor()?.terminate_child("usurper").await?;
                 let exits = join_all(jobs.iter().map(|it| second.node().exited(*it))).await;
-                assert_matches!(
-                    &exits[..],
-                    [
-                        ExitReason::Error(_),
-                        ExitReason::Error(_),
-                        ExitReason::Normal
-                    ]
-                );
+                use ExitReason::{Error, Normal};
+                assert_matches!(&exits[..], [Error(_), Error(_), Normal]);
                 Ok(())
             });
     }
@@ -283,10 +270,8 @@ fn holder_survives_starts(nodes: u32, late: u32) {
     let mut test = test.system(|it| replicated(it).child(worker("billing")));
     for node in 1..nodes {
         let until = SECOND * if node <= late { 20 } else { 100 };
-        test = test.crash(
-            ["n1", "n2", "n3", "n4", "n5"][node as usize - 1],
-            Duration::ZERO..until,
-        );
+        let name = ["n1", "n2", "n3", "n4", "n5"][node as usize - 1];
+        test = test.crash(name, Duration::ZERO..until);
     }
     test.run(move |world| async move {
         let last = world.system(NodeId(nodes)).await;
@@ -314,16 +299,14 @@ fn starting_nodes_that_find_each_other_first_leave_a_name_to_its_holder() {
 
 #[test]
 fn nodes_that_start_together_start_promptly() {
-    cluster(3)
-        .seeds(0..8)
-        .system(replicated)
-        .run(|world| async move {
-            for node in 1..=3 {
-                world.system(NodeId(node)).await;
-            }
-            assert!(world.time() < SECOND / 10, "{:?}", world.time());
-            Ok(())
-        });
+    let test = cluster(3).seeds(0..8).system(replicated);
+    test.run(|world| async move {
+        for node in 1..=3 {
+            world.system(NodeId(node)).await;
+        }
+        assert!(world.time() < SECOND / 10, "{:?}", world.time());
+        Ok(())
+    });
 }
 
 #[test]

@@ -6,7 +6,7 @@ use steadfast::registry::RegistryError;
 use steadfast::runtime::NodeId;
 use steadfast_sim::fault::Target;
 
-use super::fixture::{CONVERGENCE, Fixture, GROUPS, Setup, cluster_cases, nodes};
+use super::fixture::{CONVERGENCE, Fixture, Setup, cluster_cases, nodes};
 use crate::conformance::cluster_moves::CUT;
 use crate::conformance::harness::{SECOND, assert_matches};
 
@@ -53,15 +53,12 @@ async fn late_joiner_receives_all_entries(fixture: Fixture) {
     for number in 0..50 {
         let name = format!("k{number}");
         let process = fixture.register(1 + number % 2, &name).await.unwrap();
-        held.push((name, process));
+        held.push((process, name));
         fixture.join(process).await;
     }
     fixture.sleep_secs(12).await;
-    for (name, process) in held {
-        fixture.converge_on(&name, Some(process)).await;
-    }
-    let members = fixture.registry(3).members(GROUPS, "g");
-    assert_eq!(members.map(|all| all.len()), Ok(50));
+    fixture.converge_on_all(held).await;
+    assert_eq!(fixture.group_size(3), 50);
 }
 
 async fn survivor_drops_the_entries_of_all_crashed_nodes(fixture: Fixture) {
@@ -79,11 +76,7 @@ async fn survivor_drops_the_entries_of_all_crashed_nodes(fixture: Fixture) {
 }
 
 async fn flapping_links_lose_no_entries(fixture: Fixture) {
-    let mut held = Vec::new();
-    for node in 1..=3 {
-        let name = format!("k{node}");
-        held.push((fixture.register(node, &name).await.unwrap(), name));
-    }
+    let held = fixture.register_on_each().await;
     // The links flap during these rounds.
     for round in 0..100_u32 {
         let node = 1 + round % 3;
@@ -92,9 +85,7 @@ async fn flapping_links_lose_no_entries(fixture: Fixture) {
         fixture.world.sleep(Duration::from_millis(400)).await;
         fixture.node(node).kill(process);
     }
-    for (process, name) in held {
-        fixture.converge_on(&name, Some(process)).await;
-    }
+    fixture.converge_on_all(held).await;
     for round in 0..100_u32 {
         fixture.converge_on(&format!("extra{round}"), None).await;
     }
@@ -106,10 +97,8 @@ async fn entries_of_an_unreachable_peer_are_dropped(fixture: Fixture) {
     fixture.converge_on("k", None).await;
     let peers = fixture.handles(1).backend.peers();
     let gone = peers.iter().find(|peer| peer.member.node.0 == 3);
-    assert!(
-        gone.is_some_and(|peer| !peer.up && peer.entries == 0),
-        "{peers:?}"
-    );
+    let is_dropped = gone.is_some_and(|peer| !peer.up && peer.entries == 0);
+    assert!(is_dropped, "{peers:?}");
 }
 
 async fn rolling_restart_never_hides_the_names_of_live_nodes(fixture: Fixture) {
@@ -118,26 +107,20 @@ async fn rolling_restart_never_hides_the_names_of_live_nodes(fixture: Fixture) {
         for survivor in (1..=3).filter(|survivor| *survivor != node) {
             let name = format!("k{survivor}.{node}");
             let process = fixture.replicate(survivor, &name).await;
-            held.push((survivor, name, process));
+            held.push((process, name));
         }
         fixture.world.note(format!("crash {node}"));
         for _ in 0..1_000 {
             fixture.world.sleep(Duration::from_millis(10)).await;
-            for (survivor, name, process) in &held {
-                let others = (1..=3).filter(|other| *other != node);
-                let seen = others.map(|other| fixture.holder(other, name));
-                let missing = seen.filter(|holder| *holder != Some(*process));
-                assert_eq!(
-                    missing.count(),
-                    0,
-                    "{name} of n{survivor} while n{node} restarts"
-                );
+            for (process, name) in &held {
+                for other in (1..=3).filter(|other| *other != node) {
+                    let seen = fixture.holder(other, name);
+                    assert_eq!(seen, Some(*process), "{name} while n{node} restarts");
+                }
             }
         }
         fixture.wait_for_all_peers().await;
-        for (_, name, process) in held {
-            fixture.converge_on(&name, Some(process)).await;
-        }
+        fixture.converge_on_all(held).await;
     }
 }
 
@@ -164,22 +147,14 @@ async fn name_removed_during_a_partial_partition_stays_removed(fixture: Fixture)
 async fn empty_group_is_removed_on_all_nodes(fixture: Fixture) {
     let process = fixture.process(1);
     fixture.join(process).await;
-    let size = |node| {
-        fixture
-            .registry(node)
-            .members(GROUPS, "g")
-            .map(|all| all.len())
-    };
-    let holds = || size(3) == Ok(1);
+    let holds = || fixture.group_size(3) == 1;
     assert!(fixture.world.until(SECOND * 20, holds).await);
     fixture.node(1).kill(process);
-    let holds = || (1..=3).all(|node| size(node) == Ok(0));
+    let holds = || (1..=3).all(|node| fixture.group_size(node) == 0);
     assert!(fixture.world.until(SECOND * 20, holds).await);
     let stats = fixture.registry(3).stats();
-    assert!(
-        stats.scopes.iter().all(|scope| scope.names == 0),
-        "{stats:?}"
-    );
+    let is_empty = stats.scopes.iter().all(|scope| scope.names == 0);
+    assert!(is_empty, "{stats:?}");
 }
 
 async fn returning_node_does_not_resurrect_deleted_entries(fixture: Fixture) {

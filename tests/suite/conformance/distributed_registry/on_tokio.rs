@@ -56,10 +56,8 @@ impl TestNode {
         let clock = self.node.runtime();
         let started_at = clock.now();
         while !condition() {
-            assert!(
-                clock.now().since(started_at) < LIMIT,
-                "waited for {description}"
-            );
+            let elapsed = clock.now().since(started_at);
+            assert!(elapsed < LIMIT, "waited for {description}");
             clock.sleep(Duration::from_millis(10)).await;
         }
     }
@@ -76,10 +74,8 @@ async fn finish(test_nodes: [TestNode; 2]) {
     for test_node in test_nodes {
         let problems = test_node.registry.audit();
         assert!(problems.is_empty(), "{problems:?}");
-        assert!(
-            test_node.node.stop(LIMIT).await,
-            "the node did not stop gracefully"
-        );
+        let is_graceful = test_node.node.stop(LIMIT).await;
+        assert!(is_graceful, "the node did not stop gracefully");
     }
 }
 
@@ -90,29 +86,21 @@ fn registration_is_replicated_once_with_its_metadata() {
         let mut watch = other.registry.watch(NAMES, Query::all()).unwrap();
         assert!(matches!(watch.try_next(), Some(Notice::Snapshot(_))));
         let process = one.register("k").await.unwrap();
-        other
-            .until("the name", || other.holder("k").is_some())
-            .await;
+        let is_held = || other.holder("k").is_some();
+        other.until("the name", is_held).await;
         let entry = other.registry.lookup(NAMES, "k").unwrap().unwrap();
         assert_eq!(entry.process, process);
         assert_eq!(entry.metadata, Metadata::new().with("of", 1_i64));
         let Some(Notice::Changes(changes)) = watch.try_next() else {
             panic!("nothing was delivered");
         };
-        assert!(
-            matches!(&changes[..], [RegistryChange::Registered(received)] if *received == entry)
-        );
+        assert_eq!(changes, [RegistryChange::Registered(entry.clone())]);
         let key = entry.key.clone();
         let holder = process;
-        let rejected = other.register("k").await;
-        assert_eq!(
-            rejected,
-            Err(RegistryError::AlreadyRegistered { key, holder })
-        );
+        let error = other.register("k").await.unwrap_err();
+        assert_eq!(error, RegistryError::AlreadyRegistered { key, holder });
         one.node.kill(process);
-        other
-            .until("the removal", || other.holder("k").is_none())
-            .await;
+        other.until("the removal", || !is_held()).await;
         finish([one, other]).await;
     });
 }

@@ -46,29 +46,19 @@ async fn dispatch_reports_remote_members(fixture: Fixture) {
         });
     let local = started.unwrap();
     let registry = fixture.registry(1);
-    let both = || {
-        registry
-            .members(GROUPS, "g")
-            .is_ok_and(|all| all.len() == 2)
-    };
+    let both = || fixture.group_size(1) == 2;
     assert!(fixture.world.until(SECOND * 30, both).await);
     let received = registry.dispatch(GROUPS, "g", &7_u32).unwrap();
     let received: Vec<_> = received
         .into_iter()
         .map(|dispatched| (dispatched.process, dispatched.outcome))
         .collect();
-    assert_eq!(
-        received,
-        [(local, Outcome::Delivered), (remote, Outcome::Elsewhere)]
-    );
+    let expected = [(local, Outcome::Delivered), (remote, Outcome::Elsewhere)];
+    assert_eq!(received, expected);
     let received = || last_message.load(Ordering::Acquire) == 7;
     assert!(fixture.world.until(SECOND, received).await);
     let results = registry.dispatch_with(GROUPS, "g", |entry| entry.process);
-    let results: Vec<_> = results
-        .unwrap()
-        .into_iter()
-        .map(|result| result.done)
-        .collect();
+    let results = Vec::from_iter(results.unwrap().into_iter().map(|result| result.done));
     assert_eq!(results, [Ok(local)], "remote members are skipped");
 }
 
@@ -79,16 +69,11 @@ fn assert_index_matches_scan(fixture: &Fixture) {
         let all = registry.select(NAMES, &Query::all()).unwrap();
         for tier in 0..4_i64 {
             let expected = Some(&tier.into());
-            let scanned = all
-                .iter()
-                .filter(|entry| entry.metadata.get("tier") == expected);
-            let scanned: Vec<_> = scanned.cloned().collect();
+            let mut scanned = all.clone();
+            scanned.retain(|entry| entry.metadata.get("tier") == expected);
             let query = Query::all().is("tier", tier);
-            assert_eq!(
-                registry.select(NAMES, &query),
-                Ok(scanned.clone()),
-                "n{node}"
-            );
+            let selected = registry.select(NAMES, &query);
+            assert_eq!(selected, Ok(scanned.clone()), "n{node}");
             assert_eq!(registry.count(NAMES, &query), Ok(scanned.len()), "n{node}");
         }
     }
@@ -104,13 +89,9 @@ async fn indexes_match_a_scan_during_and_after_a_partition(fixture: Fixture) {
             let tier = i64::from(step % 3) + i64::from(node == 2);
             let metadata = Metadata::new().with("tier", tier);
             let registration = Registration::new(NAMES, format!("k{}", step % 8), process);
+            let registration = registration.metadata(metadata);
             // If the name is already held, update its tier instead.
-            if fixture
-                .registry(node)
-                .register(registration.metadata(metadata))
-                .await
-                .is_err()
-            {
+            if fixture.registry(node).register(registration).await.is_err() {
                 let metadata = Metadata::new().with("tier", 3 - i64::from(step % 2));
                 let name = format!("k{}", step % 8);
                 let update = Update::replace(NAMES, name, metadata);

@@ -10,7 +10,7 @@ use steadfast::registry::{
 use steadfast::runtime::{Network as _, NodeId};
 use steadfast_sim::fault::{Fault, Target};
 
-use super::fixture::{Fixture, GROUPS, NAMES, Setup, cluster_cases, nodes};
+use super::fixture::{Fixture, NAMES, Setup, cluster_cases, nodes};
 use crate::conformance::harness::{SECOND, assert_matches};
 
 cluster_cases! {
@@ -90,10 +90,8 @@ async fn registration_is_replicated_once_with_its_metadata(fixture: Fixture) {
     let metadata = Metadata::new().with("tier", 2);
     let registration = Registration::new(NAMES, "k", process).metadata(metadata.clone());
     fixture.registry(1).register(registration).await.unwrap();
-    assert_eq!(
-        next_changes(&fixture, &mut subscription, 1).await,
-        ["registered"]
-    );
+    let words = next_changes(&fixture, &mut subscription, 1).await;
+    assert_eq!(words, ["registered"]);
     let seen = fixture.registry(2).lookup(NAMES, "k").unwrap().unwrap();
     assert_eq!((seen.process, seen.metadata.clone()), (process, metadata));
     fixture.sleep_secs(5).await;
@@ -101,16 +99,10 @@ async fn registration_is_replicated_once_with_its_metadata(fixture: Fixture) {
 }
 
 async fn one_way_partition_loses_no_entries(fixture: Fixture) {
-    let mut held = Vec::new();
-    for node in 1..=3 {
-        let name = format!("k{node}");
-        held.push((fixture.register(node, &name).await.unwrap(), name));
-    }
+    let held = fixture.register_on_each().await;
     fixture.world.note("cut");
     fixture.sleep_secs(20).await;
-    for (process, name) in held {
-        fixture.converge_on(&name, Some(process)).await;
-    }
+    fixture.converge_on_all(held).await;
 }
 
 async fn changes_of_one_node_are_replicated_in_order(fixture: Fixture) {
@@ -153,8 +145,7 @@ async fn closing_a_scope_removes_only_its_entries_on_peers(fixture: Fixture) {
     assert_eq!(closed, Ok(1));
     let gone = || fixture.holder(2, "k").is_none();
     assert!(fixture.world.until(SECOND * 10, gone).await);
-    let members = fixture.registry(2).members(GROUPS, "g");
-    assert_eq!(members.map(|all| all.len()), Ok(1));
+    assert_eq!(fixture.group_size(2), 1);
 }
 
 async fn close_and_reopen_of_a_scope_are_replicated_in_order(fixture: Fixture) {
@@ -192,9 +183,7 @@ async fn congested_link_does_not_block_local_callers(fixture: Fixture) {
     let took = fixture.world.time().saturating_sub(before);
     assert!(took < Duration::from_secs(1), "{took:?}");
     fixture.sleep_secs(6).await;
-    for (process, name) in held {
-        fixture.converge_on(&name, Some(process)).await;
-    }
+    fixture.converge_on_all(held).await;
 }
 
 async fn restarted_driver_sends_pending_changes(fixture: Fixture) {
@@ -214,13 +203,10 @@ async fn restarted_driver_sends_pending_changes(fixture: Fixture) {
 }
 
 async fn registry_values_and_their_deletion_are_replicated(fixture: Fixture) {
-    let all_see = |value: Option<i64>| {
-        let fixture = fixture.clone();
-        async move {
-            let value = value.map(MetadataValue::Int);
-            let seen = || (1..=3).all(|node| fixture.registry(node).meta("f") == value);
-            assert!(fixture.world.until(SECOND * 20, seen).await);
-        }
+    let all_see = async |value: Option<i64>| {
+        let value = value.map(MetadataValue::Int);
+        let seen = || (1..=3).all(|node| fixture.registry(node).meta("f") == value);
+        assert!(fixture.world.until(SECOND * 20, seen).await);
     };
     let put = fixture.registry(1).put_meta("f", 1).await;
     assert_eq!(put, Ok(None));

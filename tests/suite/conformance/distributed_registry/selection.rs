@@ -6,25 +6,30 @@ use steadfast::membership::MembershipConfig;
 use steadfast::registry::consistent::{Consistent, ConsistentConfig};
 use steadfast::registry::replicated::ReplicatedConfig;
 use steadfast::registry::{
-    BackendConfig, FailOver, MonitorConfig, Registration, RegistryConfig, RegistryError, Removal,
-    SwitchError, SwitchOptions,
+    BackendConfig, FailOver, MonitorConfig, Registration, Registry, RegistryConfig, RegistryError,
+    Removal, SwitchError, SwitchOptions,
 };
 use steadfast::runtime::NodeId;
+use steadfast_sim::TestError;
 
 use super::systems::{
-    GROUPS, SCOPE, cluster, consistent, consistent_config, register, registries, replicated,
-    with_store,
+    GROUPS, SCOPE, assert_held, cluster, consistent, consistent_config, register, registries,
+    replicated, with_store,
 };
-use crate::conformance::harness::{SECOND, assert_matches};
+use crate::conformance::harness::{SECOND, assert_contains, assert_matches};
 
 const WITHIN: SwitchOptions = SwitchOptions::within(SECOND.saturating_mul(5));
 
 fn replicated_config() -> RegistryConfig {
     let members = MembershipConfig::lan("c").seeds([1, 2, 3].map(NodeId));
-    RegistryConfig::new().backend(BackendConfig::replicated(
-        members,
-        ReplicatedConfig::default(),
-    ))
+    let backend = BackendConfig::replicated(members, ReplicatedConfig::default());
+    RegistryConfig::new().backend(backend)
+}
+
+/// Switches one node to the backend of `config`.
+async fn switch(registry: &Registry, config: RegistryConfig) -> Result<(), TestError> {
+    registry.switch_to(config.backend_spec()?, WITHIN).await?;
+    Ok(())
 }
 
 #[tokio::test(start_paused = true)]
@@ -40,8 +45,7 @@ async fn nodes_without_peers_share_the_names_in_their_store() {
     register(first.registry().unwrap(), "billing")
         .await
         .unwrap();
-    let refused = register(second.registry().unwrap(), "billing").await;
-    assert_matches!(refused, Err(RegistryError::AlreadyRegistered { .. }));
+    assert_held(second.registry().unwrap(), "billing").await;
     assert!(duplicate.contains("its own `id`"), "{duplicate}");
     for system in [first, second, server] {
         assert!(system.stop().await);
@@ -56,23 +60,15 @@ fn nodes_that_switch_one_by_one_share_the_store_and_a_restarted_one_is_not_ready
         .run(|world| async move {
             let all = registries(&world).await;
             for registry in &all {
-                registry
-                    .switch_to(consistent_config().backend_spec()?, WITHIN)
-                    .await?;
+                switch(registry, consistent_config()).await?;
             }
             register(&all[0], "billing").await?;
-            assert_matches!(
-                register(&all[1], "billing").await,
-                Err(RegistryError::AlreadyRegistered { .. })
-            );
+            assert_held(&all[1], "billing").await;
             world.sleep_until(SECOND * 10).await;
             let restarted = world.system(NodeId(2)).await;
             assert!(!restarted.ready().await.ok);
             assert!(world.system(NodeId(1)).await.ready().await.ok);
-            restarted
-                .registry()?
-                .switch_to(consistent_config().backend_spec()?, WITHIN)
-                .await?;
+            switch(restarted.registry()?, consistent_config()).await?;
             assert!(restarted.ready().await.ok);
             Ok(())
         });
@@ -82,19 +78,10 @@ fn nodes_that_switch_one_by_one_share_the_store_and_a_restarted_one_is_not_ready
 fn cluster_without_a_store_refuses_consistent_and_reports_a_local_backend() {
     cluster(3).system(replicated).run(|world| async move {
         let [first, ..] = registries(&world).await;
-        let refused = first
-            .switch_to(consistent_config().backend_spec()?, WITHIN)
-            .await;
+        let refused = switch(&first, consistent_config()).await;
         assert!(refused.unwrap_err().to_string().contains("needs a `store`"));
-        first
-            .switch_to(RegistryConfig::new().backend_spec()?, WITHIN)
-            .await?;
-        assert!(
-            first
-                .health()
-                .detail
-                .contains("its cluster uses replicated")
-        );
+        switch(&first, RegistryConfig::new()).await?;
+        assert_contains(first.health().detail, "its cluster uses replicated");
         Ok(())
     });
 }
@@ -108,9 +95,8 @@ fn switch_to_every_backend_keeps_the_settings_and_revisions() {
             let system = world.system(NodeId(1)).await;
             let registry = system.registry()?;
             let holder = register(registry, "a").await?;
-            registry
-                .register_all(vec![Registration::new(GROUPS, "pool", holder); 2])
-                .await?;
+            let joins = vec![Registration::new(GROUPS, "pool", holder); 2];
+            registry.register_all(joins).await?;
             let entries = || [SCOPE, GROUPS].map(|it| registry.list(it));
             let before = entries();
             for backend in [
@@ -120,14 +106,10 @@ fn switch_to_every_backend_keeps_the_settings_and_revisions() {
             ] {
                 registry.switch_to(backend, WITHIN).await?;
                 assert_eq!(entries(), before);
-                assert_matches!(
-                    registry.unregister(Removal::new(SCOPE, "a")).await,
-                    Err(RegistryError::NotOwner { .. })
-                );
-                assert_matches!(
-                    register(registry, "b").await,
-                    Err(RegistryError::LimitReached { .. })
-                );
+                let removed = registry.unregister(Removal::new(SCOPE, "a")).await;
+                assert_matches!(removed, Err(RegistryError::NotOwner { .. }));
+                let registered = register(registry, "b").await;
+                assert_matches!(registered, Err(RegistryError::LimitReached { .. }));
             }
             Ok(())
         });
@@ -141,10 +123,8 @@ fn node_leaves_the_clusters_backend_only_on_request_and_reports_it() {
         world.sleep(SECOND).await;
         let switch =
             |options| second.switch_to(replicated_config().backend_spec().unwrap(), options);
-        assert_eq!(
-            switch(WITHIN).await,
-            Err(SwitchError::RemoteEntries { entries: 1 })
-        );
+        let refused = switch(WITHIN).await;
+        assert_eq!(refused, Err(SwitchError::RemoteEntries { entries: 1 }));
         switch(WITHIN.giving_up_remote_entries()).await?;
         world.sleep(SECOND).await;
         let split = "uses the backend replicated, but n1 uses consistent";
@@ -168,10 +148,8 @@ fn node_returns_to_the_clusters_backend_after_a_failover() {
             world.sleep_until(SECOND * 24).await;
             assert_eq!(third.health().status, HealthStatus::Degraded);
             first.delete_meta("old").await?;
-            let (loser, kept) = (
-                register(&third, "billing").await?,
-                register(&third, "own").await?,
-            );
+            let loser = register(&third, "billing").await?;
+            let kept = register(&third, "own").await?;
             world.sleep(SECOND * 10).await;
             assert_eq!(third.whereis(SCOPE, "billing")?, Some(winner));
             assert_eq!(first.whereis(SCOPE, "own")?, Some(kept));

@@ -60,18 +60,23 @@ pub(super) async fn registries(world: &World) -> [Registry; 3] {
 }
 
 pub(super) fn idle(registry: &Registry) -> ProcessId {
-    registry
-        .node()
-        .start(ProcessSpec::new("holder"), |_| pending::<()>())
-        .unwrap()
+    let spec = ProcessSpec::new("holder");
+    registry.node().start(spec, |_| pending::<()>()).unwrap()
 }
 
 /// Registers a new process.
 pub(super) async fn register(registry: &Registry, name: &str) -> Result<ProcessId, RegistryError> {
-    let registered = registry
-        .register(Registration::new(SCOPE, name, idle(registry)))
-        .await;
-    Ok(registered?.entry.process)
+    let registration = Registration::new(SCOPE, name, idle(registry));
+    Ok(registry.register(registration).await?.entry.process)
+}
+
+/// Asserts that a new process cannot register `name`, and returns its holder.
+pub(super) async fn assert_held(registry: &Registry, name: &str) -> ProcessId {
+    let result = register(registry, name).await;
+    let Err(RegistryError::AlreadyRegistered { holder, .. }) = result else {
+        panic!("{name} is not held: {result:?}");
+    };
+    holder
 }
 
 /// Returns the queued changes.

@@ -60,16 +60,19 @@ impl Bench {
         self.settle().await;
     }
 
+    /// Makes a scripted child exit normally, and waits until all tasks are idle.
+    pub(crate) async fn exit_and_settle(&self, name: &str) {
+        self.command(name, Command::Exit(ExitReason::Normal));
+        self.settle().await;
+    }
+
     /// Discards a child's pending commands.
     pub(crate) fn clear_commands(&self, name: &str) {
         self.control.clear_commands(name);
     }
 
     /// Scripts the next starts of a child.
-    pub(crate) fn script_starts<I>(&self, name: &str, starts: I)
-    where
-        I: IntoIterator<Item = OnStart>,
-    {
+    pub(crate) fn script_starts(&self, name: &str, starts: impl IntoIterator<Item = OnStart>) {
         self.control.script_starts(name, starts);
     }
 
@@ -82,10 +85,8 @@ impl Bench {
     #[track_caller]
     pub(crate) fn assert_elapsed(&self, start: Timestamp, expected: Duration) {
         let elapsed = self.now().since(start);
-        assert!(
-            (expected..expected + STEP).contains(&elapsed),
-            "{elapsed:?}"
-        );
+        let expected = expected..expected + STEP;
+        assert!(expected.contains(&elapsed), "{elapsed:?}");
     }
 
     /// Sleeps on the node's clock.
@@ -184,10 +185,9 @@ impl Bench {
 
     /// Returns the exit time of a process, if it has exited.
     pub(crate) fn exit_time(&self, process: ProcessId) -> Option<Timestamp> {
+        let is_exit = |entry: &&JournalEntry| entry.exited().is_some_and(|(id, _)| id == process);
         self.since(Mark::default(), |entries| {
-            let exited =
-                |entry: &&JournalEntry| entry.exited().is_some_and(|(exited, _)| exited == process);
-            entries.iter().find(exited).map(|entry| entry.at)
+            entries.iter().find(is_exit).map(|entry| entry.at)
         })
     }
 
@@ -195,11 +195,8 @@ impl Bench {
     pub(crate) async fn finish(&self) -> Vec<Record> {
         let stopping = self.mark();
         let is_graceful = self.node.stop(self.wait_limit).await;
-        assert!(
-            is_graceful,
-            "the node did not stop gracefully\n{}",
-            self.journal
-        );
+        let journal = &self.journal;
+        assert!(is_graceful, "the node did not stop gracefully\n{journal}");
         assert_eq!(self.node.process_count(), 0, "\n{}", self.journal);
         self.journal.records(stopping)
     }

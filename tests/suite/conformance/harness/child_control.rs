@@ -2,7 +2,6 @@
 //! and how they react to a stop request.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::future::Future;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
@@ -80,10 +79,7 @@ enum Input {
 
 impl ChildControl {
     /// Scripts the next starts of `name`. Later starts are unaffected.
-    pub(crate) fn script_starts<I>(&self, name: &str, starts: I)
-    where
-        I: IntoIterator<Item = OnStart>,
-    {
+    pub(crate) fn script_starts(&self, name: &str, starts: impl IntoIterator<Item = OnStart>) {
         let mut scripts = self.lock();
         let script = scripts.entry(name.into()).or_default();
         script.starts.extend(starts);

@@ -22,6 +22,14 @@ pub(crate) struct JournalEntry {
 }
 
 impl JournalEntry {
+    /// Returns the process and its path if this is a spawn event.
+    pub(crate) fn spawned(&self) -> Option<(ProcessId, &str)> {
+        let Event::Process(ProcessEvent::Spawned { process, path, .. }) = &self.event else {
+            return None;
+        };
+        Some((*process, path.as_str()))
+    }
+
     /// Returns the process and reason if this is an exit event.
     pub(crate) const fn exited(&self) -> Option<(ProcessId, &ExitReason)> {
         if let Event::Process(ProcessEvent::Exited { process, reason }) = &self.event {
@@ -154,15 +162,11 @@ impl Journal {
         const NODE: NodeId = NodeId(1);
         let incarnation = Incarnation(1);
         let state = self.lock();
-        let last = state
-            .entries
-            .last()
-            .map_or(Timestamp::ZERO, |entry| entry.at);
+        let last = state.entries.last();
+        let last = last.map_or(Timestamp::ZERO, |entry| entry.at);
         let mut tasks = state.tasks.iter().peekable();
-        let mut events = vec![(
-            Timestamp::ZERO,
-            TraceEvent::Node(NodeEvent::Started { incarnation }),
-        )];
+        let started = TraceEvent::Node(NodeEvent::Started { incarnation });
+        let mut events = vec![(Timestamp::ZERO, started)];
         for index in 0..=state.entries.len() {
             if index == stopping.0 {
                 let now = events.last().map_or(last, |(at, _)| *at);
@@ -211,8 +215,6 @@ pub(crate) fn last_lines(records: &[Record]) -> String {
     let text = render(records, Options::STORY);
     let lines: Vec<_> = text.lines().collect();
     let hidden = lines.len().saturating_sub(SHOWN);
-    format!(
-        "after {hidden} other lines:\n{}\n",
-        lines[hidden..].join("\n")
-    )
+    let shown = lines[hidden..].join("\n");
+    format!("after {hidden} other lines:\n{shown}\n")
 }

@@ -5,6 +5,7 @@ mod bench;
 mod child_control;
 mod cluster;
 mod journal;
+mod matching;
 mod peer;
 mod processes;
 mod queries;
@@ -17,6 +18,7 @@ pub(crate) use bench::{Bench, STEP};
 pub(crate) use child_control::{Command, OnStart, OnStop};
 pub(crate) use cluster::{Cluster, SCHEDULES};
 pub(crate) use journal::{JournalEntry, Mark};
+pub(crate) use matching::assert_matches;
 pub(crate) use peer::{Peer, cases_with_a_peer, in_simulation_with_a_peer, on_tokio_with_a_peer};
 pub(crate) use processes::{
     LONG, LONG_BACKOFF, SECOND, STOP_LIMIT, STRATEGIES, lenient, one_for_one, panicked, process_of,
@@ -33,13 +35,8 @@ pub(crate) async fn has_incident(system: &steadfast::System, text: &str) -> bool
     incidents.any(|incident| incident.what.contains(text))
 }
 
-/// Asserts that a value matches a pattern, and prints the value if it does not.
-macro_rules! assert_matches {
-    ($value:expr, $pattern:pat $(if $guard:expr)? $(,)?) => {
-        match &$value {
-            $pattern $(if $guard)? => {}
-            other => panic!("{other:?} does not match {}", stringify!($pattern)),
-        }
-    };
+/// Asserts that the text of a value contains `part`.
+#[track_caller]
+pub(crate) fn assert_contains(value: impl std::fmt::Display, part: &str) {
+    assert!(value.to_string().contains(part), "{value}");
 }
-pub(crate) use assert_matches;

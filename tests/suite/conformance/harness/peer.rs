@@ -119,11 +119,9 @@ pub(crate) fn in_simulation_with_a_peer(case: &Case<(Bench, Peer)>) {
 
 fn simulated_peer(world: World) -> Peer {
     let remote = world.node(REMOTE).expect("the peer is up");
+    let runtime = RecordingRuntime::wrap(remote.runtime().clone(), Journal::default());
     Peer {
-        node: Node::new(RecordingRuntime::wrap(
-            remote.runtime().clone(),
-            Journal::default(),
-        )),
+        node: Node::new(runtime),
         crash: Box::pin(async move { world.note(CRASH_NOTE) }),
     }
 }

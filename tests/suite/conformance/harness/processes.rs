@@ -56,12 +56,8 @@ pub(crate) fn panicked(message: &'static str) -> ExitReason {
 
 /// Returns the process of a running child.
 pub(crate) async fn process_of(supervisor: &SupervisorRef, child: &str) -> ProcessId {
-    supervisor
-        .which_child(child)
-        .await
-        .unwrap()
-        .process
-        .unwrap()
+    let child = supervisor.which_child(child).await.unwrap();
+    child.process.unwrap()
 }
 
 impl Bench {
@@ -71,9 +67,8 @@ impl Bench {
         let control = self.control().clone();
         let trap = on_stop.traps_exits();
         let body = move |context| {
-            control
-                .clone()
-                .run_child(name.into(), on_stop.clone(), context)
+            let control = control.clone();
+            control.run_child(name.into(), on_stop.clone(), context)
         };
         ChildSpec::worker(name, body)
             .acknowledged(START_LIMIT)
@@ -85,14 +80,29 @@ impl Bench {
         self.scripted(name, OnStop::Untrapped)
     }
 
+    /// Adds a [`worker`](Self::worker) of each name to `spec`.
+    pub(crate) fn with_workers(
+        &self,
+        spec: SupervisorSpec,
+        names: &[&'static str],
+    ) -> SupervisorSpec {
+        let workers = names.iter().map(|name| self.worker(name));
+        workers.fold(spec, SupervisorSpec::child)
+    }
+
     /// Starts a supervisor at the top of the node.
     pub(crate) async fn supervise(&self, spec: SupervisorSpec) -> SupervisorRef {
         Supervisor::start(self.node(), "top", spec).await.unwrap()
     }
 
+    /// Starts a default supervisor of one child.
+    pub(crate) async fn supervise_child(&self, child: ChildSpec) -> SupervisorRef {
+        self.supervise(one_for_one().child(child)).await
+    }
+
     /// Starts a default supervisor of one [`worker`](Self::worker).
     pub(crate) async fn supervise_worker(&self, name: &'static str) -> SupervisorRef {
-        self.supervise(one_for_one().child(self.worker(name))).await
+        self.supervise_child(self.worker(name)).await
     }
 
     /// Starts a dynamic supervisor at the top of the node.

@@ -7,37 +7,30 @@ use steadfast::failure::{Settlement, Severity};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::supervision::SupervisorRef;
 
-use super::bench::Bench;
+use super::bench::{Bench, STEP};
 use super::journal::{JournalEntry, Mark};
+use super::processes::STOP_LIMIT;
 
 impl Bench {
     /// Returns the parent of a process.
     pub(crate) fn parent_of(&self, child: ProcessId) -> Option<ProcessId> {
-        self.since(Mark::default(), |entries| {
-            entries.iter().find_map(|entry| {
-                let Event::Process(ProcessEvent::Spawned {
-                    process, parent, ..
-                }) = &entry.event
-                else {
-                    return None;
-                };
-                parent.filter(|_| *process == child)
-            })
-        })
+        let parents = self.events(Mark::default(), |event| {
+            let Event::Process(ProcessEvent::Spawned {
+                process, parent, ..
+            }) = event
+            else {
+                return None;
+            };
+            parent.filter(|_| *process == child)
+        });
+        parents.first().copied()
     }
 
     /// Waits until a process of this path exists that did not exist at `mark`.
     pub(crate) async fn spawned(&self, mark: Mark, path: &str) -> ProcessId {
         let spawned = |entry: &JournalEntry| {
-            let Event::Process(ProcessEvent::Spawned {
-                process,
-                path: spawned,
-                ..
-            }) = &entry.event
-            else {
-                return None;
-            };
-            (spawned == path).then_some(*process)
+            let (process, spawned) = entry.spawned()?;
+            (spawned == path).then_some(process)
         };
         let what = format!("the start of {path}");
         self.until_since(mark, &what, |entries| entries.iter().find_map(spawned))
@@ -49,9 +42,7 @@ impl Bench {
         self.since(Mark::default(), |entries| {
             let mut live = BTreeSet::new();
             for entry in entries {
-                if let Event::Process(ProcessEvent::Spawned { process, .. }) = &entry.event {
-                    live.insert(*process);
-                }
+                live.extend(entry.spawned().map(|(process, _)| process));
                 if let Some((process, _)) = entry.exited() {
                     live.remove(&process);
                 }
@@ -64,9 +55,7 @@ impl Bench {
     pub(crate) fn exits(&self, mark: Mark) -> Vec<(ProcessId, ExitReason)> {
         self.since(mark, |entries| {
             let exits = entries.iter().filter_map(JournalEntry::exited);
-            exits
-                .map(|(process, reason)| (process, reason.clone()))
-                .collect()
+            Vec::from_iter(exits.map(|(process, reason)| (process, reason.clone())))
         })
     }
 
@@ -90,23 +79,31 @@ impl Bench {
         })
     }
 
+    /// Returns the values that `pick` extracts from the supervision events since `mark`.
+    pub(crate) fn supervision_events<T>(
+        &self,
+        mark: Mark,
+        pick: impl Fn(&SupervisionEvent) -> Option<T>,
+    ) -> Vec<T> {
+        self.since(mark, |entries| {
+            let events = entries.iter().filter_map(JournalEntry::supervision);
+            events.filter_map(pick).collect()
+        })
+    }
+
     /// Returns the supervisors that observed a process's exit, with the reasons they saw.
     pub(crate) fn observed_exits(&self, exited: ProcessId) -> Vec<(ProcessId, ExitReason)> {
-        self.since(Mark::default(), |entries| {
-            let supervision = entries.iter().filter_map(JournalEntry::supervision);
-            let seen = supervision.filter_map(|event| {
-                let SupervisionEvent::ChildExited {
-                    supervisor,
-                    process,
-                    reason,
-                    ..
-                } = event
-                else {
-                    return None;
-                };
-                (*process == exited).then(|| (*supervisor, reason.clone()))
-            });
-            seen.collect()
+        self.supervision_events(Mark::default(), |event| {
+            let SupervisionEvent::ChildExited {
+                supervisor,
+                process,
+                reason,
+                ..
+            } = event
+            else {
+                return None;
+            };
+            (*process == exited).then(|| (*supervisor, reason.clone()))
         })
     }
 }
@@ -191,7 +188,6 @@ impl Bench {
         let _enough: Option<()> = self.wait_for(Mark::default(), enough).await;
         self.settle().await;
         let lines = self.since(Mark::default(), log);
-        let expected: Vec<_> = expected.iter().map(|line| (*line).to_owned()).collect();
         assert_eq!(lines, expected);
     }
 
@@ -217,10 +213,8 @@ impl Bench {
         mark: Mark,
         predicate: impl Fn(&SupervisionEvent) -> bool,
     ) -> usize {
-        self.count(
-            mark,
-            |event| matches!(event, Event::Supervision(event) if predicate(event)),
-        )
+        let matching = self.supervision_events(mark, |event| predicate(event).then_some(()));
+        matching.len()
     }
 
     /// Summarizes all supervision events since `mark`, including the supervisors' decisions.
@@ -266,10 +260,21 @@ impl Bench {
             E::SupervisorStopping { .. } => "stopping".to_owned(),
             E::SupervisorStopped { .. } => "stopped".to_owned(),
         };
-        self.since(mark, |entries| {
-            let events = entries.iter().filter_map(JournalEntry::supervision);
-            events.map(word).collect::<Vec<_>>().join(" ")
-        })
+        let words = self.supervision_events(mark, |event| Some(word(event)));
+        words.join(" ")
+    }
+
+    /// Asserts that the [`summary`](Self::summary) since `mark` is `expected`.
+    #[track_caller]
+    pub(crate) fn assert_summary(&self, mark: Mark, expected: &str) {
+        assert_eq!(self.summary(mark), expected);
+    }
+
+    /// Asserts that `supervisor` stops gracefully, and without a delay.
+    pub(crate) async fn assert_stops_immediately(&self, supervisor: &SupervisorRef) {
+        let started_at = self.now();
+        assert_eq!(supervisor.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
+        assert!(self.now().since(started_at) < STEP);
     }
 
     /// Returns the severities of the incidents since `mark`.

@@ -122,12 +122,8 @@ pub(crate) fn on_tokio(case: &Case) {
 
 /// Like [`on_tokio`], but only counts events, so the checkers do not run.
 pub(crate) fn on_tokio_counting(case: &Case) {
-    on_executor(
-        &paused_executor(),
-        &Journal::only_counts(),
-        case,
-        WAIT_LIMIT,
-    );
+    let journal = Journal::only_counts();
+    on_executor(&paused_executor(), &journal, case, WAIT_LIMIT);
 }
 
 /// Runs the standard checkers on a trace recorded on tokio.

@@ -6,8 +6,8 @@ use steadfast::runtime::NodeId;
 use steadfast_sim::TestError;
 use steadfast_tests::Traffic;
 
-use super::{Counter, Job, counters};
-use crate::conformance::cluster_moves::{LIMIT, TestExt as _};
+use super::{Counter, Job, counters_once};
+use crate::conformance::cluster_moves::{LIMIT, TestExt as _, leader_of};
 
 const ACTORS: u32 = 600;
 
@@ -23,7 +23,7 @@ async fn call_all(system: &System, job: fn() -> Job, count: u32) -> Result<(), T
 
 #[test]
 fn concurrent_activations_and_moves_share_their_messages() {
-    let test = counters("actor_traffic", 3).seeds(0..1);
+    let test = counters_once("actor_traffic", 3);
     test.checker(|| Traffic).run_systems(async |_, all| {
         Traffic::take();
         call_all(&all[0], || Job::Checkpoint, 1).await?;
@@ -33,7 +33,7 @@ fn concurrent_activations_and_moves_share_their_messages() {
         assert!(bytes < ACTORS * 800, "{bytes} bytes");
         call_all(&all[0], || Job::Add, 2).await?;
         // A new leader may resend old entries, which are no cost of the moves.
-        let leader = all[0].raft()?.status().and_then(|it| it.leader);
+        let leader = leader_of(&all[0]);
         let follower = if leader == Some(NodeId(3)) { 1 } else { 2 };
         Traffic::take();
         assert!(all[follower].stop().await);
@@ -49,8 +49,7 @@ fn concurrent_activations_and_moves_share_their_messages() {
 /// checkpoints have an outdated fence.
 #[test]
 fn large_batches_with_outdated_members_store_every_checkpoint() {
-    let test = counters("conflicting_batches", 3).seeds(0..1);
-    test.run_systems(async |_, all| {
+    counters_once("conflicting_batches", 3).run_systems(async |_, all| {
         call_all(&all[0], || Job::Add, 1).await?;
         all[0].cluster()?.drain(NodeId(3), LIMIT).await?;
         call_all(&all[0], || Job::Checkpoint, 2).await?;

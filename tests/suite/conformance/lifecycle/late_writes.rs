@@ -164,6 +164,13 @@ async fn job(_: Context, mut child: Child<(), u8>) -> Result<u8, ExitReason> {
     Ok(child.state)
 }
 
+/// Starts a store on the node `id`, and returns it with a [`SlowClient`] of it.
+async fn start_store(world: &World, id: u32) -> Result<(Store, Store), TestError> {
+    let server = bare_node(world, id).await;
+    let store = LocalStore::start(&server, "store", LocalOptions::default())?;
+    Ok((store.clone(), Store::new(Arc::new(SlowClient(store)))))
+}
+
 /// Starts one of two nodes. Jobs start on the second if it is available, and are not rebalanced.
 async fn start_system(world: &World, id: u32, store: Store) -> Result<System, TestError> {
     let jobs = ChildType::new(JOBS, job).backoff(SECOND * 2, SECOND * 2);
@@ -179,9 +186,7 @@ async fn start_system(world: &World, id: u32, store: Store) -> Result<System, Te
 #[test]
 fn release_that_times_out_and_arrives_late_does_not_cause_two_instances() {
     nodes("late_release", 3).run(async |world| {
-        let server = bare_node(&world, 3).await;
-        let store = LocalStore::start(&server, "store", LocalOptions::default())?;
-        let slow = Store::new(Arc::new(SlowClient(store.clone())));
+        let (store, slow) = start_store(&world, 3).await?;
         let first = start_system(&world, 1, slow).await?;
         let second = start_system(&world, 2, store.clone()).await?;
         world.sleep(SECOND).await;
@@ -230,9 +235,7 @@ async fn rewrite_state(store: &Store) {
 #[test]
 fn second_conflict_of_a_checkpoint_is_retried_after_its_deadline() {
     nodes("repeated_conflict", 2).run(async |world| {
-        let server = bare_node(&world, 2).await;
-        let store = LocalStore::start(&server, "store", LocalOptions::default())?;
-        let slow = Store::new(Arc::new(SlowClient(store.clone())));
+        let (store, slow) = start_store(&world, 2).await?;
         let builder = System::builder().id(1).store_from(move |_| slow.clone());
         let node = bare_node(&world, 1).await;
         let system = builder.actors::<Account>().start_on(&node).await?;
@@ -256,9 +259,7 @@ fn second_conflict_of_a_checkpoint_is_retried_after_its_deadline() {
 #[test]
 fn late_request_of_an_abandoned_resume_does_not_move_the_leadership() {
     nodes("late_resume", 2).run(async |world| {
-        let server = bare_node(&world, 2).await;
-        let store = LocalStore::start(&server, "store", LocalOptions::default())?;
-        let slow = Store::new(Arc::new(SlowClient(store.clone())));
+        let (store, slow) = start_store(&world, 2).await?;
         let builder = System::builder().id(1).store_from(move |_| slow.clone());
         let system = builder.start_on(&bare_node(&world, 1).await).await?;
         let (old, new) = (system.session().await?, system.session().await?);

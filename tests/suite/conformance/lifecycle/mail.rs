@@ -8,7 +8,7 @@ use steadfast::runtime::NodeId;
 use steadfast_sim::fault::Target;
 use steadfast_sim::{TestError, World};
 
-use super::{Counter, Job, Start, Starts, counters, script_starts};
+use super::{Counter, Job, Start, Starts, counters_once, script_starts};
 use crate::conformance::actors::is_reported;
 use crate::conformance::cluster_moves::{CRASH, LIMIT, TestExt as _, systems};
 use crate::conformance::harness::SECOND;
@@ -31,8 +31,7 @@ async fn await_give_up(world: &World, system: &System) {
 
 #[test]
 fn sends_follow_the_actor_through_failed_starts_in_order_and_once() {
-    let test = counters("travelling_mail", 3).seeds(0..1);
-    test.run_systems(async |world, all| {
+    counters_once("travelling_mail", 3).run_systems(async |world, all| {
         let counter = failing_counter(&world, &all[0]).await?;
         for count in 3..=12 {
             world.sleep(SECOND / 2).await;
@@ -41,10 +40,8 @@ fn sends_follow_the_actor_through_failed_starts_in_order_and_once() {
         script_starts(&world, &[1, 2, 3], Start::Succeeds);
         world.sleep(SECOND).await;
         assert_eq!(counter.call(Job::Expect(13)).await?.count, 13);
-        all[0]
-            .cluster()?
-            .restart_child(Counter::NAME, "a", LIMIT)
-            .await?;
+        let cluster = all[0].cluster()?;
+        cluster.restart_child(Counter::NAME, "a", LIMIT).await?;
         assert_eq!(counter.call(Job::Read).await?.count, 13);
         assert!(!is_reported(&world, "messages"));
         Ok(())
@@ -53,8 +50,7 @@ fn sends_follow_the_actor_through_failed_starts_in_order_and_once() {
 
 #[test]
 fn given_up_actor_keeps_the_sends_that_fit_and_reports_the_other() {
-    let test = counters("given_up_mail", 1).seeds(0..1);
-    test.run_systems(async |world, all| {
+    counters_once("given_up_mail", 1).run_systems(async |world, all| {
         let counter = failing_counter(&world, &all[0]).await?;
         counter.send(Job::Bytes(vec![0; 128 << 10])).await?;
         await_give_up(&world, &all[0]).await;
@@ -68,14 +64,11 @@ fn given_up_actor_keeps_the_sends_that_fit_and_reports_the_other() {
 
 #[test]
 fn stop_child_reports_the_stored_sends_of_a_given_up_actor() {
-    let test = counters("stopped_mail", 1).seeds(0..1);
-    test.run_systems(async |world, all| {
+    counters_once("stopped_mail", 1).run_systems(async |world, all| {
         failing_counter(&world, &all[0]).await?;
         await_give_up(&world, &all[0]).await;
-        all[0]
-            .cluster()?
-            .stop_child(Counter::NAME, "a", LIMIT)
-            .await?;
+        let cluster = all[0].cluster()?;
+        cluster.stop_child(Counter::NAME, "a", LIMIT).await?;
         assert!(is_reported(&world, "has lost 2 accepted messages"));
         Ok(())
     });
@@ -83,8 +76,7 @@ fn stop_child_reports_the_stored_sends_of_a_given_up_actor() {
 
 #[test]
 fn sends_of_a_failed_start_outlast_a_stop_of_all_nodes() {
-    let test = counters("suspended_mail", 3).seeds(0..1);
-    let test = test.fault_on_note(CRASH, Target::All, SECOND);
+    let test = counters_once("suspended_mail", 3).fault_on_note(CRASH, Target::All, SECOND);
     test.run_systems(async |world, all| {
         failing_counter(&world, &all[0]).await?;
         assert_eq!(join_all(all.iter().map(System::stop)).await, [true; 3]);
@@ -99,8 +91,7 @@ fn sends_of_a_failed_start_outlast_a_stop_of_all_nodes() {
 
 #[test]
 fn sends_that_a_crashed_host_may_have_handled_are_reported_and_not_repeated() {
-    let test = counters("crashed_mail", 3).seeds(0..1);
-    let test = test.fault_on_note(CRASH, Target::All, SECOND);
+    let test = counters_once("crashed_mail", 3).fault_on_note(CRASH, Target::All, SECOND);
     test.run(async |world| {
         failing_counter(&world, &systems(&world).await[0]).await?;
         world.sleep(SECOND * 3 / 2).await;

@@ -155,6 +155,11 @@ fn counters(name: &'static str, count: u32) -> Test {
     nodes(name, count).system(SystemBuilder::actors::<Counter>)
 }
 
+/// Like [`counters`], with one seed.
+fn counters_once(name: &'static str, count: u32) -> Test {
+    counters(name, count).seeds(0..1)
+}
+
 /// Returns a test in which only the node `host` runs counters.
 fn only_host(name: &'static str, count: u32, host: u32) -> Test {
     nodes(name, count).system(move |builder| match this_node() == host {

@@ -192,10 +192,8 @@ fn messages_that_a_stop_drops_with_the_mailbox_of_a_worker_are_reported() {
     test.run(async |world| {
         assert!(world.system(NodeId(1)).await.stop().await);
         assert!(is_reported(&world, "without handling 1 message"));
-        assert!(is_reported(
-            &world,
-            "agent` stopped without handling 2 messages"
-        ));
+        let report = "agent` stopped without handling 2 messages";
+        assert!(is_reported(&world, report));
         Ok(())
     });
 }

@@ -12,11 +12,12 @@ use steadfast::process::ExitReason;
 use steadfast::runtime::NodeId;
 
 use super::{
-    Counter, Job, START_ERROR, Start, Starts, Status, counter_on, counters, nodes, script_starts,
+    Counter, Job, START_ERROR, Start, Starts, Status, counter_on, counters, counters_once, nodes,
+    script_starts,
 };
 use crate::conformance::actor_states::{deploy, release, with_deployments};
 use crate::conformance::actors::{Account, move_actor};
-use crate::conformance::cluster_moves::{LIMIT, TestExt as _, systems, this_node};
+use crate::conformance::cluster_moves::{LIMIT, TestExt as _, this_node};
 use crate::conformance::harness::{SECOND, assert_matches};
 
 const QUITTERS: &str = "quitters";
@@ -168,8 +169,7 @@ fn drain_succeeds_after_a_failed_handler_if_all_earlier_changes_are_stored() {
 
 #[test]
 fn send_between_actors_of_a_drained_node_outlasts_the_backlog_of_its_receiver() {
-    let test = counters("long_backlog", 2).seeds(0..1);
-    test.run_systems(async |world, all| {
+    counters_once("long_backlog", 2).run_systems(async |world, all| {
         let sender = counter_on(&all[1], "sender", 1).await?;
         let receiver = counter_on(&all[1], "receiver", 1).await?;
         for _ in 0..10 {
@@ -186,8 +186,7 @@ fn send_between_actors_of_a_drained_node_outlasts_the_backlog_of_its_receiver() 
 
 #[test]
 fn drain_does_not_prolong_a_start_that_hangs() {
-    let test = counters("drained_start", 2).seeds(0..1);
-    test.run_systems(async |world, all| {
+    counters_once("drained_start", 2).run_systems(async |world, all| {
         let cluster = all[0].cluster()?;
         let counter = counter_on(&all[0], "a", 1).await?;
         let hangs = Start::SucceedsAfter(SECOND * 3_600);
@@ -202,8 +201,7 @@ fn drain_does_not_prolong_a_start_that_hangs() {
 
 #[test]
 fn drain_fails_if_a_failed_start_on_another_node_drops_messages() {
-    let test = counters("dropping_canary", 3).seeds(0..1);
-    test.run_systems(async |world, all| {
+    counters_once("dropping_canary", 3).run_systems(async |world, all| {
         let cluster = all[0].cluster()?;
         let counter = counter_on(&all[0], "a", 1).await?;
         let starts = world.shared_state::<Starts>();
@@ -227,8 +225,7 @@ fn drain_fails_if_a_failed_start_on_another_node_drops_messages() {
 
 #[test]
 fn undrain_does_not_shorten_the_handover_of_a_slow_handler() {
-    let test = counters("slow_undrain", 2).seeds(0..1);
-    test.run_systems(async |world, all| {
+    counters_once("slow_undrain", 2).run_systems(async |world, all| {
         let cluster = all[1].cluster()?;
         let counter = counter_on(&all[1], "a", 1).await?;
         counter.send(Job::Sleep(SECOND * 120)).await?;
@@ -288,9 +285,8 @@ impl Request {
             Self::Stop => cluster.stop_child(child_type, name, timeout).await,
             Self::Restart => cluster.restart_child(child_type, name, timeout).await,
             Self::Move => {
-                cluster
-                    .move_child(child_type, name, NodeId(2), timeout)
-                    .await
+                let moved = cluster.move_child(child_type, name, NodeId(2), timeout);
+                moved.await
             }
         }
     }
@@ -308,8 +304,7 @@ fn assert_hung_child_ends_in_time(name: &'static str, request: Request) {
     let test = nodes(name, 2).seeds(0..1).system(|builder| {
         builder.child_type(ChildType::new(SLEEPERS, sleeper).placement(|_, hosts| hosts[0]))
     });
-    test.run(move |world| async move {
-        let all = systems(&world).await;
+    test.run_systems(move |_, all| async move {
         let cluster = all[1].cluster()?;
         for seconds in [6_u32, 10, 30] {
             let name = seconds.to_string();
@@ -327,8 +322,10 @@ fn assert_hung_child_ends_in_time(name: &'static str, request: Request) {
 }
 
 #[test]
-fn stop_child_ends_a_hung_child_within_its_timeout() {
+fn stop_restart_and_move_end_a_hung_child_within_their_timeouts() {
     assert_hung_child_ends_in_time("hung_stop", Request::Stop);
+    assert_hung_child_ends_in_time("hung_restart", Request::Restart);
+    assert_hung_child_ends_in_time("hung_move", Request::Move);
 }
 
 #[test]
@@ -355,19 +352,8 @@ fn later_stop_child_does_not_prolong_the_timeout_of_an_earlier_one() {
 }
 
 #[test]
-fn restart_child_ends_a_hung_child_within_its_timeout() {
-    assert_hung_child_ends_in_time("hung_restart", Request::Restart);
-}
-
-#[test]
-fn move_child_ends_a_hung_child_within_its_timeout() {
-    assert_hung_child_ends_in_time("hung_move", Request::Move);
-}
-
-#[test]
 fn timeout_of_five_seconds_or_less_does_not_shorten_the_handover() {
-    let test = counters("short_timeouts", 2).seeds(0..1);
-    test.run_systems(async |world, all| {
+    counters_once("short_timeouts", 2).run_systems(async |world, all| {
         let cluster = all[1].cluster()?;
         for (request, timeout) in [
             (Request::Stop, SECOND * 5),
@@ -491,14 +477,12 @@ fn drain_ignores_an_earlier_failure_of_an_actor_that_has_failed_to_start_elsewhe
 
 #[test]
 fn move_waits_for_a_node_that_has_just_started() {
-    let test = counters("new_target", 3).seeds(0..1);
-    test.restart("n3", SECOND * 3..SECOND * 5)
-        .run(async |world| {
-            let system = systems(&world).await.remove(0);
-            let counter = counter_on(&system, "a", 1).await?;
-            world.sleep_until(SECOND * 5).await;
-            move_actor::<Counter>(system.cluster()?, "a", 3).await?;
-            assert_eq!(counter.call(Job::Read).await?.node, 3);
-            Ok(())
-        });
+    let test = counters_once("new_target", 3).restart("n3", SECOND * 3..SECOND * 5);
+    test.run_first(async |world, system| {
+        let counter = counter_on(&system, "a", 1).await?;
+        world.sleep_until(SECOND * 5).await;
+        move_actor::<Counter>(system.cluster()?, "a", 3).await?;
+        assert_eq!(counter.call(Job::Read).await?.node, 3);
+        Ok(())
+    });
 }

@@ -14,7 +14,9 @@ use steadfast::supervision::ChildSpec;
 use steadfast::{Context, System, SystemError};
 use steadfast_sim::{TestError, World};
 
-use super::{Counter, Job, START_ERROR, Start, Status, bare_node, counters, nodes, script_starts};
+use super::{
+    Counter, Job, START_ERROR, Start, Status, bare_node, counters_once, nodes, script_starts,
+};
 use crate::conformance::actors::{Account, Request, hooks, is_reported};
 use crate::conformance::cluster_moves::{LIMIT, shared, systems};
 use crate::conformance::harness::{SECOND, SharedLog, assert_matches};
@@ -65,14 +67,14 @@ fn actor_without_restarts_runs_on_another_node_if_its_start_fails() {
 #[test]
 fn actor_runs_on_another_node_if_its_start_fails_slowly() {
     let start = Start::FailsAfter(SECOND * 10);
-    let test = counters("slowly_failing_start", 3).seeds(0..1);
+    let test = counters_once("slowly_failing_start", 3);
     test.run(move |world| assert_failover(world, start, SECOND * 10..SECOND * 25));
 }
 
 #[test]
 fn actor_runs_on_another_node_if_its_start_hangs_for_30_seconds() {
     let start = Start::SucceedsAfter(SECOND * 3_600);
-    let test = counters("hung_start", 3).seeds(0..1);
+    let test = counters_once("hung_start", 3);
     test.run(move |world| assert_failover(world, start, SECOND * 30..SECOND * 60));
 }
 
@@ -90,13 +92,13 @@ async fn assert_slow_start_completes(world: World, limit: Duration) -> Result<()
 #[test]
 fn actor_that_starts_slowly_on_every_node_runs_and_handles_its_accepted_message() {
     // The first attempt is killed after 30 seconds, and the second has twice that limit.
-    let test = counters("slow_start", 3).seeds(0..1);
+    let test = counters_once("slow_start", 3);
     test.run(|world| assert_slow_start_completes(world, SECOND * 80));
 }
 
 #[test]
 fn slow_start_is_not_killed_if_no_other_node_has_the_type() {
-    let test = counters("only_slow_start", 1).seeds(0..1);
+    let test = counters_once("only_slow_start", 1);
     test.run(|world| assert_slow_start_completes(world, SECOND * 45));
 }
 

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use steadfast::StoreSettings;
 use steadfast::runtime::NodeId;
 use steadfast::store::{KeyRange, Read};
+use steadfast::{StoreSettings, System};
 use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::{Key, Test, TestError, World};
 
@@ -43,16 +43,14 @@ fn tuned(nodes: u32, row: [u32; 2]) -> Test {
         .duration(2 * RESTART_AT)
         .end_early()
         .system(move |builder| {
-            builder
-                .nodes(1..=nodes)
-                .actors::<Counter>()
-                .configure(|config| {
-                    config.session_ttl = ttl;
-                    config.store = Some(StoreSettings::Raft {
-                        voters: BTreeSet::new(),
-                        election: timeout,
-                    });
-                })
+            let builder = builder.nodes(1..=nodes).actors::<Counter>();
+            builder.configure(|config| {
+                config.session_ttl = ttl;
+                config.store = Some(StoreSettings::Raft {
+                    voters: BTreeSet::new(),
+                    election: timeout,
+                });
+            })
         })
 }
 
@@ -66,10 +64,8 @@ async fn stop_in_conversation(
     let all = join_all(world.plan().topology.ids().map(|node| world.system(node))).await;
     world.sleep(3 * SECOND).await;
     let route = (1..hops).rev().map(|hop| hop % actors).collect();
-    all[0]
-        .actor::<Counter>("0")?
-        .send(Job::Relay { work, route })
-        .await?;
+    let first = all[0].actor::<Counter>("0")?;
+    first.send(Job::Relay { work, route }).await?;
     let began_at = world.time();
     // The voters' probes race with each other within a few round trips.
     let delay = world.plan().topology.delay_max;
@@ -95,11 +91,8 @@ async fn assert_lossless(
         let relay = system.actor::<Counter>(key.to_string())?;
         handled += relay.within(90 * SECOND).call(Job::Read).await?.count;
     }
-    assert_eq!(
-        (handled, is_clean),
-        (hops, true),
-        "{conversation:?} in {time:?}"
-    );
+    let outcome = (handled, is_clean);
+    assert_eq!(outcome, (hops, true), "{conversation:?} in {time:?}");
     Ok(())
 }
 
@@ -166,10 +159,8 @@ fn stop_of_one_node_completes_a_conversation_just_below_the_stop_limit() {
 fn stop_ends_an_endless_conversation_soon_after_the_stop_limit() {
     relays(1, DEFAULTS).seeds(0..1).run(async |world| {
         let (is_clean, time) = stop_in_conversation(&world, (2, 999, SECOND / 5)).await?;
-        assert!(
-            !is_clean && (STOP_LIMIT..3 * STOP_LIMIT).contains(&time),
-            "{time:?}"
-        );
+        let expected = STOP_LIMIT..3 * STOP_LIMIT;
+        assert!(!is_clean && expected.contains(&time), "{time:?}");
         world.sleep_until(RESTART_AT + 2 * SECOND).await;
         Ok(())
     });
@@ -183,17 +174,10 @@ fn actors_that_send_to_each_other_after_their_mailboxes_have_closed_do_not_deadl
             let relay = all[0].actor::<Counter>(key)?;
             relay.call(Job::Read).await?;
             move_actor::<Counter>(all[0].cluster()?, key, node).await?;
-            relay
-                .send(Job::Relay {
-                    work: 3 * SECOND,
-                    route: vec![other],
-                })
-                .await?;
+            let (work, route) = (3 * SECOND, vec![other]);
+            relay.send(Job::Relay { work, route }).await?;
         }
-        assert_eq!(
-            join_all(all.iter().map(steadfast::System::stop)).await,
-            [true; 3]
-        );
+        assert_eq!(join_all(all.iter().map(System::stop)).await, [true; 3]);
         world.sleep_until(RESTART_AT + 2 * SECOND).await;
         let relay = world.system(NodeId(1)).await.actor::<Counter>("0")?;
         assert_eq!(relay.call(Job::Read).await?.count, 2);

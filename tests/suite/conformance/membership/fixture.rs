@@ -29,10 +29,8 @@ pub(super) struct View {
 impl Views {
     fn get(&self, node: u32) -> View {
         let views = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        views
-            .get(&NodeId(node))
-            .expect("the node has booted")
-            .clone()
+        let view = views.get(&NodeId(node));
+        view.expect("the node has booted").clone()
     }
 
     fn put(&self, node: NodeId, view: View) {
@@ -79,12 +77,8 @@ impl Cluster {
 
     /// Drops each message with this probability throughout the run.
     pub(super) fn lossy(self, probability: f64) -> Self {
-        self.fault(
-            Fault::Drop { probability },
-            Target::All,
-            Duration::ZERO,
-            None,
-        )
+        let loss = Fault::Drop { probability };
+        self.fault(loss, Target::All, Duration::ZERO, None)
     }
 
     /// Requires all nodes to find each other within `limit`.
@@ -92,6 +86,21 @@ impl Cluster {
         self.drive(move |world| async move {
             let all = Vec::from_iter(1..=world.plan().topology.nodes);
             converge(&world, &all, limit).await
+        })
+    }
+
+    /// Sets the test body, which starts once all nodes have found each other within two seconds.
+    pub(super) fn once_converged<F>(
+        self,
+        body: impl Fn(World) -> F + Copy + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<(), TestError>> + Send + 'static,
+    {
+        self.drive(move |world| async move {
+            let all = Vec::from_iter(1..=world.plan().topology.nodes);
+            converge(&world, &all, Duration::from_secs(2)).await?;
+            body(world).await
         })
     }
 
@@ -121,21 +130,15 @@ async fn boot(node: Node<SimRuntime>, config: MembershipConfig) -> Result<(), Te
 /// incarnations.
 pub(super) fn converged(world: &World, nodes: &[u32]) -> bool {
     let views = world.shared_state::<Views>();
-    let expected: Vec<_> = nodes
-        .iter()
-        .map(|node| {
-            let node = NodeId(*node);
-            let incarnation = world.incarnation(node).unwrap_or(Incarnation(0));
-            (Member { node, incarnation }, PeerState::Alive)
-        })
-        .collect();
+    let expected = Vec::from_iter(nodes.iter().map(|node| {
+        let node = NodeId(*node);
+        let incarnation = world.incarnation(node).unwrap_or(Incarnation(0));
+        (Member { node, incarnation }, PeerState::Alive)
+    }));
     nodes.iter().all(|node| {
         let members = views.get(*node).membership.members();
-        let seen: Vec<_> = members
-            .iter()
-            .map(|peer| (peer.member, peer.state))
-            .collect();
-        seen == expected
+        let seen = members.iter().map(|peer| (peer.member, peer.state));
+        Vec::from_iter(seen) == expected
     })
 }
 

@@ -31,10 +31,8 @@ async fn kill_driver(world: &World, node: u32) -> Result<(), TestError> {
     let supervisor = view(world, node).supervisor;
     let child = supervisor.which_child(DRIVER).await?;
     let process = child.process.ok_or("the driver does not run")?;
-    world
-        .node(NodeId(node))
-        .ok_or("the node is down")?
-        .kill(process);
+    let node = world.node(NodeId(node)).ok_or("the node is down")?;
+    node.kill(process);
     Ok(())
 }
 
@@ -42,9 +40,8 @@ async fn kill_driver(world: &World, node: u32) -> Result<(), TestError> {
 fn driver_crash_loses_no_member_or_subscriber() {
     let cluster = Cluster::membership(5)
         .length(20 * SECOND)
-        .drive(|world| async move {
+        .once_converged(|world| async move {
             let all = [1, 2, 3, 4, 5];
-            converge(&world, &all, 2 * SECOND).await?;
             let membership = view(&world, 3).membership;
             let mut changes = membership.subscribe();
             let before = membership.members();
@@ -79,8 +76,7 @@ fn driver_crash_loses_no_member_or_subscriber() {
 
 #[test]
 fn driver_crash_does_not_undo_a_leave() {
-    let cluster = Cluster::membership(3).drive(|world| async move {
-        converge(&world, &[1, 2, 3], 2 * SECOND).await?;
+    let cluster = Cluster::membership(3).once_converged(|world| async move {
         let leaver = view(&world, 3).membership;
         leaver.leave(SECOND).await?;
         kill_driver(&world, 3).await?;
@@ -94,8 +90,7 @@ fn driver_crash_does_not_undo_a_leave() {
 
 #[test]
 fn failed_leave_is_not_retried_by_the_next_driver() {
-    let cluster = Cluster::membership(3).drive(|world| async move {
-        converge(&world, &[1, 2, 3], 2 * SECOND).await?;
+    let cluster = Cluster::membership(3).once_converged(|world| async move {
         let view = view(&world, 3);
         let child = view.supervisor.which_child(DRIVER).await;
         let driver = child.ok().and_then(|child| child.process);
@@ -117,8 +112,7 @@ fn failed_leave_is_not_retried_by_the_next_driver() {
 fn unacknowledged_leave_returns_an_error() {
     let cluster = Cluster::membership(3)
         .isolate(3, 3 * SECOND, None)
-        .drive(|world| async move {
-            converge(&world, &[1, 2, 3], 2 * SECOND).await?;
+        .once_converged(|world| async move {
             world.sleep_until(3 * SECOND + MILLISECOND).await;
             let leaver = view(&world, 3).membership;
             let early = leaver.leave(100 * MILLISECOND).await;
@@ -133,8 +127,7 @@ fn unacknowledged_leave_returns_an_error() {
 fn lagging_subscriber_receives_a_new_snapshot() {
     let cluster = Cluster::membership(5)
         .crash(2, 3 * SECOND, None)
-        .drive(|world| async move {
-            converge(&world, &[1, 2, 3, 4, 5], 2 * SECOND).await?;
+        .once_converged(|world| async move {
             let membership = view(&world, 1).membership;
             let mut slow = membership.subscribe_with(2);
             let mut quick = membership.subscribe();
@@ -176,8 +169,7 @@ fn foreign_cluster_is_rejected_and_reported_once() {
 
 #[test]
 fn malformed_messages_are_counted_and_ignored() {
-    let cluster = Cluster::membership(3).drive(|world| async move {
-        converge(&world, &[1, 2, 3], 2 * SECOND).await?;
+    let cluster = Cluster::membership(3).once_converged(|world| async move {
         let port = view(&world, 1).membership.config().port;
         let sender = world.node(NodeId(2)).ok_or("n2 is down")?;
         for len in 0..200_usize {
@@ -221,8 +213,7 @@ fn unreachable_peer_is_reported_once_per_outage() {
 fn graceful_shutdown_is_seen_as_a_leave() {
     let cluster = Cluster::membership(3)
         .length(8 * SECOND)
-        .drive(|world| async move {
-            converge(&world, &[1, 2, 3], 2 * SECOND).await?;
+        .once_converged(|world| async move {
             let supervisor = view(&world, 3).supervisor;
             supervisor.stop(5 * SECOND).await?;
             converge(&world, &[1, 2], SECOND).await

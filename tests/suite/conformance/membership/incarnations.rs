@@ -55,10 +55,8 @@ impl TestNode {
         let expected = incarnation.map(Incarnation);
         while self.membership.incarnation_of(NodeId(node)) != expected {
             let reported = self.reported("");
-            assert!(
-                clock.now().since(started_at) < LIMIT,
-                "{expected:?} of n{node}: {reported:#?}"
-            );
+            let elapsed = clock.now().since(started_at);
+            assert!(elapsed < LIMIT, "{expected:?} of n{node}: {reported:#?}");
             clock.sleep(Duration::from_millis(10)).await;
         }
     }
@@ -100,13 +98,9 @@ fn rejoins_with_lower_incarnation(leaves: bool) {
         assert!(one.membership.is_up(NodeId(2)) && again.membership.is_up(NodeId(1)));
         // Both nodes report it, with both numbers and the remedy.
         let warning = "n2.85600 comes after n2.100000, but incarnation numbers must increase";
-        assert_eq!(one.reported(warning).len(), 1, "{:#?}", one.reported(""));
-        assert_eq!(
-            again.reported(warning).len(),
-            1,
-            "{:#?}",
-            again.reported("")
-        );
+        for node in [&one, &again] {
+            assert_eq!(node.reported(warning).len(), 1, "{:#?}", node.reported(""));
+        }
         assert!(again.reported(warning)[0].contains("correct the clock"));
         // The next start has the greater number again, and needs nothing special.
         assert!(again.node.stop(LIMIT).await);

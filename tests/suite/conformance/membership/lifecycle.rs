@@ -55,8 +55,7 @@ fn live_suspect_refutes_before_it_is_declared_down() {
     let cluster = Cluster::membership(5)
         .isolate(3, 3 * SECOND, Some(900 * MILLISECOND))
         .length(end)
-        .drive(|world| async move {
-            converge(&world, &ALL, 2 * SECOND).await?;
+        .once_converged(|world| async move {
             world.sleep_until(6 * SECOND).await;
             converge(&world, &ALL, MILLISECOND).await
         });
@@ -77,8 +76,7 @@ fn member_falsely_declared_down_rejoins_automatically() {
     let cluster = Cluster::membership(5)
         .isolate(3, 3 * SECOND, Some(5 * SECOND))
         .length(20 * SECOND)
-        .drive(|world| async move {
-            converge(&world, &ALL, 2 * SECOND).await?;
+        .once_converged(|world| async move {
             world.sleep_until(7 * SECOND).await;
             converge(&world, &[1, 2, 4, 5], MILLISECOND).await?;
             world.sleep_until(8 * SECOND).await;
@@ -96,16 +94,11 @@ fn member_falsely_declared_down_rejoins_automatically() {
         assert!(renewed, "seed {seed}: {observations:#?}");
         let events = observations_of(&observations, 3, 19 * SECOND);
         for observer in [1, 2, 4, 5] {
-            let events: Vec<_> = events[&NodeId(observer)]
-                .iter()
-                .filter(|event| !event.starts_with("suspected") && !event.starts_with("refuted"))
-                .collect();
+            let mut events = events[&NodeId(observer)].clone();
+            events.retain(|event| !event.starts_with("suspected") && !event.starts_with("refuted"));
             // Its incarnation is the same: it never restarted.
-            assert_eq!(
-                events,
-                ["up 1", "down 1", "up 1"],
-                "seed {seed}, n{observer}"
-            );
+            let expected = ["up 1", "down 1", "up 1"];
+            assert_eq!(events, expected, "seed {seed}, n{observer}");
         }
     }
 }
@@ -117,8 +110,7 @@ fn restarted_member_replaces_its_old_incarnation() {
         let cluster = Cluster::membership(5)
             .crash(3, 3 * SECOND, Some(outage))
             .length(20 * SECOND)
-            .drive(move |world| async move {
-                converge(&world, &ALL, 2 * SECOND).await?;
+            .once_converged(move |world| async move {
                 world.sleep_until(back + MILLISECOND).await;
                 converge(&world, &ALL, SECOND).await
             });
@@ -126,15 +118,10 @@ fn restarted_member_replaces_its_old_incarnation() {
             let observations = cluster.run(seed).observations();
             let events = observations_of(&observations, 3, 19 * SECOND);
             for observer in [1, 2, 4, 5] {
-                let events: Vec<_> = events[&NodeId(observer)]
-                    .iter()
-                    .filter(|event| *event != "suspected 1" && *event != "refuted 1")
-                    .collect();
-                assert_eq!(
-                    events,
-                    ["up 1", "down 1", "up 2"],
-                    "seed {seed}, n{observer}"
-                );
+                let mut events = events[&NodeId(observer)].clone();
+                events.retain(|event| *event != "suspected 1" && *event != "refuted 1");
+                let expected = ["up 1", "down 1", "up 2"];
+                assert_eq!(events, expected, "seed {seed}, n{observer}");
             }
         }
     }
@@ -144,8 +131,7 @@ fn restarted_member_replaces_its_old_incarnation() {
 fn graceful_leave_is_seen_without_suspicion() {
     let cluster = Cluster::membership(5)
         .length(12 * SECOND)
-        .drive(|world| async move {
-            converge(&world, &ALL, 2 * SECOND).await?;
+        .once_converged(|world| async move {
             world.sleep_until(3 * SECOND).await;
             let leaver = view(&world, 3).membership;
             leaver.leave(SECOND).await?;
@@ -167,8 +153,7 @@ fn member_changes_are_delivered_in_order() {
     let cluster = Cluster::membership(3)
         .isolate(3, 3 * SECOND, Some(4 * SECOND))
         .length(12 * SECOND)
-        .drive(|world| async move {
-            converge(&world, &[1, 2, 3], 2 * SECOND).await?;
+        .once_converged(|world| async move {
             let membership = view(&world, 1).membership;
             let mut changes = membership.subscribe();
             world.sleep_until(11 * SECOND).await;

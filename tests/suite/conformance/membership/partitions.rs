@@ -87,9 +87,8 @@ fn members_reconnect_after_a_one_way_partition() {
     let cluster = Cluster::membership(5)
         .fault(CUT, one_way, 3 * SECOND, Some(20 * SECOND))
         .length(40 * SECOND)
-        .drive(|world| async move {
+        .once_converged(|world| async move {
             let all = [1, 2, 3, 4, 5];
-            converge(&world, &all, 2 * SECOND).await?;
             world.sleep_until(23 * SECOND).await;
             converge(&world, &all, 10 * SECOND).await
         });
@@ -106,14 +105,12 @@ fn lossy_network_detects_a_crash_without_false_positives() {
             .length(45 * SECOND);
         for seed in seeds(0..count) {
             let history = cluster.run(seed);
-            let observations = history.observations();
+            let mut observations = history.observations();
+            observations.retain(|observation| observation.at < 45 * SECOND);
             let early = history.count(crash_time, is_down);
             assert_eq!(early, 0, "{size} nodes, seed {seed}");
             let mut seen = BTreeMap::new();
-            for observation in observations
-                .iter()
-                .filter(|observation| observation.at < 45 * SECOND)
-            {
+            for observation in observations {
                 if let MembershipEvent::MemberDown { member } = observation.event {
                     assert_eq!(member.node, NodeId(2), "seed {seed}: {observation:?}");
                     seen.insert(observation.observer, observation.at - crash_time);
@@ -121,10 +118,8 @@ fn lossy_network_detects_a_crash_without_false_positives() {
             }
             assert_eq!(seen.len(), size as usize - 1, "{size} nodes, seed {seed}");
             let slowest = seen.values().max().unwrap();
-            assert!(
-                *slowest < 10 * SECOND,
-                "{size} nodes, seed {seed}: {slowest:?}"
-            );
+            let is_timely = *slowest < 10 * SECOND;
+            assert!(is_timely, "{size} nodes, seed {seed}: {slowest:?}");
         }
     }
 }

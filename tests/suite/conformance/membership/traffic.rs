@@ -16,9 +16,8 @@ fn sends(history: &History) -> BTreeMap<(NodeId, u64), u64> {
         if let TraceEvent::Net(NetEvent::Sent { message, .. } | NetEvent::Refused { message }) =
             &record.event
         {
-            *sends
-                .entry((message.from, record.time / 1_000_000_000))
-                .or_default() += 1;
+            let second = record.time / 1_000_000_000;
+            *sends.entry((message.from, second)).or_default() += 1;
         }
     }
     sends
@@ -43,25 +42,17 @@ fn idle_message_rate_is_independent_of_cluster_size() {
         let all: Vec<_> = (1..=size).map(|node| idle(NodeId(node))).collect();
         let total: u64 = all.iter().flatten().sum();
         let mean = total as f64 / 20.0 / f64::from(size);
-        let busiest = all
-            .iter()
-            .map(|node| node.iter().sum::<u64>())
-            .max()
-            .unwrap_or(0);
-        let busiest = busiest as f64 / 20.0;
+        let totals = all.iter().map(|node| node.iter().sum::<u64>());
+        let busiest = totals.max().unwrap_or(0) as f64 / 20.0;
         let burst = all.iter().flatten().max().copied().unwrap_or(0);
         let start = sends.values().max().copied().unwrap_or(0);
-        assert!(
-            (0.9 * idle_rate..1.1 * idle_rate).contains(&mean),
-            "{mean} of {idle_rate}"
-        );
+        let expected = 0.9 * idle_rate..1.1 * idle_rate;
+        assert!(expected.contains(&mean), "{mean} of {idle_rate}");
         assert!(busiest < 1.5 * idle_rate, "{busiest} of {idle_rate}");
         assert!(burst < 30, "{burst}");
         // Even startup stays within one second's rate limit plus the burst allowance.
-        assert!(
-            start <= 2 * u64::from(config.sends_per_second_max),
-            "{start}"
-        );
+        let limit = 2 * u64::from(config.sends_per_second_max);
+        assert!(start <= limit, "{start}");
     }
 }
 

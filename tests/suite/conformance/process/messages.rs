@@ -50,16 +50,10 @@ async fn record_inputs(
         let line = match next {
             Next::Message(number) => format!("message {number}"),
             Next::Signal(Signal::Down { reason, .. }) => format!("down: {reason}"),
-            Next::Signal(Signal::Exit {
-                reason,
-                linked: true,
-                ..
-            }) => format!("link: {reason}"),
-            Next::Signal(Signal::Exit {
-                reason,
-                linked: false,
-                ..
-            }) => format!("stop: {reason}"),
+            Next::Signal(Signal::Exit { reason, linked, .. }) if linked => {
+                format!("link: {reason}")
+            }
+            Next::Signal(Signal::Exit { reason, .. }) => format!("stop: {reason}"),
             Next::Signal(Signal::ChildExited { .. }) => "child".to_owned(),
             Next::Closed => return,
         };
@@ -179,14 +173,12 @@ async fn graceful_stop_drains_the_queue_and_rejects_new_messages(bench: Bench) {
     let child = ChildSpec::worker("a", body)
         .trap_exit(true)
         .shutdown(ShutdownPolicy::Timeout(10 * SECOND));
-    let top = bench.supervise(one_for_one().child(child)).await;
+    let top = bench.supervise_child(child).await;
     bench.settle().await;
     let address: Address<Request> = addresses.take_one();
     let limit = 5 * SECOND;
-    let result = address
-        .call(bench.node().runtime(), limit, Request::Call)
-        .await;
-    assert_matches!(result, Ok(7));
+    let call = || address.call(bench.node().runtime(), limit, Request::Call);
+    assert_matches!(call().await, Ok(7));
 
     // One is being handled, three are queued, and one waits for room.
     for number in 1..=4 {
@@ -209,15 +201,12 @@ async fn graceful_stop_drains_the_queue_and_rejects_new_messages(bench: Bench) {
     assert!(matches!(sent, Err(DeliveryError::Closed(Request::Work(5)))));
     let late = address.try_send(Request::Work(6));
     assert!(matches!(late, Err(DeliveryError::Closed(Request::Work(6)))));
-    let late = address
-        .call(bench.node().runtime(), limit, Request::Call)
-        .await;
+    let late = call().await;
     assert!(matches!(late, Err(CallError::Closed(Request::Call(_)))));
     assert!(address.is_closed());
     assert_eq!(handled.take(), [1]);
-    bench
-        .assert_log(top.id(), mark, &["exit a: shutdown", "start a"])
-        .await;
+    let expected = ["exit a: shutdown", "start a"];
+    bench.assert_log(top.id(), mark, &expected).await;
     assert_eq!(handled.take(), [2, 3, 4]);
 }
 
@@ -302,9 +291,8 @@ async fn durable_mailbox_survives_a_kill_and_accepts_messages_in_backoff(bench: 
     bench.assert_log(top.id(), mark, &["exit a: killed"]).await;
     address.try_send(2).unwrap();
     bench.sleep(LONG).await;
-    bench
-        .assert_log(top.id(), mark, &["exit a: killed", "start a"])
-        .await;
+    let expected = ["exit a: killed", "start a"];
+    bench.assert_log(top.id(), mark, &expected).await;
     let second = child_of(&bench);
     assert_eq!(handled.take(), [(second, 1), (second, 2)]);
 }
@@ -378,18 +366,12 @@ async fn undelivered_messages_are_reported_when_a_temporary_child_exits(bench: B
     let messages = durable(&undelivered);
     let address = messages.address();
     let child = handler(messages, &handled).restart(Restart::Temporary);
-    let spec = one_for_one().child(child);
-    let top = bench.supervise(spec).await;
+    let top = bench.supervise_child(child).await;
     for message in [1, 13, 2] {
         address.try_send(message).unwrap();
     }
-    bench
-        .assert_log(
-            top.id(),
-            Mark::default(),
-            &["start a", "exit a: panic: poison"],
-        )
-        .await;
+    let expected = ["start a", "exit a: panic: poison"];
+    bench.assert_log(top.id(), Mark::default(), &expected).await;
     assert_eq!(handled.take().len(), 1);
     assert_eq!(undelivered.take(), [vec![2]]);
 }

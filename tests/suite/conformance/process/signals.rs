@@ -105,11 +105,7 @@ async fn failures_that_a_process_never_reads_are_reported(bench: Bench) {
     bench.node().exit(parent, &ExitReason::SHUTDOWN);
     assert_eq!(bench.exit_of(parent).await, ExitReason::Normal);
     let incidents = bench.incidents(mark);
-    let causes = incidents
-        .iter()
-        .filter_map(|(_, text)| text.rsplit(": ").next());
-    assert_eq!(
-        Vec::from_iter(causes),
-        ["discarded", "through a link", "queued"]
-    );
+    let texts = incidents.iter().map(|(_, text)| text);
+    let causes = Vec::from_iter(texts.filter_map(|text| text.rsplit(": ").next()));
+    assert_eq!(causes, ["discarded", "through a link", "queued"]);
 }

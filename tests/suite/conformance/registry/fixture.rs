@@ -72,6 +72,13 @@ impl Fixture {
         self.register_with(name, process, Metadata::new()).await;
     }
 
+    /// Starts the scripted process `p`, and registers `k` for it with this metadata.
+    pub(super) async fn holder_of_k(&self, metadata: Metadata) -> ProcessId {
+        let process = self.process("p");
+        self.register_with("k", process, metadata).await;
+        process
+    }
+
     /// Registers a name with metadata for a process.
     pub(super) async fn register_with(&self, name: &str, process: ProcessId, metadata: Metadata) {
         let registration = Registration::new(NAMES, name, process).metadata(metadata);
@@ -86,9 +93,8 @@ impl Fixture {
         name: &str,
         process: ProcessId,
     ) -> Result<Registered, RegistryError> {
-        self.registry
-            .register(Registration::new(scope, name, process))
-            .await
+        let registration = Registration::new(scope, name, process);
+        self.registry.register(registration).await
     }
 
     /// Adds a process to a group.
@@ -180,9 +186,7 @@ impl Fixture {
             let act = act.clone();
             racers.insert(self.spawn("racer", move |context, registry| {
                 let act = act(context, registry);
-                async move {
-                    results.write(act.await);
-                }
+                async move { results.write(act.await) }
             }));
         }
         for racer in racers {
@@ -196,6 +200,12 @@ impl Fixture {
         let opened = self.registry.open_scope(scope, keys).await;
         assert_eq!(opened, Ok(()));
     }
+}
+
+/// Registers a name for the calling process.
+pub(super) async fn register_self(context: &Context, registry: &Registry, name: &str) {
+    let registration = Registration::new(NAMES, name, context.id());
+    registry.register(registration).await.unwrap();
 }
 
 /// Asserts that a registration was rejected because `by` holds the name.

@@ -1,5 +1,7 @@
 //! Groups: names that many processes hold, each any number of times.
 
+use std::collections::BTreeSet;
+
 use steadfast::process::{Context, ExitReason, ProcessId};
 use steadfast::registry::{Query, Registration, RegistryError, RegistryKey, Removal};
 
@@ -31,13 +33,8 @@ async fn each_join_adds_one_entry_and_each_leave_removes_one(fixture: Fixture) {
     fixture.join("g", q).await;
     fixture.join("g", p).await;
     assert_eq!(members(&fixture, "g"), [p, p, q]);
-    let revisions: std::collections::BTreeSet<_> = fixture
-        .registry
-        .members(GROUPS, "g")
-        .unwrap()
-        .iter()
-        .map(|entry| entry.revision)
-        .collect();
+    let entries = fixture.registry.members(GROUPS, "g").unwrap();
+    let revisions = BTreeSet::from_iter(entries.iter().map(|entry| entry.revision));
     assert_eq!(revisions.len(), 3);
     assert_eq!(leave(&fixture, "g", p).await, None);
     assert_eq!(members(&fixture, "g"), [p, q]);
@@ -58,10 +55,7 @@ async fn concurrent_joins_and_leaves_leave_no_entry(fixture: Fixture) {
             (joined.is_ok(), left.is_ok())
         })
         .await;
-    assert!(
-        results.iter().all(|result| *result == (true, true)),
-        "{results:?}"
-    );
+    assert_eq!(results, [(true, true); 20]);
     assert_eq!(members(&fixture, "g"), []);
     fixture.assert_no_entries(p);
 }

@@ -37,13 +37,8 @@ async fn receiver(
 
 async fn dispatch_continues_past_full_or_closed_members(fixture: Fixture) {
     let (full, mut full_mailbox) = receiver(&fixture, "full", GROUPS, "g").await;
-    assert_eq!(
-        fixture
-            .registry
-            .dispatch(GROUPS, "g", &1_u32)
-            .map(|received| received.len()),
-        Ok(1)
-    );
+    let received = fixture.registry.dispatch(GROUPS, "g", &1_u32).unwrap();
+    assert_eq!(received.len(), 1);
     let (closed, closed_mailbox) = receiver(&fixture, "gone", GROUPS, "g").await;
     drop(closed_mailbox);
     let no_address = fixture.process("mute");
@@ -85,11 +80,7 @@ async fn dispatch_continues_past_a_panic(fixture: Fixture) {
         assert!(entry.process != members[1], "not this one");
         entry.process
     });
-    let done: Vec<_> = results
-        .unwrap()
-        .into_iter()
-        .map(|results| results.done)
-        .collect();
+    let done = Vec::from_iter(results.unwrap().into_iter().map(|result| result.done));
     let expected = vec![Ok(members[0]), Err("not this one".into()), Ok(members[2])];
     assert_eq!(done, expected);
 
@@ -107,13 +98,8 @@ async fn send_to_an_unregistered_name_fails(fixture: Fixture) {
     let not_registered = RegistryError::NotRegistered {
         key: RegistryKey::new(NAMES, "k"),
     };
-    match via.try_send(7) {
-        Err(ViaError::Registry { error, message }) => {
-            assert_eq!(error, not_registered);
-            assert_eq!(message, 7);
-        }
-        other => panic!("{other:?}"),
-    }
+    let failed = via.try_send(7).unwrap_err();
+    assert_matches!(failed, ViaError::Registry { error, message: 7 } if *error == not_registered);
     let sent = via.send_within(LONG, 7).await;
     assert_matches!(sent, Err(ViaError::Registry { .. }));
     let p = fixture.process("p");
@@ -138,13 +124,10 @@ async fn via_resolves_the_name_on_each_send(fixture: Fixture) {
 async fn send_to_a_group_by_name_is_unsupported(fixture: Fixture) {
     let (_p, mut mailbox) = receiver(&fixture, "p", GROUPS, "g").await;
     let rejected = fixture.registry.via::<u32>(GROUPS, "g").try_send(1);
-    assert_matches!(
-        rejected,
-        Err(ViaError::Registry {
-            error: RegistryError::Unsupported { .. },
-            message: 1
-        })
-    );
+    let Err(ViaError::Registry { error, message: 1 }) = rejected else {
+        panic!("{rejected:?}");
+    };
+    assert_matches!(error, RegistryError::Unsupported { .. });
     assert_eq!(mailbox.try_receive(), None);
 }
 
@@ -152,26 +135,21 @@ async fn name_lock_is_exclusive_per_key(fixture: Fixture) {
     let inside = Arc::new(Mutex::new(0_u32));
     let start = fixture.bench.now();
     let hold = Duration::from_secs(1);
-    let same_key = {
+    let same_key = fixture.race(5, move |context: Context, registry| {
         let inside = inside.clone();
-        fixture
-            .race(5, move |context: Context, registry| {
-                let inside = inside.clone();
-                async move {
-                    let guard = registry.lock(NAMES, "k", LONG).await.unwrap();
-                    *inside.lock().unwrap() += 1;
-                    context.runtime().sleep(hold).await;
-                    let mut inside = inside.lock().unwrap();
-                    let alone = *inside == 1;
-                    *inside -= 1;
-                    drop(inside);
-                    drop(guard);
-                    alone
-                }
-            })
-            .await
-    };
-    assert_eq!(same_key, [true; 5]);
+        async move {
+            let guard = registry.lock(NAMES, "k", LONG).await.unwrap();
+            *inside.lock().unwrap() += 1;
+            context.runtime().sleep(hold).await;
+            let mut inside = inside.lock().unwrap();
+            let alone = *inside == 1;
+            *inside -= 1;
+            drop(inside);
+            drop(guard);
+            alone
+        }
+    });
+    assert_eq!(same_key.await, [true; 5]);
     assert!(fixture.bench.now().since(start) >= hold * 5);
     let start = fixture.bench.now();
     fixture

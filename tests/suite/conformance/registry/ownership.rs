@@ -9,7 +9,7 @@ use steadfast::registry::{
     Metadata, Query, Registration, Registry, RegistryEntry, RegistryError, RegistryKey, Removal,
 };
 
-use super::fixture::{Fixture, GROUPS, NAMES, assert_taken, tier};
+use super::fixture::{Fixture, GROUPS, NAMES, assert_taken, register_self, tier};
 use super::registry_cases;
 use crate::conformance::harness::{Command, SharedLog};
 
@@ -41,11 +41,10 @@ async fn registering_a_free_name_succeeds(fixture: Fixture) {
 async fn registering_a_held_name_fails_without_effect(fixture: Fixture) {
     let p = fixture.process("p");
     let q = fixture.process("q");
-    fixture
-        .register_with("k", p, Metadata::new().with("of", "p"))
-        .await;
+    let owned_by = |owner: &str| Metadata::new().with("of", owner);
+    fixture.register_with("k", p, owned_by("p")).await;
     let before = fixture.entries();
-    let registration = Registration::new(NAMES, "k", q).metadata(Metadata::new().with("of", "q"));
+    let registration = Registration::new(NAMES, "k", q).metadata(owned_by("q"));
     assert_taken(&fixture.registry.register(registration).await, p);
     assert_eq!(fixture.entries(), before);
     fixture.assert_no_entries(q);
@@ -66,10 +65,7 @@ async fn one_concurrent_registration_wins_and_the_rest_see_the_holder(fixture: F
     fixture.bench.settle().await;
     let results = results.take();
     assert_eq!(results.len(), racers.len());
-    let winners: Vec<_> = results
-        .iter()
-        .filter(|(_, result)| result.is_ok())
-        .collect();
+    let winners = Vec::from_iter(results.iter().filter(|(_, result)| result.is_ok()));
     let [(winner, _)] = winners[..] else {
         panic!("the winners are {winners:?}");
     };
@@ -146,10 +142,8 @@ async fn every_exit_reason_removes_all_entries(fixture: Fixture) {
 async fn register_many(fixture: &Fixture) -> ProcessId {
     let p = fixture.process("p");
     for number in 0..50 {
-        let metadata = Metadata::new().with("tier", number % 3);
-        fixture
-            .register_with(&format!("k{number}"), p, metadata)
-            .await;
+        let name = format!("k{number}");
+        fixture.register_with(&name, p, tier(number % 3)).await;
         fixture.join("g", p).await;
     }
     assert_eq!(fixture.registry.held_by(p).len(), 51);
@@ -160,10 +154,7 @@ async fn kill_right_after_registration_leaves_no_entry(fixture: Fixture) {
     for number in 0..50 {
         let p = fixture.spawn("p", move |context, registry| async move {
             let name = format!("k{number}");
-            let result = registry
-                .register(Registration::new(NAMES, name, context.id()))
-                .await;
-            assert!(result.is_ok(), "{result:?}");
+            register_self(&context, &registry, &name).await;
             context.node().kill(context.id());
             std::future::pending::<()>().await;
         });
@@ -229,10 +220,7 @@ async fn unregister_racing_with_an_exit_removes_the_name_once(fixture: Fixture) 
     let mark = fixture.bench.mark();
     for _ in 0..20 {
         let p = fixture.spawn("p", move |context, registry| async move {
-            let result = registry
-                .register(Registration::new(NAMES, "k", context.id()))
-                .await;
-            assert!(result.is_ok(), "{result:?}");
+            register_self(&context, &registry, "k").await;
             context.node().kill(context.id());
             let removal = Removal::new(NAMES, "k").of(context.id());
             registry.unregister(removal).await.unwrap();
@@ -246,10 +234,7 @@ async fn unregister_racing_with_an_exit_removes_the_name_once(fixture: Fixture) 
 }
 
 async fn registering_again_replaces_metadata(fixture: Fixture) {
-    let p = fixture.process("p");
-    fixture
-        .register_with("k", p, Metadata::new().with("old", 1))
-        .await;
+    let p = fixture.holder_of_k(Metadata::new().with("old", 1)).await;
     let registration = Registration::new(NAMES, "k", p).metadata(Metadata::new().with("new", 2));
     let again = fixture.registry.register(registration).await.unwrap();
     assert!(!again.fresh);

@@ -31,12 +31,9 @@ async fn register_workers(fixture: &Fixture) -> steadfast::process::ProcessId {
             2 => vec!["db"],
             _ => vec![],
         };
-        let metadata = Metadata::new()
-            .with("tier", number % 3)
-            .with("roles", roles);
-        fixture
-            .register_with(&format!("w/{number:02}"), p, metadata)
-            .await;
+        let name = format!("w/{number:02}");
+        let metadata = tier(number % 3).with("roles", roles);
+        fixture.register_with(&name, p, metadata).await;
     }
     p
 }
@@ -62,33 +59,23 @@ async fn select_returns_the_entries_that_match_all_conditions(fixture: Fixture) 
     let p = register_workers(&fixture).await;
     let all = fixture.entries();
     assert_eq!(all.len(), 40);
+    let field = |name: &'static str, condition| Query::all().field(name, condition);
     let queries = [
         Query::all().is("tier", 1),
         Query::all().is("roles", "db"),
         Query::all().is("roles", "db").is("tier", 2),
         Query::all().is("roles", vec!["web", "db"]),
-        Query::all().field("tier", Condition::Greater(0.into())),
-        Query::all()
-            .field("tier", Condition::Less(1.into()))
-            .is("roles", "web"),
-        Query::all().field("roles", Condition::NoneOf(vec!["web".into()])),
-        Query::all()
-            .field("absent", Condition::Absent)
-            .prefix("w/1"),
-        Query::all()
-            .field("tier", Condition::Present)
-            .held_by(p)
-            .prefix("w/2"),
+        field("tier", Condition::Greater(0.into())),
+        field("tier", Condition::Less(1.into())).is("roles", "web"),
+        field("roles", Condition::NoneOf(vec!["web".into()])),
+        field("absent", Condition::Absent).prefix("w/1"),
+        field("tier", Condition::Present).held_by(p).prefix("w/2"),
         Query::all().is("tier", "1"),
         Query::all().is("tier", MetadataValue::Null),
     ];
     for query in queries {
-        let expected: Vec<_> = all
-            .iter()
-            .filter(|entry| query.matches(entry))
-            .cloned()
-            .collect();
-        assert_eq!(fixture.select(&query), expected);
+        let matching = all.iter().filter(|entry| query.matches(entry));
+        assert_eq!(fixture.select(&query), Vec::from_iter(matching.cloned()));
     }
 }
 
@@ -113,16 +100,11 @@ async fn unregister_matching_removes_only_matching_own_entries(fixture: Fixture)
     let q = fixture.process("q");
     fixture.register_with("w/q", q, tier(1)).await;
     let query = Query::all().is("tier", 1);
-    let gone = fixture
-        .registry
-        .unregister_matching(NAMES, &query, p)
-        .await
-        .unwrap();
+    let gone = fixture.registry.unregister_matching(NAMES, &query, p).await;
+    let gone = gone.unwrap();
     assert_eq!(gone.len(), 13);
-    assert!(
-        gone.iter()
-            .all(|entry| entry.process == p && query.matches(entry))
-    );
+    assert!(gone.iter().all(|entry| entry.process == p));
+    assert!(gone.iter().all(|entry| query.matches(entry)));
     assert_eq!(fixture.entries().len(), 40 - 13 + 1);
     assert_eq!(Fixture::names_of(&fixture.select(&query)), ["w/q"]);
     fixture.assert_consistent();
@@ -147,13 +129,8 @@ async fn invalid_query_is_rejected(fixture: Fixture) {
     for query in invalid {
         rejected(fixture.registry.select(NAMES, &query).err());
         rejected(fixture.registry.count(NAMES, &query).err());
-        rejected(
-            fixture
-                .registry
-                .unregister_matching(NAMES, &query, p)
-                .await
-                .err(),
-        );
+        let removed = fixture.registry.unregister_matching(NAMES, &query, p).await;
+        rejected(removed.err());
     }
     assert_eq!(fixture.entries().len(), 40);
     assert_eq!(Query::all().is("tier", 1).limit(1).check(), Ok(()));
@@ -214,13 +191,10 @@ async fn statistics_count_entries_with_any_name(fixture: Fixture) {
         fixture.join(name, p).await;
     }
     let stats = fixture.registry.stats();
-    let figures: Vec<_> = stats
-        .scopes
-        .iter()
-        .map(|scope| (scope.scope.to_string(), scope.names, scope.entries))
-        .collect();
+    let scopes = stats.scopes.iter();
+    let figures = scopes.map(|scope| (scope.scope.to_string(), scope.names, scope.entries));
     let expected = vec![(GROUPS.to_owned(), 4, 8), (NAMES.to_owned(), 44, 44)];
-    assert_eq!(figures, expected);
+    assert_eq!(Vec::from_iter(figures), expected);
     assert_eq!(stats.entries(), 52);
     let of_partitions: usize = stats.partitions.iter().map(|part| part.entries).sum();
     assert_eq!(of_partitions, 52);
@@ -237,9 +211,7 @@ async fn indexed_query_matches_a_full_scan(fixture: Fixture) {
     let p = register_workers(&fixture).await;
     for number in (0..40).step_by(2) {
         let name = format!("w/{number:02}");
-        let metadata = Metadata::new()
-            .with("tier", number % 5)
-            .with("roles", vec!["new"]);
+        let metadata = tier(number % 5).with("roles", vec!["new"]);
         fixture.replace(&name, metadata).await;
         if number % 8 == 0 {
             fixture.unregister(&name).await;

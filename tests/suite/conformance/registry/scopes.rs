@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use steadfast::process::{Context, ExitReason, ProcessSpec};
+use steadfast::process::{ExitReason, ProcessSpec};
 use steadfast::registry::{Keys, Query, RegisterAllError, Registration, Registry, RegistryError};
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
+use crate::conformance::harness::assert_matches;
 
 registry_cases! {
     batch_registration_is_atomic,
@@ -31,22 +32,14 @@ async fn batch_registration_is_atomic(fixture: Fixture) {
         Registration::new(NAMES, "a3", q),
     ];
     for middle in bad {
-        let key = middle.key.clone();
-        match fixture.registry.register_all(rows(middle)).await {
-            Err(RegisterAllError::Row {
-                row, key: named, ..
-            }) => {
-                assert_eq!((row, named), (10, key));
-            }
-            other => panic!("{other:?}"),
-        }
+        let bad_key = middle.key.clone();
+        let error = fixture.registry.register_all(rows(middle)).await.err();
+        assert_matches!(error, Some(RegisterAllError::Row { row: 10, key, .. }) if *key == bad_key);
         assert_eq!(fixture.entries(), before);
         fixture.assert_no_entries(p);
     }
-    let result = fixture
-        .registry
-        .register_all(rows(Registration::new(GROUPS, "g", p)))
-        .await;
+    let valid = rows(Registration::new(GROUPS, "g", p));
+    let result = fixture.registry.register_all(valid).await;
     assert_eq!(result.map(|result| result.len()), Ok(21));
     assert_eq!(fixture.entries().len(), 21);
     fixture.assert_consistent();
@@ -61,18 +54,11 @@ async fn clear_scope_meets_its_timeout_and_spares_other_scopes(fixture: Fixture)
     fixture.open("test", Keys::Unique).await;
     let cooperative = fixture.process("obedient");
     // Two, to show that they are awaited concurrently.
-    let trapping = [(); 2].map(|()| {
-        fixture.bench.start(
-            ProcessSpec::new("stubborn").trap_exit(true),
-            |_context: Context| std::future::pending::<()>(),
-        )
-    });
-    for (name, process) in [
-        ("a", cooperative),
-        ("b", trapping[0]),
-        ("c", trapping[1]),
-        ("d", trapping[1]),
-    ] {
+    let spec = || ProcessSpec::new("stubborn").trap_exit(true);
+    let idle = |_| std::future::pending::<()>();
+    let trapping = [(); 2].map(|()| fixture.bench.start(spec(), idle));
+    let holders = [cooperative, trapping[0], trapping[1], trapping[1]];
+    for (name, process) in ["a", "b", "c", "d"].into_iter().zip(holders) {
         fixture.try_register("test", name, process).await.unwrap();
     }
     let limit = Duration::from_secs(2);
@@ -87,10 +73,8 @@ async fn clear_scope_meets_its_timeout_and_spares_other_scopes(fixture: Fixture)
         scope: "test".into(),
     };
     assert_eq!(closed, Err(unknown.clone()));
-    assert_eq!(
-        fixture.registry.clear_scope("test", limit).await,
-        Err(unknown)
-    );
+    let again = fixture.registry.clear_scope("test", limit).await;
+    assert_eq!(again, Err(unknown));
     assert_eq!(fixture.holder("kept"), Some(bystander));
     for process in [cooperative, trapping[0], trapping[1]] {
         assert!(!fixture.bench.node().is_alive(process));

@@ -45,12 +45,8 @@ async fn owner_only_mode_rejects_changes_by_others(fixture: Fixture) {
         let removal = Removal::new(NAMES, "k").by(by);
         assert_eq!(fixture.registry.unregister(removal).await, not_owner(by));
         let update = Update::replace(NAMES, "k", tier(2)).by(by);
-        let result = fixture
-            .registry
-            .update(update)
-            .await
-            .map(|updated| updated.entry);
-        assert_eq!(result, not_owner(by));
+        let result = fixture.registry.update(update).await;
+        assert_eq!(result.map(|updated| updated.entry), not_owner(by));
     }
     let on_behalf = Registration::new(NAMES, "other", p).by(Some(q));
     let rejected = fixture.registry.register(on_behalf).await;
@@ -73,8 +69,7 @@ async fn owner_only_mode_rejects_changes_by_others(fixture: Fixture) {
 }
 
 async fn default_mode_allows_changes_by_others(fixture: Fixture) {
-    let p = fixture.process("p");
-    fixture.register_with("k", p, tier(1)).await;
+    let p = fixture.holder_of_k(tier(1)).await;
     let update = Update::replace(NAMES, "k", tier(2));
     let updated = fixture.registry.update(update).await.unwrap();
     assert_eq!(updated.before, tier(1));
@@ -89,8 +84,7 @@ async fn default_mode_allows_changes_by_others(fixture: Fixture) {
 }
 
 async fn update_function_runs_once_and_returns_old_and_new_metadata(fixture: Fixture) {
-    let p = fixture.process("p");
-    fixture.register_with("k", p, tier(1)).await;
+    let p = fixture.holder_of_k(tier(1)).await;
     let calls = Arc::new(AtomicU64::new(0));
     let counted = calls.clone();
     let add = Update::with(NAMES, "k", move |before: &Metadata| {
@@ -108,8 +102,7 @@ async fn update_function_runs_once_and_returns_old_and_new_metadata(fixture: Fix
 }
 
 async fn panicking_update_function_changes_nothing(fixture: Fixture) {
-    let p = fixture.process("p");
-    fixture.register_with("k", p, tier(1)).await;
+    let p = fixture.holder_of_k(tier(1)).await;
     let before = fixture.entries();
     let panics = MetadataUpdate::With(Box::new(|_before: &Metadata| panic!("no idea")));
     let update = Update::new(NAMES, "k", panics);
@@ -131,8 +124,7 @@ async fn panicking_update_function_changes_nothing(fixture: Fixture) {
 }
 
 async fn concurrent_update_functions_lose_no_update(fixture: Fixture) {
-    let p = fixture.process("p");
-    fixture.register_with("k", p, tier(0)).await;
+    fixture.holder_of_k(tier(0)).await;
     let results = fixture
         .race(20, |_context: Context, registry| async move {
             let add = MetadataUpdate::With(Box::new(|before: &Metadata| {
@@ -149,8 +141,7 @@ async fn concurrent_update_functions_lose_no_update(fixture: Fixture) {
 }
 
 async fn compare_and_set_fails_on_unexpected_metadata(fixture: Fixture) {
-    let p = fixture.process("p");
-    fixture.register_with("k", p, tier(1)).await;
+    fixture.holder_of_k(tier(1)).await;
     let set = |from, to| Update::compare_and_set(NAMES, "k", tier(from), tier(to));
     let result = fixture.registry.update(set(1, 2)).await;
     assert_eq!(result.map(|updated| updated.before), Ok(tier(1)));
@@ -194,24 +185,19 @@ async fn unregistered_holder_is_never_returned_again(fixture: Fixture) {
 }
 
 async fn absent_registry_value_differs_from_null(fixture: Fixture) {
-    assert_eq!(fixture.registry.meta("field"), None);
-    let put = fixture
-        .registry
-        .put_meta("field", MetadataValue::Null)
-        .await;
+    let registry = &fixture.registry;
+    assert_eq!(registry.meta("field"), None);
+    let put = registry.put_meta("field", MetadataValue::Null).await;
     assert_eq!(put, Ok(None));
-    assert_eq!(fixture.registry.meta("field"), Some(MetadataValue::Null));
-    let put = fixture
-        .registry
-        .put_meta("field", MetadataValue::Int(1))
-        .await;
+    assert_eq!(registry.meta("field"), Some(MetadataValue::Null));
+    let put = registry.put_meta("field", MetadataValue::Int(1)).await;
     assert_eq!(put, Ok(Some(MetadataValue::Null)));
-    let deleted = fixture.registry.delete_meta("field").await;
+    let deleted = registry.delete_meta("field").await;
     assert_eq!(deleted, Ok(Some(MetadataValue::Int(1))));
-    let deleted = fixture.registry.delete_meta("field").await;
+    let deleted = registry.delete_meta("field").await;
     assert_eq!(deleted, Ok(None));
-    assert_eq!(fixture.registry.meta("field"), None);
-    let unnamed = fixture.registry.put_meta("", 1).await;
+    assert_eq!(registry.meta("field"), None);
+    let unnamed = registry.put_meta("", 1).await;
     assert_matches!(unnamed, Err(RegistryError::InvalidMetadata { .. }));
 }
 
@@ -219,16 +205,12 @@ async fn every_write_rejects_an_invalid_key(fixture: Fixture) {
     let p = fixture.process("p");
     let registry = &fixture.registry;
     for (scope, name) in [(NAMES, "a/"), (GROUPS, "a/"), (NAMES, ""), ("", "a")] {
+        let removal = Removal::new(scope, name).of(p);
+        let update = Update::replace(scope, name, tier(1));
         for error in [
             fixture.try_register(scope, name, p).await.err(),
-            registry
-                .unregister(Removal::new(scope, name).of(p))
-                .await
-                .err(),
-            registry
-                .update(Update::replace(scope, name, tier(1)))
-                .await
-                .err(),
+            registry.unregister(removal).await.err(),
+            registry.update(update).await.err(),
         ] {
             assert_matches!(error, Some(RegistryError::InvalidKey { .. }));
         }
@@ -245,10 +227,8 @@ async fn oversized_keys_and_metadata_are_rejected_without_effect(fixture: Fixtur
         assert_matches!(result, Err(RegistryError::InvalidKey { .. }));
     }
     let heavy = Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX));
-    let result = fixture
-        .registry
-        .register(Registration::new(NAMES, "k", p).metadata(heavy.clone()))
-        .await;
+    let registration = Registration::new(NAMES, "k", p).metadata(heavy.clone());
+    let result = fixture.registry.register(registration).await;
     assert_matches!(result, Err(RegistryError::InvalidMetadata { .. }));
     fixture.assert_no_entries(p);
     fixture.register("k", p).await;

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason};
 use steadfast::registry::{
-    Cause, Notice, Query, Registration, RegistryChange, RegistryEntry, RegistryError,
-    RegistrySubscription, Removal,
+    Cause, Notice, Query, RegistryChange, RegistryEntry, RegistryError, RegistrySubscription,
+    Removal,
 };
 use steadfast::runtime::Clock as _;
 
-use super::fixture::{Fixture, GROUPS, NAMES, tier};
+use super::fixture::{Fixture, GROUPS, NAMES, register_self, tier};
 use super::registry_cases;
-use crate::conformance::harness::{LONG, assert_matches};
+use crate::conformance::harness::{LONG, SECOND, assert_matches};
 
 registry_cases! {
     unregistration_is_delivered_once_with_the_last_metadata,
@@ -68,8 +68,7 @@ fn words(batches: &[Vec<RegistryChange>]) -> Vec<String> {
 }
 
 async fn unregistration_is_delivered_once_with_the_last_metadata(fixture: Fixture) {
-    let p = fixture.process("p");
-    fixture.register_with("k", p, tier(1)).await;
+    let p = fixture.holder_of_k(tier(1)).await;
     fixture.replace("k", tier(2)).await;
     let mut subscription = fixture.registry.watch(NAMES, Query::all()).unwrap();
     assert_eq!(snapshot(&mut subscription), fixture.entries());
@@ -100,20 +99,11 @@ async fn changes_are_delivered_in_order_with_holder_and_metadata(fixture: Fixtur
         "left a {tier: 3}",
     ];
     assert_eq!(words(&received), expected);
-    let holders: Vec<_> = received
-        .iter()
-        .flatten()
-        .map(|change| change.entry().process)
-        .collect();
+    let changes = received.iter().flatten();
+    let holders = Vec::from_iter(changes.map(|change| change.entry().process));
     assert_eq!(holders, [p, p, p, q, q]);
-    let last = received.last().and_then(|batch| batch.last());
-    assert_matches!(
-        last,
-        Some(RegistryChange::Unregistered {
-            cause: Cause::Exited,
-            ..
-        })
-    );
+    let last = received.last().and_then(|batch| batch.last()).unwrap();
+    assert_matches!(last, RegistryChange::Unregistered { cause, .. } if *cause == Cause::Exited);
     // A no-op update produces no notification.
     fixture.register_with("b", p, tier(1)).await;
     fixture.replace("b", tier(1)).await;
@@ -131,8 +121,7 @@ async fn overlapping_filters_deliver_a_change_once(fixture: Fixture) {
         assert_eq!(added, Ok(()));
         assert_eq!(snapshot(&mut subscription), []);
     }
-    let p = fixture.process("p");
-    fixture.register_with("k", p, tier(1)).await;
+    let p = fixture.holder_of_k(tier(1)).await;
     fixture.unregister("k").await;
     let expected = ["held k {tier: 1}", "left k {tier: 1}"];
     let received = words(&batches(&mut subscription));
@@ -171,10 +160,8 @@ async fn exit_is_delivered_as_one_batch_per_partition(fixture: Fixture) {
     assert!(received.len() <= partitions, "{} batches", received.len());
     let mut left = words(&received);
     left.sort_unstable();
-    let expected: Vec<_> = (0..30)
-        .map(|number| format!("left k{number:02} {{}}"))
-        .collect();
-    assert_eq!(left, expected);
+    let expected = (0..30).map(|number| format!("left k{number:02} {{}}"));
+    assert_eq!(left, Vec::from_iter(expected));
 }
 
 async fn single_change_is_a_batch_of_one(fixture: Fixture) {
@@ -184,10 +171,8 @@ async fn single_change_is_a_batch_of_one(fixture: Fixture) {
         fixture.register(&format!("k{number}"), p).await;
     }
     fixture.join("g", p).await;
-    let rejected = fixture
-        .try_register(NAMES, "k0", fixture.process("q"))
-        .await;
-    assert!(rejected.is_err());
+    let q = fixture.process("q");
+    assert!(fixture.try_register(NAMES, "k0", q).await.is_err());
     let sizes: Vec<_> = batches(&mut subscription).iter().map(Vec::len).collect();
     assert_eq!(sizes, [1; 10]);
 }
@@ -203,10 +188,7 @@ async fn await_registered_returns_on_registration_or_timeout(fixture: Fixture) {
     let result = fixture.registry.await_registered(NAMES, "k", limit).await;
     assert_eq!(result, Err(RegistryError::DeadlineExceeded { limit }));
     let elapsed = fixture.bench.now().since(start);
-    assert!(
-        elapsed >= limit && elapsed < limit + Duration::from_secs(1),
-        "{elapsed:?}"
-    );
+    assert!((limit..limit + SECOND).contains(&elapsed), "{elapsed:?}");
     let work = fixture.bench.polls() - polls;
     assert!(
         work < idle + 5,
@@ -223,10 +205,8 @@ async fn await_registered_returns_on_registration_or_timeout(fixture: Fixture) {
     assert_eq!(fixture.bench.exit_of(waiter).await, ExitReason::Normal);
     let elapsed = fixture.bench.now().since(before);
     assert!(elapsed < Duration::from_millis(10), "{elapsed:?}");
-    let current = fixture
-        .registry
-        .await_registered(NAMES, "k", Duration::ZERO)
-        .await;
+    let registry = &fixture.registry;
+    let current = registry.await_registered(NAMES, "k", Duration::ZERO).await;
     assert_eq!(current.map(|entry| entry.process), Ok(p));
 }
 
@@ -234,14 +214,10 @@ async fn snapshot_and_changes_have_no_gap_or_duplicate(fixture: Fixture) {
     let received = fixture
         .race(12, |context: Context, registry| async move {
             let name = format!("k{}", context.id().local);
-            let result = registry
-                .register(Registration::new(NAMES, name.clone(), context.id()))
-                .await;
-            assert!(result.is_ok(), "{result:?}");
+            register_self(&context, &registry, &name).await;
             let mut subscription = registry.watch(NAMES, Query::all()).unwrap();
             let mut seen = snapshot(&mut subscription);
-            let registration = Registration::new(NAMES, format!("{name}b"), context.id());
-            assert!(registry.register(registration).await.is_ok());
+            register_self(&context, &registry, &format!("{name}b")).await;
             context.runtime().sleep(Duration::from_millis(1)).await;
             for change in batches(&mut subscription).into_iter().flatten() {
                 match change {

@@ -5,9 +5,7 @@ use std::time::Duration;
 use steadfast::event::SupervisionEvent;
 use steadfast::process::ExitReason;
 use steadfast::runtime::Timestamp;
-use steadfast::supervision::{
-    Backoff, DynamicSupervisorSpec, RestartChildError, SupervisorRef, SupervisorSpec,
-};
+use steadfast::supervision::{Backoff, DynamicSupervisorSpec, RestartChildError, SupervisorSpec};
 
 use crate::conformance::harness::{
     Bench, JournalEntry, LONG, LONG_BACKOFF, Mark, OnStart, SECOND, STEP, STOP_LIMIT, STRATEGIES,
@@ -41,21 +39,19 @@ fn with_backoff(backoff: Backoff) -> SupervisorSpec {
 
 /// Returns the next start time of `a` after `mark`, and the delay scheduled before it.
 async fn next_start(bench: &Bench, mark: Mark) -> (Timestamp, Duration) {
-    bench
-        .until_since(mark, "the restart", |entries| {
-            let mut scheduled_delay = Duration::ZERO;
-            for entry in entries {
-                if let Some(SupervisionEvent::RestartScheduled { delay, .. }) = entry.supervision()
-                {
-                    scheduled_delay = *delay;
-                }
-                if let Some(SupervisionEvent::ChildStarted { .. }) = entry.supervision() {
-                    return Some((entry.at, scheduled_delay));
-                }
+    let find = |entries: &[JournalEntry]| {
+        let mut scheduled_delay = Duration::ZERO;
+        for entry in entries {
+            if let Some(SupervisionEvent::RestartScheduled { delay, .. }) = entry.supervision() {
+                scheduled_delay = *delay;
             }
-            None
-        })
-        .await
+            if let Some(SupervisionEvent::ChildStarted { .. }) = entry.supervision() {
+                return Some((entry.at, scheduled_delay));
+            }
+        }
+        None
+    };
+    bench.until_since(mark, "the restart", find).await
 }
 
 /// Crashes `a` and returns the delay before its restart.
@@ -117,10 +113,8 @@ async fn failed_start_increases_the_delay_and_uptime_resets_it(bench: Bench) {
     let (started, last) = next_start(&bench, mark).await;
     assert_eq!(last, 4 * SECOND);
     let waited = started.since(started_at);
-    assert!(
-        waited >= 7 * SECOND && waited < 7 * SECOND + STEP,
-        "{waited:?}"
-    );
+    let expected = 7 * SECOND..7 * SECOND + STEP;
+    assert!(expected.contains(&waited), "{waited:?}");
     bench.sleep(60 * SECOND).await;
     assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
     assert_eq!(crash_and_measure_delay(&bench).await, 2 * SECOND);
@@ -143,8 +137,10 @@ async fn child_backoff_overrides_supervisor_backoff(bench: Bench) {
     assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
 }
 
-/// Waits until a restart is scheduled after `mark`.
-async fn restart_scheduled(bench: &Bench, mark: Mark) {
+/// Crashes `a` and waits until its restart is scheduled. Returns the mark before the crash.
+async fn crash_into_backoff(bench: &Bench) -> Mark {
+    let mark = bench.mark();
+    bench.crash("a");
     let scheduled = |entry: &JournalEntry| {
         let event = entry.supervision();
         matches!(event, Some(SupervisionEvent::RestartScheduled { .. }))
@@ -152,33 +148,21 @@ async fn restart_scheduled(bench: &Bench, mark: Mark) {
     let find = |entries: &[JournalEntry]| entries.iter().any(scheduled).then_some(());
     bench.until_since(mark, "a scheduled restart", find).await;
     bench.settle().await;
-}
-
-async fn assert_stops_immediately(bench: &Bench, top: &SupervisorRef) {
-    let started_at = bench.now();
-    assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
-    assert!(bench.now().since(started_at) < STEP);
-    assert_eq!(bench.node().process_count(), 0);
+    mark
 }
 
 async fn stop_interrupts_backoff_immediately(bench: Bench) {
     for strategy in STRATEGIES {
-        let spec = SupervisorSpec::new(strategy)
-            .backoff(LONG_BACKOFF)
-            .child(bench.worker("a"))
-            .child(bench.worker("b"));
-        let top = bench.supervise(spec).await;
-        let mark = bench.mark();
-        bench.crash("a");
-        restart_scheduled(&bench, mark).await;
-        assert_stops_immediately(&bench, &top).await;
+        let spec = SupervisorSpec::new(strategy).backoff(LONG_BACKOFF);
+        let top = bench.supervise(bench.with_workers(spec, &["a", "b"])).await;
+        crash_into_backoff(&bench).await;
+        bench.assert_stops_immediately(&top).await;
+        assert_eq!(bench.node().process_count(), 0);
     }
     let spec = DynamicSupervisorSpec::new().backoff(LONG_BACKOFF);
     let top = bench.supervise_dynamic(spec).await;
     top.start_child(bench.worker("a")).await.unwrap();
-    let mark = bench.mark();
-    bench.crash("a");
-    restart_scheduled(&bench, mark).await;
+    crash_into_backoff(&bench).await;
     let started_at = bench.now();
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     assert!(bench.now().since(started_at) < STEP);
@@ -187,9 +171,7 @@ async fn stop_interrupts_backoff_immediately(bench: Bench) {
 async fn child_in_backoff_is_terminated_immediately(bench: Bench) {
     let spec = one_for_one().backoff(LONG_BACKOFF).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
-    let mark = bench.mark();
-    bench.crash("a");
-    restart_scheduled(&bench, mark).await;
+    let mark = crash_into_backoff(&bench).await;
     let started_at = bench.now();
     let rejected = top.restart_child("a").await;
     assert_eq!(rejected.err(), Some(RestartChildError::Restarting));
@@ -197,9 +179,8 @@ async fn child_in_backoff_is_terminated_immediately(bench: Bench) {
     assert!(bench.now().since(started_at) < STEP);
     // It stays stopped after the backoff would have elapsed.
     bench.sleep(2 * LONG).await;
-    bench
-        .assert_log(top.id(), mark, &["exit a: panic: boom"])
-        .await;
-    assert_eq!(bench.summary(mark), "!a ~a ^a");
+    let expected = ["exit a: panic: boom"];
+    bench.assert_log(top.id(), mark, &expected).await;
+    bench.assert_summary(mark, "!a ~a ^a");
     top.restart_child("a").await.unwrap();
 }

@@ -4,14 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::event::SupervisionEvent;
-use steadfast::process::{Context, ExitReason};
+use steadfast::process::Context;
 use steadfast::supervision::{
     ChildCount, ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, StartChildError,
 };
 
-use crate::conformance::harness::{
-    Bench, Command, LONG, LONG_BACKOFF, OnStart, cases, one_for_one,
-};
+use crate::conformance::harness::{Bench, LONG, LONG_BACKOFF, OnStart, cases, one_for_one};
 
 cases! {
     child_counts_track_exits_and_restarts,
@@ -42,8 +40,7 @@ async fn child_counts_track_exits_and_restarts(bench: Bench) {
     // a temporary one is gone.
     bench.crash_and_settle("a").await;
     assert_eq!(count().await, initial);
-    bench.command("b", Command::Exit(ExitReason::Normal));
-    bench.settle().await;
+    bench.exit_and_settle("b").await;
     assert_eq!(count().await, [4, 3, 1, 3]);
     bench.crash_and_settle("t").await;
     assert_eq!(count().await, [3, 2, 1, 2]);
@@ -67,8 +64,7 @@ async fn dynamic_child_counts_track_exits_and_restarts(bench: Bench) {
     assert_eq!(count().await, initial);
     bench.crash_and_settle("a").await;
     assert_eq!(count().await, [3, 2, 1, 2]);
-    bench.command("t", Command::Exit(ExitReason::Normal));
-    bench.settle().await;
+    bench.exit_and_settle("t").await;
     assert_eq!(count().await, [2, 1, 1, 1]);
     bench.sleep(LONG).await;
     assert_eq!(count().await, [2, 2, 1, 1]);
@@ -80,6 +76,7 @@ fn started_with(argument: Arc<()>) -> ChildSpec {
         assert!(Arc::strong_count(&argument) > 0);
         async move { context.exit_requested().await }
     })
+    .trap_exit(true)
 }
 
 async fn temporary_child_start_arguments_are_not_retained(bench: Bench) {
@@ -87,11 +84,7 @@ async fn temporary_child_start_arguments_are_not_retained(bench: Bench) {
     let dynamic = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     for (restart, kept) in [(Restart::Temporary, false), (Restart::Permanent, true)] {
         let argument = Arc::new(());
-        let child = || {
-            started_with(argument.clone())
-                .restart(restart)
-                .trap_exit(true)
-        };
+        let child = || started_with(argument.clone()).restart(restart);
         top.start_child(child()).await.unwrap();
         dynamic.start_child(child()).await.unwrap();
         bench.settle().await;
@@ -154,7 +147,7 @@ async fn dynamic_child_that_ignores_its_restart_is_removed(bench: Bench) {
     let children = top.which_children().await.unwrap();
     assert_eq!(children.len(), 1);
     assert!(children[0].id != removed && children[0].status == ChildStatus::Running);
-    assert_eq!(bench.summary(mark), "!a#1 ~a#1 -a#1 oa#1 ]a#1");
+    bench.assert_summary(mark, "!a#1 ~a#1 -a#1 oa#1 ]a#1");
 }
 
 async fn dynamic_child_can_be_stopped_in_every_backoff(bench: Bench) {

@@ -8,6 +8,7 @@ use steadfast::supervision::{
     SupervisorSpec,
 };
 
+use super::{exits, panics_on_stop};
 use crate::conformance::harness::{
     Bench, Command, LONG, Mark, OnStart, OnStop, STOP_LIMIT, SharedLog, cases, lenient,
     one_for_one, panicked, process_of,
@@ -32,19 +33,8 @@ async fn supervisor_observes_each_exit_reason_once(bench: Bench) {
     let top = bench.supervise(lenient().child(bench.worker("a"))).await;
     let error = anyhow::anyhow!("no such file").context("no configuration");
     let chain = ExitReason::error(&*error);
-    assert_eq!(
-        chain.to_string().as_str(),
-        "error: no configuration: no such file"
-    );
-    let exit = |reason: ExitReason| (Some(Command::Exit(reason.clone())), reason);
-    for (command, reason) in [
-        exit(ExitReason::Normal),
-        exit(ExitReason::SHUTDOWN),
-        exit(ExitReason::Shutdown(Some("7 left".into()))),
-        exit(chain),
-        (Some(Command::Panic("boom")), panicked("boom")),
-        (None, ExitReason::Killed),
-    ] {
+    assert_eq!(chain.to_string(), "error: no configuration: no such file");
+    for (command, reason) in exits(chain) {
         let mark = bench.mark();
         let old = process_of(&top, "a").await;
         match command {
@@ -74,7 +64,7 @@ async fn panic_during_start_is_reported_with_its_message(bench: Bench) {
     let expected = Some(StartChildError::Failed(reason.clone()));
     assert_eq!(failed.err(), expected);
     let process = bench.spawned(mark, "top/a").await;
-    assert_eq!(bench.summary(mark), "[a !a xa ]a");
+    bench.assert_summary(mark, "[a !a xa ]a");
     let once = vec![(top.id(), reason)];
     assert_eq!(bench.observed_exits(process), once);
     // The error was returned to the caller, so no incident is reported.
@@ -93,12 +83,7 @@ async fn panic_during_start_is_reported_with_its_message(bench: Bench) {
 }
 
 async fn panic_during_stop_is_reported_with_its_message(bench: Bench) {
-    let child = ChildSpec::worker("a", |context: Context| async move {
-        let reason = context.exit_requested().await;
-        assert!(reason.is_abnormal(), "not now");
-    });
-    let spec = one_for_one().child(child.trap_exit(true));
-    let top = bench.supervise(spec).await;
+    let top = bench.supervise_child(panics_on_stop("a")).await;
     let mark = bench.mark();
     let process = process_of(&top, "a").await;
     assert_eq!(top.terminate_child("a").await, Ok(()));
@@ -198,9 +183,8 @@ async fn exit_of_a_child_linked_to_its_supervisor_is_observed_once(bench: Bench)
         let parent = journal.parent_of(context.id()).unwrap();
         context.link(parent);
         context.link(parent);
-        control
-            .clone()
-            .run_child("a".into(), OnStop::Untrapped, context)
+        let control = control.clone();
+        control.run_child("a".into(), OnStop::Untrapped, context)
     });
     let top = bench.supervise(lenient().child(child)).await;
     bench.settle().await;
@@ -214,11 +198,11 @@ async fn exit_of_a_child_linked_to_its_supervisor_is_observed_once(bench: Bench)
 
 async fn moved_child_is_independent_of_its_old_supervisor(bench: Bench) {
     let spec = || SupervisorSpec::new(Strategy::OneForAll).intensity(100, LONG);
-    let old = Supervisor::start(bench.node(), "old", spec().child(bench.worker("b"))).await;
-    let old = old.unwrap();
-    let new = Supervisor::start(bench.node(), "new", spec())
-        .await
-        .unwrap();
+    let start = async |name: &'static str, spec: SupervisorSpec| {
+        Supervisor::start(bench.node(), name, spec).await
+    };
+    let old = start("old", spec().child(bench.worker("b"))).await.unwrap();
+    let new = start("new", spec()).await.unwrap();
     old.start_child(bench.worker("a")).await.unwrap();
     assert_eq!(old.terminate_child("a").await, Ok(()));
     assert_eq!(old.delete_child("a").await, Ok(()));
@@ -240,44 +224,42 @@ async fn demonitor_removes_a_queued_signal(bench: Bench) {
     let top = bench.supervise_worker("a").await;
     let target = process_of(&top, "a").await;
     let control = bench.clone();
-    bench
-        .run_process(move |context| async move {
-            let kept = context.monitor(target);
-            let withdrawn = context.monitor(target);
-            control.command("a", Command::Panic("boom"));
-            control.exit_of(target).await;
-            // Both signals are queued by now.
-            context.demonitor(withdrawn);
-            let notice = Signal::Down {
-                monitor: kept,
-                process: target,
-                reason: panicked("boom"),
-            };
-            assert_eq!(context.signal().await, notice);
-            assert_eq!(context.try_signal(), None);
-        })
-        .await;
+    let monitoring = move |context: Context| async move {
+        let kept = context.monitor(target);
+        let withdrawn = context.monitor(target);
+        control.command("a", Command::Panic("boom"));
+        control.exit_of(target).await;
+        // Both signals are queued by now.
+        context.demonitor(withdrawn);
+        let notice = Signal::Down {
+            monitor: kept,
+            process: target,
+            reason: panicked("boom"),
+        };
+        assert_eq!(context.signal().await, notice);
+        assert_eq!(context.try_signal(), None);
+    };
+    bench.run_process(monitoring).await;
 }
 
 async fn each_monitor_delivers_its_own_signal(bench: Bench) {
     let top = bench.supervise_worker("a").await;
     let target = process_of(&top, "a").await;
     let control = bench.clone();
-    bench
-        .run_process(move |context| async move {
-            let mut monitors = vec![context.monitor(target), context.monitor(target)];
-            // A cancelled monitor delivers none.
-            context.demonitor(context.monitor(target));
-            control.command("a", Command::Panic("boom"));
-            control.exit_of(target).await;
-            control.settle().await;
-            while let Some(Signal::Down { monitor, .. }) = context.try_signal() {
-                let index = monitors.iter().position(|known| *known == monitor);
-                monitors.remove(index.unwrap());
-            }
-            assert!(monitors.is_empty());
-        })
-        .await;
+    let monitoring = move |context: Context| async move {
+        let mut monitors = vec![context.monitor(target), context.monitor(target)];
+        // A cancelled monitor delivers none.
+        context.demonitor(context.monitor(target));
+        control.command("a", Command::Panic("boom"));
+        control.exit_of(target).await;
+        control.settle().await;
+        while let Some(Signal::Down { monitor, .. }) = context.try_signal() {
+            let index = monitors.iter().position(|known| *known == monitor);
+            monitors.remove(index.unwrap());
+        }
+        assert!(monitors.is_empty());
+    };
+    bench.run_process(monitoring).await;
 }
 
 /// Returns a child that records its signals.

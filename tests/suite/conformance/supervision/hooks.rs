@@ -9,9 +9,9 @@ use steadfast::supervision::{
     SupervisorSpec,
 };
 
+use super::panics_on_stop;
 use crate::conformance::harness::{
-    Bench, LONG, Mark, OnStart, OnStop, STEP, STOP_LIMIT, SharedLog, cases, one_for_one, panicked,
-    process_of,
+    Bench, LONG, Mark, OnStart, OnStop, STEP, SharedLog, cases, one_for_one, panicked, process_of,
 };
 
 cases! {
@@ -27,10 +27,7 @@ cases! {
 
 async fn panic_in_first_start_fails_the_supervisor_start(bench: Bench) {
     bench.script_starts("b", [OnStart::Panic("no luck")]);
-    let spec = one_for_one()
-        .child(bench.worker("a"))
-        .child(bench.worker("b"))
-        .child(bench.worker("c"));
+    let spec = bench.with_workers(one_for_one(), &["a", "b", "c"]);
     let started_at = bench.now();
     let started = Supervisor::start(bench.node(), "top", spec).await;
     let failed = StartError::ChildFailed {
@@ -40,10 +37,8 @@ async fn panic_in_first_start_fails_the_supervisor_start(bench: Bench) {
     assert_eq!(started.err(), Some(failed));
     assert_eq!(bench.node().process_count(), 0);
     assert!(bench.now().since(started_at) < STEP);
-    assert_eq!(
-        bench.summary(Mark::default()),
-        "supervisor [a [b [c +a !b xb stopping .a -a stopped"
-    );
+    let summary = "supervisor [a [b [c +a !b xb stopping .a -a stopped";
+    bench.assert_summary(Mark::default(), summary);
     assert_eq!(bench.incidents(Mark::default()), []);
 }
 
@@ -62,16 +57,12 @@ async fn panic_before_first_poll_is_a_child_panic(bench: Bench) {
     let process = top.start_child(child).await.unwrap().process;
     assert_eq!(bench.exit_of(process).await, panicked("no body"));
     bench.settle().await;
-    let count = top.count_children().await.unwrap();
-    assert_eq!(count.specs, 0);
+    assert_eq!(top.count_children().await.unwrap().specs, 0);
 }
 
 async fn panics_during_restarts_exhaust_the_intensity(bench: Bench) {
-    let spec = SupervisorSpec::new(Strategy::OneForAll)
-        .intensity(5, LONG)
-        .child(bench.worker("a"))
-        .child(bench.worker("b"));
-    let top = bench.supervise(spec).await;
+    let spec = SupervisorSpec::new(Strategy::OneForAll).intensity(5, LONG);
+    let top = bench.supervise(bench.with_workers(spec, &["a", "b"])).await;
     bench.script_starts("b", (0..5).map(|_| OnStart::Panic("no luck")));
     let mark = bench.mark();
     let started_at = bench.now();
@@ -87,28 +78,19 @@ async fn panics_during_restarts_exhaust_the_intensity(bench: Bench) {
 }
 
 async fn panics_during_stop_do_not_block_shutdown(bench: Bench) {
-    let panics_on_stop = |name: &'static str| {
-        let body = |context: Context| async move {
-            let reason = context.exit_requested().await;
-            assert!(reason.is_abnormal(), "not now");
-        };
-        let child = ChildSpec::worker(name, body).trap_exit(true);
-        child.shutdown(ShutdownPolicy::Infinite)
-    };
+    let panicking = |name| panics_on_stop(name).shutdown(ShutdownPolicy::Infinite);
     let inner = one_for_one()
-        .child(panics_on_stop("deep"))
-        .child(panics_on_stop("deeper"));
+        .child(panicking("deep"))
+        .child(panicking("deeper"));
     let spec = one_for_one()
-        .child(panics_on_stop("a"))
+        .child(panicking("a"))
         .child(bench.worker("b"))
         .child(ChildSpec::supervisor("inner", inner))
-        .child(panics_on_stop("c"));
+        .child(panicking("c"));
     let top = bench.supervise(spec).await;
     bench.settle().await;
     let mark = bench.mark();
-    let started_at = bench.now();
-    assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
-    assert!(bench.now().since(started_at) < STEP);
+    bench.assert_stops_immediately(&top).await;
     assert_eq!(bench.node().process_count(), 0);
     let expected = [
         "exit c: panic: not now",
@@ -146,9 +128,7 @@ async fn panicking_destructor_does_not_block_shutdown(bench: Bench) {
         let top = bench.supervise(spec).await;
         bench.settle().await;
         let mark = bench.mark();
-        let started_at = bench.now();
-        assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
-        assert!(bench.now().since(started_at) < STEP);
+        bench.assert_stops_immediately(&top).await;
         let expected = [
             "exit c: panic: no way out",
             "exit b: panic: no way out",
@@ -196,18 +176,15 @@ async fn destructors_run_before_the_exit_is_published(bench: Bench) {
         ShutdownPolicy::Infinite,
     ] {
         let child = records_drop(&bench, "a", &drops).shutdown(shutdown);
-        let top = bench.supervise(one_for_one().child(child.clone())).await;
+        let top = bench.supervise_child(child.clone()).await;
         bench.settle().await;
-        let ended = top.which_child("a").await.unwrap().process;
+        let ended = process_of(&top, "a").await;
         assert_eq!(top.terminate_child("a").await, Ok(()));
-        let ended = ended.unwrap();
         assert_eq!(drops.take(), [(ended, false)]);
 
         // A child that ignores its stop request is killed and still dropped.
-        let trapping = top
-            .start_child(records_drop(&bench, "trapping", &drops).trap_exit(true))
-            .await;
-        let trapping = trapping.unwrap().process;
+        let trapping = records_drop(&bench, "trapping", &drops).trap_exit(true);
+        let trapping = top.start_child(trapping).await.unwrap().process;
         bench.settle().await;
         assert_eq!(top.terminate_child("trapping").await, Ok(()));
         assert_eq!(drops.take(), [(trapping, false)]);
@@ -223,7 +200,7 @@ async fn destructors_run_before_the_exit_is_published(bench: Bench) {
 async fn process_killed_repeatedly_exits_once(bench: Bench) {
     let drops = SharedLog::default();
     let child = records_drop(&bench, "a", &drops).restart(Restart::Temporary);
-    let top = bench.supervise(one_for_one().child(child)).await;
+    let top = bench.supervise_child(child).await;
     bench.settle().await;
     let process = process_of(&top, "a").await;
     let mark = bench.mark();
@@ -241,11 +218,9 @@ async fn process_killed_repeatedly_exits_once(bench: Bench) {
 
 async fn kill_overrides_a_stop_in_progress(bench: Bench) {
     let slow = bench.scripted("a", OnStop::ExitAfter(LONG));
-    let spec = one_for_one().child(
-        slow.shutdown(ShutdownPolicy::Infinite)
-            .restart(Restart::Temporary),
-    );
-    let top = bench.supervise(spec).await;
+    let slow = slow.shutdown(ShutdownPolicy::Infinite);
+    let slow = slow.restart(Restart::Temporary);
+    let top = bench.supervise_child(slow).await;
     let process = process_of(&top, "a").await;
     bench.node().exit(process, &ExitReason::SHUTDOWN);
     bench.settle().await;

@@ -1,14 +1,12 @@
 //! Restart intensity: the maximum number of failures in a time window.
 
-use std::time::Duration;
-
 use steadfast::event::SupervisionEvent;
 use steadfast::failure::Severity;
 use steadfast::process::ExitReason;
 use steadfast::supervision::{ChildSpec, DynamicSupervisorSpec, Restart, Strategy, SupervisorSpec};
 
 use crate::conformance::harness::{
-    Bench, Command, Mark, OnStart, SECOND, STRATEGIES, cases, one_for_one, process_of,
+    Bench, Mark, OnStart, SECOND, STRATEGIES, assert_contains, cases, one_for_one, process_of,
 };
 
 cases! {
@@ -23,10 +21,8 @@ cases! {
 }
 
 fn two_workers(bench: &Bench, strategy: Strategy) -> SupervisorSpec {
-    SupervisorSpec::new(strategy)
-        .intensity(1, SECOND)
-        .child(bench.worker("a"))
-        .child(bench.worker("b"))
+    let spec = SupervisorSpec::new(strategy).intensity(1, SECOND);
+    bench.with_workers(spec, &["a", "b"])
 }
 
 fn escalated(event: &SupervisionEvent) -> bool {
@@ -65,10 +61,7 @@ async fn exceeded_intensity_stops_children_in_reverse_order(bench: Bench) {
         bench.assert_log(top.id(), mark, &expected).await;
         assert_eq!(bench.count_supervision(mark, escalated), 1);
         assert_eq!(bench.node().process_count(), 0);
-        assert_eq!(
-            bench.summary(mark),
-            "!a intensity:a stopping .c -c .b -b stopped"
-        );
+        bench.assert_summary(mark, "!a intensity:a stopping .c -c .b -b stopped");
         assert_eq!(bench.severities(mark), [Severity::Error]);
         let detail = format!(
             "restart 2 within 1s is above the limit of 1: child `a` {last} ended: panic: boom"
@@ -93,49 +86,36 @@ async fn exceeded_intensity_stops_a_dynamic_supervisor(bench: Bench) {
     bench.crash("b");
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
     assert_eq!(bench.node().process_count(), 0);
-    assert_eq!(
-        bench.summary(mark),
-        "!b#2 intensity:b#2 ]b#2 stopping .a#1 -a#1 ]a#1 stopped"
-    );
+    let summary = "!b#2 intensity:b#2 ]b#2 stopping .a#1 -a#1 ]a#1 stopped";
+    bench.assert_summary(mark, summary);
     let reason = top.ended().await;
-    assert!(
-        reason
-            .to_string()
-            .contains("above the limit of 1: child `b#2`"),
-        "{reason}"
-    );
+    assert_contains(&reason, "above the limit of 1: child `b#2`");
     assert_eq!(top.ended().await, reason);
 }
 
 async fn escalation_counts_as_one_failure_of_the_parent(bench: Bench) {
     let inner = ChildSpec::supervisor("inner", two_workers(&bench, Strategy::OneForOne));
-    let outer = one_for_one()
-        .intensity(1, Duration::from_secs(60))
-        .child(inner);
+    let outer = one_for_one().intensity(1, 60 * SECOND).child(inner);
     let top = bench.supervise(outer).await;
     let mark = bench.mark();
     bench.crash_and_settle("a").await;
     bench.crash("a");
-    bench
-        .assert_log(top.id(), mark, &["exit inner: shutdown", "start inner"])
-        .await;
+    let expected = ["exit inner: shutdown", "start inner"];
+    bench.assert_log(top.id(), mark, &expected).await;
     // The new supervisor starts with an empty window, so it escalates after two more
     // failures. That is the parent's second failure, which exceeds its limit.
     let inner = process_of(&top, "inner").await;
     let mark = bench.mark();
     bench.crash("a");
-    bench
-        .assert_log(inner, mark, &["exit a: panic: boom", "start a"])
-        .await;
+    let expected = ["exit a: panic: boom", "start a"];
+    bench.assert_log(inner, mark, &expected).await;
     bench.crash("a");
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
     // The reason names each level down to the child that failed.
     let reason = top.ended().await.to_string();
     let nested = format!("child `inner` {inner} ended: shutdown: restart 2 within 1s");
-    assert!(
-        reason.contains(&nested) && reason.ends_with("ended: panic: boom"),
-        "{reason}"
-    );
+    assert_contains(&reason, &nested);
+    assert!(reason.ends_with("ended: panic: boom"), "{reason}");
 }
 
 async fn escalation_does_not_restart_a_transient_supervisor(bench: Bench) {
@@ -146,15 +126,13 @@ async fn escalation_does_not_restart_a_transient_supervisor(bench: Bench) {
     let mark = bench.mark();
     bench.crash_and_settle("a").await;
     bench.crash("b");
-    bench
-        .assert_log(top.id(), mark, &["exit inner: shutdown"])
-        .await;
+    let expected = ["exit inner: shutdown"];
+    bench.assert_log(top.id(), mark, &expected).await;
 }
 
 async fn failures_spaced_wider_than_the_window_never_escalate(bench: Bench) {
-    let top = bench
-        .supervise(two_workers(&bench, Strategy::OneForOne))
-        .await;
+    let spec = two_workers(&bench, Strategy::OneForOne);
+    let top = bench.supervise(spec).await;
     for _failure in 0..50 {
         bench.assert_crash(&top, "a", &["start a"]).await;
         bench.sleep(SECOND).await;
@@ -181,6 +159,7 @@ async fn intensity_window_is_sliding(bench: Bench) {
 }
 
 async fn failed_restart_attempts_count_toward_intensity(bench: Bench) {
+    const FAILED: &str = "fail a: error: no";
     for strategy in STRATEGIES {
         let spec = SupervisorSpec::new(strategy)
             .intensity(3, SECOND)
@@ -192,31 +171,17 @@ async fn failed_restart_attempts_count_toward_intensity(bench: Bench) {
         assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
         let reason = top.ended().await.to_string();
         assert!(reason.ends_with("failed to start: error: no"), "{reason}");
-        let expected = [
-            "exit a: panic: boom",
-            "fail a: error: no",
-            "fail a: error: no",
-            "fail a: error: no",
-        ];
+        let expected = ["exit a: panic: boom", FAILED, FAILED, FAILED];
         bench.assert_log(top.id(), mark, &expected).await;
-        assert_eq!(
-            bench.summary(mark),
-            "!a ~a !a xa ~a !a xa ~a !a xa intensity:a stopping stopped"
-        );
+        let summary = "!a ~a !a xa ~a !a xa ~a !a xa intensity:a stopping stopped";
+        bench.assert_summary(mark, summary);
     }
     // With one failure fewer, the child starts.
     let spec = one_for_one().intensity(3, SECOND).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
-    let mark = bench.mark();
     bench.script_starts("a", vec![OnStart::Fail("no"); 2]);
-    bench.crash("a");
-    let expected = [
-        "exit a: panic: boom",
-        "fail a: error: no",
-        "fail a: error: no",
-        "start a",
-    ];
-    bench.assert_log(top.id(), mark, &expected).await;
+    let then = [FAILED, FAILED, "start a"];
+    bench.assert_crash(&top, "a", &then).await;
 }
 
 async fn failed_dynamic_restart_attempts_count_toward_intensity(bench: Bench) {
@@ -232,8 +197,7 @@ async fn failed_dynamic_restart_attempts_count_toward_intensity(bench: Bench) {
         assert_eq!(bench.node().is_alive(top.id()), !ended);
         if !ended {
             // It eventually started; stop it before the next round.
-            bench.command("a", Command::Exit(ExitReason::Normal));
-            bench.settle().await;
+            bench.exit_and_settle("a").await;
         }
     }
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);

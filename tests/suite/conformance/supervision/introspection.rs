@@ -78,10 +78,7 @@ async fn which_child_reports_the_current_state(bench: Bench) {
 }
 
 async fn children_are_listed_newest_first(bench: Bench) {
-    let spec = one_for_one()
-        .child(bench.worker("a"))
-        .child(bench.worker("b"))
-        .child(bench.worker("c"));
+    let spec = bench.with_workers(one_for_one(), &["a", "b", "c"]);
     let top = bench.supervise(spec).await;
     let listed = || async { ids(&top.which_children().await.unwrap()) };
     assert_eq!(listed().await, ["c", "b", "a"]);
@@ -121,9 +118,8 @@ async fn dynamic_children_are_listed_newest_first(bench: Bench) {
 /// Returns the last process started for `child` before `mark`.
 fn last_start(bench: &Bench, mark: Mark, child: &str) -> Option<ProcessId> {
     bench.before(mark, |entries| {
-        let events = entries.iter().rev().filter_map(JournalEntry::supervision);
-        let mut starts = events.filter_map(|event| started(event, child));
-        starts.next()
+        let mut events = entries.iter().rev().filter_map(JournalEntry::supervision);
+        events.find_map(|event| started(event, child))
     })
 }
 
@@ -137,9 +133,8 @@ fn started(event: &SupervisionEvent, of: &str) -> Option<ProcessId> {
 /// Waits for a start event of `child` after `mark`.
 async fn restart_of(bench: &Bench, mark: Mark, child: &str) -> ProcessId {
     let find = |entries: &[JournalEntry]| {
-        let events = entries.iter().filter_map(JournalEntry::supervision);
-        let mut starts = events.filter_map(|event| started(event, child));
-        starts.next()
+        let mut events = entries.iter().filter_map(JournalEntry::supervision);
+        events.find_map(|event| started(event, child))
     };
     bench.until_since(mark, "the restart", find).await
 }
@@ -192,11 +187,8 @@ async fn which_child_never_returns_the_old_process_after_a_restart(bench: Bench)
 
 async fn which_child_returns_the_new_process_after_a_restart(bench: Bench) {
     for strategy in STRATEGIES {
-        let spec = SupervisorSpec::new(strategy)
-            .intensity(100, LONG)
-            .child(bench.worker("a"))
-            .child(bench.worker("b"));
-        let top = bench.supervise(spec).await;
+        let spec = SupervisorSpec::new(strategy).intensity(100, LONG);
+        let top = bench.supervise(bench.with_workers(spec, &["a", "b"])).await;
         for _ in 0..10 {
             let new = crash(&bench, "a").await;
             let result = top.which_child("a").await;
@@ -212,12 +204,12 @@ async fn restarted_nested_supervisor_has_a_new_handle(bench: Bench) {
     let inner = one_for_one().child(bench.worker("a"));
     let spec = lenient().child(ChildSpec::supervisor("inner", inner));
     let top = bench.supervise(spec).await;
-    let mut old = find(&top).await;
+    let mut old = top.child_supervisor("inner").await.unwrap();
     for _ in 0..10 {
         let mark = bench.mark();
         bench.node().kill(old.id());
         let new = restart_of(&bench, mark, "inner").await;
-        let found = find(&top).await;
+        let found = top.child_supervisor("inner").await.unwrap();
         assert_eq!(found.id(), new);
         let child = found.which_child("a").await;
         let process = child.map(|child| child.process);
@@ -226,10 +218,6 @@ async fn restarted_nested_supervisor_has_a_new_handle(bench: Bench) {
         assert_eq!(gone, Err(SupervisorCallError::Gone.into()));
         old = found;
     }
-}
-
-async fn find(top: &SupervisorRef) -> SupervisorRef {
-    top.child_supervisor("inner").await.unwrap()
 }
 
 async fn task_supervisor_handle_follows_restarts(bench: Bench) {
@@ -259,9 +247,8 @@ async fn child_in_backoff_is_inactive_and_cannot_be_started_again(bench: Bench) 
     assert_restarting(&bench, &top).await;
     // None of these calls affected it.
     bench.sleep(LONG).await;
-    bench
-        .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
-        .await;
+    let expected = ["exit a: panic: boom", "start a"];
+    bench.assert_log(top.id(), mark, &expected).await;
     let count = top.count_children().await.unwrap();
     assert_eq!((count.specs, count.active), (2, 2));
 }
@@ -298,10 +285,8 @@ async fn child_in_a_failing_restart_loop_cannot_be_started_again(bench: Bench) {
 
 /// Asserts that every call that would start `a` fails while it is restarting.
 async fn assert_restarting(bench: &Bench, top: &SupervisorRef) {
-    let started = top.start_child(bench.worker("a")).await;
-    let error = started.unwrap_err();
+    let error = top.start_child(bench.worker("a")).await.unwrap_err();
     assert_eq!(error, StartChildError::AlreadyPresent);
-    let restarted = top.restart_child("a").await;
-    let error = restarted.unwrap_err();
+    let error = top.restart_child("a").await.unwrap_err();
     assert_eq!(error, RestartChildError::Restarting);
 }

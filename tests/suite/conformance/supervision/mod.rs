@@ -16,3 +16,30 @@ mod starts;
 mod strategies;
 mod termination;
 mod upgrades;
+
+use steadfast::process::{Context, ExitReason};
+use steadfast::supervision::ChildSpec;
+
+use super::harness::{Command, panicked};
+
+/// Returns every way for a child to exit, with the resulting reason. One of them is `error`.
+fn exits(error: ExitReason) -> [(Option<Command>, ExitReason); 6] {
+    let end = |reason: ExitReason| (Some(Command::Exit(reason.clone())), reason);
+    [
+        end(ExitReason::Normal),
+        end(ExitReason::SHUTDOWN),
+        end(ExitReason::Shutdown(Some("done".into()))),
+        end(error),
+        (Some(Command::Panic("boom")), panicked("boom")),
+        (None, ExitReason::Killed),
+    ]
+}
+
+/// Returns a child that panics with `not now` at a stop request.
+fn panics_on_stop(name: &'static str) -> ChildSpec {
+    let body = |context: Context| async move {
+        let reason = context.exit_requested().await;
+        assert!(reason.is_abnormal(), "not now");
+    };
+    ChildSpec::worker(name, body).trap_exit(true)
+}

@@ -8,8 +8,7 @@ use steadfast::supervision::{
 };
 
 use crate::conformance::harness::{
-    Bench, Command, JournalEntry, LONG, Mark, OnStart, STOP_LIMIT, SharedLog, cases, one_for_one,
-    panicked,
+    Bench, Command, LONG, Mark, OnStart, STOP_LIMIT, SharedLog, cases, one_for_one, panicked,
 };
 
 cases! {
@@ -25,21 +24,16 @@ cases! {
 
 async fn terminated_child_restarts_with_its_group(bench: Bench) {
     for restart in [Restart::Transient, Restart::Permanent] {
-        let spec = || {
-            [
-                bench.worker("a").restart(restart),
-                bench.worker("b"),
-                bench.worker("c").restart(restart),
-            ]
-        };
         for (strategy, expected) in [
             (Strategy::OneForAll, &["start a", "start b", "start c"][..]),
             (Strategy::RestForOne, &["start b", "start c"][..]),
             (Strategy::OneForOne, &["start b"][..]),
         ] {
-            let children = spec().into_iter();
-            let empty = SupervisorSpec::new(strategy).intensity(100, LONG);
-            let spec = children.fold(empty, SupervisorSpec::child);
+            let spec = SupervisorSpec::new(strategy)
+                .intensity(100, LONG)
+                .child(bench.worker("a").restart(restart))
+                .child(bench.worker("b"))
+                .child(bench.worker("c").restart(restart));
             let top = bench.supervise(spec).await;
             assert_eq!(top.terminate_child("a").await, Ok(()));
             assert_eq!(top.terminate_child("c").await, Ok(()));
@@ -69,15 +63,11 @@ async fn two_levels(
 
 /// Returns the supervisors that shut down automatically since `mark`, in order.
 fn auto_shutdowns(bench: &Bench, mark: Mark) -> Vec<ProcessId> {
-    bench.since(mark, |entries| {
-        let events = entries.iter().filter_map(JournalEntry::supervision);
-        let auto_shutdowns = events.filter_map(|event| {
-            let SupervisionEvent::AutoShutdown { supervisor, .. } = event else {
-                return None;
-            };
-            Some(*supervisor)
-        });
-        auto_shutdowns.collect()
+    bench.supervision_events(mark, |event| {
+        let SupervisionEvent::AutoShutdown { supervisor, .. } = event else {
+            return None;
+        };
+        Some(*supervisor)
     })
 }
 
@@ -110,9 +100,8 @@ async fn insignificant_inner_supervisor_leaves_the_outer_one_running(bench: Benc
         let inner = top.child_supervisor("inner").await.unwrap();
         let mark = bench.mark();
         bench.command("a", Command::Exit(ExitReason::Normal));
-        bench
-            .assert_log(top.id(), mark, &["exit inner: shutdown"])
-            .await;
+        let expected = ["exit inner: shutdown"];
+        bench.assert_log(top.id(), mark, &expected).await;
         assert_eq!(auto_shutdowns(&bench, mark), [inner.id()]);
         let status = top.which_child("inner").await.map(|child| child.status);
         assert_eq!(status, Ok(ChildStatus::Stopped));
@@ -124,13 +113,11 @@ async fn permanent_inner_supervisor_restarts_after_auto_shutdown(bench: Bench) {
     let top = two_levels(&bench, |inner| inner, AutoShutdown::AnySignificant).await;
     let mark = bench.mark();
     bench.command("a", Command::Exit(ExitReason::Normal));
-    bench
-        .assert_log(top.id(), mark, &["exit inner: shutdown", "start inner"])
-        .await;
+    let expected = ["exit inner: shutdown", "start inner"];
+    bench.assert_log(top.id(), mark, &expected).await;
     let inner = top.child_supervisor("inner").await.unwrap();
-    bench
-        .assert_log(inner.id(), mark, &["start a", "start a2"])
-        .await;
+    let expected = ["start a", "start a2"];
+    bench.assert_log(inner.id(), mark, &expected).await;
 }
 
 /// Starts a supervisor from a process that traps exits, checks the signals that it
@@ -174,9 +161,7 @@ async fn invalid_spec_or_failed_child_is_returned_without_a_signal(bench: Bench)
 
     // A failing child is also returned as an error, without a signal.
     bench.script_starts("b", [OnStart::Fail("no")]);
-    let spec = one_for_one()
-        .child(bench.worker("a"))
-        .child(bench.worker("b"));
+    let spec = bench.with_workers(one_for_one(), &["a", "b"]);
     let result = start_from_a_process(&bench, move || spec.into()).await;
     let error = StartError::ChildFailed {
         child: "b".into(),
@@ -199,10 +184,8 @@ async fn nested_supervisor_that_cannot_start_is_a_failed_child(bench: Bench) {
     assert_eq!(ignored.err(), Some(StartChildError::Ignored));
 
     let unnamed = bench.worker("");
-    let wrong = ChildSpec::supervisor_with("inner", move || {
-        let spec = one_for_one();
-        spec.child(unnamed.clone()).into()
-    });
+    let init = move || one_for_one().child(unnamed.clone()).into();
+    let wrong = ChildSpec::supervisor_with("inner", init);
     let failed = top.start_child(wrong).await.err();
     let reason = ExitReason::error(&StartError::Invalid(SpecError::MissingId));
     assert_eq!(failed, Some(StartChildError::Failed(reason)));
@@ -214,6 +197,5 @@ async fn nested_supervisor_that_cannot_start_is_a_failed_child(bench: Bench) {
 
     bench.settle().await;
     assert_eq!(bench.live_processes(), before);
-    let count = top.count_children().await.unwrap();
-    assert_eq!(count.specs, 1);
+    assert_eq!(top.count_children().await.unwrap().specs, 1);
 }

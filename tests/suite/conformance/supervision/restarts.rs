@@ -3,8 +3,9 @@
 use steadfast::process::ExitReason;
 use steadfast::supervision::{ChildStatus, Restart, Strategy, SupervisorRef, SupervisorSpec};
 
+use super::exits;
 use crate::conformance::harness::{
-    Bench, Command, cases, cases_on_threads, lenient, panicked, process_of,
+    Bench, Command, Mark, cases, cases_on_threads, lenient, process_of,
 };
 
 cases! {
@@ -21,19 +22,6 @@ cases_on_threads! {
     group_restart_removes_a_temporary_sibling,
 }
 
-/// Returns every way for a child to exit, with the resulting reason.
-fn exits() -> Vec<(Option<Command>, ExitReason)> {
-    let end = |reason: ExitReason| (Some(Command::Exit(reason.clone())), reason);
-    vec![
-        end(ExitReason::Normal),
-        end(ExitReason::SHUTDOWN),
-        end(ExitReason::Shutdown(Some("done".into()))),
-        end(ExitReason::failed("no")),
-        (Some(Command::Panic("boom")), panicked("boom")),
-        (None, ExitReason::Killed),
-    ]
-}
-
 /// Starts a supervisor with one child and a restart limit that no case reaches.
 async fn supervise_one(bench: &Bench, restart: Restart) -> SupervisorRef {
     let spec = lenient().child(bench.worker("a").restart(restart));
@@ -41,18 +29,20 @@ async fn supervise_one(bench: &Bench, restart: Restart) -> SupervisorRef {
 }
 
 /// Sends the command to the child, or else kills its process, bypassing the supervisor.
-async fn end_child(bench: &Bench, top: &SupervisorRef, command: Option<Command>) {
+/// Returns the mark before that.
+async fn end_child(bench: &Bench, top: &SupervisorRef, command: Option<Command>) -> Mark {
+    let mark = bench.mark();
     match command {
         Some(command) => bench.command("a", command),
         None => bench.node().kill(process_of(top, "a").await),
     }
+    mark
 }
 
 async fn permanent_child_restarts_after_any_exit(bench: Bench) {
     let top = supervise_one(&bench, Restart::Permanent).await;
-    for (command, reason) in exits() {
-        let mark = bench.mark();
-        end_child(&bench, &top, command).await;
+    for (command, reason) in exits(ExitReason::failed("no")) {
+        let mark = end_child(&bench, &top, command).await;
         let exit = format!("exit a: {reason}");
         bench.assert_log(top.id(), mark, &[&exit, "start a"]).await;
     }
@@ -60,9 +50,8 @@ async fn permanent_child_restarts_after_any_exit(bench: Bench) {
 
 async fn transient_child_restarts_only_after_an_abnormal_exit(bench: Bench) {
     let top = supervise_one(&bench, Restart::Transient).await;
-    for (command, reason) in exits() {
-        let mark = bench.mark();
-        end_child(&bench, &top, command).await;
+    for (command, reason) in exits(ExitReason::failed("no")) {
+        let mark = end_child(&bench, &top, command).await;
         let exit = format!("exit a: {reason}");
         if matches!(reason, ExitReason::Normal | ExitReason::Shutdown(_)) {
             bench.assert_log(top.id(), mark, &[&exit]).await;
@@ -78,13 +67,11 @@ async fn transient_child_restarts_only_after_an_abnormal_exit(bench: Bench) {
 
 async fn temporary_child_never_restarts(bench: Bench) {
     let top = supervise_one(&bench, Restart::Temporary).await;
-    for (command, reason) in exits() {
-        let mark = bench.mark();
-        end_child(&bench, &top, command).await;
+    for (command, reason) in exits(ExitReason::failed("no")) {
+        let mark = end_child(&bench, &top, command).await;
         let exit = format!("exit a: {reason}");
         bench.assert_log(top.id(), mark, &[&exit]).await;
-        let count = top.count_children().await.unwrap();
-        assert_eq!(count.specs, 0);
+        assert_eq!(top.count_children().await.unwrap().specs, 0);
         let again = bench.worker("a").restart(Restart::Temporary);
         top.start_child(again).await.expect("the id is free");
     }
@@ -96,10 +83,9 @@ async fn group_restart_removes_a_temporary_sibling(bench: Bench) {
             .child(bench.worker("a"))
             .child(bench.worker("t").restart(Restart::Temporary));
         let top = bench.supervise(spec).await;
-        let mark = bench
-            .assert_crash(&top, "a", &["exit t: shutdown", "start a"])
-            .await;
-        assert_eq!(bench.summary(mark), "!a ~a .t -t ]t +a");
+        let then = ["exit t: shutdown", "start a"];
+        let mark = bench.assert_crash(&top, "a", &then).await;
+        bench.assert_summary(mark, "!a ~a .t -t ]t +a");
         let children = top.which_children().await.unwrap();
         let ids: Vec<_> = children.iter().map(|child| child.id.as_str()).collect();
         assert_eq!(ids, ["a"]);

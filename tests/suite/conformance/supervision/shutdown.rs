@@ -3,13 +3,13 @@
 use steadfast::failure::Severity;
 use steadfast::process::{Context, ExitReason};
 use steadfast::supervision::{
-    ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, ShutdownPolicy, StartedChild,
-    SupervisorCallError,
+    ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, ShutdownPolicy, SupervisorCallError,
+    SupervisorRef,
 };
 
 use crate::conformance::harness::{
-    Bench, Command, LONG, Mark, OnStop, SECOND, STEP, STOP_LIMIT, cases, cases_on_threads, lenient,
-    one_for_one, panicked,
+    Bench, Command, LONG, Mark, OnStop, SECOND, STEP, STOP_LIMIT, assert_contains, cases,
+    cases_on_threads, lenient, panicked,
 };
 
 cases! {
@@ -29,19 +29,27 @@ cases_on_threads! {
     dynamic_exit_racing_with_a_stop_is_observed_once,
 }
 
+const THREE_SECONDS: ShutdownPolicy = ShutdownPolicy::Timeout(SECOND.saturating_mul(3));
+
+/// Starts a supervisor of the scripted child `a`, and returns it with the mark after its start.
+async fn supervise(
+    bench: &Bench,
+    on_stop: OnStop,
+    policy: ShutdownPolicy,
+) -> (SupervisorRef, Mark) {
+    let child = bench.scripted("a", on_stop).shutdown(policy);
+    (bench.supervise_child(child).await, bench.mark())
+}
+
 /// Counts the errors reported since `mark`.
 fn errors(bench: &Bench, mark: Mark) -> usize {
-    let severities = bench.severities(mark).into_iter();
-    severities
-        .filter(|severity| *severity == Severity::Error)
-        .count()
+    let mut severities = bench.severities(mark);
+    severities.retain(|severity| *severity == Severity::Error);
+    severities.len()
 }
 
 async fn brutal_shutdown_kills_immediately_without_an_error(bench: Bench) {
-    let child = bench.scripted("a", OnStop::Ignore);
-    let spec = one_for_one().child(child.shutdown(ShutdownPolicy::Brutal));
-    let top = bench.supervise(spec).await;
-    let mark = bench.mark();
+    let (top, mark) = supervise(&bench, OnStop::Ignore, ShutdownPolicy::Brutal).await;
     let started_at = bench.now();
     assert_eq!(top.terminate_child("a").await, Ok(()));
     assert!(bench.now().since(started_at) < STEP);
@@ -49,48 +57,38 @@ async fn brutal_shutdown_kills_immediately_without_an_error(bench: Bench) {
     assert_eq!(errors(&bench, mark), 0);
     let status = top.which_child("a").await.map(|child| child.status);
     assert_eq!(status, Ok(ChildStatus::Stopped));
-    assert_eq!(bench.summary(mark), ".a -a");
+    bench.assert_summary(mark, ".a -a");
     assert_eq!(bench.incidents(mark), []);
 }
 
 async fn child_that_ignores_its_stop_is_killed_at_the_timeout(bench: Bench) {
-    let child = bench.scripted("a", OnStop::Ignore);
-    let spec = one_for_one().child(child.shutdown(ShutdownPolicy::Timeout(3 * SECOND)));
-    let top = bench.supervise(spec).await;
-    let mark = bench.mark();
+    let (top, mark) = supervise(&bench, OnStop::Ignore, THREE_SECONDS).await;
     let started_at = bench.now();
     assert_eq!(top.terminate_child("a").await, Ok(()));
     bench.assert_elapsed(started_at, 3 * SECOND);
     bench.assert_log(top.id(), mark, &["exit a: killed"]).await;
     assert_eq!(errors(&bench, mark), 1);
-    assert_eq!(bench.summary(mark), ".a ka -a");
+    bench.assert_summary(mark, ".a ka -a");
     let (_, what) = bench.incidents(mark).remove(0);
     assert!(what.contains("did not stop within 3s"), "{what}");
 }
 
 async fn child_that_stops_within_the_timeout_is_not_killed(bench: Bench) {
-    let child = bench.scripted("a", OnStop::ExitAfter(3 * SECOND - STEP));
-    let spec = one_for_one().child(child.shutdown(ShutdownPolicy::Timeout(3 * SECOND)));
-    let top = bench.supervise(spec).await;
-    let mark = bench.mark();
+    let on_stop = OnStop::ExitAfter(3 * SECOND - STEP);
+    let (top, mark) = supervise(&bench, on_stop, THREE_SECONDS).await;
     assert_eq!(top.terminate_child("a").await, Ok(()));
-    bench
-        .assert_log(top.id(), mark, &["exit a: shutdown"])
-        .await;
+    let expected = ["exit a: shutdown"];
+    bench.assert_log(top.id(), mark, &expected).await;
     assert_eq!(errors(&bench, mark), 0);
 }
 
 async fn infinite_shutdown_waits_for_the_child(bench: Bench) {
-    let child = bench.scripted("a", OnStop::ExitAfter(LONG));
-    let spec = one_for_one().child(child.shutdown(ShutdownPolicy::Infinite));
-    let top = bench.supervise(spec).await;
-    let mark = bench.mark();
+    let (top, mark) = supervise(&bench, OnStop::ExitAfter(LONG), ShutdownPolicy::Infinite).await;
     let started_at = bench.now();
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     bench.assert_elapsed(started_at, LONG);
-    bench
-        .assert_log(top.id(), mark, &["exit a: shutdown"])
-        .await;
+    let expected = ["exit a: shutdown"];
+    bench.assert_log(top.id(), mark, &expected).await;
     assert_eq!(errors(&bench, mark), 0);
     assert_eq!(bench.incidents(mark), []);
 }
@@ -118,14 +116,10 @@ async fn dynamic_children_stop_concurrently(bench: Bench) {
     bench.assert_elapsed(started_at, 5 * SECOND);
     assert_eq!(bench.node().process_count(), 0);
     let summary = bench.summary(mark);
-    assert!(
-        summary.starts_with("stopping .g#7 .f#6 .e#5 .d#4 .c#3 .b#2 .a#1 "),
-        "{summary}"
-    );
-    assert!(
-        summary.contains("kf#6") && summary.ends_with("-e#5 ]e#5 stopped"),
-        "{summary}"
-    );
+    let requests = "stopping .g#7 .f#6 .e#5 .d#4 .c#3 .b#2 .a#1 ";
+    assert!(summary.starts_with(requests), "{summary}");
+    assert_contains(&summary, "kf#6");
+    assert!(summary.ends_with("-e#5 ]e#5 stopped"), "{summary}");
     assert_eq!(bench.severities(mark), [Severity::Error]);
     assert_eq!(top.count_children().await, Err(SupervisorCallError::Gone));
 }
@@ -153,8 +147,7 @@ async fn exit_racing_with_a_stop_is_observed_once(bench: Bench) {
                 assert_eq!(stopped, Ok(()));
                 assert_eq!(top.delete_child("a").await, Ok(()));
             }
-            let count = top.count_children().await.unwrap();
-            assert_eq!(count.specs, 0);
+            assert_eq!(top.count_children().await.unwrap().specs, 0);
             assert_eq!(bench.observed_exits(started.process).len(), 1);
             assert!(errors(&bench, mark) <= 1);
             // Discard an unconsumed command so that the next incarnation does not receive
@@ -196,8 +189,7 @@ async fn unclean_dynamic_stop_is_reported_and_siblings_still_stop(bench: Bench) 
         ("d", OnStop::ExitWith(panicked("boom"))),
     ] {
         let started = top.start_child(bench.scripted(name, on_stop)).await;
-        let StartedChild { process, .. } = started.unwrap();
-        processes.push(process);
+        processes.push(started.unwrap().process);
     }
     let mark = bench.mark();
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
@@ -207,10 +199,8 @@ async fn unclean_dynamic_stop_is_reported_and_siblings_still_stop(bench: Bench) 
     }
     let incidents = bench.incidents(mark);
     for text in ["error: no", "panic: boom"] {
-        assert!(
-            incidents.iter().any(|(_, what)| what.contains(text)),
-            "{incidents:?}"
-        );
+        let is_reported = incidents.iter().any(|(_, what)| what.contains(text));
+        assert!(is_reported, "{incidents:?}");
     }
 }
 
@@ -226,16 +216,11 @@ async fn child_that_unlinked_itself_is_still_stopped(bench: Bench) {
             context.exit_requested().await
         }
     });
-    let top = bench
-        .supervise(one_for_one().child(child.trap_exit(true)))
-        .await;
+    let top = bench.supervise_child(child.trap_exit(true)).await;
     bench.settle().await;
     let mark = bench.mark();
-    let started_at = bench.now();
-    assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
-    assert!(bench.now().since(started_at) < STEP);
-    bench
-        .assert_log(top.id(), mark, &["exit a: shutdown"])
-        .await;
+    bench.assert_stops_immediately(&top).await;
+    let expected = ["exit a: shutdown"];
+    bench.assert_log(top.id(), mark, &expected).await;
     assert_eq!(errors(&bench, mark), 0);
 }

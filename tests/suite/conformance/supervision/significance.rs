@@ -2,11 +2,15 @@
 
 use steadfast::event::SupervisionEvent;
 use steadfast::process::ExitReason;
+use steadfast::supervision::AutoShutdown::{AllSignificant, AnySignificant};
+use steadfast::supervision::Restart::{Temporary, Transient};
 use steadfast::supervision::{
     AutoShutdown, ChildSpec, Restart, Strategy, SupervisorRef, SupervisorSpec,
 };
 
-use crate::conformance::harness::{Bench, Command, LONG, Mark, STOP_LIMIT, STRATEGIES, cases};
+use crate::conformance::harness::{
+    Bench, Command, LONG, Mark, STOP_LIMIT, STRATEGIES, assert_contains, cases, process_of,
+};
 
 cases! {
     any_significant_shuts_down_on_a_normal_transient_exit,
@@ -40,25 +44,23 @@ async fn supervise(
     bench.supervise(spec).await
 }
 
-/// Asserts that the supervisor stopped its children and shut down automatically.
+/// Makes `s1` exit, and asserts that the supervisor stops its children and shuts down.
 async fn assert_auto_shutdown(
     bench: &Bench,
     top: &SupervisorRef,
-    mark: Mark,
-    exit: &str,
+    (command, exit): (Command, &str),
     stopped: &[&str],
 ) {
+    let mark = bench.mark();
+    bench.command("s1", command);
     let stops = Vec::from_iter(stopped.iter().map(|name| format!("exit {name}: shutdown")));
     let expected = Vec::from_iter([exit].into_iter().chain(stops.iter().map(String::as_str)));
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
     bench.assert_log(top.id(), mark, &expected).await;
     assert_eq!(auto_shutdowns(bench, mark), 1);
     let summary = bench.summary(mark);
-    let is_ordered = summary.contains("auto:s1 stopping .last -last");
-    assert!(
-        is_ordered && summary.ends_with(".first -first stopped"),
-        "{summary}"
-    );
+    assert_contains(&summary, "auto:s1 stopping .last -last");
+    assert!(summary.ends_with(".first -first stopped"), "{summary}");
     assert_eq!(bench.node().process_count(), 0);
 }
 
@@ -69,119 +71,98 @@ fn auto_shutdowns(bench: &Bench, mark: Mark) -> usize {
     })
 }
 
+const NORMAL_EXIT: (Command, &str) = (Command::Exit(ExitReason::Normal), "exit s1: normal");
+
 /// Returns the exits that do not restart a transient child.
 fn normal_exits() -> [(Command, &'static str); 3] {
+    let done = ExitReason::Shutdown(Some("done".into()));
     [
-        (Command::Exit(ExitReason::Normal), "exit s1: normal"),
+        NORMAL_EXIT,
         (Command::Exit(ExitReason::SHUTDOWN), "exit s1: shutdown"),
-        (
-            Command::Exit(ExitReason::Shutdown(Some("done".into()))),
-            "exit s1: shutdown: done",
-        ),
+        (Command::Exit(done), "exit s1: shutdown: done"),
     ]
 }
 
 fn abnormal_exits() -> [(Command, &'static str); 2] {
+    let error = ExitReason::failed("no");
     [
-        (
-            Command::Exit(ExitReason::failed("no")),
-            "exit s1: error: no",
-        ),
+        (Command::Exit(error), "exit s1: error: no"),
         (Command::Panic("boom"), "exit s1: panic: boom"),
     ]
 }
 
 async fn any_significant_shuts_down_on_a_normal_transient_exit(bench: Bench) {
     for strategy in STRATEGIES {
-        for (command, exit) in normal_exits() {
-            let any = AutoShutdown::AnySignificant;
-            let top = supervise(&bench, strategy, any, Restart::Transient).await;
-            let mark = bench.mark();
-            bench.command("s1", command);
-            assert_auto_shutdown(&bench, &top, mark, exit, &["last", "s2", "first"]).await;
+        for exit in normal_exits() {
+            let top = supervise(&bench, strategy, AnySignificant, Transient).await;
+            assert_auto_shutdown(&bench, &top, exit, &["last", "s2", "first"]).await;
         }
     }
 }
 
 async fn any_significant_restarts_a_crashed_transient_child(bench: Bench) {
-    let any = AutoShutdown::AnySignificant;
-    let top = supervise(&bench, Strategy::OneForOne, any, Restart::Transient).await;
+    let top = supervise(&bench, Strategy::OneForOne, AnySignificant, Transient).await;
     for (command, exit) in abnormal_exits() {
         let mark = bench.mark();
         bench.command("s1", command);
         bench.assert_log(top.id(), mark, &[exit, "start s1"]).await;
     }
     let mark = bench.mark();
-    let info = top.which_child("s1").await.unwrap();
-    bench.node().kill(info.process.unwrap());
-    bench
-        .assert_log(top.id(), mark, &["exit s1: killed", "start s1"])
-        .await;
+    bench.node().kill(process_of(&top, "s1").await);
+    let expected = ["exit s1: killed", "start s1"];
+    bench.assert_log(top.id(), mark, &expected).await;
     assert_eq!(auto_shutdowns(&bench, Mark::default()), 0);
 }
 
 async fn any_significant_shuts_down_on_every_temporary_exit(bench: Bench) {
-    for (command, exit) in normal_exits().into_iter().chain(abnormal_exits()) {
-        let any = AutoShutdown::AnySignificant;
-        let top = supervise(&bench, Strategy::OneForOne, any, Restart::Temporary).await;
-        let mark = bench.mark();
-        bench.command("s1", command);
-        assert_auto_shutdown(&bench, &top, mark, exit, &["last", "s2", "first"]).await;
+    for exit in normal_exits().into_iter().chain(abnormal_exits()) {
+        let top = supervise(&bench, Strategy::OneForOne, AnySignificant, Temporary).await;
+        assert_auto_shutdown(&bench, &top, exit, &["last", "s2", "first"]).await;
     }
 }
 
 async fn any_significant_ignores_insignificant_children(bench: Bench) {
-    let any = AutoShutdown::AnySignificant;
-    let top = supervise(&bench, Strategy::OneForOne, any, Restart::Transient).await;
-    for (name, restart) in [("x", Restart::Transient), ("y", Restart::Temporary)] {
+    let top = supervise(&bench, Strategy::OneForOne, AnySignificant, Transient).await;
+    for (name, restart) in [("x", Transient), ("y", Temporary)] {
         let child = bench.worker(name).restart(restart);
         top.start_child(child).await.unwrap();
     }
     let mark = bench.mark();
-    bench.command("x", Command::Exit(ExitReason::Normal));
-    bench.settle().await;
+    bench.exit_and_settle("x").await;
     bench.crash("y");
-    bench
-        .assert_log(top.id(), mark, &["exit x: normal", "exit y: panic: boom"])
-        .await;
+    let expected = ["exit x: normal", "exit y: panic: boom"];
+    bench.assert_log(top.id(), mark, &expected).await;
     assert_eq!(auto_shutdowns(&bench, mark), 0);
 }
 
 async fn all_significant_shuts_down_on_the_last_exit(bench: Bench) {
     for strategy in STRATEGIES {
-        for restart in [Restart::Transient, Restart::Temporary] {
-            let all = AutoShutdown::AllSignificant;
-            let top = supervise(&bench, strategy, all, restart).await;
+        for restart in [Transient, Temporary] {
+            let top = supervise(&bench, strategy, AllSignificant, restart).await;
             let mark = bench.mark();
             bench.command("s2", Command::Exit(ExitReason::Normal));
             bench.assert_log(top.id(), mark, &["exit s2: normal"]).await;
             assert_eq!(auto_shutdowns(&bench, mark), 0);
-            let mark = bench.mark();
-            bench.command("s1", Command::Exit(ExitReason::Normal));
-            assert_auto_shutdown(&bench, &top, mark, "exit s1: normal", &["last", "first"]).await;
+            assert_auto_shutdown(&bench, &top, NORMAL_EXIT, &["last", "first"]).await;
         }
     }
 }
 
 async fn all_significant_does_not_wait_for_a_terminated_child(bench: Bench) {
-    for restart in [Restart::Transient, Restart::Temporary] {
-        let all = AutoShutdown::AllSignificant;
-        let top = supervise(&bench, Strategy::OneForOne, all, restart).await;
+    for restart in [Transient, Temporary] {
+        let top = supervise(&bench, Strategy::OneForOne, AllSignificant, restart).await;
         let mark = bench.mark();
         assert_eq!(top.terminate_child("s2").await, Ok(()));
-        bench
-            .assert_log(top.id(), mark, &["exit s2: shutdown"])
-            .await;
-        let mark = bench.mark();
-        bench.command("s1", Command::Exit(ExitReason::Normal));
-        assert_auto_shutdown(&bench, &top, mark, "exit s1: normal", &["last", "first"]).await;
+        let expected = ["exit s2: shutdown"];
+        bench.assert_log(top.id(), mark, &expected).await;
+        assert_auto_shutdown(&bench, &top, NORMAL_EXIT, &["last", "first"]).await;
     }
 }
 
 async fn terminating_a_significant_child_causes_no_shutdown(bench: Bench) {
     for strategy in STRATEGIES {
-        for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
-            for restart in [Restart::Transient, Restart::Temporary] {
+        for auto_shutdown in [AnySignificant, AllSignificant] {
+            for restart in [Transient, Temporary] {
                 let top = supervise(&bench, strategy, auto_shutdown, restart).await;
                 let mark = bench.mark();
                 assert_eq!(top.terminate_child("s1").await, Ok(()));
@@ -197,8 +178,8 @@ async fn terminating_a_significant_child_causes_no_shutdown(bench: Bench) {
 
 async fn group_restart_of_a_significant_child_causes_no_shutdown(bench: Bench) {
     for strategy in [Strategy::OneForAll, Strategy::RestForOne] {
-        for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
-            for restart in [Restart::Transient, Restart::Temporary] {
+        for auto_shutdown in [AnySignificant, AllSignificant] {
+            for restart in [Transient, Temporary] {
                 let top = supervise(&bench, strategy, auto_shutdown, restart).await;
                 let mark = bench.mark();
                 bench.crash("first");
@@ -210,7 +191,7 @@ async fn group_restart_of_a_significant_child_causes_no_shutdown(bench: Bench) {
                     "start first",
                 ];
                 // A temporary child is not restarted, and its exit does not count.
-                if restart == Restart::Transient {
+                if restart == Transient {
                     expected.extend(["start s1", "start s2"]);
                 }
                 expected.push("start last");

@@ -8,7 +8,7 @@ use steadfast::supervision::{
     ShutdownPolicy, SpecError, StartChildError, StartError, Strategy, Supervisor, SupervisorSpec,
 };
 
-use crate::conformance::harness::{Bench, LONG_BACKOFF, Mark, cases, one_for_one};
+use crate::conformance::harness::{Bench, LONG_BACKOFF, Mark, SECOND, cases, one_for_one};
 
 cases! {
     spec_defaults_match_otp,
@@ -62,20 +62,16 @@ fn invalid_specs(bench: &Bench) -> Vec<(SupervisorSpec, SpecError)> {
         factor: shrinking.factor.to_string().into(),
         jitter: shrinking.jitter.to_string().into(),
     };
+    let duplicate = SpecError::DuplicateId {
+        child: "good".into(),
+    };
+    let too_large = SpecError::IntensityTooLarge {
+        intensity: too_many,
+    };
     vec![
         (spec().child(bench.worker("")), SpecError::MissingId),
-        (
-            spec().child(bench.worker("good")),
-            SpecError::DuplicateId {
-                child: "good".into(),
-            },
-        ),
-        (
-            spec().intensity(too_many, Duration::from_secs(1)),
-            SpecError::IntensityTooLarge {
-                intensity: too_many,
-            },
-        ),
+        (spec().child(bench.worker("good")), duplicate),
+        (spec().intensity(too_many, SECOND), too_large),
         (spec().intensity(1, Duration::ZERO), SpecError::ZeroPeriod),
         (
             spec().child(bench.worker("b").limit(own_limit)),

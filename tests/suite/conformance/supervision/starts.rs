@@ -12,8 +12,8 @@ use steadfast::supervision::{
 };
 
 use crate::conformance::harness::{
-    Bench, Command, LONG, LONG_BACKOFF, Mark, OnStart, STOP_LIMIT, SharedLog, cases, one_for_one,
-    panicked, process_of,
+    Bench, LONG, LONG_BACKOFF, Mark, OnStart, STOP_LIMIT, SharedLog, cases, one_for_one, panicked,
+    process_of,
 };
 
 cases! {
@@ -61,17 +61,9 @@ async fn ignored_start_keeps_a_permanent_or_transient_spec(bench: Bench) {
         .child(bench.worker("b").restart(Restart::Transient))
         .child(bench.worker("c"));
     let top = bench.supervise(spec).await;
-    bench
-        .assert_log(
-            top.id(),
-            Mark::default(),
-            &["ignore a", "ignore b", "start c"],
-        )
-        .await;
-    assert_eq!(
-        bench.summary(Mark::default()),
-        "supervisor [a [b [c -a oa -b ob +c"
-    );
+    let expected = ["ignore a", "ignore b", "start c"];
+    bench.assert_log(top.id(), Mark::default(), &expected).await;
+    bench.assert_summary(Mark::default(), "supervisor [a [b [c -a oa -b ob +c");
     assert_eq!(status(&top, "a").await, Some(ChildStatus::Stopped));
     assert_eq!(status(&top, "b").await, Some(ChildStatus::Stopped));
 
@@ -79,8 +71,7 @@ async fn ignored_start_keeps_a_permanent_or_transient_spec(bench: Bench) {
     assert_eq!(rejected, Some(StartChildError::Ignored));
     assert_eq!(status(&top, "d").await, Some(ChildStatus::Stopped));
     // A spec that is kept can be started later.
-    let started = top.restart_child("d").await.map(|_| ());
-    assert_eq!(started, Ok(()));
+    top.restart_child("d").await.unwrap();
     assert_eq!(bench.incidents(Mark::default()), []);
 }
 
@@ -88,14 +79,13 @@ async fn ignored_start_removes_a_temporary_spec(bench: Bench) {
     bench.script_starts("a", [OnStart::Ignore]);
     bench.script_starts("b", [OnStart::Ignore]);
     let temporary = |name| bench.worker(name).restart(Restart::Temporary);
-    let top = bench.supervise(one_for_one().child(temporary("a"))).await;
+    let top = bench.supervise_child(temporary("a")).await;
     assert_eq!(status(&top, "a").await, None);
     let rejected = top.start_child(temporary("b")).await.err();
     assert_eq!(rejected, Some(StartChildError::Ignored));
     assert_eq!(status(&top, "b").await, None);
     // Their IDs can be reused.
-    let started = top.start_child(temporary("a")).await.map(|_| ());
-    assert_eq!(started, Ok(()));
+    top.start_child(temporary("a")).await.unwrap();
 }
 
 async fn ignored_start_removes_a_dynamic_child(bench: Bench) {
@@ -105,20 +95,14 @@ async fn ignored_start_removes_a_dynamic_child(bench: Bench) {
         let rejected = top.start_child(bench.worker("a").restart(restart)).await;
         assert_eq!(rejected.err(), Some(StartChildError::Ignored));
     }
-    let count = top.count_children().await.unwrap();
-    assert_eq!(count.specs, 0);
+    assert_eq!(top.count_children().await.unwrap().specs, 0);
     // A later stop is clean.
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     assert_eq!(bench.incidents(Mark::default()), []);
 }
 
 async fn start_info_is_returned_to_the_caller(bench: Bench) {
-    let numbers = [
-        OnStart::ReadyWith(1),
-        OnStart::ReadyWith(2),
-        OnStart::ReadyWith(3),
-    ];
-    bench.script_starts("a", numbers);
+    bench.script_starts("a", [1, 2, 3].map(OnStart::ReadyWith));
     let top = bench.supervise(one_for_one()).await;
     let started = top.start_child(bench.worker("a")).await;
     assert_eq!(started.ok().as_ref().and_then(number), Some(1));
@@ -153,11 +137,9 @@ async fn failed_start_leaves_no_spec(bench: Bench) {
         assert_eq!(status(&top, "a").await, None);
         let rejected = dynamic.start_child(bench.worker("a")).await.err();
         assert_eq!(rejected, failed);
-        let count = dynamic.count_children().await.unwrap();
-        assert_eq!(count.specs, 0);
+        assert_eq!(dynamic.count_children().await.unwrap().specs, 0);
     }
-    let started = top.start_child(bench.worker("a")).await.map(|_| ());
-    assert_eq!(started, Ok(()));
+    top.start_child(bench.worker("a")).await.unwrap();
 }
 
 async fn failed_manual_restart_keeps_the_spec(bench: Bench) {
@@ -194,8 +176,7 @@ async fn duplicate_child_id_is_rejected(bench: Bench) {
 
     // Once the spec is deleted the id is free.
     assert_eq!(top.delete_child("a").await, Ok(()));
-    let started = top.start_child(bench.worker("a")).await.map(|_| ());
-    assert_eq!(started, Ok(()));
+    top.start_child(bench.worker("a")).await.unwrap();
 }
 
 async fn restart_and_delete_errors_reflect_the_child_state(bench: Bench) {
@@ -217,18 +198,15 @@ async fn restart_and_delete_errors_reflect_the_child_state(bench: Bench) {
     assert_eq!(error(top.restart_child("a").await), restarting);
 
     // A temporary child leaves no spec behind.
-    bench.command("t", Command::Exit(ExitReason::Normal));
-    bench.settle().await;
+    bench.exit_and_settle("t").await;
     assert_eq!(error(top.restart_child("t").await), unknown);
 
     // Deleting fails for the same reasons.
     let deleted = top.delete_child("a").await;
     assert_eq!(deleted, Err(DeleteChildError::Restarting));
     for child in ["unknown", "t"] {
-        assert_eq!(
-            top.delete_child(child).await,
-            Err(DeleteChildError::NotFound)
-        );
+        let deleted = top.delete_child(child).await;
+        assert_eq!(deleted, Err(DeleteChildError::NotFound));
     }
     assert_eq!(top.terminate_child("a").await, Ok(()));
     top.restart_child("a").await.unwrap();
@@ -247,9 +225,8 @@ async fn terminate_child_is_idempotent(bench: Bench) {
         assert_eq!(top.terminate_child("a").await, Ok(()));
         assert_eq!(status(&top, "a").await, Some(ChildStatus::Stopped));
     }
-    bench
-        .assert_log(top.id(), mark, &["exit a: shutdown"])
-        .await;
+    let expected = ["exit a: shutdown"];
+    bench.assert_log(top.id(), mark, &expected).await;
 
     // A child that is terminated while restarting stays stopped.
     bench.crash_and_settle("b").await;
@@ -279,14 +256,13 @@ async fn restarting_dynamic_child_can_be_terminated(bench: Bench) {
     bench.sleep(LONG).await;
     let expected = ["exit a#1: panic: boom", "exit b#2: shutdown"];
     bench.assert_log(top.id(), mark, &expected).await;
-    assert_eq!(bench.summary(mark), "!a#1 ~a#1 ^a#1 ]a#1 .b#2 -b#2 ]b#2");
+    bench.assert_summary(mark, "!a#1 ~a#1 ^a#1 ]a#1 .b#2 -b#2 ]b#2");
     // A terminated dynamic child is removed, so a second call returns `NotFound`, as in
     // Elixir.
     let unknown = Err(TerminateChildError::NotFound);
     assert_eq!(top.terminate_child(a.process).await, unknown);
     assert_eq!(top.terminate_child(b.process).await, unknown);
-    let count = top.count_children().await.unwrap();
-    assert_eq!(count.specs, 0);
+    assert_eq!(top.count_children().await.unwrap().specs, 0);
 }
 
 async fn call_from_an_awaited_child_fails_with_would_deadlock(bench: Bench) {
@@ -310,7 +286,7 @@ async fn call_from_an_awaited_child_fails_with_would_deadlock(bench: Bench) {
         }
     });
     let caller = caller.acknowledged(LONG).trap_exit(true);
-    let top = bench.supervise(one_for_one().child(caller)).await;
+    let top = bench.supervise_child(caller).await;
     assert!(supervisor.set(top.clone()).is_ok());
     let started_at = bench.now();
     assert_eq!(top.restart_group("caller").await, Ok(()));

@@ -22,9 +22,7 @@ cases_on_threads! {
 /// Starts a supervisor of these workers that allows enough restarts for a case.
 async fn supervise(bench: &Bench, strategy: Strategy, names: &[&'static str]) -> SupervisorRef {
     let empty = SupervisorSpec::new(strategy).intensity(10, LONG);
-    let add = |spec: SupervisorSpec, name| spec.child(bench.worker(name));
-    let spec = names.iter().copied().fold(empty, add);
-    bench.supervise(spec).await
+    bench.supervise(bench.with_workers(empty, names)).await
 }
 
 async fn one_for_one_restarts_only_the_failed_child(bench: Bench) {
@@ -32,21 +30,18 @@ async fn one_for_one_restarts_only_the_failed_child(bench: Bench) {
     let starts = ["start a", "start b", "start c"];
     bench.assert_log(top.id(), Mark::default(), &starts).await;
     let mark = bench.assert_crash(&top, "b", &["start b"]).await;
-    assert_eq!(bench.summary(mark), "!b ~b +b");
+    bench.assert_summary(mark, "!b ~b +b");
 }
 
 async fn one_for_all_stops_in_reverse_and_starts_in_order(bench: Bench) {
     let top = supervise(&bench, Strategy::OneForAll, &["a", "b", "c"]).await;
     for (failed, others) in [("a", ["c", "b"]), ("b", ["c", "a"]), ("c", ["b", "a"])] {
-        let mark = bench.mark();
-        bench.crash(failed);
-        let exit = format!("exit {failed}: panic: boom");
         let [last, first] = others.map(|other| format!("exit {other}: shutdown"));
-        let expected = [&exit, &last, &first, "start a", "start b", "start c"];
-        bench.assert_log(top.id(), mark, &expected).await;
+        let then = [&last, &first, "start a", "start b", "start c"];
+        let mark = bench.assert_crash(&top, failed, &then).await;
         let [last, first] = others;
         let summary = format!("!{failed} ~{failed} .{last} -{last} .{first} -{first} +a +b +c");
-        assert_eq!(bench.summary(mark), summary);
+        bench.assert_summary(mark, &summary);
     }
 }
 
@@ -68,10 +63,8 @@ async fn one_for_all_restarts_every_child_after_a_failed_start(bench: Bench) {
         "start c",
     ];
     let mark = bench.assert_crash(&top, "c", &then).await;
-    assert_eq!(
-        bench.summary(mark),
-        "!c ~c .b -b .a -a +a !b xb ~b .a -a +a !b xb ~b .a -a +a +b +c"
-    );
+    let summary = "!c ~c .b -b .a -a +a !b xb ~b .a -a +a !b xb ~b .a -a +a +b +c";
+    bench.assert_summary(mark, summary);
 }
 
 async fn rest_for_one_restarts_only_later_children(bench: Bench) {
@@ -84,7 +77,7 @@ async fn rest_for_one_restarts_only_later_children(bench: Bench) {
         "start d",
     ];
     let mark = bench.assert_crash(&top, "b", &then).await;
-    assert_eq!(bench.summary(mark), "!b ~b .d -d .c -c +b +c +d");
+    bench.assert_summary(mark, "!b ~b .d -d .c -c +b +c +d");
     bench.assert_crash(&top, "d", &["start d"]).await;
 }
 
@@ -101,8 +94,5 @@ async fn rest_for_one_keeps_earlier_children_after_a_failed_start(bench: Bench) 
         "start d",
     ];
     let mark = bench.assert_crash(&top, "b", &then).await;
-    assert_eq!(
-        bench.summary(mark),
-        "!b ~b .d -d .c -c +b !c xc ~c !c xc ~c +c +d"
-    );
+    bench.assert_summary(mark, "!b ~b .d -d .c -c +b !c xc ~c !c xc ~c +c +d");
 }

@@ -2,7 +2,7 @@
 //! during it.
 
 use steadfast::event::SupervisionEvent;
-use steadfast::process::{ExitReason, FullPolicy, ProcessId, ProcessSpec, SpawnError};
+use steadfast::process::{Context, ExitReason, FullPolicy, ProcessId, ProcessSpec, SpawnError};
 use steadfast::runtime::Clock as _;
 use steadfast::supervision::tasks::{
     StartTaskError, TaskSupervisor, TaskSupervisorOptions, TaskSupervisorRef,
@@ -34,6 +34,23 @@ cases! {
     mailbox_closes_when_its_last_address_is_dropped,
 }
 
+/// A task that exits one second after an exit request.
+async fn stop_slowly(context: Context) -> ExitReason {
+    context.trap_exit(true);
+    let reason = context.exit_requested().await;
+    context.runtime().sleep(SECOND).await;
+    reason
+}
+
+/// Asserts that the 13 processes of the tree have exited since `mark` with `reason`, `top` last.
+#[track_caller]
+fn assert_tree_exited(bench: &Bench, top: &SupervisorRef, mark: Mark, reason: &ExitReason) {
+    let exits = bench.exits(mark);
+    assert_eq!(exits.len(), 13);
+    assert_eq!(exits[12].0, top.id());
+    assert!(exits.iter().all(|exit| exit.1 == *reason), "{exits:?}");
+}
+
 /// Starts a tree with every kind of descendant, each slow to stop.
 async fn start_tree(bench: &Bench) -> (SupervisorRef, TaskSupervisorRef) {
     let slow = OnStop::ExitAfter(SECOND);
@@ -42,13 +59,11 @@ async fn start_tree(bench: &Bench) -> (SupervisorRef, TaskSupervisorRef) {
         .child(bench.scripted("b", slow.clone()))
         .child(ChildSpec::supervisor("deeper", deep));
     let (tasks, started) = TaskSupervisor::child_spec("tasks", TaskSupervisorOptions::default());
+    let pool = ChildSpec::dynamic_supervisor("pool", DynamicSupervisorSpec::new());
     let spec = one_for_one()
         .child(bench.scripted("a", slow.clone()))
         .child(ChildSpec::supervisor("inner", inner))
-        .child(ChildSpec::dynamic_supervisor(
-            "pool",
-            DynamicSupervisorSpec::new(),
-        ))
+        .child(pool)
         .child(tasks);
     let top = bench.supervise(spec).await;
     let pool = top.child_dynamic_supervisor("pool").await.unwrap();
@@ -57,19 +72,12 @@ async fn start_tree(bench: &Bench) -> (SupervisorRef, TaskSupervisorRef) {
         pool.start_child(child).await.unwrap();
     }
     let tasks = started.clone();
-    bench
-        .run_process(|context| async move {
-            for _ in 0..3 {
-                let task = started.start_child(&context, "t", |ctx| async move {
-                    ctx.trap_exit(true);
-                    let reason = ctx.exit_requested().await;
-                    ctx.runtime().sleep(SECOND).await;
-                    reason
-                });
-                task.unwrap();
-            }
-        })
-        .await;
+    let start_tasks = |context: Context| async move {
+        for _ in 0..3 {
+            started.start_child(&context, "t", stop_slowly).unwrap();
+        }
+    };
+    bench.run_process(start_tasks).await;
     bench.settle().await;
     // Five supervisors, five workers, three tasks.
     assert_eq!(bench.live_processes().len(), 13);
@@ -84,14 +92,7 @@ async fn stop_returns_after_all_descendants_exit(bench: Bench) {
     assert_eq!(bench.node().process_count(), 0);
     assert_eq!(bench.live_processes().len(), 0);
     assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
-    let exits = bench.exits(mark);
-    assert_eq!(exits.len(), 13);
-    let last = exits.last().map(|(process, _)| *process);
-    assert_eq!(last, Some(top.id()));
-    let is_graceful = exits
-        .iter()
-        .all(|(_, reason)| *reason == ExitReason::SHUTDOWN);
-    assert!(is_graceful, "{exits:?}");
+    assert_tree_exited(&bench, &top, mark, &ExitReason::SHUTDOWN);
     assert_eq!(tasks.task_count(), 0);
 }
 
@@ -134,14 +135,7 @@ async fn killing_a_supervisor_kills_all_descendants(bench: Bench) {
     // No descendant outlives it, not even those that are slow to stop.
     assert_eq!(bench.node().process_count(), 0);
     assert!(bench.now().since(started_at) < STEP);
-    let exits = bench.exits(mark);
-    assert_eq!(exits.len(), 13);
-    let last = exits.last().map(|(process, _)| *process);
-    assert_eq!(last, Some(top.id()));
-    let killed = exits
-        .iter()
-        .all(|(_, reason)| *reason == ExitReason::Killed);
-    assert!(killed, "{exits:?}");
+    assert_tree_exited(&bench, &top, mark, &ExitReason::Killed);
     assert_eq!(top.count_children().await, Err(SupervisorCallError::Gone));
 }
 
@@ -150,9 +144,8 @@ async fn killed_subtree_exits_before_it_restarts(bench: Bench) {
     let inner = top.child_supervisor("inner").await.unwrap();
     let mark = bench.mark();
     bench.node().kill(inner.id());
-    bench
-        .assert_log(top.id(), mark, &["exit inner: killed", "start inner"])
-        .await;
+    let expected = ["exit inner: killed", "start inner"];
+    bench.assert_log(top.id(), mark, &expected).await;
     let exits = bench.exits(mark);
     assert_eq!(exits.len(), 4);
     assert_eq!(bench.live_processes().len(), 13);
@@ -160,19 +153,11 @@ async fn killed_subtree_exits_before_it_restarts(bench: Bench) {
     let order = bench.since(mark, |entries| {
         let ends_and_starts = entries.iter().filter_map(|entry| match entry.exited() {
             Some(_) => Some("end"),
-            None => is_spawn(entry).then_some("start"),
+            None => entry.spawned().map(|_| "start"),
         });
         ends_and_starts.collect::<Vec<_>>()
     });
-    let expected = [
-        "end", "end", "end", "end", "start", "start", "start", "start",
-    ];
-    assert_eq!(order, expected.to_vec());
-}
-
-fn is_spawn(entry: &JournalEntry) -> bool {
-    use steadfast::event::{Event, ProcessEvent};
-    matches!(entry.event, Event::Process(ProcessEvent::Spawned { .. }))
+    assert_eq!(order, [["end"; 4], ["start"; 4]].concat());
 }
 
 /// Waits until `supervisor` has begun to stop.
@@ -190,7 +175,7 @@ async fn wait_until_stopping(bench: &Bench, supervisor: ProcessId) {
 /// Counts the processes spawned since `mark`.
 fn spawns(bench: &Bench, mark: Mark) -> usize {
     bench.since(mark, |entries| {
-        entries.iter().filter(|entry| is_spawn(entry)).count()
+        entries.iter().filter_map(JournalEntry::spawned).count()
     })
 }
 
@@ -273,43 +258,35 @@ async fn stop_cancels_a_start_in_progress(bench: Bench) {
 
 async fn stopping_task_supervisor_rejects_tasks(bench: Bench) {
     let options = TaskSupervisorOptions::default().shutdown(ShutdownPolicy::Timeout(2 * SECOND));
-    let tasks = TaskSupervisor::start(bench.node(), "tasks", options);
-    let tasks = tasks.unwrap();
+    let tasks = TaskSupervisor::start(bench.node(), "tasks", options).unwrap();
     let supervisor = tasks.id().unwrap();
     let observer = bench.clone();
-    bench
-        .run_process(|context| async move {
-            let slow = tasks.start_child(&context, "slow", |ctx| async move {
+    let caller = |context: Context| async move {
+        tasks.start_child(&context, "slow", stop_slowly).unwrap();
+        for _ in 0..10 {
+            let stubborn = tasks.start_child(&context, "stubborn", |ctx| async move {
                 ctx.trap_exit(true);
-                let reason = ctx.exit_requested().await;
-                ctx.runtime().sleep(SECOND).await;
-                reason
+                std::future::pending::<()>().await;
             });
-            slow.unwrap();
-            for _ in 0..10 {
-                let stubborn = tasks.start_child(&context, "stubborn", |ctx| async move {
-                    ctx.trap_exit(true);
-                    std::future::pending::<()>().await;
-                });
-                stubborn.unwrap();
-            }
-            observer.settle().await;
-            let started_at = observer.now();
-            context.exit(supervisor, &ExitReason::SHUTDOWN);
-            wait_until_stopping(&observer, supervisor).await;
-            let mark = observer.mark();
-            let rejected = tasks.start_child(&context, "new", |_| async {});
-            assert_eq!(rejected, Err(StartTaskError::Stopping));
-            let rejected = tasks.spawn_async(&context, "new", |_| async {});
-            assert_eq!(rejected.err(), Some(StartTaskError::Stopping));
-            observer.exit_of(supervisor).await;
-            // Tasks stop concurrently, so ten take as long as one.
-            observer.assert_elapsed(started_at, 2 * SECOND);
-            let rejected = tasks.spawn_async_nolink(&context, "new", |_| async {});
-            assert_eq!(rejected.err(), Some(StartTaskError::NotRunning));
-            assert_eq!(spawns(&observer, mark), 0);
-        })
-        .await;
+            stubborn.unwrap();
+        }
+        observer.settle().await;
+        let started_at = observer.now();
+        context.exit(supervisor, &ExitReason::SHUTDOWN);
+        wait_until_stopping(&observer, supervisor).await;
+        let mark = observer.mark();
+        let rejected = tasks.start_child(&context, "new", |_| async {});
+        assert_eq!(rejected, Err(StartTaskError::Stopping));
+        let rejected = tasks.spawn_async(&context, "new", |_| async {});
+        assert_eq!(rejected.err(), Some(StartTaskError::Stopping));
+        observer.exit_of(supervisor).await;
+        // Tasks stop concurrently, so ten take as long as one.
+        observer.assert_elapsed(started_at, 2 * SECOND);
+        let rejected = tasks.spawn_async_nolink(&context, "new", |_| async {});
+        assert_eq!(rejected.err(), Some(StartTaskError::NotRunning));
+        assert_eq!(spawns(&observer, mark), 0);
+    };
+    bench.run_process(caller).await;
 }
 
 async fn stopping_node_rejects_processes(bench: Bench) {
@@ -321,10 +298,8 @@ async fn stopping_node_rejects_processes(bench: Bench) {
         let rejected = context.node().start(ProcessSpec::new("late"), |_| async {});
         writer.write(rejected.err());
     });
-    assert!(
-        bench.node().stop(STOP_LIMIT).await,
-        "nothing had to be killed"
-    );
+    let is_graceful = bench.node().stop(STOP_LIMIT).await;
+    assert!(is_graceful, "nothing had to be killed");
     assert_eq!(results.take_one(), Some(SpawnError::ParentEnding));
     let late = bench.node().start(ProcessSpec::new("late"), |_| async {});
     assert_eq!(late.err(), Some(SpawnError::ParentEnding));
@@ -347,8 +322,7 @@ async fn stop_when_all_ended_stops_after_the_last_child(bench: Bench) {
         .child(bench.worker("b").restart(Restart::Temporary))
         .child(bench.worker("c"));
     let top = bench.supervise(spec).await;
-    bench.command("a", Command::Exit(ExitReason::Normal));
-    bench.settle().await;
+    bench.exit_and_settle("a").await;
     // Terminating a child on request does not count as its own exit.
     assert_eq!(top.terminate_child("c").await, Ok(()));
     bench.settle().await;
@@ -368,9 +342,8 @@ async fn stop_when_all_ended_waits_for_a_restarting_child(bench: Bench) {
     bench.sleep(LONG / 2).await;
     assert!(bench.node().is_alive(top.id()));
     bench.sleep(LONG).await;
-    bench
-        .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
-        .await;
+    let expected = ["exit a: panic: boom", "start a"];
+    bench.assert_log(top.id(), mark, &expected).await;
     bench.command("a", Command::Exit(ExitReason::Normal));
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
 }

@@ -11,7 +11,7 @@ use steadfast::supervision::{
 };
 
 use crate::conformance::harness::{
-    Bench, Command, LONG, LONG_BACKOFF, Mark, OnStop, SECOND, STOP_LIMIT, cases, one_for_one,
+    Bench, LONG, LONG_BACKOFF, Mark, OnStop, SECOND, STOP_LIMIT, cases, one_for_one,
 };
 
 cases! {
@@ -30,11 +30,7 @@ cases! {
 }
 
 fn three_workers(bench: &Bench) -> SupervisorSpec {
-    one_for_one()
-        .intensity(10, LONG)
-        .child(bench.worker("a"))
-        .child(bench.worker("b"))
-        .child(bench.worker("c"))
+    bench.with_workers(one_for_one().intensity(10, LONG), &["a", "b", "c"])
 }
 
 /// Counts the reconfigurations since `mark`.
@@ -122,18 +118,14 @@ async fn upgraded_child_specs_apply_to_later_exits_and_stops(bench: Bench) {
 async fn upgrade_adds_children_without_starting_them(bench: Bench) {
     let top = bench.supervise(three_workers(&bench)).await;
     let before = processes(&top).await;
-    let upgrade = SupervisorSpec::new(Strategy::OneForAll)
-        .intensity(10, LONG)
-        .child(bench.worker("a"))
-        .child(bench.worker("d"));
+    let upgrade = SupervisorSpec::new(Strategy::OneForAll).intensity(10, LONG);
+    let upgrade = bench.with_workers(upgrade, &["a", "d"]);
     let mark = bench.mark();
     assert_eq!(top.upgrade(upgrade).await, Ok(()));
-    assert_eq!(bench.summary(mark), "reconfigured [a [d");
+    bench.assert_summary(mark, "reconfigured [a [d");
     let new = top.which_child("d").await.unwrap();
     assert_eq!((new.process, new.status), (None, ChildStatus::Stopped));
-    let mut expected = vec![None];
-    expected.extend(before);
-    assert_eq!(processes(&top).await, expected);
+    assert_eq!(processes(&top).await, [vec![None], before].concat());
     // From now on it belongs to the group.
     let expected_log = [
         "exit c: shutdown",
@@ -224,11 +216,9 @@ async fn upgrade_with_an_invalid_child_is_rejected_without_effect(bench: Bench) 
     ];
     for (children, error) in bad {
         // The first child is valid, but is not applied either.
-        let mut upgrade = SupervisorSpec::new(Strategy::OneForAll)
+        let valid = SupervisorSpec::new(Strategy::OneForAll)
             .child(bench.worker("b").restart(Restart::Temporary));
-        for child in children {
-            upgrade = upgrade.child(child);
-        }
+        let upgrade = children.into_iter().fold(valid, SupervisorSpec::child);
         let rejected = top.upgrade(upgrade).await;
         assert_eq!(rejected, Err(error.into()));
     }
@@ -280,8 +270,7 @@ async fn supervise_significant(bench: &Bench, auto_shutdown: AutoShutdown) -> Su
 
 /// Makes `name` exit normally. Returns whether its supervisor exited too.
 async fn exit_stops_supervisor(bench: &Bench, top: &SupervisorRef, name: &'static str) -> bool {
-    bench.command(name, Command::Exit(ExitReason::Normal));
-    bench.settle().await;
+    bench.exit_and_settle(name).await;
     let ended = !bench.node().is_alive(top.id());
     if ended {
         assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
@@ -356,15 +345,11 @@ async fn switching_between_any_and_all_applies_to_later_exits(bench: Bench) {
 async fn changed_significance_applies_to_later_exits(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
     let top = supervise_significant(&bench, any).await;
+    let last = bench.worker("last").restart(Restart::Temporary);
     let upgrade = one_for_one()
         .auto_shutdown(any)
         .child(bench.worker("s1").restart(Restart::Transient))
-        .child(
-            bench
-                .worker("last")
-                .restart(Restart::Temporary)
-                .significant(true),
-        );
+        .child(last.significant(true));
     assert_eq!(top.upgrade(upgrade).await, Ok(()));
     assert!(!exit_stops_supervisor(&bench, &top, "s1").await);
     assert!(exit_stops_supervisor(&bench, &top, "last").await);
@@ -377,16 +362,13 @@ async fn auto_shutdown_never_is_rejected_with_significant_children(bench: Bench)
     let before = processes(&top).await;
     let rejected = |child: &str| {
         let child = child.into();
-        Err(ReconfigureError::Invalid(
-            SpecError::SignificantUnderNever { child },
-        ))
+        let error = SpecError::SignificantUnderNever { child };
+        Err(ReconfigureError::Invalid(error))
     };
     let never = AutoShutdown::Never;
     assert_eq!(set_auto_shutdown(&top, never).await, rejected("s1"));
     // An upgrade can neither keep a significant child nor make a permanent one significant.
-    let upgrade = one_for_one()
-        .child(bench.worker("s1"))
-        .child(bench.worker("s2"));
+    let upgrade = bench.with_workers(one_for_one(), &["s1", "s2"]);
     assert_eq!(top.upgrade(upgrade).await, rejected("s3"));
     let upgrade = one_for_one()
         .auto_shutdown(any)

@@ -10,7 +10,7 @@ use steadfast::supervision::tasks::{
 use super::{forever, run_caller, task_supervisor};
 use crate::conformance::harness::{
     Bench, LONG, Mark, SECOND, STEP, STOP_LIMIT, SharedLog, assert_matches, cases,
-    cases_on_threads, one_for_one, panicked,
+    cases_on_threads, panicked,
 };
 
 cases! {
@@ -58,14 +58,11 @@ async fn task_is_linked_to_its_caller_until_ignored(bench: Bench) {
     let started = tasks.clone();
     let writer = processes.clone();
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
-        let linked = started
-            .spawn_async(&context, "linked", |_| forever())
-            .unwrap();
+        let spawn = || started.spawn_async(&context, "linked", |_| forever());
+        let linked = spawn().unwrap();
         writer.write(linked.id());
         linked.ignore();
-        let linked = started
-            .spawn_async(&context, "linked", |_| forever())
-            .unwrap();
+        let linked = spawn().unwrap();
         writer.write(linked.id());
         forever().await;
         drop(linked);
@@ -119,42 +116,36 @@ async fn linked_task_panic_signals_a_caller_that_traps_exits(bench: Bench) {
 }
 
 async fn unlinked_task_panic_is_returned_only_to_its_caller(bench: Bench) {
-    let tasks = task_supervisor(&bench);
     let mark = bench.mark();
-    bench
-        .run_process(|context| async move {
-            let bystander = tasks.spawn_async_nolink(&context, "good", |ctx| async move {
-                ctx.runtime().sleep(SECOND).await;
-                7
-            });
-            let bystander = bystander.unwrap();
-            let bad = tasks.spawn_async_nolink(&context, "bad", |_| async { panic!("boom") });
-            let bad = bad.unwrap();
-            let expected = TaskError::Exited {
-                name: "bad".into(),
-                process: bad.id(),
-                reason: panicked("boom"),
-            };
-            let result: Result<(), _> = bad.wait(LONG).await;
-            assert_eq!(result, Err(expected));
-            assert_eq!(context.try_signal(), None);
-            assert_eq!(bystander.wait(LONG).await, Ok(7));
-        })
-        .await;
+    run_caller(&bench, |context, tasks, _| async move {
+        let bystander = tasks.spawn_async_nolink(&context, "good", |ctx| async move {
+            ctx.runtime().sleep(SECOND).await;
+            7
+        });
+        let bystander = bystander.unwrap();
+        let bad = tasks.spawn_async_nolink(&context, "bad", |_| async { panic!("boom") });
+        let bad = bad.unwrap();
+        let expected = TaskError::Exited {
+            name: "bad".into(),
+            process: bad.id(),
+            reason: panicked("boom"),
+        };
+        let result: Result<(), _> = bad.wait(LONG).await;
+        assert_eq!(result, Err(expected));
+        assert_eq!(context.try_signal(), None);
+        assert_eq!(bystander.wait(LONG).await, Ok(7));
+    })
+    .await;
     assert_eq!(bench.incidents(mark), []);
     assert_eq!(bench.settlements(mark), [Settlement::Returned]);
 
     // Without a waiter, the supervisor reports the failure.
-    let tasks = task_supervisor(&bench);
     let mark = bench.mark();
-    bench
-        .run_process(|context| async move {
-            let started = tasks.start_child(&context, "bad", |_| async {
-                Err::<(), _>(ExitReason::failed("no"))
-            });
-            started.unwrap();
-        })
-        .await;
+    run_caller(&bench, |context, tasks, _| async move {
+        let bad = |_| async { Err::<(), _>(ExitReason::failed("no")) };
+        tasks.start_child(&context, "bad", bad).unwrap();
+    })
+    .await;
     bench.settle().await;
     let reported = bench.incidents(mark);
     assert_eq!(reported.len(), 1);
@@ -244,17 +235,15 @@ async fn killed_supervisor_kills_all_its_tasks(bench: Bench) {
 async fn stopped_supervisor_stops_all_its_tasks(bench: Bench) {
     let options = TaskSupervisorOptions::default();
     let (child, tasks) = TaskSupervisor::child_spec("tasks", options);
-    let top = bench.supervise(one_for_one().child(child)).await;
+    let top = bench.supervise_child(child).await;
     let started = tasks.clone();
-    bench
-        .run_process(|context| async move {
-            for _ in 0..5 {
-                started
-                    .start_child(&context, "task", |_| forever())
-                    .unwrap();
-            }
-        })
-        .await;
+    let start_tasks = |context: Context| async move {
+        for _ in 0..5 {
+            let task = started.start_child(&context, "task", |_| forever());
+            task.unwrap();
+        }
+    };
+    bench.run_process(start_tasks).await;
     assert_eq!(tasks.task_count(), 5);
     let mark = bench.mark();
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));

@@ -4,13 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use steadfast::event::{Event, ProcessEvent};
 use steadfast::failure::Settlement;
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
 use steadfast::runtime::Clock as _;
-use steadfast::supervision::tasks::{
-    OnTimeout, StreamError, StreamOptions, StreamOptionsError, TaskError,
-};
+use steadfast::supervision::tasks::{OnTimeout, StreamOptions, StreamOptionsError, TaskError};
 
 use super::{forever, run_caller, task_supervisor};
 use crate::conformance::harness::{
@@ -47,7 +44,7 @@ fn peak_concurrency(bench: &Bench, mark: Mark) -> usize {
         let mut running = 0_usize;
         let mut peak = 0;
         for entry in entries {
-            if let Event::Process(ProcessEvent::Spawned { path, .. }) = &entry.event {
+            if let Some((_, path)) = entry.spawned() {
                 running += usize::from(path.starts_with("tasks/stream#"));
             }
             if entry.exited().is_some() {
@@ -88,9 +85,8 @@ async fn stream_respects_max_concurrency(bench: Bench) {
 async fn ordered_stream_yields_in_input_order(bench: Bench) {
     run_caller(&bench, |context, tasks, bench| async move {
         let started_at = bench.now();
-        let mut stream = tasks
-            .stream(&context, [9, 1, 5, 2], options(2), work)
-            .unwrap();
+        let inputs = [9, 1, 5, 2];
+        let mut stream = tasks.stream(&context, inputs, options(2), work).unwrap();
         let mut result = Vec::new();
         while let Some(item) = stream.next().await {
             result.push(item.unwrap());
@@ -264,26 +260,20 @@ async fn default_timeout_policy_exits_the_caller(bench: Bench) {
     assert_eq!(bench.settlements(mark), [Settlement::Escalated]);
 
     // A caller that traps exits sees the failure and receives an exit request.
-    bench
-        .run_process(|context| async move {
-            context.trap_exit(true);
-            let mut stream = tasks
-                .stream(&context, [1, 50, 2], StreamOptions::new(3), work)
-                .unwrap();
-            assert_eq!(stream.next().await, Some(Ok(1)));
-            let late = stream.next().await;
-            assert_matches!(
-                late,
-                Some(Err(StreamError {
-                    error: TaskError::TimedOut { .. },
-                    input: None
-                }))
-            );
-            assert_eq!(stream.next().await, None);
-            let signal = context.try_signal();
-            assert_matches!(signal, Some(Signal::Exit { linked: false, .. }));
-        })
-        .await;
+    let consume = |context: Context| async move {
+        context.trap_exit(true);
+        let mut stream = tasks
+            .stream(&context, [1, 50, 2], StreamOptions::new(3), work)
+            .unwrap();
+        assert_eq!(stream.next().await, Some(Ok(1)));
+        let late = stream.next().await.unwrap().unwrap_err();
+        assert_matches!(late.error, TaskError::TimedOut { .. });
+        assert_eq!(late.input, None);
+        assert_eq!(stream.next().await, None);
+        let signal = context.try_signal();
+        assert_matches!(signal, Some(Signal::Exit { linked: false, .. }));
+    };
+    bench.run_process(consume).await;
 }
 
 async fn task_failure_is_yielded_or_fails_a_linked_caller(bench: Bench) {
@@ -296,25 +286,24 @@ async fn task_failure_is_yielded_or_fails_a_linked_caller(bench: Bench) {
     let reason = panicked("not two");
     let unlinked = tasks.clone();
     let expected = reason.clone();
-    bench
-        .run_process(|context| async move {
-            let options = options(1).keep_inputs();
-            let mut stream = unlinked
-                .stream_nolink(&context, [1, 2, 3], options, fails_on_two)
-                .unwrap();
-            let mut result = Vec::new();
-            while let Some(item) = stream.next().await {
-                result.push(item.map(|(_, number)| number).map_err(|failed| {
-                    let TaskError::Exited { reason, .. } = failed.error else {
-                        panic!("{failed}");
-                    };
-                    assert_eq!(reason, expected);
-                    failed.input
-                }));
-            }
-            assert_eq!(result, [Ok(1), Err(Some(2)), Ok(3)]);
-        })
-        .await;
+    let consume = |context: Context| async move {
+        let options = options(1).keep_inputs();
+        let mut stream = unlinked
+            .stream_nolink(&context, [1, 2, 3], options, fails_on_two)
+            .unwrap();
+        let mut result = Vec::new();
+        while let Some(item) = stream.next().await {
+            result.push(item.map(|(_, number)| number).map_err(|failed| {
+                let TaskError::Exited { reason, .. } = failed.error else {
+                    panic!("{failed}");
+                };
+                assert_eq!(reason, expected);
+                failed.input
+            }));
+        }
+        assert_eq!(result, [Ok(1), Err(Some(2)), Ok(3)]);
+    };
+    bench.run_process(consume).await;
     let mark = bench.mark();
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
         let mut stream = tasks
@@ -332,20 +321,13 @@ async fn invalid_options_are_rejected_and_start_nothing(bench: Bench) {
     let mark = bench.mark();
     run_caller(&bench, |context, tasks, _| async move {
         let zero = Duration::ZERO;
+        let instant = |policy| StreamOptions::new(1).timeout(zero, policy);
+        let no_room = StreamOptions::new(1).waiting_max(0);
         for (options, error) in [
             (StreamOptions::new(0), StreamOptionsError::NoConcurrency),
-            (
-                StreamOptions::new(1).timeout(zero, OnTimeout::Kill),
-                StreamOptionsError::NoTime,
-            ),
-            (
-                StreamOptions::new(1).timeout(zero, OnTimeout::Exit),
-                StreamOptionsError::NoTime,
-            ),
-            (
-                StreamOptions::new(1).waiting_max(0),
-                StreamOptionsError::NoRoom,
-            ),
+            (instant(OnTimeout::Kill), StreamOptionsError::NoTime),
+            (instant(OnTimeout::Exit), StreamOptionsError::NoTime),
+            (no_room, StreamOptionsError::NoRoom),
         ] {
             let rejected = tasks.stream(&context, [1], options, work);
             assert_eq!(rejected.err(), Some(error));

@@ -43,6 +43,20 @@ fn spawn_sleeper(
     task.unwrap()
 }
 
+/// Spawns a task that returns 7 immediately.
+fn spawn_quick(tasks: &TaskSupervisorRef, caller: &Context) -> Task<AnyRuntime, u32> {
+    tasks.spawn_async(caller, "quick", |_| async { 7 }).unwrap()
+}
+
+/// Returns the error that `task` has if it exits with `reason`.
+fn exited(task: &Task<AnyRuntime, ()>, reason: ExitReason) -> TaskError {
+    TaskError::Exited {
+        name: task.name().clone(),
+        process: task.id(),
+        reason,
+    }
+}
+
 async fn timed_out_wait_stops_the_task_silently(bench: Bench) {
     run_caller(&bench, |context, tasks, bench| async move {
         let task = spawn_sleeper(&tasks, &context, 60);
@@ -91,8 +105,7 @@ async fn late_result_is_discarded(bench: Bench) {
 
 async fn zero_timeout_returns_an_available_result(bench: Bench) {
     run_caller(&bench, |context, tasks, bench| async move {
-        let task = tasks.spawn_async(&context, "quick", |_| async { 7 });
-        let task = task.unwrap();
+        let task = spawn_quick(&tasks, &context);
         bench.settle().await;
         assert_eq!(task.wait(Duration::ZERO).await, Ok(7));
     })
@@ -121,9 +134,7 @@ async fn empty_poll_keeps_the_result_for_later(bench: Bench) {
 
 async fn poll_of_an_exited_task_returns_its_result_or_failure(bench: Bench) {
     run_caller(&bench, |context, tasks, bench| async move {
-        let mut task = tasks
-            .spawn_async(&context, "quick", |_| async { 7 })
-            .unwrap();
+        let mut task = spawn_quick(&tasks, &context);
         let monitor = context.monitor(task.id());
         bench.exit_of(task.id()).await;
         bench.settle().await;
@@ -149,8 +160,7 @@ async fn shutdown_returns_an_available_result(bench: Bench) {
             ShutdownPolicy::Timeout(SECOND),
             ShutdownPolicy::Infinite,
         ] {
-            let task = tasks.spawn_async(&context, "quick", |_| async { 7 });
-            let task = task.unwrap();
+            let task = spawn_quick(&tasks, &context);
             bench.settle().await;
             assert_eq!(task.shutdown(policy).await, Ok(Some(7)));
         }
@@ -195,17 +205,9 @@ async fn shutdown_of_a_failed_task_returns_its_failure(bench: Bench) {
     run_caller(&bench, |context, tasks, bench| async move {
         let task = tasks.spawn_async_nolink(&context, "bad", |_| async { panic!("boom") });
         let task: Task<AnyRuntime, ()> = task.unwrap();
-        let name = task.name().clone();
-        let process = task.id();
+        let failed = exited(&task, panicked("boom"));
         bench.settle().await;
-        let result = task.shutdown(ShutdownPolicy::Infinite).await;
-        let reason = panicked("boom");
-        let failed = TaskError::Exited {
-            name,
-            process,
-            reason,
-        };
-        assert_eq!(result, Err(failed));
+        assert_eq!(task.shutdown(ShutdownPolicy::Infinite).await, Err(failed));
         // The same holds for a task that fails during the stop.
         let task = tasks.spawn_async(&context, "rude", |ctx| async move {
             ctx.trap_exit(true);
@@ -213,17 +215,9 @@ async fn shutdown_of_a_failed_task_returns_its_failure(bench: Bench) {
             assert!(reason.is_abnormal(), "not now");
         });
         let task = task.unwrap();
-        let name = task.name().clone();
-        let process = task.id();
+        let failed = exited(&task, panicked("not now"));
         bench.settle().await;
-        let result = task.shutdown(ShutdownPolicy::Infinite).await;
-        let reason = panicked("not now");
-        let failed = TaskError::Exited {
-            name,
-            process,
-            reason,
-        };
-        assert_eq!(result, Err(failed));
+        assert_eq!(task.shutdown(ShutdownPolicy::Infinite).await, Err(failed));
         assert_eq!(context.try_signal(), None);
     })
     .await;
@@ -237,19 +231,12 @@ async fn shutdown_timeout_kills_the_task(bench: Bench) {
             forever().await;
         });
         let task = task.unwrap();
-        let name = task.name().clone();
-        let process = task.id();
+        // As in Elixir, a task that had to be killed exits with `Killed`.
+        let failed = exited(&task, ExitReason::Killed);
         bench.settle().await;
         let started_at = bench.now();
         let result = task.shutdown(ShutdownPolicy::Timeout(3 * SECOND)).await;
         bench.assert_elapsed(started_at, 3 * SECOND);
-        // As in Elixir, a task that had to be killed exits with `Killed`.
-        let reason = ExitReason::Killed;
-        let failed = TaskError::Exited {
-            name,
-            process,
-            reason,
-        };
         assert_eq!(result, Err(failed));
         assert_eq!(context.try_signal(), None);
     })
@@ -321,11 +308,8 @@ async fn wait_many_returns_once_the_count_is_reached(bench: Bench) {
         let waited = wait_many(left.collect(), WaitMany::new(LONG)).await;
         assert_eq!(outcomes(&waited), ["9", "7"]);
         bench.assert_elapsed(started_at, 9 * SECOND);
-        assert!(
-            wait_many::<AnyRuntime, u32>(Vec::new(), options)
-                .await
-                .is_empty()
-        );
+        let waited = wait_many::<AnyRuntime, u32>(Vec::new(), options).await;
+        assert!(waited.is_empty());
     })
     .await;
 }
