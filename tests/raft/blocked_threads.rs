@@ -1,7 +1,6 @@
 //! Nodes whose own tasks block every thread of their executor.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
@@ -14,8 +13,8 @@ use tempfile::TempDir;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::fixture::NODES;
+use crate::on_tokio::{ANY, with_peers};
 
-const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 const THREADS: usize = 2;
 
 /// Long enough for a loaded machine.
@@ -66,35 +65,27 @@ fn start(files: &TempDir) -> Vec<Host> {
         let network = executor.block_on(TcpNetwork::bind(ANY));
         (executor, network.expect("failed to bind a port"))
     });
-    let addresses: Vec<(NodeId, SocketAddr)> = NODES
-        .into_iter()
-        .zip(bound.iter().map(|(_, network)| network.local_address()))
-        .collect();
-    let hosts = NODES
-        .into_iter()
-        .zip(bound)
-        .map(|(id, (executor, network))| {
-            let network = addresses.iter().fold(network, |network, (peer, address)| {
-                network.peer(*peer, *address)
-            });
-            let builder = TokioRuntime::builder(id)
-                .storage(files.path().join(id.to_string()))
-                .tcp_network(network);
-            let built = {
-                let _entered = executor.enter();
-                builder.build()
-            };
-            let node = Node::new(built.expect("failed to build the runtime"));
-            let mut options = RaftOptions::new(NODES);
-            options.election = ELECTION;
-            let raft =
-                RaftStore::start(&node, "store", options).expect("failed to start the store");
-            Host {
-                node,
-                raft,
-                executor,
-            }
-        });
+    let addresses = bound.each_ref().map(|(_, network)| network.local_address());
+    let hosts = NODES.into_iter().zip(bound);
+    let hosts = hosts.map(|(id, (executor, network))| {
+        let network = with_peers(network, &addresses);
+        let builder = TokioRuntime::builder(id)
+            .storage(files.path().join(id.to_string()))
+            .tcp_network(network);
+        let built = {
+            let _entered = executor.enter();
+            builder.build()
+        };
+        let node = Node::new(built.expect("failed to build the runtime"));
+        let mut options = RaftOptions::new(NODES);
+        options.election = ELECTION;
+        let raft = RaftStore::start(&node, "store", options).expect("failed to start the store");
+        Host {
+            node,
+            raft,
+            executor,
+        }
+    });
     hosts.collect()
 }
 

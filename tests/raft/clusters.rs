@@ -58,6 +58,11 @@ impl Started {
         })
     }
 
+    /// Starts the first of `voters`, on a network without the others.
+    fn alone(directory: &Path, voters: &[NodeId]) -> Result<Self, Failure> {
+        Self::new((NodeId(1), directory), voters, &LocalNetwork::default())
+    }
+
     fn cluster(&self) -> Option<ClusterId> {
         self.raft.status()?.cluster
     }
@@ -126,8 +131,7 @@ async fn lock_can_be_acquired_right_after_the_store_starts() -> Result<(), Failu
 #[tokio::test]
 async fn stopped_store_fails_immediately() -> Result<(), Failure> {
     let root = TempDir::new()?;
-    let network = LocalNetwork::default();
-    let started = Started::new((NodeId(1), root.path()), &[NodeId(1)], &network)?;
+    let started = Started::alone(root.path(), &[NodeId(1)])?;
     let store = started.raft.store().within(Duration::from_secs(3_600));
     store.put("a", "1").await?;
     started.stop().await;
@@ -213,8 +217,7 @@ async fn data_of_the_first_release_is_complete_and_gets_a_stable_id() -> Result<
     let mut identities = Vec::new();
     let mut tokens = vec![30_011];
     for start in 1..=2 {
-        let network = LocalNetwork::default();
-        let started = Started::new((NodeId(1), directory.path()), &[NodeId(1)], &network)?;
+        let started = Started::alone(directory.path(), &[NodeId(1)])?;
         let store = started.raft.store();
         let reading = store.read(Read::new(KeyRange::prefix("k/"))).await?;
         assert_eq!(reading.entries.len(), 489, "start {start}");
@@ -271,17 +274,14 @@ async fn read_release(commit: &str, counts: &[(&str, usize)]) -> Result<(), Fail
     runtime.close().await;
     // The first start converts the files.
     for directory in [&member, &member, &restored] {
-        let network = LocalNetwork::default();
-        let started = Started::new((NodeId(1), directory.path()), &NODES, &network)?;
+        let started = Started::alone(directory.path(), &NODES)?;
         let store = started.raft.store().within(LIMIT);
         for &(prefix, count) in counts {
             let read = Read::new(KeyRange::prefix(prefix)).consistency(Consistency::Local);
             assert_eq!(store.read(read).await?.count, count, "{prefix}");
         }
-        assert_eq!(
-            started.raft.status().and_then(|status| status.problem),
-            None
-        );
+        let problem = started.raft.status().and_then(|status| status.problem);
+        assert_eq!(problem, None);
         started.stop().await;
     }
     Ok(())

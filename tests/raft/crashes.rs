@@ -11,7 +11,7 @@ use steadfast::store::{
 use steadfast_sim::fault::{Episode, Start, Target, Trigger};
 use steadfast_sim::{TestError, World};
 
-use crate::fixture::{CRASH, Cluster, NODES, SimReplicas, simulation};
+use crate::fixture::{CRASH, Cluster, NODES, SimReplicas, ensure, simulation};
 
 /// Client timeout, since the node may have crashed.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -33,10 +33,8 @@ async fn increment(store: &Store) -> Result<bool, TransactError> {
         return Ok(false);
     };
     let (value, revision) = found.map_or((0, Revision::NONE), |entry| {
-        (
-            entry.value.to_string().parse().unwrap_or(0_u64),
-            entry.mod_revision,
-        )
+        let value = entry.value.to_string().parse().unwrap_or(0_u64);
+        (value, entry.mod_revision)
     });
     let transaction = Transaction::when([Compare::mod_revision("counter", revision)])
         .then([Operation::put("counter", (value + 1).to_string())]);
@@ -79,9 +77,8 @@ async fn check_results(world: &World, logs: &[ClientLog]) -> Result<(), TestErro
         let reading = store.read(Read::new(KeyRange::all())).await?;
         seen.push((reading.revision, reading.entries));
     }
-    if seen.iter().any(|other| *other != seen[0]) {
-        return Err("the nodes hold different states".into());
-    }
+    let is_same = seen.iter().all(|other| *other == seen[0]);
+    ensure!(is_same, "the nodes hold different states");
     let (_, entries) = &seen[0];
     for log in logs {
         for (key, revision) in &log.put {
@@ -97,9 +94,8 @@ async fn check_results(world: &World, logs: &[ClientLog]) -> Result<(), TestErro
     if counter < done || counter > done + unknown {
         return Err(format!("{done} increments, {unknown} unknown, and {counter}").into());
     }
-    if logs.iter().any(|log| log.put.len() < 20) {
-        return Err("a client had fewer than 20 acknowledged writes".into());
-    }
+    let is_busy = logs.iter().all(|log| log.put.len() >= 20);
+    ensure!(is_busy, "a client had fewer than 20 acknowledged writes");
     Ok(())
 }
 
@@ -130,11 +126,7 @@ fn acknowledged_writes_survive_a_leader_crash_at_any_step() {
             .faults(move |_| vec![crash.clone()])
             .run(|world| async move {
                 run_clients(&world).await?;
-                let starts = NODES.map(|node| {
-                    world
-                        .incarnation(node)
-                        .map_or(0, |incarnation| incarnation.0)
-                });
+                let starts = NODES.map(|node| world.incarnation(node).map_or(0, |start| start.0));
                 assert_eq!(starts.iter().sum::<u32>(), 4, "one restart: {starts:?}");
                 Ok(())
             });

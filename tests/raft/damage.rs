@@ -124,9 +124,8 @@ fn node_that_may_have_lost_the_last_write_elects_no_leader_that_lacks_it() {
         second.restart_store().await?;
         third.restart_store().await?;
         until_problem(&world, NODES[1], "incomplete write").await?;
-        if let Ok(revision) = put(&world, NODES[2], "other").await {
-            return Err(format!("{revision} was committed without the first node").into());
-        }
+        let other = put(&world, NODES[2], "other").await;
+        ensure!(other.is_err(), "{other:?} without the first node");
         first.restart_store().await?;
         expect_write_everywhere(&world).await
     });
@@ -143,10 +142,8 @@ fn follower_on_an_older_copy_of_its_files_is_repaired() {
         second.stop_store().await?;
         overwrite(&second, &older).await?;
         second.restart_store().await?;
-        until_status(&world, NODES[1], "a snapshot", |status| {
-            status.snapshot_index.is_some()
-        })
-        .await?;
+        let has_snapshot = |status: &RaftStatus| status.snapshot_index.is_some();
+        until_status(&world, NODES[1], "a snapshot", has_snapshot).await?;
         expect_write_everywhere(&world).await
     });
 }

@@ -65,9 +65,8 @@ async fn wipe_one_while_another_lags(world: World) -> Result<(), TestError> {
         ensure!(next > last, "{next} at {node} after {last}");
         let store = store_of(&world, node)?;
         for number in 0..20 {
-            if store.get(format!("k{number}")).await?.is_none() {
-                return Err(format!("k{number} is lost at {node}").into());
-            }
+            let found = store.get(format!("k{number}")).await?;
+            ensure!(found.is_some(), "k{number} is lost at {node}");
         }
     }
     assert_eq!(cluster(&world).await?, first);
@@ -136,12 +135,8 @@ fn losing_all_disks_bootstraps_a_new_cluster() {
 fn majority_bootstraps_and_a_late_voter_joins() {
     simulation("raft_founded_without_one", 0..6)
         .faults(|seed| {
-            vec![crash(
-                false,
-                NODES[(seed % 3) as usize],
-                Duration::ZERO,
-                SECOND * 6,
-            )]
+            let late = NODES[(seed % 3) as usize];
+            vec![crash(false, late, Duration::ZERO, SECOND * 6)]
         })
         .run(|world| async move {
             let late = NODES[(world.plan().seed % 3) as usize];

@@ -64,11 +64,18 @@ impl<R: Runtime> Replica<R> {
 
     /// Starts a supervised replica.
     pub(crate) async fn start(node: Node<R>, options: RaftOptions) -> Result<Self, TestError> {
+        let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(100, SECOND);
+        Self::start_under(spec, node, options).await
+    }
+
+    /// Starts a replica under a supervisor with the settings of `spec`.
+    pub(crate) async fn start_under(
+        spec: SupervisorSpec<R>,
+        node: Node<R>,
+        options: RaftOptions,
+    ) -> Result<Self, TestError> {
         let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
-        let spec = SupervisorSpec::new(Strategy::OneForOne)
-            .intensity(100, Duration::from_secs(1))
-            .child(child);
-        let supervisor = Supervisor::start(&node, "stores", spec).await?;
+        let supervisor = Supervisor::start(&node, "stores", spec.child(child)).await?;
         Ok(Self {
             node,
             supervisor,
@@ -100,11 +107,8 @@ impl<R: Runtime> Replicas<R> {
     /// Returns the status of each running node.
     pub(crate) fn statuses(&self) -> Vec<(NodeId, RaftStatus)> {
         let replicas: Vec<_> = lock(&self.0).values().cloned().collect();
-        let known = replicas.iter().filter_map(|replica| {
-            let node = replica.node.runtime().node();
-            Some((node, replica.raft.status()?))
-        });
-        known.collect()
+        let known = |replica: &Replica<R>| Some((replica.node(), replica.raft.status()?));
+        replicas.iter().filter_map(known).collect()
     }
 
     /// The latest leader that any node knows of.
@@ -198,10 +202,8 @@ pub(crate) fn store_of(world: &World, node: NodeId) -> Result<Store, TestError> 
 
 /// Returns the first voter that is not in `than`.
 pub(crate) fn another(than: &[NodeId]) -> NodeId {
-    NODES
-        .into_iter()
-        .find(|node| !than.contains(node))
-        .expect("no other node")
+    let other = NODES.into_iter().find(|node| !than.contains(node));
+    other.expect("no other node")
 }
 
 /// Returns the status of a node's replica.
@@ -280,11 +282,8 @@ impl<R: Runtime> Harness for Cluster<R> {
 
     async fn depose(&self) {
         loop {
-            if let Some(replica) = self
-                .replicas
-                .leader()
-                .and_then(|leader| self.replicas.get(leader))
-            {
+            let leader = self.replicas.leader();
+            if let Some(replica) = leader.and_then(|leader| self.replicas.get(leader)) {
                 let child = replica.supervisor.which_child("store").await;
                 if let Some(process) = child.ok().and_then(|child| child.process) {
                     replica.node.kill(process);

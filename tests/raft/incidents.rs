@@ -54,10 +54,8 @@ impl Checker for Incidents {
 
     fn finish(&mut self, findings: &mut Findings) {
         for text in &self.missing {
-            findings.violated(
-                "problem_is_reported",
-                format!("no incident contains `{text}`"),
-            );
+            let message = format!("no incident contains `{text}`");
+            findings.violated("problem_is_reported", message);
         }
     }
 }

@@ -19,6 +19,7 @@ use crate::fixture::{
     CUT, WATCHDOG, WIPE, boot_with, ensure, leader, lock, make_leader, on_note, put, replica_of,
     simulation, status, store_of, until_status,
 };
+use crate::matching::assert_matches;
 
 const LIMIT: Duration = Duration::from_secs(5);
 
@@ -127,10 +128,7 @@ async fn add_and_remove_nodes(world: World) -> Result<(), TestError> {
     put(&world, removed, "b").await?;
     // It checks only after it has had no contact with a leader for a while.
     let ended = timeout(leaving.node.runtime(), LIMIT * 4, changes.next()).await;
-    ensure!(
-        matches!(ended, Ok(Err(_))),
-        "{removed} was removed, and its watch: {ended:?}"
-    );
+    assert_matches!(ended, Ok(Err(_)));
     // It does not rejoin automatically.
     world.sleep(Duration::from_secs(4)).await;
     until(&world, other.node().0, "four voters still", votes(&rest)).await?;
@@ -147,15 +145,11 @@ async fn add_and_remove_nodes(world: World) -> Result<(), TestError> {
 
 #[test]
 fn nodes_join_automatically_and_can_be_replaced_or_removed() {
+    let lost = |node, note| replaced(Target::Node(node), note);
     simulation("raft_joining", 0..5)
         .nodes(5)
         .boot(boot)
-        .faults(|_| {
-            vec![
-                replaced(Target::Node(NodeId(2)), "replace"),
-                replaced(Target::Node(FIRST), "again"),
-            ]
-        })
+        .faults(move |_| vec![lost(NodeId(2), "replace"), lost(FIRST, "again")])
         .run(add_and_remove_nodes);
 }
 
@@ -165,18 +159,15 @@ const LATE: Duration = Duration::from_secs(4);
 /// Removes the leader while the fifth node joins. The transfer of leadership fails, which
 /// leaves time for a promotion in the middle of the removal.
 async fn remove_during_a_join(world: World) -> Result<(), TestError> {
-    until(&world, 1, "three voters", |status| {
-        status.voters.len() == 3 && status.changing_to.is_none()
-    })
-    .await?;
+    let has_three = |status: &RaftStatus| status.voters.len() == 3 && status.changing_to.is_none();
+    until(&world, 1, "three voters", has_three).await?;
     make_leader(&world, FIRST).await?;
     world.sleep_until(LATE).await;
     let has_joined = || status(&world, FIRST).is_ok_and(|status| status.learners.len() == 2);
     ensure!(world.until(LIMIT, has_joined).await, "n5 did not join");
     // Some seeds start the removal shortly before its request for promotion.
-    world
-        .sleep(Duration::from_millis(world.plan().seed * 200))
-        .await;
+    let pause = Duration::from_millis(world.plan().seed * 200);
+    world.sleep(pause).await;
     let last = status(&world, FIRST)?.voters.pop_last();
     world.note(format!("cut {}", last.ok_or("no voter")?));
     let first = replica_of(&world, FIRST)?;
@@ -217,10 +208,8 @@ async fn restore_after_total_loss(world: World) -> Result<(), TestError> {
     *lock(&shared.files) = Some("restored".into());
     world.note("lose all");
     let bootstrapped = || lock(&shared.clusters).len() == 2;
-    ensure!(
-        world.until(LIMIT, bootstrapped).await,
-        "nothing was restored"
-    );
+    let is_restored = world.until(LIMIT, bootstrapped).await;
+    ensure!(is_restored, "nothing was restored");
 
     let clusters = lock(&shared.clusters).clone();
     assert_eq!(backup.cluster(), Some(clusters[0]));
@@ -235,8 +224,7 @@ async fn restore_after_total_loss(world: World) -> Result<(), TestError> {
     let lost = store.get("lost").await?;
     ensure!(kept.is_some() && lost.is_none(), "{kept:?}, {lost:?}");
     let resumed = store.watch_from(KeyRange::all(), last).await;
-    let is_compacted = matches!(resumed, Err(WatchError::Compacted { .. }));
-    ensure!(is_compacted, "a watch from before the restore: {resumed:?}");
+    assert_matches!(resumed, Err(WatchError::Compacted { .. }));
     let next = put(&world, NodeId(2), "next").await?;
     ensure!(next > last, "{next} was reissued after {last}");
     Ok(())
@@ -253,13 +241,10 @@ fn restored_cluster_continues_above_the_old_revisions() {
 
 #[test]
 fn node_of_the_old_cluster_does_not_block_a_join_after_a_restore() {
+    let lost = |node| replaced(Target::Node(NodeId(node)), "lose two");
     simulation("raft_stale_peer", 0..3)
         .boot(|node| boot_among(node, 3))
-        .faults(|_| {
-            [1, 2]
-                .map(|node| replaced(Target::Node(NodeId(node)), "lose two"))
-                .into()
-        })
+        .faults(move |_| vec![lost(1), lost(2)])
         .run(|world| async move {
             until(&world, 1, "three voters", votes(&nodes(1..=3))).await?;
             let first = leader(&world).await?.raft;
@@ -280,10 +265,7 @@ fn node_of_the_old_cluster_does_not_block_a_join_after_a_restore() {
 async fn remove_the_last(world: World) -> Result<(), TestError> {
     let first = leader(&world).await?;
     let rejected = first.raft.remove_node(FIRST, LIMIT).await;
-    ensure!(
-        matches!(rejected, Err(ChangeMembersError::Refused { .. })),
-        "the only voter was removed: {rejected:?}"
-    );
+    assert_matches!(rejected, Err(ChangeMembersError::Refused { .. }));
     put(&world, FIRST, "a").await?;
     Ok(())
 }

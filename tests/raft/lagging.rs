@@ -57,18 +57,15 @@ fn follower_with_slow_syncs_catches_up_while_writes_continue() {
     // Installing a snapshot takes longer than an election timeout, and an append less than two.
     let slow = delay(Duration::from_millis(35), Duration::from_millis(45));
     let incidents = Incidents::default().without(FALLING_BEHIND);
-    slow_follower("raft_slow_syncs", slow, Target::disk(NODES[2]), incidents).run(
-        |world| async move {
-            write_until(&world, SECOND * 7).await?;
-            let leader = status(&world, NODES[0])?.last_index.unwrap_or(0);
-            let follower = status(&world, NODES[2])?.last_index.unwrap_or(0);
-            ensure!(
-                follower + BATCH_MAX >= leader,
-                "{follower} of {leader} entries"
-            );
-            Ok(())
-        },
-    );
+    let test = slow_follower("raft_slow_syncs", slow, Target::disk(NODES[2]), incidents);
+    test.run(|world| async move {
+        write_until(&world, SECOND * 7).await?;
+        let leader = status(&world, NODES[0])?.last_index.unwrap_or(0);
+        let follower = status(&world, NODES[2])?.last_index.unwrap_or(0);
+        let is_close = follower + BATCH_MAX >= leader;
+        ensure!(is_close, "{follower} of {leader} entries");
+        Ok(())
+    });
 }
 
 #[test]
@@ -76,11 +73,7 @@ fn follower_whose_disk_is_slower_than_the_writes_is_reported() {
     let bytes_per_second = 50_000;
     let slow = ExtendedFault::DiskThroughput { bytes_per_second };
     let incidents = Incidents::default().with(FALLING_BEHIND);
-    slow_follower(
-        "raft_falling_behind",
-        slow.into(),
-        Target::Node(NODES[2]),
-        incidents,
-    )
-    .run(|world| async move { write_until(&world, SECOND * 25).await });
+    let third = Target::Node(NODES[2]);
+    slow_follower("raft_falling_behind", slow.into(), third, incidents)
+        .run(|world| async move { write_until(&world, SECOND * 25).await });
 }

@@ -116,12 +116,9 @@ fn append_does_not_time_out_if_a_fault_point_makes_it_large() {
     let test = test.end_early().plan(|plan| {
         plan.topology.delay_min = DELAY;
         plan.topology.delay_max = DELAY;
-        let (points, time) = (
-            ExtendedFault::FaultPoints.into(),
-            Duration::ZERO..plan.limits.safety,
-        );
-        plan.episodes
-            .push(Episode::during(points, Target::All, time));
+        let time = Duration::ZERO..plan.limits.safety;
+        let points = Episode::during(ExtendedFault::FaultPoints.into(), Target::All, time);
+        plan.episodes.push(points);
     });
     test.run(async |world| {
         let store = leader(&world).await?.raft.store();

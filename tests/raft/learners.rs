@@ -115,25 +115,16 @@ async fn stay_learners(world: World) -> Result<(), TestError> {
     Ok(())
 }
 
-fn learners_stay_out_of_the_quorum(name: &'static str, setup: Setup) {
-    systems(name, setup)
-        .faults(|_seed| outages())
-        .run(stay_learners);
-}
-
 #[test]
-fn learners_of_a_joined_cluster_are_not_promoted() {
-    learners_stay_out_of_the_quorum("learners_joining", Setup::Joining);
-}
-
-#[test]
-fn learners_join_a_founded_cluster() {
-    learners_stay_out_of_the_quorum("learners_founding", Setup::Founding);
-}
-
-#[test]
-fn learners_that_the_founders_list_give_up_their_votes() {
-    learners_stay_out_of_the_quorum("learners_listed", Setup::FoundingWithGateways);
+fn learners_stay_out_of_the_quorum_of_a_joined_or_founded_cluster() {
+    for (name, setup) in [
+        ("learners_joining", Setup::Joining),
+        ("learners_founding", Setup::Founding),
+        ("learners_listed", Setup::FoundingWithGateways),
+    ] {
+        let test = systems(name, setup).faults(|_seed| outages());
+        test.run(stay_learners);
+    }
 }
 
 /// Waits until all nodes vote, and restarts the gateways as learners.

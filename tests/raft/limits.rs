@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use steadfast::process::Node;
 use steadfast::runtime::Identity as _;
-use steadfast::store::{LeaseError, TransactError};
+use steadfast::store::{LeaseError, RaftStatus, TransactError};
 use steadfast_sim::fault::Target;
 use steadfast_sim::{SimRuntime, test};
 
 use crate::fixture::{
-    NODES, WATCHDOG, boot_with, cut, leader, make_leader, options, replicas, simulation, store_of,
-    until_problem, until_status,
+    NODES, WATCHDOG, boot_with, cut, ensure, leader, make_leader, options, replicas, simulation,
+    store_of, until_problem, until_status,
 };
+use crate::matching::assert_matches;
 
 const LIMIT: Duration = Duration::from_secs(5);
 
@@ -29,16 +30,13 @@ fn quota_of_the_leader_applies_to_all_nodes() {
         .run(|world| async move {
             for (next, quota) in [(NODES[0], 100), (NODES[2], 300)] {
                 make_leader(&world, next).await?;
+                let has_quota = |status: &RaftStatus| status.bytes_max == quota;
                 for node in NODES {
-                    until_status(&world, node, "the quota", |status| {
-                        status.bytes_max == quota
-                    })
-                    .await?;
+                    until_status(&world, node, "the quota", has_quota).await?;
                 }
                 let put = store_of(&world, NODES[1])?.put("a", vec![0; 200]).await;
-                if matches!(put, Err(TransactError::Full { .. })) != (quota < 200) {
-                    return Err(format!("with a quota of {quota}: {put:?}").into());
-                }
+                let is_full = matches!(put, Err(TransactError::Full { .. }));
+                assert_eq!(is_full, quota < 200, "with a quota of {quota}: {put:?}");
             }
             Ok(())
         });
@@ -47,20 +45,16 @@ fn quota_of_the_leader_applies_to_all_nodes() {
 #[test]
 fn removed_node_reports_its_removal_after_a_restart_and_can_read_large_values() {
     simulation("raft_removed", 0..2).run(|world| async move {
-        leader(&world)
-            .await?
-            .raft
-            .remove_node(NODES[2], LIMIT)
-            .await?;
+        let raft = leader(&world).await?.raft;
+        raft.remove_node(NODES[2], LIMIT).await?;
         let [first, _, removed] = replicas(&world)?;
         removed.stop_store().await?;
         removed.restart_store().await?;
         let value: Vec<u8> = (0..=250).cycle().take(200_000).collect();
         first.raft.store().put("a", value.clone()).await?;
         let found = removed.raft.store().get("a").await?;
-        if found.map(|entry| entry.value) != Some(value.into()) {
-            return Err("the removed node reads another value".into());
-        }
+        let is_same = found.map(|entry| entry.value) == Some(value.into());
+        ensure!(is_same, "the removed node reads another value");
         until_problem(&world, NODES[2], "n3 was removed").await
     });
 }
@@ -77,9 +71,7 @@ fn lease_query_without_a_response_is_unavailable_and_not_unknown() {
             let store = store_of(&world, NODES[2])?.within(LIMIT / 5);
             let lease = store.grant(LIMIT * 9).await?.lease;
             world.sleep_until(LIMIT * 3 / 5).await;
-            match store.lease(lease).await {
-                Err(LeaseError::Unavailable(_)) => Ok(()),
-                other => Err(format!("the query returns {other:?}").into()),
-            }
+            assert_matches!(store.lease(lease).await, Err(LeaseError::Unavailable(_)));
+            Ok(())
         });
 }

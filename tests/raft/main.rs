@@ -16,6 +16,8 @@ mod latency;
 mod learners;
 mod limits;
 mod manual_workers;
+#[path = "../suite/conformance/harness/matching.rs"]
+mod matching;
 mod members;
 mod new_cluster;
 mod on_tokio;

@@ -11,9 +11,10 @@ use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
 use crate::fixture::{
-    CRASH, NODES, Replica, SimReplicas, boot_with, cut, ensure, leader, on_note, options, put,
-    simulation, status, store_of,
+    CRASH, NODES, Replica, SECOND, SimReplicas, boot_with, cut, ensure, leader, on_note, options,
+    put, simulation, status, store_of,
 };
+use crate::matching::assert_matches;
 
 const LIMIT: Duration = Duration::from_secs(3);
 
@@ -34,16 +35,20 @@ pub(crate) fn with_spares(name: &'static str, seeds: u64, spares: u32) -> Test {
     simulation(name, 0..seeds).nodes(3 + spares).boot(boot)
 }
 
+/// Returns the leader, once it has committed a write.
+async fn leader_with_a_write(world: &World) -> Result<Replica<SimRuntime>, TestError> {
+    let first = leader(world).await?;
+    put(world, first.node(), "a").await?;
+    Ok(first)
+}
+
 async fn add_and_remove_nodes(world: World) -> Result<(), TestError> {
     let replicas = world.shared_state::<SimReplicas>();
-    let first = leader(&world).await?;
-    put(&world, first.node(), "a").await?;
+    let first = leader_with_a_write(&world).await?;
     // A node that is not yet a learner cannot become a voter.
     let all = NODES.into_iter().chain([NEW]);
     let early = first.raft.change_voters(all.clone(), LIMIT).await;
-    if !matches!(early, Err(ChangeMembersError::Refused { .. })) {
-        return Err(format!("promotion of a non-member: {early:?}").into());
-    }
+    assert_matches!(early, Err(ChangeMembersError::Refused { .. }));
     first.raft.add_learner(NEW, LIMIT).await?;
     let learners = status(&world, first.node())?.learners;
     ensure!(learners.contains(&NEW), "the learners are {learners:?}");
@@ -53,21 +58,16 @@ async fn add_and_remove_nodes(world: World) -> Result<(), TestError> {
     first.raft.add_learner(NEW, LIMIT).await?;
     first.raft.change_voters(all, LIMIT).await?;
     let removal = first.raft.remove_learner(NEW, LIMIT).await;
-    if !matches!(removal, Err(ChangeMembersError::Refused { .. })) {
-        return Err(format!("a voter was removed as a learner: {removal:?}").into());
-    }
+    assert_matches!(removal, Err(ChangeMembersError::Refused { .. }));
     put(&world, NEW, "b").await?;
 
     // Remove the leader. The others elect a new one, and the old one does not disrupt them.
     let rest = NODES.into_iter().chain([NEW]);
     let rest: Vec<NodeId> = rest.filter(|node| *node != first.node()).collect();
     first.raft.change_voters(rest.clone(), LIMIT).await?;
-    let led = || leads(&world, &rest);
-    ensure!(
-        world.until(LIMIT, led).await,
-        "no leader among {rest:?}: {:?}",
-        replicas.statuses()
-    );
+    let is_led = world.until(LIMIT, || leads(&world, &rest)).await;
+    let statuses = replicas.statuses();
+    ensure!(is_led, "no leader among {rest:?}: {statuses:?}");
     put(&world, rest[0], "c").await?;
     let term = status(&world, rest[0])?.term;
     world.sleep(Duration::from_secs(3)).await;
@@ -83,22 +83,16 @@ fn learner_is_promoted_and_removed_leader_does_not_disrupt() {
 }
 
 async fn change_without_quorum(world: World) -> Result<(), TestError> {
-    let first = leader(&world).await?;
-    put(&world, first.node(), "a").await?;
+    let first = leader_with_a_write(&world).await?;
     first.raft.add_learner(NEW, LIMIT).await?;
     world.sleep_until(Duration::from_secs(4)).await;
     // All nodes are isolated: the change is appended but not committed.
     let all = NODES.into_iter().chain([NEW]);
     let short = Duration::from_millis(300);
     let alone = first.raft.change_voters(all.clone(), short).await;
-    ensure!(
-        matches!(alone, Err(ChangeMembersError::Unknown(_))),
-        "without a majority: {alone:?}"
-    );
+    assert_matches!(alone, Err(ChangeMembersError::Unknown(_)));
     let next = first.raft.change_voters(NODES, short).await;
-    if !matches!(next, Err(ChangeMembersError::Refused { .. })) {
-        return Err(format!("while a change is uncommitted: {next:?}").into());
-    }
+    assert_matches!(next, Err(ChangeMembersError::Refused { .. }));
     let message = next.expect_err("accepted").to_string();
     let why = "to n1, n2, n3, n4 is in progress";
     ensure!(message.contains(why), "{message}");
@@ -113,10 +107,7 @@ async fn change_without_quorum(world: World) -> Result<(), TestError> {
 #[test]
 fn uncommitted_change_blocks_the_next() {
     with_spares("raft_members_alone", 3, 1)
-        .faults(|_| {
-            let time = Duration::from_millis(3_900)..Duration::from_millis(6_900);
-            vec![cut(Target::All, time)]
-        })
+        .faults(|_| vec![cut(Target::All, SECOND * 39 / 10..SECOND * 69 / 10)])
         .run(change_without_quorum);
 }
 
@@ -149,8 +140,7 @@ enum Ending {
 }
 
 async fn abandon_change(world: World, ending: Ending) -> Result<(), TestError> {
-    let first = leader(&world).await?;
-    put(&world, first.node(), "a").await?;
+    let first = leader_with_a_write(&world).await?;
     first.raft.add_learner(NEW, LIMIT).await?;
     put(&world, NEW, "a").await?;
     let all: Vec<NodeId> = NODES.into_iter().chain([NEW]).collect();
@@ -163,10 +153,7 @@ async fn abandon_change(world: World, ending: Ending) -> Result<(), TestError> {
         Ending::Completed => {
             let short = Duration::from_millis(1);
             let same = first.raft.change_voters(all.clone(), short).await;
-            ensure!(
-                matches!(same, Err(ChangeMembersError::Unfinished { .. })),
-                "the same change with a short timeout: {same:?}"
-            );
+            assert_matches!(same, Err(ChangeMembersError::Unfinished { .. }));
         }
         Ending::Inherited => world.note("crash"),
         Ending::Reverted => {
@@ -177,12 +164,9 @@ async fn abandon_change(world: World, ending: Ending) -> Result<(), TestError> {
         }
     }
     let done = || settled(&world).as_ref() == Some(&all);
-    let limit = Duration::from_secs(2);
-    ensure!(
-        world.until(limit, done).await,
-        "the change was not completed: {:?}",
-        world.shared_state::<SimReplicas>().statuses()
-    );
+    let is_done = world.until(SECOND * 2, done).await;
+    let statuses = world.shared_state::<SimReplicas>().statuses();
+    ensure!(is_done, "the change was not completed: {statuses:?}");
     put(&world, NEW, "b").await?;
     leader(&world).await?.raft.change_voters(all, LIMIT).await?;
     Ok(())
@@ -203,17 +187,13 @@ fn unfinished_change_can_be_reverted() {
 #[test]
 fn change_of_a_crashed_leader_is_completed_by_the_next() {
     with_spares("raft_members_orphaned", 5, 1)
-        .faults(|_| {
-            let time = Duration::from_secs(10);
-            vec![on_note("crash", CRASH, Target::Leader, time)]
-        })
+        .faults(|_| vec![on_note("crash", CRASH, Target::Leader, SECOND * 10)])
         .run(|world| abandon_change(world, Ending::Inherited));
 }
 
 /// Removes the leader and then a follower. Both continue to use the store.
 async fn use_removed_nodes(world: World) -> Result<(), TestError> {
-    let first = leader(&world).await?;
-    put(&world, first.node(), "a").await?;
+    let first = leader_with_a_write(&world).await?;
     first.raft.add_learner(NEW, LIMIT).await?;
     let mut rest: Vec<NodeId> = NODES.into_iter().chain([NEW]).collect();
     rest.retain(|node| *node != first.node());
@@ -265,8 +245,7 @@ fn removed_node_steps_down_and_still_serves_clients() {
 }
 
 async fn promote_crashed_nodes(world: World) -> Result<(), TestError> {
-    let first = leader(&world).await?;
-    put(&world, first.node(), "a").await?;
+    let first = leader_with_a_write(&world).await?;
     for node in [4, 5] {
         first.raft.add_learner(NodeId(node), LIMIT).await?;
     }
@@ -285,10 +264,7 @@ async fn promote_crashed_nodes(world: World) -> Result<(), TestError> {
 
 #[test]
 fn change_is_rejected_if_most_new_voters_are_down() {
-    let crash = |node| {
-        let time = Duration::from_secs(4)..Duration::from_secs(34);
-        Episode::during(CRASH, Target::Node(NodeId(node)), time)
-    };
+    let crash = |node| Episode::during(CRASH, Target::Node(NodeId(node)), SECOND * 4..SECOND * 34);
     with_spares("raft_members_absent", 3, 2)
         .faults(move |_| vec![crash(4), crash(5)])
         .run(promote_crashed_nodes);

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use crate::fixture::{Cluster, NODES, Replica, Replicas, SLACK, another, options};
 
-const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+pub(crate) const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 /// Number of concurrent clusters. Cases mostly wait.
 const CONCURRENCY: usize = 16;
@@ -26,6 +26,12 @@ const TTL: Duration = Duration::from_millis(600);
 
 /// The factor by which timeouts are extended, so that they hold on a busy machine.
 const BUSY: u32 = 5;
+
+/// Adds the three nodes, which have these addresses, to a network.
+pub(crate) fn with_peers(network: TcpNetwork, addresses: &[SocketAddr]) -> TcpNetwork {
+    let peers = NODES.into_iter().zip(addresses);
+    peers.fold(network, |network, (peer, at)| network.peer(peer, *at))
+}
 
 struct Nodes {
     cluster: Arc<Cluster<TokioRuntime>>,
@@ -49,13 +55,9 @@ impl Nodes {
         let replicas = Arc::new(Replicas::default());
         let mut clock = None;
         for (network, node) in networks.into_iter().zip(NODES) {
-            let peers = NODES.into_iter().zip(&addresses);
-            let network = peers.fold(network, |network, (peer, address)| {
-                network.peer(peer, *address)
-            });
             let runtime = TokioRuntime::builder(node)
                 .storage(files.path().join(node.to_string()))
-                .tcp_network(network)
+                .tcp_network(with_peers(network, &addresses))
                 .build()
                 .expect("failed to build the runtime");
             clock.get_or_insert_with(|| runtime.clone());
@@ -78,11 +80,8 @@ impl Nodes {
 
     /// Stops a node and takes it off the network.
     async fn stop_node(&self, node: NodeId) {
-        let replica = self
-            .cluster
-            .replicas
-            .get(node)
-            .expect("the node was not started");
+        let replica = self.cluster.replicas.get(node);
+        let replica = replica.expect("the node was not started");
         assert!(replica.node.stop(STOP).await, "{node} had to be killed");
         replica.node.runtime().close().await;
     }
@@ -130,10 +129,8 @@ async fn another_node_is_elected_after_the_leader_stops() {
     let found = store.get("a").await.expect("the request failed");
     assert_eq!(found.map(|entry| entry.mod_revision), Some(first));
     let (term, led) = latest(&nodes);
-    assert!(
-        led.is_some_and(|led| led != leader),
-        "{led:?} leads in {term}"
-    );
+    let is_replaced = led.is_some_and(|led| led != leader);
+    assert!(is_replaced, "{led:?} leads in {term}");
     nodes.stop().await;
 }
 

@@ -12,6 +12,7 @@ use steadfast_sim::{SimRuntime, Test, TestError, World};
 
 use crate::fixture::{NODES, SECOND, Systems, ensure, lock, simulation};
 use crate::manual_workers::{archiver_spec, scheduler_spec};
+use crate::matching::assert_matches;
 
 /// The length of an outage: several timeouts of the store, and two of a session.
 const OUTAGE: Duration = Duration::from_secs(25);
@@ -73,14 +74,13 @@ async fn fill(store: &Store) -> Result<(), TestError> {
     Ok(())
 }
 
-/// Returns the result of the first system that ends within `limit`.
-async fn first_end(
-    world: &World,
-    systems: &[System],
-    limit: Duration,
-) -> Option<Result<(), SystemError>> {
+/// Checks that no system ends within the length of an outage.
+async fn ensure_running(world: &World, systems: &[System]) -> Result<(), TestError> {
     let ends = systems.iter().map(|system| Box::pin(system.ended()));
-    Some(world.within(limit, select_all(ends)).await?.0)
+    let end = world.within(OUTAGE, select_all(ends)).await;
+    let end = end.map(|(result, ..)| result);
+    ensure!(end.is_none(), "a node has ended: {end:?}");
+    Ok(())
 }
 
 /// Waits until a worker has written a key that contains `marker`.
@@ -106,8 +106,7 @@ fn nodes_restart_with_a_full_store_and_resume_after_keys_are_deleted() {
             .run(move |world| async move {
                 fill(systems_at(&world, SECOND * 3).await?[0].store()?).await?;
                 let systems = systems_at(&world, SECOND * 18).await?;
-                let end = first_end(&world, &systems, OUTAGE).await;
-                ensure!(end.is_none(), "a node has ended: {end:?}");
+                ensure_running(&world, &systems).await?;
 
                 let store = systems[0].store()?;
                 store.delete(KeyRange::prefix("filler/")).await?;
@@ -130,8 +129,7 @@ fn workers_that_fail_together_outlast_a_lost_quorum() {
                     let spec = worker(format!("worker {number}"));
                     systems[0].supervisor()?.start_child(spec).await?;
                 }
-                let end = first_end(&world, &systems, OUTAGE).await;
-                ensure!(end.is_none(), "a node has ended: {end:?}");
+                ensure_running(&world, &systems).await?;
                 ensure_progress(&world, &systems[0], marker).await
             });
     }
@@ -145,9 +143,7 @@ fn worker_outlasts_a_store_that_only_another_node_has_found_full() {
         world.sleep(SECOND).await;
         let failing = ChildSpec::worker("failing", async |_: Context| Err::<(), _>("no tea"));
         systems[1].supervisor()?.start_child(failing).await?;
-        let end = first_end(&world, &systems, OUTAGE).await;
-        ensure!(end.is_none(), "a node has ended: {end:?}");
-        Ok(())
+        ensure_running(&world, &systems).await
     });
 }
 
@@ -161,9 +157,8 @@ async fn fail_with_a_full_store(builder: SystemBuilder) -> Result<System, TestEr
 }
 
 async fn end_within(system: &System, limit: Duration) -> Option<Result<(), SystemError>> {
-    timeout(system.node().runtime(), limit, system.ended())
-        .await
-        .ok()
+    let runtime = system.node().runtime();
+    timeout(runtime, limit, system.ended()).await.ok()
 }
 
 #[tokio::test(start_paused = true)]
@@ -176,10 +171,7 @@ async fn failing_worker_exceeds_a_default_limit_only_after_the_outage() -> Resul
 
         system.store()?.delete(KeyRange::prefix("filler/")).await?;
         let end = end_within(&system, RECOVERY).await;
-        assert!(
-            matches!(end, Some(Err(SystemError::GaveUp { .. }))),
-            "{end:?}"
-        );
+        assert_matches!(end, Some(Err(SystemError::GaveUp { .. })));
         system.stop().await;
     }
     Ok(())
@@ -190,10 +182,7 @@ async fn explicit_limit_applies_during_an_outage() -> Result<(), TestError> {
     let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(3, SECOND * 5);
     let system = fail_with_a_full_store(small_store().supervisor(spec)).await?;
     let end = end_within(&system, SECOND).await;
-    assert!(
-        matches!(end, Some(Err(SystemError::GaveUp { .. }))),
-        "{end:?}"
-    );
+    assert_matches!(end, Some(Err(SystemError::GaveUp { .. })));
     system.stop().await;
     Ok(())
 }
@@ -204,10 +193,8 @@ fn manual_has_the_tested_workers() {
         include_str!("../../README.md"),
         include_str!("../../docs/coordination.md"),
     ];
-    for worker in include_str!("manual_workers.rs")
-        .split("\nasync fn ")
-        .skip(1)
-    {
+    let workers = include_str!("manual_workers.rs");
+    for worker in workers.split("\nasync fn ").skip(1) {
         let is_printed = pages.iter().any(|page| page.contains(worker));
         assert!(is_printed, "the manual lacks:\nasync fn {worker}");
     }

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use steadfast::runtime::{NodeId, Storage as _};
-use steadfast::store::{RaftOptions, RaftStore};
+use steadfast::store::{RaftOptions, RaftStatus, RaftStore};
 use steadfast_sim::fault::{Corruption, Episode, Fault, Target};
 use steadfast_sim::{Test, TestError, World};
 
@@ -48,11 +48,9 @@ async fn fill(world: &World, nodes: &[NodeId]) -> Result<(), TestError> {
     for number in 0..WRITES {
         store.put(number.to_string(), vec![1_u8; 50]).await?;
     }
+    let has_purged = |status: &RaftStatus| status.purged_index > Some(20);
     for node in nodes {
-        until_status(world, *node, "a purge", |status| {
-            status.purged_index > Some(20)
-        })
-        .await?;
+        until_status(world, *node, "a purge", has_purged).await?;
     }
     world.sleep(SECOND).await;
     Ok(())
@@ -93,14 +91,10 @@ async fn restart_and_verify(world: &World, nodes: &[NodeId]) -> Result<(), TestE
     }
     for node in nodes {
         let store = store_of(world, *node)?;
-        for key in (0..WRITES)
-            .map(|number| number.to_string())
-            .chain(["oldest".into()])
-        {
-            ensure!(
-                store.get(key.clone()).await?.is_some(),
-                "{node} lacks {key}"
-            );
+        let keys = (0..WRITES).map(|number| number.to_string());
+        for key in keys.chain(["oldest".into()]) {
+            let found = store.get(key.clone()).await?;
+            ensure!(found.is_some(), "{node} lacks {key}");
         }
     }
     Ok(())
@@ -199,11 +193,8 @@ fn writes_purges_snapshots_and_crashes_cause_no_report_of_damage() {
                 .to_vec();
             episodes.push(throughout(Fault::TornTail, Target::All));
             let at = SECOND * 3 + Duration::from_millis(seed % 100 * 7);
-            episodes.push(Episode::during(
-                CRASH,
-                Target::Node(NODES[2]),
-                at..at + SECOND,
-            ));
+            let third = Target::Node(NODES[2]);
+            episodes.push(Episode::during(CRASH, third, at..at + SECOND));
             episodes
         })
         .run(|world| async move {
@@ -261,20 +252,11 @@ fn error_names_a_damaged_snapshot_as_in_the_data_directory() {
 #[test]
 fn error_of_a_full_disk_names_no_type() {
     let only = &NODES[..1];
+    let incidents = Incidents::default().with("the disk is full");
+    let full = on_note(FAIL, Fault::DiskFull, Target::Node(only[0]), SECOND);
     cluster("raft_full_message", 0..1, only)
-        .checker(|| {
-            Incidents::default()
-                .with("the disk is full")
-                .without("steadfast::")
-        })
-        .faults(move |_| {
-            vec![on_note(
-                FAIL,
-                Fault::DiskFull,
-                Target::Node(only[0]),
-                SECOND,
-            )]
-        })
+        .checker(move || incidents.clone().without("steadfast::"))
+        .faults(move |_| vec![full.clone()])
         .run(move |world| async move {
             leader(&world).await?;
             put(&world, only[0], "before").await?;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use steadfast::runtime::NodeId;
-use steadfast::store::{RaftOptions, RaftStore};
-use steadfast::supervision::{Strategy, Supervisor, SupervisorSpec};
+use steadfast::store::RaftOptions;
+use steadfast::supervision::{Strategy, SupervisorSpec};
 use steadfast_sim::Test;
 use steadfast_sim::fault::{Episode, Fault, Target};
 
@@ -31,15 +31,9 @@ fn single_voter(name: &'static str, faults: Vec<Episode>) -> Test {
         .end_early();
     test.faults(move |_| faults.clone()).boot(async |node| {
         let options = RaftOptions::new([LEADER]);
-        let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
         let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(20, SECOND * 60);
-        let supervisor = Supervisor::start(&node, "stores", spec.child(child)).await?;
         let replicas = node.runtime().shared_state::<SimReplicas>();
-        replicas.add(Replica {
-            node,
-            supervisor,
-            raft,
-        });
+        replicas.add(Replica::start_under(spec, node, options).await?);
         Ok(())
     })
 }
@@ -88,12 +82,9 @@ fn writes_that_follow_a_failed_fsync_survive_a_crash() {
         on_note("fail", fault, Target::Node(LEADER), BRIEF),
         crash(),
     ];
+    let incidents = || Incidents::default().with("cannot sync store/log");
     let test = single_voter("raft_failed_fsync", faults);
-    let test = test.checker(|| {
-        Incidents::default()
-            .with("cannot sync store/log")
-            .without("damaged")
-    });
+    let test = test.checker(move || incidents().without("damaged"));
     test.run(async |world| {
         leader(&world).await?;
         put(&world, LEADER, "before").await?;

@@ -45,9 +45,7 @@ async fn isolate_each(world: World) -> Result<(), TestError> {
         world.sleep_until(end + SECOND * 2).await;
         put(&world, node, "back").await?;
         let now = leader(&world).await?.node();
-        if led == node && now == node {
-            return Err(format!("{node} was not replaced").into());
-        }
+        ensure!(led != node || now != node, "{node} was not replaced");
         if led != node && (now, status(&world, now)?.term) != (led, before) {
             return Err(format!("{node} returned and deposed {led}").into());
         }
@@ -74,10 +72,8 @@ async fn pause_each(world: World) -> Result<(), TestError> {
             let started_at = world.time();
             put(&world, led, "goes on").await?;
             let elapsed = world.time() - started_at;
-            ensure!(
-                elapsed <= SECOND / 10,
-                "a write took {elapsed:?} while {node} was paused"
-            );
+            let is_quick = elapsed <= SECOND / 10;
+            ensure!(is_quick, "a write took {elapsed:?} while {node} was paused");
         }
     }
     Ok(())
@@ -189,10 +185,8 @@ async fn read_large_response(world: World) -> Result<(), TestError> {
         let store = store_of(&world, node)?;
         let all = (0..many).map(|number| Operation::read(key(number)));
         let response = store.transact(Transaction::of(all)).await?;
-        let found: usize = response
-            .readings()
-            .map(|reading| reading.entries.len())
-            .sum();
+        let readings = response.readings();
+        let found: usize = readings.map(|reading| reading.entries.len()).sum();
         ensure!(found == many, "{node} received {found} entries");
     }
     Ok(())
@@ -220,10 +214,8 @@ async fn write_without_quorum(world: World) -> Result<(), TestError> {
     }
     let status = first.raft.status().ok_or("the store is not running")?;
     let waiting = status.last_index.unwrap_or(0) - status.applied_index.unwrap_or(0);
-    ensure!(
-        (10..100).contains(&waiting),
-        "{waiting} entries are uncommitted"
-    );
+    let is_bounded = (10..100).contains(&waiting);
+    ensure!(is_bounded, "{waiting} entries are uncommitted");
     world.sleep_until(HEALED + Duration::from_secs(10)).await;
     let node = leader(&world).await?.node();
     let leases = store.leases().await?;
@@ -243,10 +235,7 @@ fn log_of_an_isolated_leader_stays_bounded() {
 #[test]
 fn node_behind_the_purged_log_catches_up_from_a_snapshot() {
     simulation("raft_snapshot", 0..3)
-        .faults(|_| {
-            let time = Duration::from_secs(1)..Duration::from_secs(9);
-            vec![cut(Target::Node(NODES[2]), time)]
-        })
+        .faults(|_| vec![cut(Target::Node(NODES[2]), SECOND..SECOND * 9)])
         .run(|world| async move {
             // Wait for the first node to boot.
             Cluster::from_world(&world).await;
@@ -259,15 +248,13 @@ fn node_behind_the_purged_log_catches_up_from_a_snapshot() {
                 }
             }
             let away = replica_of(&world, NODES[2])?.raft;
-            if away.status().and_then(|status| status.snapshot_index) > Some(60) {
-                return Err("n3 was not isolated".into());
-            }
+            let snapshot = away.status().and_then(|status| status.snapshot_index);
+            ensure!(snapshot <= Some(60), "n3 was not isolated");
             world.sleep_until(Duration::from_secs(12)).await;
             let local = Read::new(KeyRange::key("a")).consistency(Consistency::Local);
             let found = away.store().read(local).await?.into_first();
-            if found.map(|entry| entry.mod_revision) != last {
-                return Err(format!("n3 is behind: {:?}", away.status()).into());
-            }
+            let found = found.map(|entry| entry.mod_revision);
+            ensure!(found == last, "n3 is behind: {:?}", away.status());
             let status = away.status().ok_or("n3 is not running")?;
             ensure!(status.purged_index.is_some(), "no snapshot: {status:?}");
             Ok(())

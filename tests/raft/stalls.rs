@@ -55,15 +55,14 @@ fn writers(world: &World) -> Result<(), TestError> {
     for node in world.plan().topology.ids() {
         let replica = replica_of(world, node)?;
         let store = replica.raft.store().within(Duration::from_millis(500));
-        replica
-            .node
-            .start(ProcessSpec::new("writer"), move |context| async move {
-                for number in 0..250_u32 {
-                    // Some writes fail while there is no leader.
-                    drop(store.put("busy", number.to_string()).await);
-                    context.runtime().sleep(Duration::from_millis(100)).await;
-                }
-            })?;
+        let spec = ProcessSpec::new("writer");
+        replica.node.start(spec, move |context| async move {
+            for number in 0..250_u32 {
+                // Some writes fail while there is no leader.
+                drop(store.put("busy", number.to_string()).await);
+                context.runtime().sleep(Duration::from_millis(100)).await;
+            }
+        })?;
     }
     Ok(())
 }
@@ -92,26 +91,15 @@ async fn keep_sessions(world: World, ttl: Duration, stall: Duration) -> Result<(
 
 #[test]
 fn sessions_outlive_a_stalled_disk_of_the_leader() {
-    stalled("raft_stall", 3, SECOND * 10)
-        .run(|world| keep_sessions(world, SECOND * 5, SECOND * 10));
-}
-
-#[test]
-fn short_sessions_outlive_a_stalled_disk_of_the_leader() {
-    stalled("raft_stall_short_sessions", 3, SECOND * 2)
-        .run(|world| keep_sessions(world, SECOND, SECOND * 2));
-}
-
-#[test]
-fn sessions_outlive_a_stall_that_is_too_short_for_an_election() {
-    stalled("raft_short_stall", 3, Duration::from_millis(150))
-        .run(|world| keep_sessions(world, SECOND, Duration::from_millis(150)));
-}
-
-#[test]
-fn sessions_outlive_a_stalled_disk_of_the_only_node() {
-    stalled("raft_stall_alone", 1, SECOND * 2)
-        .run(|world| keep_sessions(world, SECOND, SECOND * 2));
+    for (name, nodes, ttl, stall) in [
+        ("raft_stall", 3, SECOND * 5, SECOND * 10),
+        ("raft_stall_short_sessions", 3, SECOND, SECOND * 2),
+        // This stall is too short for an election.
+        ("raft_short_stall", 3, SECOND, Duration::from_millis(150)),
+        ("raft_stall_alone", 1, SECOND, SECOND * 2),
+    ] {
+        stalled(name, nodes, stall).run(move |world| keep_sessions(world, ttl, stall));
+    }
 }
 
 /// Returns the leader reported by each node.
@@ -144,11 +132,8 @@ async fn stay_available(world: World) -> Result<(), TestError> {
             let found = found.map(|entry| entry.value.to_string());
             assert_eq!(found, Some(turn.to_string()), "{node}");
         }
-        ensure!(
-            another(),
-            "{first} is stalled, and leads: {:?}",
-            leaders(&world)
-        );
+        let leaders = leaders(&world);
+        ensure!(another(), "{first} is stalled, and leads: {leaders:?}");
     }
     world.sleep(SECOND * 10).await;
     put(&world, first, "after").await?;

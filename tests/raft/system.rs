@@ -13,6 +13,7 @@ use steadfast_sim::{SimRuntime, Test, TestError, World};
 
 use crate::fixture::{CRASH, NODES, SECOND, ensure, lock, on_note, simulation};
 use crate::incidents::Incidents;
+use crate::matching::assert_matches;
 
 /// The size of a large value, in bytes.
 const VALUE_LEN: usize = 64 << 10;
@@ -91,15 +92,12 @@ fn join_that_makes_progress_outlasts_the_start_limit() {
     let slow = ExtendedFault::LinkBandwidth { bytes_per_second };
     // Neither of the two nodes can wait for the other's transfer.
     let joiners = [NodeId(4), NodeId(5)];
+    let rejoin = move |joiner| restart(joiner, true, slow, SECOND * 50);
     systems("raft_slow_join", 5, |config| {
         config.start_limit = limit;
         config.snapshot_bytes = Some(4 << 20);
     })
-    .faults(move |_| {
-        joiners
-            .map(|joiner| restart(joiner, true, slow, SECOND * 50))
-            .concat()
-    })
+    .faults(move |_| joiners.map(rejoin).concat())
     .run(move |world| async move {
         next_start(&world, joiners[0]).await.0?;
         let system = next_start(&world, joiners[1]).await.0?;
@@ -156,11 +154,9 @@ fn start_waits_until_a_lagging_node_has_caught_up() {
         world.note(FAIL);
         fill(&system, 32, VALUE_LEN).await?;
         let (result, elapsed) = next_start(&world, NODES[2]).await;
-        result?
-            .store()?
-            .within(SECOND)
-            .watch(KeyRange::all())
-            .await?;
+        let restarted = result?;
+        let store = restarted.store()?.within(SECOND);
+        store.watch(KeyRange::all()).await?;
         ensure!(elapsed > SECOND * 6, "the start took only {elapsed:?}");
         Ok(())
     });
@@ -193,17 +189,10 @@ fn open_slowly(name: &'static str, open: Duration, limit: Duration) {
 }
 
 #[test]
-fn store_that_opens_within_the_start_limit_starts() {
+fn store_starts_only_if_it_opens_within_the_start_limit() {
     open_slowly("raft_slow_open", SECOND * 20, SECOND * 25);
-}
-
-#[test]
-fn store_that_does_not_open_within_the_start_limit_fails_to_start() {
     open_slowly("raft_open_timeout", SECOND * 20, SECOND * 5);
-}
-
-#[test]
-fn raised_start_limit_lets_the_store_open_for_over_a_minute() {
+    // A raised limit lets the store open for over a minute.
     open_slowly("raft_long_open", SECOND * 70, SECOND * 90);
 }
 
@@ -212,9 +201,7 @@ async fn exceed_quota(world: World) -> Result<(), TestError> {
     // A Raft leader proposes its quota in the background.
     world.sleep(SECOND).await;
     let result = system.store()?.put("large", vec![0_u8; VALUE_LEN]).await;
-    let is_full =
-        matches!(result, Err(TransactError::Full { bytes_max, .. }) if bytes_max == QUOTA);
-    ensure!(is_full, "a write above the quota: {result:?}");
+    assert_matches!(result, Err(TransactError::Full { bytes_max, .. }) if *bytes_max == QUOTA);
     let names_setting = result.is_err_and(|error| error.to_string().contains("`quota_bytes`"));
     ensure!(names_setting, "the error does not name the setting");
     Ok(())

@@ -86,10 +86,8 @@ fn retried_reads_send_nothing_while_the_leader_has_no_quorum() {
             let results = join_all(Vec::from_iter((0..10).map(read))).await;
             ensure!(results.iter().all(Result::is_err), "{results:?}");
             let [sent, _] = Traffic::take();
-            ensure!(
-                sent < idle * 5 / 4,
-                "{sent} messages, and {idle} without reads"
-            );
+            let limit = idle * 5 / 4;
+            ensure!(sent < limit, "{sent} messages, and {idle} without reads");
             store.get("key").await?;
             Ok(())
         });

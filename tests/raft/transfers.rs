@@ -7,8 +7,8 @@ use steadfast_sim::fault::Target;
 use steadfast_sim::{TestError, World};
 
 use crate::fixture::{
-    CUT, NODES, SimReplicas, another, cut, ensure, leader, make_leader, on_note, put, replica_of,
-    simulation, status,
+    CUT, NODES, SECOND, SimReplicas, another, cut, ensure, leader, make_leader, on_note, put,
+    replica_of, simulation, status,
 };
 
 const LIMIT: Duration = Duration::from_secs(2);
@@ -28,10 +28,8 @@ async fn transfer_to_unreachable(world: World) -> Result<(), TestError> {
     let started_at = world.time();
     put(&world, first.node(), "b").await?;
     let elapsed = world.time() - started_at;
-    ensure!(
-        elapsed < Duration::from_millis(200),
-        "the delay of the next write: {elapsed:?}"
-    );
+    let is_quick = elapsed < Duration::from_millis(200);
+    ensure!(is_quick, "the delay of the next write: {elapsed:?}");
     assert_eq!(status(&world, first.node())?.leader, Some(first.node()));
 
     let pair = [first.node(), another(&[first.node(), NODES[2]])];
@@ -46,10 +44,7 @@ async fn transfer_to_unreachable(world: World) -> Result<(), TestError> {
 #[test]
 fn leader_resumes_after_a_transfer_times_out() {
     simulation("raft_transfer_in_vain", 0..3)
-        .faults(|_| {
-            let time = Duration::from_secs(1)..Duration::from_secs(10);
-            vec![cut(Target::Node(NODES[2]), time)]
-        })
+        .faults(|_| vec![cut(Target::Node(NODES[2]), SECOND..SECOND * 10)])
         .run(transfer_to_unreachable);
 }
 
@@ -92,9 +87,8 @@ fn transfer_fails_if_its_target_was_elected_without_it() {
             ensure!(write.is_err(), "an isolated leader has written");
             let leader = status(&world, NODES[1])?.leader;
             assert_ne!(status(&world, NODES[0])?.leader, leader);
-            let result = deposed
-                .transfer_lead(leader.ok_or("no leader")?, LIMIT * 2)
-                .await;
+            let target = leader.ok_or("no leader")?;
+            let result = deposed.transfer_lead(target, LIMIT * 2).await;
             let node = NODES[0];
             let expected = Unavailable::NotLeader { node, leader };
             ensure!(result == Err(expected.into()), "{result:?}");

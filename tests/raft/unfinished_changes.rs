@@ -94,11 +94,8 @@ async fn revert_and_complete(world: World) -> Result<(), TestError> {
     let raft = replica_of(&world, FIRST)?.raft;
     let isolate = async {
         let is_stored = || {
-            status(&world, FIRST)
-                .ok()?
-                .changing_to
-                .is_none()
-                .then_some(())
+            let status = status(&world, FIRST).ok()?;
+            status.changing_to.is_none().then_some(())
         };
         soon(&world, "the revert is stored", is_stored).await?;
         world.note("isolate");

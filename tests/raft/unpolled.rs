@@ -91,42 +91,18 @@ async fn run(world: World, node: NodeId, request: Request) -> Result<(), TestErr
     Ok(())
 }
 
-fn check(name: &'static str, node: NodeId, request: Request) {
-    let test = simulation(name, 0..1).end_early();
-    test.run(move |world| run(world, node, request));
-}
-
 #[test]
-fn reads_do_not_block_others() {
-    check("raft_unpolled_read", LEADER, Request::Read);
-}
-
-#[test]
-fn grants_and_renewals_do_not_block_others() {
-    check("raft_unpolled_lease", LEADER, Request::Lease);
-}
-
-#[test]
-fn uploads_do_not_block_others() {
-    check("raft_unpolled_upload", FOLLOWER, Request::LargeWrite);
-}
-
-#[test]
-fn downloads_do_not_block_others() {
-    check("raft_unpolled_download", FOLLOWER, Request::LargeResponse);
-}
-
-#[test]
-fn leadership_transfers_do_not_block_writes() {
-    check("raft_unpolled_transfer", LEADER, Request::Transfer);
-}
-
-#[test]
-fn membership_changes_do_not_block_others() {
-    check("raft_unpolled_change", LEADER, Request::Learner);
-}
-
-#[test]
-fn removals_do_not_block_others() {
-    check("raft_unpolled_removal", LEADER, Request::Removal);
+fn unpolled_requests_do_not_block_others() {
+    for (name, node, request) in [
+        ("raft_unpolled_read", LEADER, Request::Read),
+        ("raft_unpolled_lease", LEADER, Request::Lease),
+        ("raft_unpolled_upload", FOLLOWER, Request::LargeWrite),
+        ("raft_unpolled_download", FOLLOWER, Request::LargeResponse),
+        ("raft_unpolled_transfer", LEADER, Request::Transfer),
+        ("raft_unpolled_change", LEADER, Request::Learner),
+        ("raft_unpolled_removal", LEADER, Request::Removal),
+    ] {
+        let test = simulation(name, 0..1).end_early();
+        test.run(move |world| run(world, node, request));
+    }
 }
