@@ -172,3 +172,24 @@ fn work_is_single_threaded_only_in_a_process() {
     });
     println!("separation: {}", separation.unwrap());
 }
+
+#[test]
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn second_close_of_a_simulated_descriptor_fails_the_run() {
+    use std::os::fd::{AsFd as _, AsRawFd as _};
+
+    use super::descriptors::OwnedSocket;
+    use crate::sockets::socket::{Protocol, Socket};
+
+    let script = crate::run::script::script().drive(|_world| async {
+        let runtime = crate::SimRuntime::current().unwrap();
+        let socket = OwnedSocket::from(Socket::new(&runtime, Protocol::Udp, false));
+        nix::unistd::close(socket.as_fd().as_raw_fd())?;
+        Ok(())
+    });
+    let outcome = script.run(&crate::Plan::new("script", 1, 1)).report.outcome;
+    assert!(
+        format!("{outcome:?}").contains("closed twice"),
+        "{outcome:?}"
+    );
+}

@@ -193,28 +193,13 @@ impl Kernel<'_> {
         let port = self.sockets.connection_port(host, port, to)?;
         let variation = self.variation((host, port), (peer_host, to.port()));
         let buffers = self.sockets.buffers(options);
-        let mut end = Endpoint {
-            task,
-            program,
-            opened_at: self.now,
-            awaits_reply: false,
-            owns_port: true,
-            on_close: Close::Graceful,
-            is_reset_by_fault: false,
-            is_orphan: false,
-            number,
-            host,
-            peer_host,
-            peer: None,
-            local: SocketAddr::new(ip, port),
-            remote: to,
-            connection: Connection::connecting(self.now, variation),
-            listener: None,
-            readers: Waiters::new(self.sockets.behaviors),
-            writers: Waiters::new(self.sockets.behaviors),
-            timer: None,
-            arrival: 0,
-        };
+        let (hosts, addresses) = ((host, peer_host), (SocketAddr::new(ip, port), to));
+        let connection = Connection::connecting(self.now, variation);
+        let behaviors = self.sockets.behaviors;
+        let mut end = Endpoint::new(number, hosts, addresses, connection, behaviors, self.now);
+        end.task = task;
+        end.program = program;
+        end.owns_port = true;
         end.connection.timeouts = options.peer_timeouts();
         let id = self.insert(buffers, end);
         self.flush(id);
@@ -430,28 +415,21 @@ impl Kernel<'_> {
         listener.opening += 1;
         let buffers = listener.buffers;
         let variation = self.variation((host, local.port()), (from, remote.port()));
-        let end = Endpoint {
-            task: Label::from(""),
-            program: None,
-            opened_at: self.now,
-            awaits_reply: false,
-            owns_port: false,
-            on_close: Close::Graceful,
-            is_reset_by_fault: false,
-            is_orphan: false,
+        let addresses = (
+            reported(behaviors, bound, local),
+            reported(behaviors, bound, remote),
+        );
+        let connection = Connection::accepting(self.now, segment, variation);
+        let mut end = Endpoint::new(
             number,
-            host,
-            peer_host: from,
-            peer: Some(peer),
-            local: reported(behaviors, bound, local),
-            remote: reported(behaviors, bound, remote),
-            connection: Connection::accepting(self.now, segment, variation),
-            listener: Some(bound),
-            readers: Waiters::new(self.sockets.behaviors),
-            writers: Waiters::new(self.sockets.behaviors),
-            timer: None,
-            arrival: 0,
-        };
+            (host, from),
+            addresses,
+            connection,
+            behaviors,
+            self.now,
+        );
+        end.peer = Some(peer);
+        end.listener = Some(bound);
         let id = self.insert(buffers, end);
         self.flush(id);
     }

@@ -117,6 +117,41 @@ pub(crate) struct Endpoint {
     pub(crate) arrival: u64,
 }
 
+impl Endpoint {
+    /// Creates an endpoint that no task or listener owns yet. Each pair has the local side first.
+    pub(super) fn new(
+        number: u64,
+        (host, peer_host): (NodeId, NodeId),
+        (local, remote): (SocketAddr, SocketAddr),
+        connection: Connection,
+        behaviors: Behaviors,
+        now: u64,
+    ) -> Self {
+        Self {
+            number,
+            host,
+            peer_host,
+            peer: None,
+            local,
+            remote,
+            connection,
+            task: Label::from(""),
+            program: None,
+            opened_at: now,
+            awaits_reply: false,
+            owns_port: false,
+            on_close: Close::Graceful,
+            is_orphan: false,
+            is_reset_by_fault: false,
+            listener: None,
+            readers: Waiters::new(behaviors),
+            writers: Waiters::new(behaviors),
+            timer: None,
+            arrival: 0,
+        }
+    }
+}
+
 impl Sockets {
     pub(crate) fn new(hosts: usize, behaviors: Behaviors) -> Self {
         Self {

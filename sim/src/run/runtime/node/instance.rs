@@ -223,7 +223,7 @@ impl SimRuntime {
         let instance = &self.0;
         let now = instance.shared.read_clock();
         let simulated = instance.shared.backend.instant() + instance.shared.spin_time();
-        if instance.fast_clock(now).is_some() || !instance.shared.backend.is_simulated() {
+        if instance.fast_clock(now).is_some() || !instance.shared.is_simulated() {
             return simulated;
         }
         let mut state = instance.shared.lock();
@@ -310,7 +310,7 @@ impl Observer for SimRuntime {
 
     fn is_audited(&self) -> bool {
         // The checkers of a real run are in another operating-system process.
-        self.0.shared.backend.is_simulated()
+        self.0.shared.is_simulated()
     }
 
     fn audit(&self, evidence: &Evidence) {

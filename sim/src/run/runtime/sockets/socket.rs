@@ -385,9 +385,9 @@ impl Socket {
             (SocketOption::SendBuffer, Protocol::Tcp) => defaults.tcp.send,
             (SocketOption::ReceiveBuffer, Protocol::Tcp) => defaults.tcp.receive,
             (SocketOption::SendBuffer | SocketOption::ReceiveBuffer, _) => defaults.udp_buffer,
-            _ => return self.options().get(option),
+            _ => return self.settings.lock().options.get(option),
         };
-        self.options().size_or(option, default) as u32
+        self.settings.lock().options.size_or(option, default) as u32
     }
 
     /// Sets an option.
@@ -413,7 +413,7 @@ impl Socket {
     /// Returns `SO_LINGER`.
     #[must_use]
     pub fn linger(&self) -> Option<Duration> {
-        self.options().linger
+        self.settings.lock().options.linger
     }
 
     /// Sets `SO_LINGER`, in whole seconds. A close cannot block, so only zero has an effect.

@@ -186,7 +186,7 @@ pub(crate) fn start_tokio(instance: &Arc<NodeInstance>) -> bool {
 /// `libraries` feature is enabled.
 pub(super) fn start_for_program(instance: &Arc<NodeInstance>) {
     if cfg!(feature = "libraries")
-        && instance.shared.backend.is_simulated()
+        && instance.shared.is_simulated()
         && instance.shared.behaviors.starts_tokio
     {
         create(instance);
