@@ -1,0 +1,207 @@
+//! The calls of Cargo, with the user's configuration and the simulator's flags.
+
+use std::process::Command;
+
+use cargo_config2::{Config, Flags, PathAndArgs};
+use cargo_metadata::camino::Utf8Path;
+use cargo_metadata::cargo_platform::Cfg;
+use cargo_metadata::{Dependency, Metadata, MetadataCommand};
+use serde::{Deserialize, Serialize};
+use toml_edit::{Array, DocumentMut, Item, value};
+
+use crate::RUST_VERSION;
+use crate::arguments::Arguments;
+use crate::error::Error;
+use crate::files::{parent, read_toml};
+use crate::project::Project;
+
+/// The part of Steadfast that is compiled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Build {
+    /// Only the simulator, for a project that does not use the library.
+    Minimal,
+    Full,
+}
+
+pub(crate) struct Cargo<'a> {
+    project: &'a Project,
+    pub(crate) arguments: &'a Arguments,
+    compiler: PathAndArgs,
+    target: String,
+    rustflags: Vec<String>,
+    rustdocflags: Vec<String>,
+}
+
+/// The platform of the simulated build.
+pub(crate) struct Platform {
+    target: String,
+    options: Vec<Cfg>,
+}
+
+impl Platform {
+    pub(crate) fn uses(&self, dependency: &Dependency) -> bool {
+        let condition = dependency.target.as_ref();
+        condition.is_none_or(|condition| condition.matches(&self.target, &self.options))
+    }
+}
+
+/// Returns the Cargo that has started this command. It runs in the user's directory, and so reads the
+/// user's configuration.
+pub(crate) fn command() -> Command {
+    Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+}
+
+pub(crate) fn metadata_command(manifest: &Utf8Path, arguments: &Arguments) -> Command {
+    let mut command = command();
+    command.args(["metadata", "--format-version=1", "--manifest-path"]);
+    command.arg(manifest);
+    for setting in arguments.values("--config") {
+        command.args(["--config", setting]);
+    }
+    if arguments.is_offline() {
+        command.arg("--offline");
+    }
+    command
+}
+
+/// Returns the output of a command. If it fails, `failure` receives its message.
+fn output(command: &mut Command, failure: impl FnOnce(String) -> Error) -> Result<String, Error> {
+    let output = command.output().map_err(Error::Cargo)?;
+    if !output.status.success() {
+        let message = String::from_utf8_lossy(&output.stderr);
+        return Err(failure(message.trim_end().to_owned()));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+pub(crate) fn read_metadata(
+    command: &mut Command,
+    failure: impl FnOnce(String) -> Error,
+) -> Result<Metadata, Error> {
+    let json = output(command.arg("--quiet"), failure)?;
+    MetadataCommand::parse(json).map_err(|cause| Error::Project(cause.to_string()))
+}
+
+impl<'a> Cargo<'a> {
+    pub(crate) fn new(project: &'a Project, arguments: &'a Arguments) -> Result<Self, Error> {
+        refuse_hidden_flags(project, arguments)?;
+        let config = Config::load()?;
+        let compiler = config.rustc_version()?;
+        let required = RUST_VERSION.split('.').flat_map(str::parse::<u32>);
+        if [compiler.major, compiler.minor].into_iter().lt(required) {
+            let version = format!("{}.{}", compiler.major, compiler.minor);
+            return Err(Error::OldCompiler(version));
+        }
+        let targets = config.build_target_for_config(arguments.values("--target"))?;
+        let [target] = &targets[..] else {
+            return Err(Error::SeveralTargets);
+        };
+        let flags = |flags: Option<Flags>| flags.unwrap_or_default().flags;
+        Ok(Self {
+            project,
+            arguments,
+            compiler: config.rustc().clone(),
+            target: target.triple().to_owned(),
+            rustflags: flags(config.rustflags(target)?),
+            rustdocflags: flags(config.rustdocflags(target)?),
+        })
+    }
+
+    /// Returns the settings on which the dependency graph depends, apart from files.
+    pub(crate) fn settings(&self) -> Vec<String> {
+        let mut settings = vec![self.target.clone()];
+        settings.extend(self.arguments.values("--config").map(str::to_owned));
+        settings.extend(self.rustflags.iter().cloned());
+        settings
+    }
+
+    pub(crate) fn platform(&self) -> Result<Platform, Error> {
+        let mut command = Command::from(self.compiler.clone());
+        command.args(["--print=cfg", "--target", &self.target]);
+        command.args(with_simulator(&self.rustflags, Build::Full));
+        let lines = output(&mut command, Error::Project)?;
+        Ok(Platform {
+            target: self.target.clone(),
+            options: lines.lines().flat_map(str::parse).collect(),
+        })
+    }
+
+    /// Returns the command that resolves and downloads the dependencies of a manifest.
+    pub(crate) fn resolve(&self, manifest: &Utf8Path) -> Command {
+        let mut command = metadata_command(manifest, self.arguments);
+        command.args(["--all-features", "--filter-platform", &self.target]);
+        self.configure(&mut command, Build::Full);
+        command
+    }
+
+    /// Returns the user's command, for the mirror.
+    pub(crate) fn on_mirror(&self, subcommand: &[&str], build: Build) -> Command {
+        let project = self.project;
+        let mut command = command();
+        command.args(subcommand).arg("--manifest-path");
+        command.arg(project.within(&project.mirror(), &project.manifest));
+        // Only the prepared graph is known to have no other tokio.
+        command.arg("--locked").args(&self.arguments.forwarded);
+        self.configure(&mut command, build);
+        command.env("STEADFAST_TEST_COMMAND", self.arguments.test_command());
+        command.env("STEADFAST_ALLOW_RELEASE_SIMULATOR", "1");
+        // No seed controls the processor's sources of entropy, so these hide them from TLS libraries.
+        command.env("OPENSSL_ia32cap", "~0x4000000000000000:~0x40000");
+        command.env("AWS_LC_SYS_NO_JITTER_ENTROPY", "1");
+        if std::env::var_os("INSTA_WORKSPACE_ROOT").is_none() {
+            command.env("INSTA_WORKSPACE_ROOT", &project.metadata.workspace_root);
+        }
+        command
+    }
+
+    fn configure(&self, command: &mut Command, build: Build) {
+        let encoded = |own: &[String]| with_simulator(own, build).join("\x1f");
+        command.env("CARGO_ENCODED_RUSTFLAGS", encoded(&self.rustflags));
+        command.env("CARGO_ENCODED_RUSTDOCFLAGS", encoded(&self.rustdocflags));
+        // With an explicit target, build scripts and macros get no flags, and so keep the real tokio.
+        command.env("CARGO_BUILD_TARGET", &self.target);
+        command.env("CARGO_TARGET_DIR", &self.project.artifacts);
+        command.env("CARGO_BUILD_BUILD_DIR", &self.project.artifacts);
+    }
+
+    /// Returns the configuration for an editor that runs Cargo inside the mirror.
+    pub(crate) fn editor_configuration(&self, build: Build) -> DocumentMut {
+        let mut document = DocumentMut::new();
+        document["build"]["target"] = value(&self.target);
+        let flags = Array::from_iter(with_simulator(&self.rustflags, build));
+        document["target"][&self.target]["rustflags"] = value(flags);
+        document
+    }
+}
+
+/// Fails if flags are set where `cargo_config2` does not look, because the simulator's would displace them.
+fn refuse_hidden_flags(project: &Project, arguments: &Arguments) -> Result<(), Error> {
+    let mut settings: Vec<_> = arguments.values("--config").map(str::to_owned).collect();
+    for file in &project.configuration_files {
+        let configuration = read_toml(file)?;
+        let included = configuration.get("include").and_then(Item::as_array);
+        for entry in included.into_iter().flatten() {
+            let path = entry.as_inline_table().and_then(|table| table.get("path"));
+            let path = path.unwrap_or(entry).as_str();
+            settings.extend(path.map(|path| parent(file).join(path).into_string()));
+        }
+    }
+    for setting in settings {
+        // A setting is either the path of a file or TOML.
+        let text = std::fs::read_to_string(&setting).unwrap_or_else(|_| setting.clone());
+        if text.contains("rustflags") || text.contains("rustdocflags") {
+            return Err(Error::HiddenFlags(setting));
+        }
+    }
+    Ok(())
+}
+
+fn with_simulator(own: &[String], build: Build) -> Vec<&str> {
+    let mut flags: Vec<&str> = own.iter().map(String::as_str).collect();
+    flags.extend(["--cfg=madsim", "--cfg=steadfast"]);
+    flags.push("--check-cfg=cfg(steadfast)");
+    if build == Build::Minimal {
+        flags.push("--cfg=steadfast_minimal");
+    }
+    flags
+}

@@ -1,0 +1,124 @@
+//! The packages that get a generated manifest, each in a directory under `crates`.
+
+use std::collections::BTreeSet;
+
+use cargo_metadata::camino::Utf8PathBuf;
+use cargo_metadata::{DependencyKind, Package};
+
+use crate::cargo::Platform;
+use crate::error::Error;
+use crate::files::{self, link_entries, parent};
+use crate::generated;
+use crate::graph::{Graph, is_tokio};
+use crate::members::{Patch, Replacements};
+use crate::source::{SIMULATED_TOKIO, is_steadfast};
+
+pub(crate) struct Crates<'a> {
+    pub(crate) folder: Utf8PathBuf,
+    pub(crate) original: &'a Graph,
+    pub(crate) simulator: &'a Graph,
+    pub(crate) platform: Platform,
+}
+
+impl<'a> Crates<'a> {
+    fn folder_of(&self, package: &Package) -> Utf8PathBuf {
+        (self.folder).join(format!("{}-{}", package.name, package.version))
+    }
+
+    /// Copies the simulator's packages that lead to tokio, and the project's libraries that lead to
+    /// Steadfast. Returns the copies that replace their originals in the project.
+    pub(crate) fn write_copies(&self) -> Result<Replacements, Error> {
+        let inner = self.simulator.dependents(is_tokio);
+        let mut outer = (self.original).dependents(|package| is_steadfast(&package.name));
+        outer.retain(|package| !is_steadfast(&package.name));
+        let steadfast = inner.iter().filter(|package| is_steadfast(&package.name));
+        let replacements: Replacements = (steadfast.chain(&outer))
+            .map(|package| (package.name.to_string(), self.folder_of(package)))
+            .collect();
+
+        for package in &inner {
+            let redirect = |to: &Package| inner.contains(&to).then(|| self.folder_of(to));
+            self.write_copy(self.simulator, package, redirect)?;
+        }
+        for package in outer {
+            let redirect = |to: &Package| replacements.get(to.name.as_str()).cloned();
+            self.write_copy(self.original, package, redirect)?;
+        }
+        Ok(replacements)
+    }
+
+    /// Copies the packages that the simulator shares with the project, and that lead to tokio on another
+    /// platform, as `getrandom` does on WebAssembly. Cargo would reject that as a cycle.
+    pub(crate) fn break_cycles(&self, to_tokio: &BTreeSet<&str>) -> Result<Vec<Patch<'a>>, Error> {
+        let inner = self.simulator.dependents(is_tokio);
+        let mut patches = Vec::new();
+        for package in self.simulator.packages() {
+            let closes_cycle = package.dependencies.iter().any(|to| {
+                to.kind != DependencyKind::Development
+                    && !self.platform.uses(to)
+                    && to_tokio.contains(to.name.as_str())
+            });
+            if closes_cycle && to_tokio.contains(package.name.as_str()) && !inner.contains(&package)
+            {
+                self.write_copy(self.simulator, package, |_| None)?;
+                patches.push(Patch {
+                    name: &package.name,
+                    version: package.version.to_string(),
+                    folder: self.folder_of(package),
+                });
+            }
+        }
+        Ok(patches)
+    }
+
+    fn write_copy(
+        &self,
+        graph: &Graph,
+        package: &Package,
+        redirect: impl Fn(&Package) -> Option<Utf8PathBuf>,
+    ) -> Result<(), Error> {
+        let folder = self.folder_of(package);
+        // Build scripts and `include_str!` find other files through the directory of the manifest.
+        let omitted = BTreeSet::from([package.manifest_path.clone()]);
+        link_entries(parent(&package.manifest_path), &folder, &omitted)?;
+        let manifest = generated::copy(graph, package, &self.platform, redirect);
+        files::write(&folder.join("Cargo.toml"), &manifest)
+    }
+
+    /// Writes the package that replaces tokio.
+    pub(crate) fn write_facade(&self) -> Result<Patch<'a>, Error> {
+        let mut packages = self.original.packages().chain(self.simulator.packages());
+        let tokio = packages.find(|package| is_tokio(package));
+        let simulated = (self.simulator.packages()).find(|package| package.name == SIMULATED_TOKIO);
+        let (Some(package), Some(simulated)) = (tokio, simulated) else {
+            unreachable!("the simulator's manifest depends on both");
+        };
+        let folder = self.folder.join("tokio");
+        let manifest = generated::facade(package, simulated, &self.folder_of(simulated));
+        files::write(&folder.join("Cargo.toml"), &manifest)?;
+        files::write(&folder.join("lib.rs"), &generated::FACADE_SOURCE)?;
+        Ok(Patch {
+            name: "tokio",
+            version: generated::facade_version(package),
+            folder,
+        })
+    }
+
+    /// Returns the manifests that can change the graphs, and those of copied packages, whose sources
+    /// Cargo may delete from its cache.
+    pub(crate) fn inputs(&self) -> BTreeSet<Utf8PathBuf> {
+        let mut files = BTreeSet::from([self.folder.join("tokio/Cargo.toml")]);
+        for package in self.original.packages().chain(self.simulator.packages()) {
+            let copy = self.folder_of(package).join("Cargo.toml");
+            if copy.exists() {
+                files.extend([copy, package.manifest_path.clone()]);
+            }
+            if package.source.is_none() {
+                // It may inherit from a workspace in any directory above.
+                let folders = parent(&package.manifest_path).ancestors();
+                files.extend(folders.map(|folder| folder.join("Cargo.toml")));
+            }
+        }
+        files
+    }
+}

@@ -1,0 +1,192 @@
+//! The changes to the manifests of the user's workspace.
+
+use std::collections::BTreeMap;
+
+use cargo_metadata::camino::{Utf8Path, Utf8PathBuf};
+use cargo_metadata::{DependencyKind, Package, Target};
+use toml_edit::{DocumentMut, Item, TableLike, value};
+
+use crate::cargo::Build;
+use crate::files::normalized;
+use crate::source::{LIBRARY, SIMULATOR, is_steadfast};
+
+/// The directories that replace dependencies, by the name of their package.
+pub(crate) type Replacements = BTreeMap<String, Utf8PathBuf>;
+
+/// A directory that replaces a package of crates.io in the whole graph.
+pub(crate) struct Patch<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) version: String,
+    pub(crate) folder: Utf8PathBuf,
+}
+
+const SECTIONS: [&str; 5] = [
+    "dependencies",
+    "dev-dependencies",
+    "dev_dependencies",
+    "build-dependencies",
+    "build_dependencies",
+];
+
+/// The keys that select the source of a dependency.
+const SOURCE_KEYS: [&str; 6] = ["git", "branch", "tag", "rev", "registry", "registry-index"];
+
+/// The dependencies on the path of every simulated event, besides Steadfast's packages.
+const HOT_PACKAGES: [&str; 3] = ["madsim", "tokio", "xxhash-rust"];
+
+fn children(item: &mut Item) -> impl Iterator<Item = &mut Item> {
+    let entries = item.as_table_like_mut().into_iter();
+    entries.flat_map(TableLike::iter_mut).map(|(_, item)| item)
+}
+
+/// Returns the tables of a manifest whose entries are dependencies or patches.
+fn dependency_tables(manifest: &mut DocumentMut) -> Vec<&mut dyn TableLike> {
+    fn sections(owner: &mut Item) -> impl Iterator<Item = &mut Item> {
+        let entries = owner.as_table_like_mut().into_iter();
+        let entries = entries.flat_map(TableLike::iter_mut);
+        entries.filter_map(|(key, item)| SECTIONS.contains(&key.get()).then_some(item))
+    }
+    let mut tables = Vec::new();
+    for (key, item) in manifest.iter_mut() {
+        match key.get() {
+            "workspace" => tables.extend(sections(item)),
+            "target" => tables.extend(children(item).flat_map(sections)),
+            "patch" => tables.extend(children(item)),
+            key if SECTIONS.contains(&key) => tables.push(item),
+            _ => {}
+        }
+    }
+    let tables = tables.into_iter();
+    tables.filter_map(Item::as_table_like_mut).collect()
+}
+
+fn package_name<'a>(key: &'a str, entry: &'a Item) -> &'a str {
+    entry.get("package").and_then(Item::as_str).unwrap_or(key)
+}
+
+/// Passes the directory of each path dependency of a manifest in `folder` through `relocate`.
+pub(crate) fn relocate_paths(
+    manifest: &mut DocumentMut,
+    folder: &Utf8Path,
+    relocate: impl Fn(Utf8PathBuf) -> Utf8PathBuf,
+) {
+    for table in dependency_tables(manifest) {
+        for (_, entry) in table.iter_mut() {
+            if let Some(path) = entry.get("path").and_then(Item::as_str) {
+                entry["path"] = value(relocate(normalized(&folder.join(path))).as_str());
+            }
+        }
+    }
+}
+
+/// Points dependencies at their replacements, and removes the patches that would then be unused.
+pub(crate) fn replace_dependencies(manifest: &mut DocumentMut, replacements: &Replacements) {
+    remove_patches(manifest, |name| replacements.contains_key(name));
+    for table in dependency_tables(manifest) {
+        for (key, entry) in table.iter_mut() {
+            let Some(folder) = replacements.get(package_name(key.get(), entry)) else {
+                continue;
+            };
+            if let Some(version) = entry.as_str().map(value) {
+                *entry = Item::None;
+                entry["version"] = version;
+            }
+            // The root's entry supplies the source of an inherited dependency.
+            if let Some(fields) = entry.as_table_like_mut()
+                && !fields.contains_key("workspace")
+            {
+                for key in SOURCE_KEYS {
+                    fields.remove(key);
+                }
+                fields.insert("path", value(folder.as_str()));
+            }
+        }
+    }
+}
+
+fn remove_patches(manifest: &mut DocumentMut, is_removed: impl Fn(&str) -> bool) {
+    let Some(registries) = manifest.get_mut("patch") else {
+        return;
+    };
+    for table in children(registries).filter_map(Item::as_table_like_mut) {
+        let entries = table.iter();
+        let removed = entries.filter(|(key, entry)| is_removed(package_name(key, entry)));
+        for key in Vec::from_iter(removed.map(|(key, _)| key.to_owned())) {
+            table.remove(&key);
+        }
+    }
+}
+
+pub(crate) fn patch(root: &mut DocumentMut, patches: &[Patch<'_>]) {
+    remove_patches(root, |name| patches.iter().any(|patch| patch.name == name));
+    // A package can have a patch for each of its versions.
+    for (number, patch) in patches.iter().enumerate() {
+        let entry = &mut root["patch"]["crates-io"][format!("simulated-{number}")];
+        entry["package"] = value(patch.name);
+        entry["path"] = value(patch.folder.as_str());
+    }
+}
+
+/// Lets the tests of a member use tokio and the packages in `simulator`, if it does not depend on them.
+pub(crate) fn add_test_dependencies(
+    manifest: &mut DocumentMut,
+    member: &Package,
+    simulator: &[(&str, &Utf8Path)],
+) {
+    // The tests of a macro run on the build machine, which has no simulator.
+    if member.targets.iter().any(Target::is_proc_macro) {
+        return;
+    }
+    // An optional or build dependency is not always visible to tests, but Cargo rejects a second one
+    // under another name or with another major version.
+    let is_missing = |name: &str, version: &str| {
+        let mut dependencies = member.dependencies.iter();
+        dependencies.all(|known| {
+            let is_related = known.name == name || known.rename.as_deref() == Some(name);
+            let is_hidden = known.optional || known.kind == DependencyKind::Build;
+            let is_same = known.rename.is_none() && known.req.to_string().starts_with(version);
+            !is_related || is_hidden && is_same
+        })
+    };
+    let table = &mut manifest["target"]["cfg(steadfast)"]["dev-dependencies"];
+    if is_missing("tokio", "^1") {
+        table["tokio"] = value("1");
+    }
+    for (name, folder) in simulator {
+        if is_missing(name, "") {
+            table[name]["path"] = value(folder.as_str());
+        }
+    }
+}
+
+/// Adds the simulator's settings to the `dev` profile, from which the tests' inherits. `packages` are
+/// those of the simulator's graph. The user's settings for a package take precedence.
+pub(crate) fn set_profile<'a>(
+    root: &mut DocumentMut,
+    packages: impl Iterator<Item = &'a str>,
+    build: Build,
+) {
+    // Reports need line tables to name the caller of a library. More would only slow the build down.
+    for name in ["dev", "release"] {
+        let debug = &mut root["profile"][name]["debug"];
+        let is_full = debug.as_bool() == Some(true)
+            || debug.as_integer() == Some(2)
+            || debug.as_str() == Some("full");
+        if !is_full {
+            *debug = value("line-tables-only");
+        }
+    }
+    for name in packages.filter(|name| is_steadfast(name) || HOT_PACKAGES.contains(name)) {
+        let settings = &mut root["profile"]["dev"]["package"][name];
+        // Cargo takes a copy for a package under development, and would compile it incrementally.
+        settings["incremental"].or_insert(value(false));
+        if [LIBRARY, SIMULATOR].contains(&name) {
+            settings["debug"].or_insert(value(false));
+            settings["debug-assertions"].or_insert(value(false));
+        }
+        // The library's protocols run so many events that optimizing them pays off.
+        if build == Build::Full {
+            settings["opt-level"].or_insert(value(2));
+        }
+    }
+}

@@ -1,0 +1,320 @@
+//! The creation of the mirror.
+//!
+//! Cargo resolves three graphs, each in a directory of its own: the project as it is in `original`, the
+//! simulator alone in `simulator`, and both together in `project`. Only the last is built, and its
+//! manifests never lack the patch, so a concurrent run cannot build tests on the real tokio.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File, TryLockError};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use cargo_metadata::Package;
+use cargo_metadata::camino::{Utf8Path, Utf8PathBuf};
+use serde::{Deserialize, Serialize};
+use toml_edit::{DocumentMut, value};
+
+use crate::cargo::{Build, Cargo, read_metadata};
+use crate::crates::Crates;
+use crate::error::{Error, at};
+use crate::files::{self, link_entries, parent, read_toml};
+use crate::graph::{Graph, is_tokio};
+use crate::project::Project;
+use crate::source::{LIBRARY, PROCESS_HOSTS, SIMULATED_TOKIO, SIMULATOR, Source, is_steadfast};
+use crate::{generated, lock_file, members};
+
+/// The record of a complete mirror. It is removed before any change, and written after the last.
+#[derive(Serialize, Deserialize)]
+struct Stamp {
+    build: Build,
+    /// Whether the project's lock file is known to be up to date.
+    is_locked: bool,
+    /// The digest of the settings and the workspace. It is taken first, so that a later edit counts.
+    project: u64,
+    /// The other inputs, and the mirror's manifests, with their digest.
+    files: BTreeSet<Utf8PathBuf>,
+    contents: u64,
+}
+
+struct Preparation<'a> {
+    project: &'a Project,
+    cargo: &'a Cargo<'a>,
+    has_process_hosts: bool,
+}
+
+/// Brings the mirror up to date.
+pub(crate) fn prepare(project: &Project, cargo: &Cargo<'_>) -> Result<Build, Error> {
+    let preparation = Preparation {
+        project,
+        cargo,
+        has_process_hosts: project.mentions_process_hosts(),
+    };
+    let _lock = preparation.lock()?;
+    let path = project.output.join("stamp.json");
+    let stamp = fs::read(&path).ok();
+    let stamp = stamp.and_then(|bytes| serde_json::from_slice::<Stamp>(&bytes).ok());
+    let project_digest = preparation.project_digest();
+    if let Some(stamp) = stamp
+        && (stamp.project, stamp.contents) == (project_digest, digest(&stamp.files))
+        && (stamp.is_locked || !cargo.arguments.is_locked)
+    {
+        preparation.link(&project.mirror())?;
+        return Ok(stamp.build);
+    }
+    files::remove(&path)?;
+    let (build, files) = preparation.run()?;
+    let stamp = Stamp {
+        build,
+        is_locked: cargo.arguments.is_locked,
+        project: project_digest,
+        contents: digest(&files),
+        files,
+    };
+    files::write(&path, &serde_json::json!(stamp))?;
+    Ok(stamp.build)
+}
+
+fn digest(files: &BTreeSet<Utf8PathBuf>) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    for path in files {
+        (path, fs::read(path).ok()).hash(&mut hasher);
+    }
+    hasher.finish()
+}
+
+impl Preparation<'_> {
+    fn status(&self, verb: &str, text: &str) {
+        if !self.cargo.arguments.is_quiet {
+            eprintln!("{verb:>12} {text}");
+        }
+    }
+
+    /// Excludes other preparations until the file is dropped, or the process ends.
+    fn lock(&self) -> Result<File, Error> {
+        let output = &self.project.output;
+        fs::create_dir_all(output).map_err(at(output))?;
+        let path = output.join("lock");
+        let file = File::create(&path).map_err(at(&path))?;
+        if matches!(file.try_lock(), Err(TryLockError::WouldBlock)) {
+            self.status("Blocking", &format!("waiting for the lock on {path}"));
+        }
+        file.lock().map_err(at(&path))?;
+        Ok(file)
+    }
+
+    fn project_digest(&self) -> u64 {
+        let mut files = self.project.cargo_files();
+        files.extend(self.project.configuration_files.iter().cloned());
+        let executable = std::env::current_exe().and_then(fs::metadata);
+        let installed = executable.and_then(|status| status.modified()).ok();
+        let mut hasher = DefaultHasher::new();
+        (digest(&files), self.cargo.settings()).hash(&mut hasher);
+        (installed, self.has_process_hosts).hash(&mut hasher);
+        hasher.finish()
+    }
+
+    /// Writes the mirror. Returns its build, and the files for the stamp.
+    fn run(&self) -> Result<(Build, BTreeSet<Utf8PathBuf>), Error> {
+        let project = self.project;
+        if (project.metadata.packages.iter()).any(|member| is_steadfast(&member.name)) {
+            return Err(Error::OwnWorkspace);
+        }
+        if read_toml(&project.root_manifest())?.contains_key("replace") {
+            return Err(Error::Replace);
+        }
+        let text = format!("the simulated build in {}", project.output);
+        self.status("Preparing", &text);
+
+        let (original, user_lock) = self.resolve_original()?;
+        let (simulator, simulator_lock) = self.resolve_simulator(&original, &user_lock)?;
+        let build = build_for(&original);
+        let crates = Crates {
+            folder: project.output.join("crates"),
+            original: &original,
+            simulator: &simulator,
+            platform: self.cargo.platform()?,
+        };
+        let replacements = crates.write_copies()?;
+        let to_tokio = lock_file::dependents_of_tokio(&[&user_lock, &simulator_lock]);
+        let mut patches = crates.break_cycles(&to_tokio)?;
+        patches.push(crates.write_facade()?);
+        let requirements = crates.folder.join(generated::REQUIREMENTS);
+        files::write(
+            &requirements.join("Cargo.toml"),
+            &generated::requirements(&patches),
+        )?;
+
+        let mirror = project.mirror();
+        let for_tests = [SIMULATOR, PROCESS_HOSTS].into_iter();
+        let for_tests = for_tests.filter_map(|name| Some((name, &**replacements.get(name)?)));
+        let for_tests = Vec::from_iter(for_tests);
+        self.write_mirror(&mirror, |path, manifest| {
+            members::replace_dependencies(manifest, &replacements);
+            if let Some(member) = project.member(path) {
+                members::add_test_dependencies(manifest, member, &for_tests);
+                // This condition never holds, so the package is resolved but not built.
+                let unused = &mut manifest["target"]["cfg(any())"]["dev-dependencies"];
+                unused[generated::REQUIREMENTS]["path"] = value(requirements.as_str());
+            }
+            if path == project.root_manifest() {
+                members::patch(manifest, &patches);
+                let names = simulator.packages().map(|package| package.name.as_str());
+                members::set_profile(manifest, names, build);
+            }
+        })?;
+        let resolve =
+            |lock| self.resolve_mirror(&lock_file::with_patches(lock, &patches), &crates.folder);
+        // Cargo gives up locked versions only if a lock file lacks a package.
+        resolve(lock_file::merged(&user_lock, &simulator_lock))
+            .or_else(|_| resolve(user_lock.clone()))?;
+        let configuration = self.cargo.editor_configuration(build);
+        files::write(&project.output.join(".cargo/config.toml"), &configuration)?;
+
+        // With the mirror's own manifests, an edit of them is undone.
+        let mut files = crates.inputs();
+        let originals = project.cargo_files();
+        files.extend(originals.iter().map(|path| project.within(&mirror, path)));
+        Ok((build, files))
+    }
+
+    /// Resolves the unchanged project in a mirror, because Cargo may have to write its lock file.
+    fn resolve_original(&self) -> Result<(Graph, DocumentMut), Error> {
+        let project = self.project;
+        let mirror = project.output.join("original");
+        self.write_mirror(&mirror, |_, _| {})?;
+        let lock = project.within(&mirror, &project.lock_file());
+        if project.lock_file().exists() {
+            files::write(&lock, &read_toml(&project.lock_file())?)?;
+        } else if self.cargo.arguments.is_locked {
+            files::remove(&lock)?;
+        }
+        let mut command = self.cargo.resolve(&lock.with_file_name("Cargo.toml"));
+        command.args(self.cargo.arguments.is_locked.then_some("--locked"));
+        let failure =
+            |cause: String| Error::Project(cause.replace(mirror.as_str(), project.top.as_str()));
+        let metadata = read_metadata(&mut command, failure)?;
+        Ok((metadata.into(), read_toml(&lock)?))
+    }
+
+    /// Resolves Steadfast's packages, with the features that the project enables.
+    fn resolve_simulator(
+        &self,
+        original: &Graph,
+        user_lock: &DocumentMut,
+    ) -> Result<(Graph, DocumentMut), Error> {
+        let used = original.packages();
+        let used = Vec::from_iter(used.filter(|package| is_steadfast(&package.name)));
+        let mut packages = BTreeMap::from([(SIMULATED_TOKIO, Vec::new())]);
+        packages.extend(
+            self.has_process_hosts
+                .then_some((PROCESS_HOSTS, Vec::new())),
+        );
+        for package in &used {
+            packages.insert(&package.name, original.features(package).collect());
+        }
+        if packages[SIMULATED_TOKIO].contains(&"tonic") {
+            return Err(Error::TonicFeature);
+        }
+        let source = Source::choose(&used)?;
+        let mut manifest = generated::simulator(&source, &packages);
+        // The project's patches select its fork of tokio, or packages that no registry has.
+        let mut root = read_toml(&self.project.root_manifest())?;
+        members::relocate_paths(&mut root, &self.project.metadata.workspace_root, |path| {
+            path
+        });
+        manifest.extend(root.remove("patch").map(|patches| ("patch", patches)));
+
+        let path = self.project.output.join("simulator/Cargo.toml");
+        files::write(&path, &manifest)?;
+        // Prefer the earlier versions, because a change would rebuild the simulator, and then those with
+        // which Steadfast was tested.
+        let lock = path.with_file_name("Cargo.lock");
+        let mut start = lock_file::merged(user_lock, &read_toml(&lock)?);
+        if let Source::Checkout(root) = &source {
+            start = lock_file::merged(&start, &read_toml(&root.join("Cargo.lock"))?);
+        }
+        files::write(&lock, &start)?;
+        let metadata = read_metadata(&mut self.cargo.resolve(&path), |cause| {
+            let manifest = path.clone();
+            Error::Simulator { cause, manifest }
+        })?;
+        Ok((metadata.into(), read_toml(&lock)?))
+    }
+
+    /// Resolves the final graph, and prints the locked versions that it could not keep.
+    fn resolve_mirror(&self, start: &DocumentMut, crates: &Utf8Path) -> Result<(), Error> {
+        let project = self.project;
+        let lock = project.within(&project.mirror(), &project.lock_file());
+        files::write(&lock, start)?;
+        let mut command = self.cargo.resolve(&lock.with_file_name("Cargo.toml"));
+        let graph = Graph::from(read_metadata(&mut command, Error::Combined)?);
+        let is_copy = |package: &Package| package.manifest_path.starts_with(crates);
+        if let Some(other) = graph.packages().find(|one| is_tokio(one) && !is_copy(one)) {
+            return Err(Error::OtherTokio(parent(&other.manifest_path).to_owned()));
+        }
+        let changes = lock_file::changes(&read_toml(&project.lock_file())?, &read_toml(&lock)?);
+        for change in changes {
+            self.status("Differing", &format!("{change}, for the simulator"));
+        }
+        Ok(())
+    }
+
+    fn link(&self, mirror: &Utf8Path) -> Result<(), Error> {
+        let project = self.project;
+        let mut omitted = project.cargo_files();
+        omitted.extend([
+            project.artifacts.clone(),
+            parent(&project.artifacts).to_owned(),
+        ]);
+        // nextest writes there, whatever the target directory is.
+        omitted.insert(project.metadata.workspace_root.join("target"));
+        link_entries(&project.top, mirror, &omitted)
+    }
+
+    /// Writes a mirror of the project, after `edit` has changed each manifest.
+    fn write_mirror(
+        &self,
+        mirror: &Utf8Path,
+        edit: impl Fn(&Utf8Path, &mut DocumentMut),
+    ) -> Result<(), Error> {
+        let project = self.project;
+        self.link(mirror)?;
+        for path in project.manifests() {
+            let mut manifest = read_toml(&path)?;
+            members::relocate_paths(&mut manifest, parent(&path), |folder| {
+                match project.member(&folder.join("Cargo.toml")) {
+                    Some(_) => project.within(mirror, &folder),
+                    None => folder,
+                }
+            });
+            if path == project.root_manifest() {
+                // Cargo would otherwise look for a workspace above the target directory.
+                manifest["workspace"].or_insert(toml_edit::table());
+            }
+            edit(&path, &mut manifest);
+            let copy = project.within(mirror, &path);
+            // On a file system that ignores case, a member can be spelled unlike its directory.
+            let mut folders = parent(&copy)
+                .ancestors()
+                .take_while(|folder| *folder != mirror);
+            if folders.any(Utf8Path::is_symlink) {
+                return Err(Error::Spelling(path));
+            }
+            files::write(&copy, &manifest)?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the short build unless a package other than the simulator's depends on the library.
+fn build_for(original: &Graph) -> Build {
+    let mut others = (original.packages()).filter(|package| !is_steadfast(&package.name));
+    let uses_library = others.any(|package| {
+        let mut dependencies = package.dependencies.iter();
+        dependencies.any(|to| to.name == LIBRARY && original.resolved(package, to).is_some())
+    });
+    if uses_library {
+        Build::Full
+    } else {
+        Build::Minimal
+    }
+}
