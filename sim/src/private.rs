@@ -171,3 +171,7 @@ pub fn stop_with(
 ) {
     runtime.stop_with(stop);
 }
+
+/// For the files of `steadfast-tokio`, under `cargo steadfast`.
+#[cfg(all(steadfast, target_os = "linux", target_env = "gnu"))]
+pub use crate::run::isolation::std_metadata;

@@ -3,6 +3,8 @@
 //! Stable Rust exposes the frames of a [`Backtrace`](std::backtrace::Backtrace) only as text, which
 //! [`frames`] parses.
 
+use std::panic::Location;
+
 use nix::unistd::{AccessFlags, access};
 
 /// The number of frames that fit in a failure report.
@@ -78,12 +80,20 @@ impl Frame<'_> {
 
     /// Without debug information, most dependencies count as the program.
     fn is_in_program(&self) -> bool {
-        let is_dependency = self.place.contains("/registry/src/");
+        let is_dependency =
+            self.place.contains("/registry/src/") || library_path(self.place).is_some();
         !is_dependency && !self.is_in(STANDARD) && !self.is_in(LIBRARIES)
     }
 
-    /// Returns the function and its place, which starts at the workspace like that of a panic.
     fn describe(&self) -> String {
+        match self.place {
+            "" => self.function.to_owned(),
+            _ => format!("{} at {}", self.function, self.place()),
+        }
+    }
+
+    /// Returns the place, which starts at the workspace like that of a panic.
+    fn place(&self) -> String {
         let in_workspace = self.place.strip_prefix("./").and_then(|relative| {
             let package = std::env::current_dir().ok()?;
             // `Path::exists` would be reported as a node's use of the real disk.
@@ -93,9 +103,8 @@ impl Frame<'_> {
             Some(package.strip_prefix(root).ok()?.join(relative))
         });
         match in_workspace {
-            Some(path) => format!("{} at {}", self.function, path.display()),
-            None if self.place.is_empty() => self.function.to_owned(),
-            None => format!("{} at {}", self.function, portable_path(self.place)),
+            Some(path) => path.display().to_string(),
+            None => portable_path(self.place).to_owned(),
         }
     }
 
@@ -226,6 +235,13 @@ pub(crate) fn program_caller(backtrace: &str) -> Option<String> {
     )
 }
 
+/// Returns the program's innermost source line, within the backtrace of a library's `spawn`.
+pub(crate) fn caller_of_library(backtrace: &str) -> Option<String> {
+    let mut frames = frames(backtrace).into_iter();
+    let caller = frames.find(|frame| frame.is_in_program() && !frame.place.is_empty())?;
+    Some(caller.place())
+}
+
 /// Like [`call_site`], but omits dependencies too, whose frames could displace the program's.
 pub(crate) fn program_frames(backtrace: &str) -> String {
     let frames = frames(backtrace);
@@ -263,9 +279,57 @@ pub fn portable_path(path: &str) -> &str {
     }
 }
 
+/// Returns the `file:line` of a task's site.
+pub(crate) fn site_place(location: &Location<'_>) -> String {
+    let (file, line) = (location.file(), location.line());
+    match library_path(file) {
+        Some((name, file)) => format!("{name}/{file}:{line}"),
+        None => format!("{}:{line}", portable_path(file)),
+    }
+}
+
+/// Returns the crate and the file within it, if `cargo steadfast` has built a path as a dependency.
+/// Other builds keep the names that their snapshots and capsules have.
+pub(crate) fn library_path(path: &str) -> Option<(&str, &str)> {
+    cfg!(steadfast).then(|| split_dependency(path))?
+}
+
+fn split_dependency(path: &str) -> Option<(&str, &str)> {
+    let (folder, file) = portable_path(path).split_once('/')?;
+    if let Some((_, checkout)) = path.split_once("/git/checkouts/") {
+        // The directory of a repository's root package is named after the commit.
+        let mut parts = checkout.split('/');
+        let (repository, _hash) = parts.next()?.rsplit_once('-')?;
+        let is_root = parts.next() == Some(folder);
+        return Some((if is_root { repository } else { folder }, file));
+    }
+    let is_vendored = path.starts_with('/') && path.contains("/vendor/");
+    if !is_vendored && !path.contains("/registry/src/") {
+        return None;
+    }
+    // The name of a crate has no dot, so the first one is that of the version.
+    let versioned = folder
+        .split_once('.')
+        .and_then(|(start, _)| start.rsplit_once('-'));
+    Some((versioned.map_or(folder, |(name, _major)| name), file))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn dependency_is_named_without_its_version_or_commit() {
+        for path in [
+            "/c/registry/src/index-1/tea-pot-1.2.3-rc.1/src/a.rs",
+            "/c/git/checkouts/tea-pot-9f8e/1f2e3d4/src/a.rs",
+            "/c/git/checkouts/kitchen-9f8e/1f2e3d4/crates/tea-pot/src/a.rs",
+            "/shop/vendor/tea-pot/src/a.rs",
+        ] {
+            assert_eq!(split_dependency(path), Some(("tea-pot", "src/a.rs")));
+        }
+        assert_eq!(split_dependency("crates/vendor/src/a.rs"), None);
+    }
 
     #[test]
     fn portable_path_strips_the_machine_specific_prefix() {

@@ -21,6 +21,10 @@ use crate::run::{BoxFuture, TestError};
 use crate::sockets::name_host;
 
 /// The return type of a program: `()` or a `Result`.
+#[diagnostic::on_unimplemented(
+    message = "a program must return `()` or a `Result` whose error implements `Display`",
+    note = "write an endless loop in an `async fn`, because an `async` block would return `!`"
+)]
 pub trait ProgramEnd: 'static {
     /// Returns the error, if any, as a string with all causes that its alternate format
     /// shows.
@@ -167,7 +171,7 @@ impl Drop for AbortOnDrop {
 
 impl Test {
     /// Adds a program that one node runs on each start. The first host is `n1`, the next
-    /// `n2`, and so on. The program is plain tokio code, built with
+    /// `n2`, and so on. The program is plain tokio code, built by `cargo steadfast` or with
     /// `tokio = { package = "steadfast-tokio" }`, and other programs reach it by `name`.
     ///
     /// This is the preferred way to start a tokio program. For a service built on Steadfast,

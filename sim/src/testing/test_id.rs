@@ -6,6 +6,9 @@ use std::path::Path;
 use super::variables::{CAPSULE_VARIABLE, SEED_VARIABLE, variable};
 use crate::run::isolation::test_name;
 
+/// The environment variable in which `cargo steadfast` passes the command that tests the same build.
+const COMMAND_VARIABLE: &str = "STEADFAST_TEST_COMMAND";
+
 /// The names that identify a test.
 pub(super) struct TestId {
     /// The package, if cargo runs the test.
@@ -34,10 +37,10 @@ impl TestId {
             (None, Some(capsule)) => format!("{CAPSULE_VARIABLE}={capsule} "),
             (None, None) => String::new(),
         };
-        command.push_str("cargo test");
-        if let Some(package) = &self.package {
-            command.push_str(" -p ");
-            command.push_str(package);
+        match (variable(COMMAND_VARIABLE), &self.package) {
+            (Some(cargo), _) => command.push_str(&cargo),
+            (None, Some(package)) => command.push_str(&format!("cargo test -p {package}")),
+            (None, None) => command.push_str("cargo test"),
         }
         if let Some(test) = &self.test {
             command.push(' ');

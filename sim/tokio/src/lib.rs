@@ -1,5 +1,8 @@
 //! A replacement for tokio for programs that also run in the Steadfast simulator.
 //!
+//! `cargo steadfast test` substitutes it for tokio in a project and all its dependencies. A project can
+//! also rename only its own dependency:
+//!
 //! ```toml
 //! tokio = { package = "steadfast-tokio", path = "../steadfast/sim/tokio", features = ["full"] }
 //! ```
@@ -12,18 +15,26 @@
 //! program's async main function to `Test::host` of `steadfast-sim`, whose front page has an
 //! example. `Test::check_tasks` then fails the test if a task is orphaned or its error is lost.
 //!
-//! If the program uses threads, `std::fs` or libraries that open their own sockets, keep this
-//! dependency, but run the program with `steadfast-host`.
+//! If the program uses threads or `std::fs`, run it with `steadfast-host`. With a renamed dependency,
+//! that also applies to libraries that open their own sockets.
 //!
 //! # Feature flags
 //!
-//! Besides tokio's features, there are three for programs with other libraries:
+//! Besides tokio's features, there are three for libraries beside a renamed dependency:
 //!
 //! | feature | enables |
 //! |---|---|
 //! | `axum` | A simulated listener for `axum::serve` |
 //! | `tonic` | Simulated connections for tonic's server and channel |
 //! | `libraries` | Libraries that start tasks and timers on the real tokio. The others imply it. |
+//!
+//! Without `libraries`, such a library panics with "there is no reactor running". With it, its tasks do
+//! not appear in the trace, and its timers fire up to 1 ms late on a busy node. They fire up to 10 ms
+//! late on an idle node, as does the first timer after a second without any. A timer that one node
+//! creates and another polls first can be 1 s late.
+//!
+//! With axum's `into_make_service_with_connect_info::<SocketAddr>()`, wrap the listener with
+//! `listener.tap_io(|_| {})` from `axum::serve::ListenerExt`.
 //!
 //! # The compiler flag
 //!

@@ -85,6 +85,8 @@ pub(crate) struct Finding {
     /// The source and the description of the first occurrence.
     pub(crate) source: Source,
     pub(crate) detail: String,
+    /// The program's code for which a library has spawned that task.
+    pub(crate) caller: Option<String>,
 }
 
 impl Finding {
@@ -97,6 +99,7 @@ impl Finding {
             growth: None,
             source,
             detail: detail.chars().take(DETAIL_MAX).collect(),
+            caller: None,
         }
     }
 
@@ -175,7 +178,11 @@ impl Finding {
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (host, detail) = (OneLine(&self.source.name), OneLine(&self.detail));
-        write!(f, "{}\n  on {host}: {detail}", self.heading())
+        write!(f, "{}\n  on {host}: {detail}", self.heading())?;
+        match &self.caller {
+            Some(caller) => write!(f, "\n  the library's caller: {}", OneLine(caller)),
+            None => Ok(()),
+        }
     }
 }
 

@@ -18,6 +18,8 @@ enum PlaceKind {
     /// `file:line`, as the trace has it.
     Location,
     Name,
+    /// `crate/file:line`.
+    Library,
 }
 
 impl Site {
@@ -27,6 +29,15 @@ impl Site {
             place: location,
             function,
             kind: PlaceKind::Location,
+        }
+    }
+
+    /// Like [`at`](Self::at), for a location in a dependency.
+    pub(crate) const fn in_library(location: Label, function: Label) -> Self {
+        Self {
+            place: location,
+            function,
+            kind: PlaceKind::Library,
         }
     }
 
@@ -57,9 +68,17 @@ impl Site {
         starts.any(|start| start.is_empty() || start.ends_with('/') || start.ends_with("::"))
     }
 
+    /// Returns the pattern to suggest for the site. A library's line changes with its version.
+    pub(crate) fn pattern(&self) -> &str {
+        let file = self.file().filter(|_| self.kind == PlaceKind::Library);
+        file.unwrap_or(&self.place)
+    }
+
     fn file(&self) -> Option<&str> {
         match self.kind {
-            PlaceKind::Location => self.place.rsplit_once(':').map(|(file, _line)| file),
+            PlaceKind::Location | PlaceKind::Library => {
+                self.place.rsplit_once(':').map(|(file, _line)| file)
+            }
             PlaceKind::Name => None,
         }
     }

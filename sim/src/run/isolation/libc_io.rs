@@ -63,6 +63,9 @@ macro_rules! wrap {
     };
 }
 
+#[cfg(steadfast)]
+pub(super) use wrap;
+
 /// Reports an access. If it must fail, sets `errno` and returns `true`.
 pub(super) fn is_denied(function: &str, access: Option<Access<'_>>) -> bool {
     let is_denied = access.is_some_and(|access| !permits(function, access));
@@ -76,11 +79,14 @@ wrap!(open(path: Text, flags: c_int, mode: mode_t) -> c_int, -1, opened(path, fl
 wrap!(open64(path: Text, flags: c_int, mode: mode_t) -> c_int, -1, opened(path, flags));
 wrap!(openat(at: c_int, path: Text, flags: c_int, mode: mode_t) -> c_int, -1, opened(path, flags));
 wrap!(opendir(path: Text) -> *mut c_void, null_mut(), path_of(path).map(Access::Read));
-wrap!(
-    statx(at: c_int, path: Text, flags: c_int, mask: c_uint, status: *mut c_void) -> c_int,
-    -1,
-    path_of(path).map(Access::Read)
-);
+define!(statx(at: c_int, path: Text, flags: c_int, mask: c_uint, status: *mut libc::statx) -> c_int, -1, |real| {
+    #[cfg(steadfast)]
+    if let Some(simulated) = super::libc_libraries::take_status() {
+        status.write(simulated);
+        return 0;
+    }
+    if is_denied("statx", path_of(path).map(Access::Read)) { -1 } else { real() }
+});
 wrap!(mkdir(path: Text, mode: mode_t) -> c_int, -1, path_of(path).map(Access::Write));
 wrap!(rmdir(path: Text) -> c_int, -1, path_of(path).map(Access::Write));
 wrap!(unlink(path: Text) -> c_int, -1, path_of(path).map(Access::Write));
@@ -102,7 +108,7 @@ pub(super) fn next(cache: &AtomicPtr<c_void>, name: &str) -> *mut c_void {
 /// # Safety
 ///
 /// `text` must be null or a C string that outlives `'a`.
-unsafe fn path_of<'a>(text: Text) -> Option<&'a Path> {
+pub(super) unsafe fn path_of<'a>(text: Text) -> Option<&'a Path> {
     // SAFETY: the pointer is not null, so it is a C string.
     let bytes = (!text.is_null()).then(|| unsafe { CStr::from_ptr(text) }.to_bytes())?;
     (!bytes.is_empty()).then(|| Path::new(OsStr::from_bytes(bytes)))
@@ -111,7 +117,7 @@ unsafe fn path_of<'a>(text: Text) -> Option<&'a Path> {
 /// # Safety
 ///
 /// See [`path_of`].
-unsafe fn opened<'a>(path: Text, flags: c_int) -> Option<Access<'a>> {
+pub(super) unsafe fn opened<'a>(path: Text, flags: c_int) -> Option<Access<'a>> {
     // SAFETY: the caller's contract is the same.
     let path = unsafe { path_of(path) }?;
     Some(match flags & (libc::O_ACCMODE | libc::O_CREAT) {

@@ -23,6 +23,7 @@ use super::hints::Hints;
 use crate::run::call_site::{calling_crates, program_frames};
 use crate::run::invariants;
 use crate::run::os::SharedList;
+use crate::run::runtime::ownership::current_task;
 use crate::run::runtime::{SimRuntime, violate};
 
 /// The directories that hold the machine's interfaces rather than data.
@@ -41,8 +42,15 @@ const SYSTEM_FILES: [&str; 6] = [
 /// The number of bytes after which no more warnings are kept.
 const WARNINGS_MAX: u64 = 64 * 1024;
 
-const REMEDY: &str = "use `steadfast-tokio` for it, run the program on a process host \
-                      (`steadfast-host`), or accept it with `.allow_real_io()`";
+const REMEDY: &str =
+    "run the program on a process host (`steadfast-host`), or accept it with `.allow_real_io()`";
+
+/// The crate that has a simulated form of the call.
+const TOKIO: &str = if cfg!(steadfast) {
+    "tokio"
+} else {
+    "`steadfast-tokio`"
+};
 
 thread_local! {
     /// The monitor of the run on this thread. It is taken out while a call is reported,
@@ -65,6 +73,9 @@ pub(super) enum Access<'a> {
     Read(&'a Path),
     Write(&'a Path),
     Network,
+    /// The start of a program, which can use both.
+    #[cfg(steadfast)]
+    Program(&'a Path),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -164,8 +175,15 @@ impl Monitor {
         };
         let (resource, call) = match access {
             Access::Network => ("network", format!("`{function}`")),
-            // No fault affects the workload's disk.
-            Access::Read(_) | Access::Write(_) if node == workload => return true,
+            #[cfg(steadfast)]
+            Access::Program(path) => ("machine", format!("`{function}` of {path:?}")),
+            // No fault affects the workload's disk. A client's libraries can still make the run
+            // depend on the machine.
+            Access::Read(_) | Access::Write(_)
+                if node == workload && !(cfg!(steadfast) && current_task().is_some()) =>
+            {
+                return true;
+            }
             Access::Read(path) if is_system_file(path) => return true,
             Access::Read(path) | Access::Write(path) => {
                 if INTERFACES.iter().any(|folder| path.starts_with(folder)) {
@@ -181,7 +199,13 @@ impl Monitor {
                 node.to_string()
             };
             let backtrace = Backtrace::force_capture().to_string();
-            let mut site = call_site(&backtrace);
+            // The frames of libraries would displace the program's.
+            let frames = if cfg!(steadfast) {
+                program_frames
+            } else {
+                call_site
+            };
+            let mut site = frames(&backtrace);
             let crates = calling_crates(&backtrace);
             if matches!(access, Access::Network) && !crates.is_empty() {
                 site += &format!(
@@ -190,7 +214,7 @@ impl Monitor {
                 );
             }
             format!(
-                "{caller} used the real {resource}, which no fault affects: {call}\n{site}\n{REMEDY}"
+                "{caller} used the real {resource}, which no fault affects: {call}\n{site}\nuse {TOKIO} for it, {REMEDY}"
             )
         };
         if self.policy == RealIo::Deny {
@@ -198,7 +222,9 @@ impl Monitor {
             violate(&runtime, invariant, describe());
             return false;
         }
-        self.warn_once(resource, describe);
+        // A library's search for its configuration must not hide the program's writes.
+        let is_write = cfg!(steadfast) && matches!(access, Access::Write(_));
+        self.warn_once(if is_write { "disk write" } else { resource }, describe);
         true
     }
 }

@@ -37,7 +37,7 @@ impl Default for SocketSettings {
             ports: 32_768..=60_999,
             tcp: Buffers::default(),
             udp_buffer: 212_992,
-            simulates_std: false,
+            simulates_std: cfg!(steadfast),
         }
     }
 }
@@ -99,7 +99,8 @@ impl SocketSettings {
     }
 
     /// Also simulates the TCP and UDP sockets that a node creates with `std::net` or `socket2`.
-    /// By default, they are real until `from_std` replaces them. This needs Linux with glibc.
+    /// `cargo steadfast` always does. Otherwise, they are real until `from_std` replaces them. This
+    /// needs Linux with glibc.
     ///
     /// A call that would block the thread, such as `std::net::TcpStream::connect`, then fails with
     /// `Unsupported`.

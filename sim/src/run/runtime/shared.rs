@@ -13,7 +13,7 @@ use steadfast::runtime::NodeId;
 use super::backend::Backend;
 use super::clock::SpinDetector;
 use super::ownership::census_run::CensusHooks;
-use super::ownership::{Inspections, Policy};
+use super::ownership::{Callers, Inspections, Policy};
 use super::state::State;
 use super::task::TokioRuntimes;
 use crate::check::EncodedFact;
@@ -33,6 +33,7 @@ pub(crate) struct Shared {
     pub(crate) policy: Option<Arc<Policy>>,
     pub(crate) census: CensusHooks,
     pub(super) inspections: Inspections,
+    pub(super) callers: Callers,
     /// Whether the run collects annotations, for a check without the lock.
     pub(crate) is_annotated: bool,
     pub(super) backend: Backend,
@@ -54,6 +55,7 @@ impl Shared {
             policy: None,
             census: CensusHooks::default(),
             inspections: Inspections::default(),
+            callers: Callers::default(),
             is_annotated: state.annotator.is_some(),
             backend,
             cached_time: AtomicU64::new(0),

@@ -179,7 +179,7 @@ pub(crate) fn warnings(policy: &Policy) -> Result<Vec<String>, String> {
         };
         let deny = checked_invariant(finding.problem).filter(|_| !policy.checks_tasks);
         let deny = deny.map(|_| format!("{} makes this a failure; ", policy.syntax.check_tasks()));
-        let (deny, site) = (deny.unwrap_or_default(), &*finding.site.place);
+        let (deny, site) = (deny.unwrap_or_default(), finding.site.pattern());
         format!("seed {seed}: {finding}\n  {deny}if it is intended, add {start}{site:?}{end}")
     };
     let mut findings = first_findings(policy, |_| true)?;

@@ -257,8 +257,8 @@ impl File {
     /// See [`tokio::fs::File::metadata`].
     pub async fn metadata(&self) -> io::Result<Metadata> {
         match &self.0 {
-            Inner::Real(file) => file.metadata().await.map(Metadata::real),
-            Inner::Simulated(file) => Ok(Metadata::simulated(file.file.status())),
+            Inner::Real(file) => file.metadata().await.map(Metadata::from),
+            Inner::Simulated(file) => super::metadata::simulated(file.file.status()),
         }
     }
 }

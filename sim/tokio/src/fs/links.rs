@@ -30,7 +30,7 @@ pub async fn canonicalize(path: impl AsRef<Path>) -> io::Result<PathBuf> {
 pub async fn symlink_metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
     match SimRuntime::current() {
         Some(_) => metadata(path).await,
-        None => tokio::fs::symlink_metadata(path).await.map(Metadata::real),
+        None => tokio::fs::symlink_metadata(path).await.map(Metadata::from),
     }
 }
 

@@ -24,15 +24,18 @@ enum Known {
     Simulated(FileStatus),
 }
 
-impl Metadata {
-    pub(super) const fn real(metadata: std::fs::Metadata) -> Self {
+impl From<std::fs::Metadata> for Metadata {
+    fn from(metadata: std::fs::Metadata) -> Self {
         Self(Known::Real(metadata))
     }
+}
 
-    pub(super) const fn simulated(status: FileStatus) -> Self {
-        Self(Known::Simulated(status))
-    }
+/// It returns a `Result`, like its counterpart in `std_metadata.rs`.
+pub(super) const fn simulated(status: FileStatus) -> io::Result<Metadata> {
+    Ok(Metadata(Known::Simulated(status)))
+}
 
+impl Metadata {
     /// Returns the size of the file in bytes.
     #[must_use]
     #[expect(clippy::len_without_is_empty, reason = "as in the standard library")]
@@ -47,7 +50,7 @@ impl Metadata {
     #[must_use]
     pub fn file_type(&self) -> FileType {
         match &self.0 {
-            Known::Real(metadata) => FileType::real(metadata.file_type()),
+            Known::Real(metadata) => metadata.file_type().into(),
             Known::Simulated(status) => FileType {
                 is_dir: status.is_folder,
                 is_file: !status.is_folder,
@@ -171,8 +174,8 @@ pub struct FileType {
     real: Option<std::fs::FileType>,
 }
 
-impl FileType {
-    pub(super) fn real(real: std::fs::FileType) -> Self {
+impl From<std::fs::FileType> for FileType {
+    fn from(real: std::fs::FileType) -> Self {
         Self {
             is_dir: real.is_dir(),
             is_file: real.is_file(),
@@ -180,7 +183,9 @@ impl FileType {
             real: Some(real),
         }
     }
+}
 
+impl FileType {
     /// Returns `true` for a symbolic link.
     #[must_use]
     pub const fn is_symlink(&self) -> bool {

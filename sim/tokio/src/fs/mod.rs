@@ -17,10 +17,16 @@
 //!   `Metadata::modified`, `File::set_times` and `File::try_clone` fail with
 //!   `ErrorKind::Unsupported`, as does opening with `custom_flags` or with options converted from
 //!   those of `std::fs`. Conversions between a `File` and a standard file or a descriptor panic.
+//! - With `cargo steadfast`, [`Metadata`] is the standard type, and all times of a simulated file are
+//!   the Unix epoch.
 
 mod dir_builder;
 mod file;
 mod links;
+#[cfg_attr(
+    all(steadfast, target_os = "linux", target_env = "gnu"),
+    path = "std_metadata.rs"
+)]
 mod metadata;
 mod open_options;
 mod read_dir;
@@ -232,9 +238,9 @@ pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
     match SimRuntime::current() {
         Some(runtime) => {
             let status = runtime.files().status(path.as_ref()).await?;
-            Ok(Metadata::simulated(status))
+            metadata::simulated(status)
         }
-        None => tokio::fs::metadata(path).await.map(Metadata::real),
+        None => tokio::fs::metadata(path).await.map(Metadata::from),
     }
 }
 

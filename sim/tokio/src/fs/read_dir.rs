@@ -113,8 +113,8 @@ impl DirEntry {
     /// See [`tokio::fs::DirEntry::metadata`].
     pub async fn metadata(&self) -> io::Result<Metadata> {
         match &self.0 {
-            Entry::Real(entry) => entry.metadata().await.map(Metadata::real),
-            Entry::Simulated { status, .. } => Ok(Metadata::simulated(*status)),
+            Entry::Real(entry) => entry.metadata().await.map(Metadata::from),
+            Entry::Simulated { status, .. } => super::metadata::simulated(*status),
         }
     }
 
@@ -125,8 +125,8 @@ impl DirEntry {
     /// See [`tokio::fs::DirEntry::file_type`].
     pub async fn file_type(&self) -> io::Result<FileType> {
         match &self.0 {
-            Entry::Real(entry) => entry.file_type().await.map(FileType::real),
-            Entry::Simulated { status, .. } => Ok(Metadata::simulated(*status).file_type()),
+            Entry::Real(entry) => entry.file_type().await.map(FileType::from),
+            Entry::Simulated { status, .. } => Ok(super::metadata::simulated(*status)?.file_type()),
         }
     }
 }

@@ -13,7 +13,7 @@
 //! On Linux with glibc, `as_fd` and `into_std` give a simulated socket a descriptor that counts
 //! against no limit of the machine. `socket2` and `std::net` can then use its options, addresses and
 //! data. A call that would block the thread fails with `Unsupported`, and an unknown option with
-//! `ENOPROTOOPT`. Raw system calls, `epoll`, `recvmmsg` and `splice` treat the descriptor as closed.
+//! `ENOPROTOOPT`. Raw system calls, `epoll`, `sendmmsg` and `splice` treat the descriptor as closed.
 //!
 //! A socket that `std::net` or `socket2` creates is a real one, unless the test has
 //! `SocketSettings::simulate_std`. `from_std` and `from_std_stream` replace it with a simulated

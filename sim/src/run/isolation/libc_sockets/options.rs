@@ -48,6 +48,9 @@ fn numeric(socket: &Socket, level: c_int, name: c_int) -> Result<SocketOption, E
         | (TCP, libc::TCP_CORK | libc::TCP_DEFER_ACCEPT | libc::TCP_FASTOPEN)
         | (TCP, libc::TCP_MAXSEG | libc::TCP_NOTSENT_LOWAT)
         | (IP, libc::IP_BIND_ADDRESS_NO_PORT | libc::IP_MTU_DISCOVER)
+        // They request control messages, whose absence a receiver must tolerate.
+        | (IP, libc::IP_PKTINFO | libc::IP_RECVTOS)
+        | (IPV6, libc::IPV6_RECVPKTINFO | libc::IPV6_RECVTCLASS)
         | (IPV6, libc::IPV6_DONTFRAG | libc::IPV6_MTU_DISCOVER) => SocketOption::Other(level, name),
         // As on a kernel without the option.
         _ => return Err(Errno::ENOPROTOOPT),

@@ -137,14 +137,40 @@ define!(recvfrom(
     })
 });
 
-define!(recvmsg(fd: c_int, message: *mut msghdr, flags: c_int) -> isize, -1, |real| {
-    serve(fd, real, |socket| {
-        let message = &mut *message;
+unsafe fn receive_message(
+    socket: &Socket,
+    message: &mut msghdr,
+    flags: c_int,
+) -> io::Result<isize> {
+    // SAFETY: the message's buffers and address have their lengths.
+    let received = unsafe {
         let received = receive(socket, array(message.msg_iov, message.msg_iovlen), flags)?;
         received.write_sender(message.msg_name.cast(), &raw mut message.msg_namelen);
-        message.msg_controllen = 0;
-        message.msg_flags = if received.is_truncated { libc::MSG_TRUNC } else { 0 };
-        Ok(received.len)
+        received
+    };
+    message.msg_controllen = 0;
+    message.msg_flags = if received.is_truncated {
+        libc::MSG_TRUNC
+    } else {
+        0
+    };
+    Ok(received.len)
+}
+
+define!(recvmsg(fd: c_int, message: *mut msghdr, flags: c_int) -> isize, -1, |real| {
+    serve(fd, real, |socket| receive_message(socket, &mut *message, flags))
+});
+
+// It receives one message, as Linux does if the next one has yet to arrive.
+define!(recvmmsg(
+    fd: c_int, messages: *mut libc::mmsghdr, len: u32, flags: c_int, timeout: *mut c_void
+) -> c_int, -1, |real| {
+    serve(fd, real, |socket| {
+        let Some(first) = messages.as_mut().filter(|_| len > 0) else {
+            return Ok(0);
+        };
+        first.msg_len = receive_message(socket, &mut first.msg_hdr, flags)? as u32;
+        Ok(1)
     })
 });
 

@@ -5,11 +5,13 @@
 //! | `tracked` | the wrappers around a tokio task and its handle |
 //! | `process` | the reports of those wrappers from an operating-system process |
 //! | `wait` | the operations that a task is waiting for |
+//! | `callers` | the program's code for which a library has spawned a task |
 //! | `actors` | the evidence about actors |
 //! | `census`, `census_run` | the counts that a test can read; the plans that request a census run |
 //! | `policy` | a test's settings for findings, and their way to the test |
 
 mod actors;
+mod callers;
 mod census;
 pub(crate) mod census_run;
 mod policy;
@@ -28,14 +30,15 @@ use crate::trace::annotation::{ProgramEvent, Source, TaskChange};
 pub(crate) use crate::check::ownership::{Problem, Site};
 pub(crate) use actors::check_encodings;
 pub(super) use actors::{on_event, on_evidence};
+pub(super) use callers::Callers;
 pub use census::Census;
 pub use policy::Policy;
 pub(crate) use policy::{
     Observation, checked_invariant, conclude_findings, is_orphan, observe, observe_pass,
 };
-pub(crate) use tracked::track_program;
 pub use tracked::{TaskOwner, TimeoutStart, Tracked, on_pending_timer, on_timer, timed_out, track};
-pub(super) use tracked::{current_task, is_repeated_use, on_warning};
+pub(crate) use tracked::{current_task, track_program};
+pub(super) use tracked::{is_repeated_use, on_warning};
 pub(super) use wait::Inspections;
 pub use wait::own_waker;
 pub(crate) use wait::{describe_waits, inspect};

@@ -168,17 +168,19 @@ pub(crate) fn observe_pass(shared: &Shared, plan: &Plan) {
 pub(crate) fn conclude_findings(shared: &Shared, now: u64) {
     let Some(policy) = &shared.policy else { return };
     let findings = shared.lock().journal.ownership.take_findings();
-    for finding in findings {
+    for mut finding in findings {
         let Finding { problem, count, .. } = finding;
         if problem == Problem::Panic && count < REPEATS_MIN && !policy.denies_panics {
             continue;
         }
+        let task = finding.source.task.as_ref();
+        finding.caller = task.and_then(|(number, _)| shared.callers.describe(*number));
         let mut state = shared.lock();
         if let Some(invariant) = policy.invariant(problem, state.ids().count())
             && !state.journal.is_closed()
             && (problem.is_leak() || !state.journal.ownership.is_repeating())
         {
-            let (text, site) = (finding.to_string(), &finding.site.place);
+            let (text, site) = (finding.to_string(), finding.site.pattern());
             let detail = Violation::format_finding(&text, site, policy.syntax);
             if finding.source.task.is_some() {
                 let event = ProgramEvent::Task(TaskChange::Reported);

@@ -16,7 +16,7 @@ use super::process::{announce_thread, send_event, send_spawn};
 use super::wait::{TIMER_MAX, poll_and_inspect};
 use super::{new_task, on_spawn, on_task};
 use crate::check::ownership::{EndpointId, LogLine, Site, TaskEvent, Timers};
-use crate::run::call_site::portable_path;
+use crate::run::call_site::{library_path, site_place};
 use crate::run::panic::payload_text;
 use crate::run::runtime::annotate::{annotate, annotate_as, enter_subscriber};
 use crate::run::runtime::task::{WakerId, io_waits};
@@ -143,7 +143,7 @@ impl Running {
 
     fn on_node(runtime: &SimRuntime, site: Option<Site>, name: Option<Label>) -> Option<Self> {
         let instance = &runtime.0;
-        if !instance.shared.backend.is_simulated() {
+        if !instance.shared.is_simulated() {
             return None;
         }
         with_state(instance, |state, now| {
@@ -165,14 +165,23 @@ impl Running {
     #[track_caller]
     fn spawned(runtime: Option<&SimRuntime>, code: &str) -> Option<Self> {
         let location = Location::caller();
-        let site = |place| Site::at(place, function_name(code).into());
+        let is_in_library = library_path(location.file()).is_some();
+        let at = if is_in_library {
+            Site::in_library
+        } else {
+            Site::at
+        };
+        let site = |place| at(place, function_name(code).into());
         let Some(runtime) = runtime else {
-            let place = || format!("{}:{}", portable_path(location.file()), location.line());
-            let (number, reports_polls) = send_spawn(|| site(place().into()))?;
+            let (number, reports_polls) = send_spawn(|| site(site_place(location).into()))?;
             return Some(Self::new(None, number, reports_polls));
         };
         let place = runtime.0.shared.lock().locations.label(location);
-        Self::on_node(runtime, Some(site(place)), None)
+        let running = Self::on_node(runtime, Some(site(place)), None)?;
+        if is_in_library {
+            (runtime.0.shared.callers).capture(running.number, current_task());
+        }
+        Some(running)
     }
 
     /// Returns the message of the error in `output`, or else `fallback` with the way to get it.
@@ -244,6 +253,12 @@ impl Drop for Running {
         let instance = self.instance.as_deref();
         // The waker must be dropped outside the lock.
         drop(instance.map(|it| it.shared.inspections.wakers.lock().remove(&self.number)));
+        if let Some(instance) = instance
+            && matches!(self.end, TaskChange::Returned | TaskChange::Dropped)
+            && instance.is_alive()
+        {
+            instance.shared.callers.forget(self.number);
+        }
         send(instance, self.number, TaskEvent::Ended(self.end.clone()));
     }
 }

@@ -28,7 +28,7 @@ use self::tokio_runtime::{task_waker, within};
 use super::node::{NodeInstance, SimRuntime};
 use super::progress::TaskPanic;
 use crate::record::TaskLine;
-use crate::run::call_site::portable_path;
+use crate::run::call_site::site_place;
 use crate::trace::TaskEvent;
 
 pub(crate) use current::{current, run_on, swap_current, wake_on};
@@ -285,8 +285,8 @@ pub(crate) struct LocationLabels(SortedMap<(&'static str, u32), Label>);
 impl LocationLabels {
     pub(crate) fn label(&mut self, place: &'static Location<'static>) -> Label {
         let key = (place.file(), place.line());
-        let text = || format!("{}:{}", portable_path(place.file()), place.line());
-        self.0.entry(key).or_insert_with(|| text().into()).clone()
+        let label = || site_place(place).into();
+        self.0.entry(key).or_insert_with(label).clone()
     }
 }
 
