@@ -25,3 +25,14 @@ jobs:
       - run: cargo test --workspace --no-fail-fast
       - run: .ci/tokio-api
         if: ${{ !cancelled() }}
+
+  ecosystem:
+    runs-on: ubuntu-latest
+    container:
+      image: rust:1.95-bookworm
+      options: --security-opt seccomp=unconfined --init
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v6
+      - run: apt-get update && apt-get install --yes --no-install-recommends nats-server postgresql redis-server
+      - run: .ci/ecosystem --newest
