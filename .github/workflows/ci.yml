@@ -77,4 +77,4 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install --yes protobuf-compiler
       # Each version reads the rustdoc output of only a few Rust releases.
       - run: cargo install --locked cargo-semver-checks@0.51.0
-      - run: cargo semver-checks --workspace --baseline-rev 38e21f36
+      - run: cargo semver-checks --workspace --exclude cargo-steadfast --baseline-rev 38e21f36

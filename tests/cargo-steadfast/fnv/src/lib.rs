@@ -1,0 +1,3 @@
+//! A patch outside the workspace.
+
+pub const SOURCE: &str = "patched";
