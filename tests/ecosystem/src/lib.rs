@@ -1,1 +1,1 @@
-//! x
+//! Cargo needs a target. The tests are in `tests`.

@@ -1,1 +1,1 @@
-//! x
+//! Cargo needs a target. Each test in `tests` fails once its bug is fixed.
