@@ -36,7 +36,13 @@ const FLAGS: [&str; 15] = [
 ];
 
 /// The options that the command replaces with its own.
-const REPLACED: [&str; 4] = ["--locked", "--manifest-path", "--target", "--target-dir"];
+const REPLACED: [&str; 5] = [
+    "--locked",
+    "--manifest-path",
+    "--package",
+    "--target",
+    "--target-dir",
+];
 
 #[derive(Debug, Default)]
 pub(crate) struct Arguments {
@@ -60,8 +66,11 @@ impl Arguments {
         while let Some(word) = options.next() {
             let (name, attached) = split(word, is_nextest);
             let mut spelling = vec![word];
+            let mut is_replaced = REPLACED.contains(&name);
             if let Some(name) = VALUED.into_iter().find(|known| *known == name) {
                 let value = attached.or_else(|| options.next().inspect(|next| spelling.push(next)));
+                // Cargo explains what is missing.
+                is_replaced &= value.is_some();
                 arguments.selection.push((name, value.map(str::to_owned)));
             } else if let Some(name) = FLAGS.into_iter().find(|known| *known == name) {
                 arguments.selection.push((name, None));
@@ -69,7 +78,7 @@ impl Arguments {
             arguments.wants_help |= matches!(name, "-h" | "--help");
             arguments.is_quiet |= matches!(name, "-q" | "--quiet");
             arguments.is_locked |= matches!(name, "--locked" | "--frozen");
-            if !REPLACED.contains(&name) {
+            if !is_replaced {
                 let spelling = spelling.into_iter().map(str::to_owned);
                 arguments.forwarded.extend(spelling);
             }

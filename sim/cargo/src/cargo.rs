@@ -26,6 +26,7 @@ pub(crate) enum Build {
 pub(crate) struct Cargo<'a> {
     project: &'a Project,
     pub(crate) arguments: &'a Arguments,
+    other_settings: Vec<String>,
     compiler: PathAndArgs,
     target: String,
     rustflags: Vec<String>,
@@ -84,7 +85,7 @@ pub(crate) fn read_metadata(
 
 impl<'a> Cargo<'a> {
     pub(crate) fn new(project: &'a Project, arguments: &'a Arguments) -> Result<Self, Error> {
-        refuse_hidden_flags(project, arguments)?;
+        let other_settings = other_settings(project, arguments)?;
         let config = Config::load()?;
         let compiler = config.rustc_version()?;
         let required = RUST_VERSION.split('.').flat_map(str::parse::<u32>);
@@ -100,6 +101,7 @@ impl<'a> Cargo<'a> {
         Ok(Self {
             project,
             arguments,
+            other_settings,
             compiler: config.rustc().clone(),
             target: target.triple().to_owned(),
             rustflags: flags(config.rustflags(target)?),
@@ -110,7 +112,7 @@ impl<'a> Cargo<'a> {
     /// Returns the settings on which the dependency graph depends, apart from files.
     pub(crate) fn settings(&self) -> Vec<String> {
         let mut settings = vec![self.target.clone()];
-        settings.extend(self.arguments.values("--config").map(str::to_owned));
+        settings.extend(self.other_settings.iter().cloned());
         settings.extend(self.rustflags.iter().cloned());
         settings
     }
@@ -140,6 +142,16 @@ impl<'a> Cargo<'a> {
         let mut command = command();
         command.args(subcommand).arg("--manifest-path");
         command.arg(project.within(&project.mirror(), &project.manifest));
+        for name in self.arguments.values("--package") {
+            // One of the simulator's dependencies may have the name of a member.
+            let member = project
+                .metadata
+                .packages
+                .iter()
+                .find(|member| member.name == name);
+            let version = member.map(|member| format!("@{}", member.version));
+            command.arg(format!("--package={name}{}", version.unwrap_or_default()));
+        }
         // Only the prepared graph is known to have no other tokio.
         command.arg("--locked").args(&self.arguments.forwarded);
         self.configure(&mut command, build);
@@ -174,8 +186,9 @@ impl<'a> Cargo<'a> {
     }
 }
 
-/// Fails if flags are set where `cargo_config2` does not look, because the simulator's would displace them.
-fn refuse_hidden_flags(project: &Project, arguments: &Arguments) -> Result<(), Error> {
+/// Returns the configuration that `cargo_config2` does not read. Fails if it has flags, which the
+/// simulator's would displace.
+fn other_settings(project: &Project, arguments: &Arguments) -> Result<Vec<String>, Error> {
     let mut settings: Vec<_> = arguments.values("--config").map(str::to_owned).collect();
     for file in &project.configuration_files {
         let configuration = read_toml(file)?;
@@ -186,14 +199,16 @@ fn refuse_hidden_flags(project: &Project, arguments: &Arguments) -> Result<(), E
             settings.extend(path.map(|path| parent(file).join(path).into_string()));
         }
     }
+    let mut texts = Vec::new();
     for setting in settings {
         // A setting is either the path of a file or TOML.
         let text = std::fs::read_to_string(&setting).unwrap_or_else(|_| setting.clone());
         if text.contains("rustflags") || text.contains("rustdocflags") {
             return Err(Error::HiddenFlags(setting));
         }
+        texts.push(text);
     }
-    Ok(())
+    Ok(texts)
 }
 
 fn with_simulator(own: &[String], build: Build) -> Vec<&str> {

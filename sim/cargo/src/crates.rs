@@ -10,7 +10,7 @@ use crate::error::Error;
 use crate::files::{self, link_entries, parent};
 use crate::generated;
 use crate::graph::{Graph, is_tokio};
-use crate::members::{Patch, Replacements};
+use crate::members::{Patch, Replacement};
 use crate::source::{SIMULATED_TOKIO, is_steadfast};
 
 pub(crate) struct Crates<'a> {
@@ -27,21 +27,26 @@ impl<'a> Crates<'a> {
 
     /// Copies the simulator's packages that lead to tokio, and the project's libraries that lead to
     /// Steadfast. Returns the copies that replace their originals in the project.
-    pub(crate) fn write_copies(&self) -> Result<Replacements, Error> {
+    pub(crate) fn write_copies(&self) -> Result<Vec<Replacement<'a>>, Error> {
+        // madsim defines functions of the C library, so a program cannot have two.
+        let is_unique = |package: &Package| is_steadfast(&package.name) || package.name == "madsim";
         let inner = self.simulator.dependents(is_tokio);
-        let mut outer = (self.original).dependents(|package| is_steadfast(&package.name));
-        outer.retain(|package| !is_steadfast(&package.name));
-        let steadfast = inner.iter().filter(|package| is_steadfast(&package.name));
-        let replacements: Replacements = (steadfast.chain(&outer))
-            .map(|package| (package.name.to_string(), self.folder_of(package)))
-            .collect();
+        let mut outer = self.original.dependents(is_unique);
+        outer.retain(|package| !is_unique(package));
+        let unique = inner.iter().filter(|package| is_unique(package));
+        let replacement = |original: &&'a Package| Replacement {
+            original,
+            folder: self.folder_of(original),
+        };
+        let replacements: Vec<_> = unique.chain(&outer).map(replacement).collect();
 
         for package in &inner {
             let redirect = |to: &Package| inner.contains(&to).then(|| self.folder_of(to));
             self.write_copy(self.simulator, package, redirect)?;
         }
-        for package in outer {
-            let redirect = |to: &Package| replacements.get(to.name.as_str()).cloned();
+        for package in &outer {
+            let redirect =
+                |to: &Package| (is_unique(to) || outer.contains(&to)).then(|| self.folder_of(to));
             self.write_copy(self.original, package, redirect)?;
         }
         Ok(replacements)
@@ -104,14 +109,14 @@ impl<'a> Crates<'a> {
         })
     }
 
-    /// Returns the manifests that can change the graphs, and those of copied packages, whose sources
-    /// Cargo may delete from its cache.
+    /// Returns the manifests that can change the graphs, and the directories of copied packages. Those can
+    /// gain a build script, and Cargo can delete them from its cache.
     pub(crate) fn inputs(&self) -> BTreeSet<Utf8PathBuf> {
         let mut files = BTreeSet::from([self.folder.join("tokio/Cargo.toml")]);
         for package in self.original.packages().chain(self.simulator.packages()) {
             let copy = self.folder_of(package).join("Cargo.toml");
             if copy.exists() {
-                files.extend([copy, package.manifest_path.clone()]);
+                files.extend([copy, parent(&package.manifest_path).to_owned()]);
             }
             if package.source.is_none() {
                 // It may inherit from a workspace in any directory above.

@@ -81,6 +81,14 @@ pub(crate) enum Error {
     HiddenFlags(String),
     #[error("cannot mirror {0}: spell the member's path as its directories are named")]
     Spelling(Utf8PathBuf),
+    #[error(
+        "the project or a library selects `madsim-tokio` in this build: depend on tokio instead; `cargo tree --target all --invert madsim-tokio` lists them"
+    )]
+    MadsimTokio,
+    #[error(
+        "the package {0} has the edition 2015, which lacks `async`: set a later one, or put the test into another package"
+    )]
+    OldEdition(String),
     #[error("several targets are selected, but the simulator runs on one: pass one `--target`")]
     SeveralTargets,
     #[error("cannot choose a package for the test: pass `-p` with one of {0}")]

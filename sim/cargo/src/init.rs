@@ -3,6 +3,8 @@
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write as _};
 
+use cargo_metadata::Edition;
+
 use crate::arguments::Arguments;
 use crate::error::{Error, at};
 use crate::files::{parent, read_toml};
@@ -23,6 +25,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Error> {
         let names = Vec::from_iter(members.iter().map(|member| member.name.as_str()));
         return Err(Error::NoPackage(names.join(", ")));
     };
+    if member.edition == Edition::E2015 {
+        return Err(Error::OldEdition(member.name.to_string()));
+    }
     let path = parent(&member.manifest_path).join("tests/simulation.rs");
     fs::create_dir_all(parent(&path)).map_err(at(parent(&path)))?;
     match File::create_new(&path).and_then(|mut file| file.write_all(TEST.as_bytes())) {

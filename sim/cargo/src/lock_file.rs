@@ -42,6 +42,9 @@ pub(crate) fn merged(user: &DocumentMut, other: &DocumentMut) -> DocumentMut {
 /// Locks the patches in place of their packages. Cargo would otherwise prefer the registry's versions.
 pub(crate) fn with_patches(mut lock: DocumentMut, patches: &[Patch<'_>]) -> DocumentMut {
     if let Some(packages) = lock["package"].as_array_of_tables_mut() {
+        // Cargo insists on every locked version unless a path package has a dependency without an entry.
+        // It then only prefers them. This one is madsim's, and has no other users.
+        packages.retain(|entry| field(entry, "name") != "naive-timer");
         for Patch { name, version, .. } in patches {
             packages.retain(|entry| {
                 field(entry, "name") != *name || series(field(entry, "version")) != series(version)

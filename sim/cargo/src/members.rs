@@ -1,17 +1,34 @@
 //! The changes to the manifests of the user's workspace.
 
-use std::collections::BTreeMap;
-
 use cargo_metadata::camino::{Utf8Path, Utf8PathBuf};
+use cargo_metadata::semver::VersionReq;
 use cargo_metadata::{DependencyKind, Package, Target};
 use toml_edit::{DocumentMut, Item, TableLike, value};
 
 use crate::cargo::Build;
-use crate::files::normalized;
-use crate::source::{LIBRARY, SIMULATOR, is_steadfast};
+use crate::files::{normalized, parent};
+use crate::source::{LIBRARY, PROCESS_HOSTS, SIMULATOR, is_steadfast};
 
-/// The directories that replace dependencies, by the name of their package.
-pub(crate) type Replacements = BTreeMap<String, Utf8PathBuf>;
+/// A copy that replaces a package for the project.
+pub(crate) struct Replacement<'a> {
+    pub(crate) original: &'a Package,
+    pub(crate) folder: Utf8PathBuf,
+}
+
+impl Replacement<'_> {
+    fn is_selected_by(&self, key: &str, entry: &Item) -> bool {
+        let field = |name| entry.get(name).and_then(Item::as_str);
+        if self.original.name != package_name(key, entry) {
+            return false;
+        }
+        if let Some(path) = field("path") {
+            return path == parent(&self.original.manifest_path);
+        }
+        let requirement = entry.as_str().or(field("version"));
+        let requirement = requirement.and_then(|text| VersionReq::parse(text).ok());
+        requirement.is_none_or(|requirement| requirement.matches(&self.original.version))
+    }
+}
 
 /// A directory that replaces a package of crates.io in the whole graph.
 pub(crate) struct Patch<'a> {
@@ -80,11 +97,16 @@ pub(crate) fn relocate_paths(
 }
 
 /// Points dependencies at their replacements, and removes the patches that would then be unused.
-pub(crate) fn replace_dependencies(manifest: &mut DocumentMut, replacements: &Replacements) {
-    remove_patches(manifest, |name| replacements.contains_key(name));
+pub(crate) fn replace_dependencies(manifest: &mut DocumentMut, replacements: &[Replacement<'_>]) {
+    remove_patches(manifest, |name| {
+        replacements.iter().any(|known| known.original.name == name)
+    });
     for table in dependency_tables(manifest) {
         for (key, entry) in table.iter_mut() {
-            let Some(folder) = replacements.get(package_name(key.get(), entry)) else {
+            let selected = replacements
+                .iter()
+                .find(|known| known.is_selected_by(key.get(), entry));
+            let Some(Replacement { folder, .. }) = selected else {
                 continue;
             };
             if let Some(version) = entry.as_str().map(value) {
@@ -127,11 +149,11 @@ pub(crate) fn patch(root: &mut DocumentMut, patches: &[Patch<'_>]) {
     }
 }
 
-/// Lets the tests of a member use tokio and the packages in `simulator`, if it does not depend on them.
+/// Lets the tests of a member use tokio, the simulator and its process hosts, if it does not depend on them.
 pub(crate) fn add_test_dependencies(
     manifest: &mut DocumentMut,
     member: &Package,
-    simulator: &[(&str, &Utf8Path)],
+    replacements: &[Replacement<'_>],
 ) {
     // The tests of a macro run on the build machine, which has no simulator.
     if member.targets.iter().any(Target::is_proc_macro) {
@@ -152,8 +174,9 @@ pub(crate) fn add_test_dependencies(
     if is_missing("tokio", "^1") {
         table["tokio"] = value("1");
     }
-    for (name, folder) in simulator {
-        if is_missing(name, "") {
+    for Replacement { original, folder } in replacements {
+        let name = original.name.as_str();
+        if [SIMULATOR, PROCESS_HOSTS].contains(&name) && is_missing(name, "") {
             table[name]["path"] = value(folder.as_str());
         }
     }
@@ -177,7 +200,16 @@ pub(crate) fn set_profile<'a>(
         }
     }
     for name in packages.filter(|name| is_steadfast(name) || HOT_PACKAGES.contains(name)) {
-        let settings = &mut root["profile"]["dev"]["package"][name];
+        let overrides = &mut root["profile"]["dev"]["package"];
+        // Cargo rejects two overrides for one package, and the user's may have a version.
+        let mut keys = overrides
+            .as_table_like()
+            .into_iter()
+            .flat_map(TableLike::iter);
+        let own = keys.find(|(key, _)| key.split(['@', ':']).next() == Some(name));
+        let key = own.map_or(name, |(key, _)| key).to_owned();
+        drop(keys);
+        let settings = &mut overrides[key];
         // Cargo takes a copy for a package under development, and would compile it incrementally.
         settings["incremental"].or_insert(value(false));
         if [LIBRARY, SIMULATOR].contains(&name) {

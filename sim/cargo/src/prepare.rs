@@ -19,8 +19,11 @@ use crate::error::{Error, at};
 use crate::files::{self, link_entries, parent, read_toml};
 use crate::graph::{Graph, is_tokio};
 use crate::project::Project;
-use crate::source::{LIBRARY, PROCESS_HOSTS, SIMULATED_TOKIO, SIMULATOR, Source, is_steadfast};
+use crate::source::{LIBRARY, PROCESS_HOSTS, SIMULATED_TOKIO, Source, is_steadfast};
 use crate::{generated, lock_file, members};
+
+/// Tells backup programs to skip a directory. Cargo writes it only into those that it creates.
+const CACHE_TAG: &str = "Signature: 8a477f597d28d172789f06886806bc55\n";
 
 /// The record of a complete mirror. It is removed before any change, and written after the last.
 #[derive(Serialize, Deserialize)]
@@ -73,10 +76,13 @@ pub(crate) fn prepare(project: &Project, cargo: &Cargo<'_>) -> Result<Build, Err
     Ok(stamp.build)
 }
 
+/// Returns the digest of files, and of the names in directories.
 fn digest(files: &BTreeSet<Utf8PathBuf>) -> u64 {
     let mut hasher = DefaultHasher::new();
     for path in files {
-        (path, fs::read(path).ok()).hash(&mut hasher);
+        let entries = fs::read_dir(path).into_iter().flatten().flatten();
+        let names: BTreeSet<_> = entries.map(|entry| entry.file_name()).collect();
+        (path, fs::read(path).ok(), names).hash(&mut hasher);
     }
     hasher.finish()
 }
@@ -108,7 +114,7 @@ impl Preparation<'_> {
         let installed = executable.and_then(|status| status.modified()).ok();
         let mut hasher = DefaultHasher::new();
         (digest(&files), self.cargo.settings()).hash(&mut hasher);
-        (installed, self.has_process_hosts).hash(&mut hasher);
+        (installed, self.has_process_hosts, &self.project.top).hash(&mut hasher);
         hasher.finish()
     }
 
@@ -125,6 +131,7 @@ impl Preparation<'_> {
         self.status("Preparing", &text);
 
         let (original, user_lock) = self.resolve_original()?;
+        check_runtimes(&original)?;
         let (simulator, simulator_lock) = self.resolve_simulator(&original, &user_lock)?;
         let build = build_for(&original);
         let crates = Crates {
@@ -144,13 +151,10 @@ impl Preparation<'_> {
         )?;
 
         let mirror = project.mirror();
-        let for_tests = [SIMULATOR, PROCESS_HOSTS].into_iter();
-        let for_tests = for_tests.filter_map(|name| Some((name, &**replacements.get(name)?)));
-        let for_tests = Vec::from_iter(for_tests);
         self.write_mirror(&mirror, |path, manifest| {
             members::replace_dependencies(manifest, &replacements);
             if let Some(member) = project.member(path) {
-                members::add_test_dependencies(manifest, member, &for_tests);
+                members::add_test_dependencies(manifest, member, &replacements);
                 // This condition never holds, so the package is resolved but not built.
                 let unused = &mut manifest["target"]["cfg(any())"]["dev-dependencies"];
                 unused[generated::REQUIREMENTS]["path"] = value(requirements.as_str());
@@ -161,13 +165,11 @@ impl Preparation<'_> {
                 members::set_profile(manifest, names, build);
             }
         })?;
-        let resolve =
-            |lock| self.resolve_mirror(&lock_file::with_patches(lock, &patches), &crates.folder);
-        // Cargo gives up locked versions only if a lock file lacks a package.
-        resolve(lock_file::merged(&user_lock, &simulator_lock))
-            .or_else(|_| resolve(user_lock.clone()))?;
+        let lock = lock_file::merged(&user_lock, &simulator_lock);
+        self.resolve_mirror(&lock_file::with_patches(lock, &patches), &crates.folder)?;
         let configuration = self.cargo.editor_configuration(build);
         files::write(&project.output.join(".cargo/config.toml"), &configuration)?;
+        files::write(&project.output.join("CACHEDIR.TAG"), &CACHE_TAG)?;
 
         // With the mirror's own manifests, an edit of them is undone.
         let mut files = crates.inputs();
@@ -303,6 +305,22 @@ impl Preparation<'_> {
         }
         Ok(())
     }
+}
+
+/// Rejects another simulator's tokio, and warns of one that is too old to replace.
+fn check_runtimes(original: &Graph) -> Result<(), Error> {
+    for package in original.packages() {
+        if package.name == "madsim-tokio" {
+            return Err(Error::MadsimTokio);
+        }
+        if package.name == "tokio" && !is_tokio(package) {
+            let version = &package.version;
+            eprintln!(
+                "warning: tokio {version} is not simulated, so the code that uses it cannot run on a node"
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Returns the short build unless a package other than the simulator's depends on the library.
