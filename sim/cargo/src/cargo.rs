@@ -7,7 +7,7 @@ use cargo_metadata::camino::Utf8Path;
 use cargo_metadata::cargo_platform::Cfg;
 use cargo_metadata::{Dependency, Metadata, MetadataCommand};
 use serde::{Deserialize, Serialize};
-use toml_edit::{Array, DocumentMut, Item, value};
+use toml_edit::{Array, DocumentMut, Item, TableLike, value};
 
 use crate::RUST_VERSION;
 use crate::arguments::Arguments;
@@ -192,6 +192,16 @@ fn other_settings(project: &Project, arguments: &Arguments) -> Result<Vec<String
     let mut settings: Vec<_> = arguments.values("--config").map(str::to_owned).collect();
     for file in &project.configuration_files {
         let configuration = read_toml(file)?;
+        // Cargo would apply the flags of these conditions.
+        let targets = configuration.get("target").and_then(Item::as_table_like);
+        for (condition, table) in targets.into_iter().flat_map(TableLike::iter) {
+            let is_missed = ["debug_assertions", "steadfast"]
+                .iter()
+                .any(|name| condition.contains(name));
+            if is_missed && table.get("rustflags").is_some() {
+                return Err(Error::HiddenFlags(format!("[target.'{condition}']")));
+            }
+        }
         let included = configuration.get("include").and_then(Item::as_array);
         for entry in included.into_iter().flatten() {
             let path = entry.as_inline_table().and_then(|table| table.get("path"));

@@ -41,8 +41,7 @@ pub(crate) enum Error {
     },
     #[error(
         "cannot resolve the project's dependencies together with the simulator's:\n{0}\n\
-         help: if a requirement such as `=1.2.3` or `~1.2` conflicts, relax it\n\
-         help: if a package outside the workspace has a path dependency on a member, add it to `workspace.members`"
+         help: if a requirement such as `=1.2.3` or `~1.2` conflicts, relax it"
     )]
     Combined(String),
     #[error(
@@ -76,7 +75,7 @@ pub(crate) enum Error {
     )]
     Replace,
     #[error(
-        "cannot add to the compiler flags in `{0}`: set them in RUSTFLAGS or in .cargo/config.toml itself"
+        "cannot add to the compiler flags in `{0}`: set them in RUSTFLAGS, or under `[build]` or `[target.TRIPLE]` in .cargo/config.toml"
     )]
     HiddenFlags(String),
     #[error("cannot mirror {0}: spell the member's path as its directories are named")]
@@ -89,6 +88,21 @@ pub(crate) enum Error {
         "the package {0} has the edition 2015, which lacks `async`: set a later one, or put the test into another package"
     )]
     OldEdition(String),
+    #[error(
+        "{link} should be a link, but is a file with other contents: move it to {original}, or delete it"
+    )]
+    EditInMirror {
+        link: Utf8PathBuf,
+        original: Utf8PathBuf,
+    },
+    #[error(
+        "this is the mirror of a project: run the command in the project itself, or plain `cargo` here"
+    )]
+    InMirror,
+    #[error(
+        "cannot load the project:\n{0}\nhelp: a `[patch]` of a member must be in Cargo.toml, and a package with a path dependency on a member must be in `workspace.members`"
+    )]
+    Collision(String),
     #[error("several targets are selected, but the simulator runs on one: pass one `--target`")]
     SeveralTargets,
     #[error("cannot choose a package for the test: pass `-p` with one of {0}")]

@@ -93,6 +93,15 @@ pub(crate) fn link_entries(
         if omitted.iter().any(|path| path.starts_with(original)) {
             link_entries(original, &link, omitted)?;
         } else if !link.read_link().is_ok_and(|target| target == original) {
+            // Some editors save by renaming a new file over the link.
+            let is_generated = matches!(entry.file_name(), "Cargo.toml" | "Cargo.lock");
+            let is_edit = !link.is_symlink()
+                && link.is_file()
+                && fs::read(&link).ok() != fs::read(original).ok();
+            if is_edit && !is_generated {
+                let original = original.to_owned();
+                return Err(Error::EditInMirror { link, original });
+            }
             remove(&link)?;
             symlink(original, &link).map_err(at(&link))?;
         }
@@ -120,5 +129,20 @@ mod tests {
         write(&mirror.join("member/Cargo.toml"), &"changed").unwrap();
         assert_eq!(fs::read_to_string(manifest).unwrap(), "original");
         assert!(!mirror.join("old.rs").is_symlink());
+    }
+
+    #[test]
+    fn file_that_has_replaced_its_link_is_kept() {
+        let temporary = tempfile::tempdir().unwrap();
+        let root = Utf8Path::from_path(temporary.path()).unwrap();
+        write(&root.join("project/build.rs"), &"old").unwrap();
+        write(&root.join("mirror/build.rs"), &"edited").unwrap();
+        let result = link_entries(
+            &root.join("project"),
+            &root.join("mirror"),
+            &BTreeSet::new(),
+        );
+        assert!(matches!(result, Err(Error::EditInMirror { .. })));
+        assert_eq!(fs::read(root.join("mirror/build.rs")).unwrap(), b"edited");
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cargo_metadata::camino::{Utf8Path, Utf8PathBuf};
 use cargo_metadata::{Dependency, DependencyKind, Package};
-use toml_edit::{Array, DocumentMut, InlineTable, value};
+use toml_edit::{Array, DocumentMut, InlineTable, Item, value};
 
 use crate::cargo::Platform;
 use crate::graph::Graph;
@@ -99,8 +99,16 @@ pub(crate) fn copy(
     for key in ["autobins", "autoexamples", "autotests", "autobenches"] {
         manifest["package"][key] = value(false);
     }
-    if let Some(links) = &original.links {
-        manifest["package"]["links"] = value(links);
+    // The sources can read most of these through `env!`.
+    manifest["package"]["authors"] = value(Array::from_iter(&original.authors));
+    for (key, text) in [
+        ("description", &original.description),
+        ("homepage", &original.homepage),
+        ("license", &original.license),
+        ("links", &original.links),
+        ("repository", &original.repository),
+    ] {
+        manifest["package"][key] = text.as_ref().map_or(Item::None, value);
     }
     for target in &original.targets {
         if target.is_custom_build() {

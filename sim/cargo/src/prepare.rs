@@ -121,12 +121,7 @@ impl Preparation<'_> {
     /// Writes the mirror. Returns its build, and the files for the stamp.
     fn run(&self) -> Result<(Build, BTreeSet<Utf8PathBuf>), Error> {
         let project = self.project;
-        if (project.metadata.packages.iter()).any(|member| is_steadfast(&member.name)) {
-            return Err(Error::OwnWorkspace);
-        }
-        if read_toml(&project.root_manifest())?.contains_key("replace") {
-            return Err(Error::Replace);
-        }
+        check_workspace(project)?;
         let text = format!("the simulated build in {}", project.output);
         self.status("Preparing", &text);
 
@@ -191,8 +186,13 @@ impl Preparation<'_> {
         }
         let mut command = self.cargo.resolve(&lock.with_file_name("Cargo.toml"));
         command.args(self.cargo.arguments.is_locked.then_some("--locked"));
-        let failure =
-            |cause: String| Error::Project(cause.replace(mirror.as_str(), project.top.as_str()));
+        let failure = |cause: String| {
+            // A path that is not in a manifest of the workspace leads to a member outside the mirror.
+            if cause.contains("package collision") {
+                return Error::Collision(cause);
+            }
+            Error::Project(cause.replace(mirror.as_str(), project.top.as_str()))
+        };
         let metadata = read_metadata(&mut command, failure)?;
         Ok((metadata.into(), read_toml(&lock)?))
     }
@@ -305,6 +305,24 @@ impl Preparation<'_> {
         }
         Ok(())
     }
+}
+
+fn check_workspace(project: &Project) -> Result<(), Error> {
+    if (project.metadata.packages.iter()).any(|member| is_steadfast(&member.name)) {
+        return Err(Error::OwnWorkspace);
+    }
+    let mut dependencies = project
+        .metadata
+        .packages
+        .iter()
+        .flat_map(|member| &member.dependencies);
+    if dependencies.any(|dependency| dependency.name == generated::REQUIREMENTS) {
+        return Err(Error::InMirror);
+    }
+    if read_toml(&project.root_manifest())?.contains_key("replace") {
+        return Err(Error::Replace);
+    }
+    Ok(())
 }
 
 /// Rejects another simulator's tokio, and warns of one that is too old to replace.
