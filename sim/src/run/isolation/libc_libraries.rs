@@ -82,10 +82,27 @@ fn users() -> Option<Access<'static>> {
 wrap!(openat64(at: c_int, path: Text, flags: c_int, mode: mode_t) -> c_int, -1, opened(path, flags));
 wrap!(access(path: Text, mode: c_int) -> c_int, -1, path_of(path).map(Read));
 wrap!(readlink(path: Text, buffer: Pointer, len: usize) -> isize, -1, path_of(path).map(Read));
+wrap!(statvfs(path: Text, status: Pointer) -> c_int, -1, path_of(path).map(Read));
+wrap!(chdir(path: Text) -> c_int, -1, path_of(path).map(Read));
+wrap!(chown(path: Text, user: u32, group: u32) -> c_int, -1, path_of(path).map(Write));
+wrap!(mkstemp(path: Text) -> c_int, -1, path_of(path).map(Write));
+wrap!(truncate(path: Text, len: i64) -> c_int, -1, path_of(path).map(Write));
 wrap!(chmod(path: Text, mode: mode_t) -> c_int, -1, path_of(path).map(Write));
 wrap!(symlink(from: Text, to: Text) -> c_int, -1, path_of(to).map(Write));
 wrap!(linkat(at: c_int, from: Text, to_at: c_int, to: Text, flags: c_int) -> c_int, -1, path_of(to).map(Write));
 wrap!(unlinkat(at: c_int, path: Text, flags: c_int) -> c_int, -1, path_of(path).map(Write));
+
+unsafe extern "C" {
+    fn canonicalize_file_name(path: Text) -> Pointer;
+}
+
+define!(realpath(path: Text, buffer: Pointer) -> Pointer, null_mut(), |real| {
+    if is_denied("realpath", path_of(path).map(Read)) {
+        return null_mut();
+    }
+    // `dlsym` can return an old version of the function, which needs a buffer.
+    if buffer.is_null() { canonicalize_file_name(path) } else { real() }
+});
 
 wrap!(gethostbyname(name: Text) -> Pointer, null_mut(), Some(Network));
 wrap!(getifaddrs(found: Pointer) -> c_int, -1, Some(Network));
@@ -95,3 +112,6 @@ wrap!(
     libc::EPERM,
     path_of(path).map(Program)
 );
+wrap!(system(command: Text) -> c_int, -1, path_of(command).map(Program));
+// The standard library starts a program this way if the command has settings such as its own `PATH`.
+wrap!(fork() -> libc::pid_t, -1, Some(Program(Path::new("/proc/self/exe"))));

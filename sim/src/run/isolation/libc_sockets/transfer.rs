@@ -190,6 +190,11 @@ define!(sendto(
     fd: c_int, buffer: *const c_void, len: usize, flags: c_int,
     to: *const sockaddr, to_len: socklen_t
 ) -> isize, -1, |real| {
+    // A datagram needs neither `bind` nor `connect`, which report other real sockets.
+    #[cfg(steadfast)]
+    if fd < super::descriptors::FIRST && super::is_denied("sendto", super::network(to)) {
+        return -1;
+    }
     serve(fd, real, |socket| transmit(socket, &one(buffer, len), flags, (to, to_len)))
 });
 

@@ -63,6 +63,24 @@ fn start_of_a_program_is_reported() {
 
 #[test]
 #[cfg(feature = "failing")]
+fn start_of_a_program_through_fork_is_reported() {
+    let client = || async {
+        std::process::Command::new("true")
+            .env("PATH", "/bin")
+            .status()
+    };
+    test().client("client", client).run_programs();
+}
+
+#[test]
+#[cfg(feature = "failing")]
+fn datagram_to_a_real_socket_is_reported() {
+    let client = || async { std::os::unix::net::UnixDatagram::unbound()?.send_to(b"", "missing") };
+    test().client("client", client).run_programs();
+}
+
+#[test]
+#[cfg(feature = "failing")]
 fn use_of_the_real_disk_by_a_client_is_reported() {
     let client = || async { std::fs::read("Cargo.toml") };
     test().client("client", client).run_programs();
