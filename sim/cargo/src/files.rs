@@ -63,11 +63,14 @@ pub(crate) fn remove(path: &Utf8Path) -> Result<(), Error> {
 
 /// Makes `mirror` show the entries of `source` as links, except for the paths in `omitted`. A directory
 /// that contains such a path is mirrored in turn, so that the caller can write a file in its place.
+///
+/// Returns the entries that only the mirror has, which a test or a build script has created.
 pub(crate) fn link_entries(
     source: &Utf8Path,
     mirror: &Utf8Path,
     omitted: &BTreeSet<Utf8PathBuf>,
-) -> Result<(), Error> {
+) -> Result<Vec<Utf8PathBuf>, Error> {
+    let mut strays = Vec::new();
     if !mirror
         .symlink_metadata()
         .is_ok_and(|status| status.is_dir())
@@ -77,10 +80,13 @@ pub(crate) fn link_entries(
     }
     for entry in mirror.read_dir_utf8().map_err(at(mirror))?.flatten() {
         let (path, original) = (entry.path(), source.join(entry.file_name()));
-        // A test may have created other entries, and may still use them.
-        let is_own = path.is_symlink() || path.join("Cargo.toml").exists();
-        if is_own && original.symlink_metadata().is_err() {
+        if original.symlink_metadata().is_ok() || omitted.contains(&original) {
+            continue;
+        }
+        if path.is_symlink() || path.join("Cargo.toml").exists() {
             remove(path)?;
+        } else {
+            strays.push(path.to_owned());
         }
     }
     // `flatten` skips the names that are not UTF-8, which Cargo cannot refer to.
@@ -91,7 +97,7 @@ pub(crate) fn link_entries(
             continue;
         }
         if omitted.iter().any(|path| path.starts_with(original)) {
-            link_entries(original, &link, omitted)?;
+            strays.extend(link_entries(original, &link, omitted)?);
         } else if !link.read_link().is_ok_and(|target| target == original) {
             // Some editors save by renaming a new file over the link.
             let is_generated = matches!(entry.file_name(), "Cargo.toml" | "Cargo.lock");
@@ -106,7 +112,7 @@ pub(crate) fn link_entries(
             symlink(original, &link).map_err(at(&link))?;
         }
     }
-    Ok(())
+    Ok(strays)
 }
 
 #[cfg(test)]
@@ -125,7 +131,9 @@ mod tests {
         assert!(mirror.join("member").is_symlink() && mirror.join("old.rs").is_symlink());
 
         remove(&project.join("old.rs")).unwrap();
-        link_entries(&project, &mirror, &[manifest.clone()].into()).unwrap();
+        write(&mirror.join("output"), &"").unwrap();
+        let strays = link_entries(&project, &mirror, &[manifest.clone()].into()).unwrap();
+        assert_eq!(strays, [mirror.join("output")]);
         write(&mirror.join("member/Cargo.toml"), &"changed").unwrap();
         assert_eq!(fs::read_to_string(manifest).unwrap(), "original");
         assert!(!mirror.join("old.rs").is_symlink());

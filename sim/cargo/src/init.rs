@@ -3,14 +3,40 @@
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write as _};
 
-use cargo_metadata::Edition;
+use cargo_metadata::camino::Utf8PathBuf;
+use cargo_metadata::{Edition, Package};
+use toml_edit::{Array, DocumentMut, InlineTable, Item, Value, value};
 
 use crate::arguments::Arguments;
 use crate::error::{Error, at};
-use crate::files::{parent, read_toml};
+use crate::files::parent;
 use crate::project::Project;
 
 const TEST: &str = include_str!("../template/simulation.rs");
+
+pub(crate) fn path(member: &Package) -> Utf8PathBuf {
+    parent(&member.manifest_path).join("tests/simulation.rs")
+}
+
+/// Adds the first test to a manifest whose `autotests = false` hides it.
+pub(crate) fn declare(manifest: &mut DocumentMut, member: &Package) {
+    if !path(member).exists()
+        || member
+            .targets
+            .iter()
+            .any(|target| target.is_test() && target.name == "simulation")
+    {
+        return;
+    }
+    // The declared tests are either an array or an array of tables.
+    let declared = manifest.remove("test").map(Item::into_value);
+    let mut tests = match declared {
+        Some(Ok(Value::Array(tests))) => tests,
+        _ => Array::new(),
+    };
+    tests.push(InlineTable::from_iter([("name", "simulation")]));
+    manifest["test"] = value(tests);
+}
 
 /// Writes a first test into the selected package.
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Error> {
@@ -28,7 +54,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Error> {
     if member.edition == Edition::E2015 {
         return Err(Error::OldEdition(member.name.to_string()));
     }
-    let path = parent(&member.manifest_path).join("tests/simulation.rs");
+    let path = path(member);
     fs::create_dir_all(parent(&path)).map_err(at(parent(&path)))?;
     match File::create_new(&path).and_then(|mut file| file.write_all(TEST.as_bytes())) {
         Err(cause) if cause.kind() == ErrorKind::AlreadyExists => {
@@ -37,13 +63,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Error> {
         result => result.map_err(at(&path))?,
     }
     println!("Created {path}");
-    let manifest = read_toml(&member.manifest_path)?;
-    let discovers = manifest
-        .get("package")
-        .and_then(|table| table.get("autotests"));
-    if discovers.and_then(toml_edit::Item::as_bool) == Some(false) {
+    if member.targets.iter().all(|target| !target.is_lib()) {
         println!(
-            "Cargo.toml has `autotests = false`, so add `[[test]]` with `name = \"simulation\"`."
+            "To test the functions of a binary, move it into a module with `#[cfg(all(test, steadfast))]`."
         );
     }
     println!(

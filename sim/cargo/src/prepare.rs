@@ -20,7 +20,7 @@ use crate::files::{self, link_entries, parent, read_toml};
 use crate::graph::{Graph, is_tokio};
 use crate::project::Project;
 use crate::source::{LIBRARY, PROCESS_HOSTS, SIMULATED_TOKIO, Source, is_steadfast};
-use crate::{generated, lock_file, members};
+use crate::{generated, init, lock_file, members};
 
 /// Tells backup programs to skip a directory. Cargo writes it only into those that it creates.
 const CACHE_TAG: &str = "Signature: 8a477f597d28d172789f06886806bc55\n";
@@ -110,10 +110,12 @@ impl Preparation<'_> {
     fn project_digest(&self) -> u64 {
         let mut files = self.project.cargo_files();
         files.extend(self.project.configuration_files.iter().cloned());
+        let members = self.project.metadata.packages.iter();
+        let first_tests = Vec::from_iter(members.map(|member| init::path(member).exists()));
         let executable = std::env::current_exe().and_then(fs::metadata);
         let installed = executable.and_then(|status| status.modified()).ok();
         let mut hasher = DefaultHasher::new();
-        (digest(&files), self.cargo.settings()).hash(&mut hasher);
+        (digest(&files), self.cargo.settings(), first_tests).hash(&mut hasher);
         (installed, self.has_process_hosts, &self.project.top).hash(&mut hasher);
         hasher.finish()
     }
@@ -150,6 +152,7 @@ impl Preparation<'_> {
             members::replace_dependencies(manifest, &replacements);
             if let Some(member) = project.member(path) {
                 members::add_test_dependencies(manifest, member, &replacements);
+                init::declare(manifest, member);
                 // This condition never holds, so the package is resolved but not built.
                 let unused = &mut manifest["target"]["cfg(any())"]["dev-dependencies"];
                 unused[generated::REQUIREMENTS]["path"] = value(requirements.as_str());
@@ -269,7 +272,12 @@ impl Preparation<'_> {
         ]);
         // nextest writes there, whatever the target directory is.
         omitted.insert(project.metadata.workspace_root.join("target"));
-        link_entries(&project.top, mirror, &omitted)
+        for stray in link_entries(&project.top, mirror, &omitted)? {
+            eprintln!(
+                "warning: {stray} exists only in the mirror: move it to your project, or delete it"
+            );
+        }
+        Ok(())
     }
 
     /// Writes a mirror of the project, after `edit` has changed each manifest.
