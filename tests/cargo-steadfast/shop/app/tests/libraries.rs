@@ -30,6 +30,8 @@ fn std_listener_and_names_reach_the_simulation() {
         let address = "server:80".to_socket_addrs()?.next().unwrap();
         let mut stream = tokio::net::TcpStream::connect(address).await?;
         assert_eq!(stream.read_u8().await?, 7);
+        let own = "client:0".to_socket_addrs()?.next().unwrap();
+        assert_eq!(own.ip(), stream.local_addr()?.ip());
         io::Result::Ok(())
     };
     let test = test().host("server", server).client("client", client);
