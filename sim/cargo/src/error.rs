@@ -105,7 +105,9 @@ pub(crate) enum Error {
     Collision(String),
     #[error("several targets are selected, but the simulator runs on one: pass one `--target`")]
     SeveralTargets,
-    #[error("cannot choose a package for the test: pass `-p` with one of {0}")]
+    #[error(
+        "cannot choose a package for the test: pass `-p` with a member that is not a macro: {0}"
+    )]
     NoPackage(String),
     #[error("{0} exists already: run it with `cargo steadfast test`, or rename it")]
     TestExists(Utf8PathBuf),

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{ErrorKind, Write as _};
 
 use cargo_metadata::camino::Utf8PathBuf;
-use cargo_metadata::{Edition, Package};
+use cargo_metadata::{Edition, Package, Target};
 use toml_edit::{Array, DocumentMut, InlineTable, Item, Value, value};
 
 use crate::arguments::Arguments;
@@ -41,11 +41,16 @@ pub(crate) fn declare(manifest: &mut DocumentMut, member: &Package) {
 /// Writes a first test into the selected package.
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Error> {
     let project = Project::load(arguments)?;
-    let members = &project.metadata.packages;
+    // The tests of a macro run on the build machine, which has no simulator.
+    let members = project.metadata.packages.iter();
+    let members =
+        Vec::from_iter(members.filter(|member| !member.targets.iter().any(Target::is_proc_macro)));
     let member = match (arguments.values("--package").last(), &members[..]) {
         (Some(name), _) => members.iter().find(|member| member.name == name),
         (None, [only]) => Some(only),
-        (None, _) => project.member(&project.manifest),
+        (None, _) => members
+            .iter()
+            .find(|member| member.manifest_path == project.manifest),
     };
     let Some(member) = member else {
         let names = Vec::from_iter(members.iter().map(|member| member.name.as_str()));

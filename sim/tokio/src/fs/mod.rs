@@ -20,6 +20,14 @@
 //! - With `cargo steadfast`, [`Metadata`] is the standard type, and all times of a simulated file are
 //!   the Unix epoch.
 
+#![cfg_attr(
+    steadfast,
+    allow(
+        clippy::useless_conversion,
+        reason = "other builds convert the metadata"
+    )
+)]
+
 mod dir_builder;
 mod file;
 mod links;
