@@ -160,8 +160,17 @@ impl<'a> Cargo<'a> {
         // No seed controls the processor's sources of entropy, so these hide them from TLS libraries.
         command.env("OPENSSL_ia32cap", "~0x4000000000000000:~0x40000");
         command.env("AWS_LC_SYS_NO_JITTER_ENTROPY", "1");
-        if std::env::var_os("INSTA_WORKSPACE_ROOT").is_none() {
-            command.env("INSTA_WORKSPACE_ROOT", &project.metadata.workspace_root);
+        for (name, default) in [
+            (
+                "INSTA_WORKSPACE_ROOT",
+                project.metadata.workspace_root.as_str(),
+            ),
+            // nextest would hide the warnings of passing tests.
+            ("NEXTEST_SUCCESS_OUTPUT", "final"),
+        ] {
+            if std::env::var_os(name).is_none() {
+                command.env(name, default);
+            }
         }
         command
     }
