@@ -1,7 +1,7 @@
 //! The program's code for which a library has spawned a task.
 //!
 //! A library such as hyper spawns all its tasks at one line, which does not tell the reader of a finding
-//! where to look. Capturing a backtrace is cheap, and only that of a finding's task is resolved.
+//! where to look. Resolving a backtrace is slow, so that happens only for the task of a finding.
 
 use std::backtrace::Backtrace;
 use std::sync::Arc;
@@ -14,6 +14,9 @@ use crate::sync::Mutex;
 /// The number of backtraces that a task keeps. A chain of tasks can be endless.
 const BACKTRACES_MAX: usize = 4;
 
+/// The number of tasks that have backtraces. A leak can have far more, but its finding is about an early one.
+const TASKS_MAX: usize = 1_000;
+
 /// For each task of a library, the backtraces of its ancestors' spawns and then of its own.
 #[derive(Default)]
 pub(crate) struct Callers(Mutex<SortedMap<u64, Vec<Arc<Backtrace>>>>);
@@ -21,15 +24,17 @@ pub(crate) struct Callers(Mutex<SortedMap<u64, Vec<Arc<Backtrace>>>>);
 impl Callers {
     /// Records that the running code of a library spawns the task `number`.
     pub(super) fn capture(&self, number: u64, parent: Option<u64>) {
-        let own = Arc::new(Backtrace::force_capture());
         let mut tasks = self.0.lock();
+        if tasks.len() >= TASKS_MAX {
+            return;
+        }
         let inherited = parent.and_then(|parent| tasks.get(&parent));
         let mut backtraces = inherited.cloned().unwrap_or_default();
         if backtraces.len() == BACKTRACES_MAX {
             // The first is from a task of the program, so it always has a caller.
             backtraces.remove(1);
         }
-        backtraces.push(own);
+        backtraces.push(Arc::new(Backtrace::force_capture()));
         tasks.insert(number, backtraces);
     }
 

@@ -97,12 +97,15 @@ fn snapshot_is_in_the_project() {
 #[cfg(feature = "failing")]
 fn library_leaks() {
     let server = || async {
-        for _ in 0..u64::MAX {
-            tokio::time::sleep(Duration::from_secs(1)).await;
+        let listener = tokio::net::TcpListener::bind("0.0.0.0:80").await.unwrap();
+        while listener.accept().await.is_ok() {
             courier::dispatch(); // The report names this line.
         }
     };
-    let client = || tokio::time::sleep(Duration::from_secs(5));
+    let client = || async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        tokio::net::TcpStream::connect("server:80").await
+    };
     let test = test().host("server", server).client("client", client);
     test.check_tasks().run_programs();
 }
