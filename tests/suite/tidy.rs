@@ -532,6 +532,7 @@ const BANS: &[Ban] = &[
             "sim/src/run/isolation/child.rs",
             "sim/src/run/isolation/descriptors.rs",
             "sim/src/run/isolation/libc_io.rs",
+            "sim/src/run/isolation/libc_libraries.rs",
             "sim/src/run/isolation/libc_sockets/",
             "sim/src/run/runtime/node/instance.rs",
             "sim/src/run/isolation/libc_threads.rs",
