@@ -174,4 +174,4 @@ pub fn stop_with(
 
 /// For the files of `steadfast-tokio`, under `cargo steadfast`.
 #[cfg(all(steadfast, target_os = "linux", target_env = "gnu"))]
-pub use crate::run::isolation::std_metadata;
+pub use crate::run::isolation::libc_libraries::std_metadata;

@@ -20,7 +20,7 @@ pub(super) mod external_kill;
 mod hints;
 mod isolate;
 mod libc_io;
-mod libc_libraries;
+pub(crate) mod libc_libraries;
 mod libc_sockets;
 mod libc_threads;
 mod output;
@@ -34,8 +34,6 @@ pub(crate) use child::{Child, fork, on_lone_thread};
 pub(crate) use external_kill::{is_external_signal, take_external_kill};
 pub use isolate::{Ending, IsolationError, is_single_threaded, isolate, on_fresh_thread};
 pub(crate) use isolate::{STACK_BYTES, isolate_with};
-#[cfg(all(steadfast, target_os = "linux", target_env = "gnu"))]
-pub use libc_libraries::std_metadata;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub use libc_sockets::resolver::replace_getaddrinfo;
 pub use real_io::warn_once;
