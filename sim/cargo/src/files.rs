@@ -83,10 +83,10 @@ pub(crate) fn link_entries(
         if original.symlink_metadata().is_ok() || omitted.contains(&original) {
             continue;
         }
-        if path.is_symlink() || path.join("Cargo.toml").exists() {
-            remove(path)?;
-        } else {
+        if has_own_files(path) {
             strays.push(path.to_owned());
+        } else {
+            remove(path)?;
         }
     }
     // `flatten` skips the names that are not UTF-8, which Cargo cannot refer to.
@@ -100,11 +100,8 @@ pub(crate) fn link_entries(
             strays.extend(link_entries(original, &link, omitted)?);
         } else if !link.read_link().is_ok_and(|target| target == original) {
             // Some editors save by renaming a new file over the link.
-            let is_generated = matches!(entry.file_name(), "Cargo.toml" | "Cargo.lock");
-            let is_edit = !link.is_symlink()
-                && link.is_file()
-                && fs::read(&link).ok() != fs::read(original).ok();
-            if is_edit && !is_generated {
+            let is_copy = fs::read(&link).is_ok_and(|own| fs::read(original).ok() == Some(own));
+            if has_own_files(&link) && !is_copy {
                 let original = original.to_owned();
                 return Err(Error::EditInMirror { link, original });
             }
@@ -113,6 +110,19 @@ pub(crate) fn link_entries(
         }
     }
     Ok(strays)
+}
+
+/// Returns `true` if an entry of a mirror is or contains a file that this command has not written.
+fn has_own_files(path: &Utf8Path) -> bool {
+    match path.symlink_metadata() {
+        Ok(status) if status.is_dir() => path.read_dir_utf8().is_ok_and(|mut entries| {
+            entries.any(|entry| entry.map_or(true, |entry| has_own_files(entry.path())))
+        }),
+        Ok(status) => {
+            !status.is_symlink() && !matches!(path.file_name(), Some("Cargo.toml" | "Cargo.lock"))
+        }
+        Err(_) => false,
+    }
 }
 
 #[cfg(test)]
@@ -131,9 +141,12 @@ mod tests {
         assert!(mirror.join("member").is_symlink() && mirror.join("old.rs").is_symlink());
 
         remove(&project.join("old.rs")).unwrap();
-        write(&mirror.join("output"), &"").unwrap();
+        write(&mirror.join("new/Cargo.toml"), &"").unwrap();
+        write(&mirror.join("new/src/lib.rs"), &"").unwrap();
+        write(&mirror.join("former/Cargo.toml"), &"").unwrap();
         let strays = link_entries(&project, &mirror, &[manifest.clone()].into()).unwrap();
-        assert_eq!(strays, [mirror.join("output")]);
+        assert_eq!(strays, [mirror.join("new")]);
+        assert!(mirror.join("new/src/lib.rs").exists() && !mirror.join("former").exists());
         write(&mirror.join("member/Cargo.toml"), &"changed").unwrap();
         assert_eq!(fs::read_to_string(manifest).unwrap(), "original");
         assert!(!mirror.join("old.rs").is_symlink());
