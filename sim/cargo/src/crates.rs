@@ -17,6 +17,8 @@ pub(crate) struct Crates<'a> {
     pub(crate) folder: Utf8PathBuf,
     pub(crate) original: &'a Graph,
     pub(crate) simulator: &'a Graph,
+    /// The simulator's packages that lead to tokio.
+    pub(crate) inner: Vec<&'a Package>,
     pub(crate) platform: Platform,
 }
 
@@ -30,7 +32,7 @@ impl<'a> Crates<'a> {
     pub(crate) fn write_copies(&self) -> Result<Vec<Replacement<'a>>, Error> {
         // madsim defines functions of the C library, so a program cannot have two.
         let is_unique = |package: &Package| is_steadfast(&package.name) || package.name == "madsim";
-        let inner = self.simulator.dependents(is_tokio);
+        let inner = &self.inner;
         let mut outer = self.original.dependents(is_unique);
         outer.retain(|package| !is_unique(package));
         let unique = inner.iter().filter(|package| is_unique(package));
@@ -40,7 +42,7 @@ impl<'a> Crates<'a> {
         };
         let replacements: Vec<_> = unique.chain(&outer).map(replacement).collect();
 
-        for package in &inner {
+        for package in inner {
             let redirect = |to: &Package| inner.contains(&to).then(|| self.folder_of(to));
             self.write_copy(self.simulator, package, redirect)?;
         }
@@ -55,7 +57,6 @@ impl<'a> Crates<'a> {
     /// Copies the packages that the simulator shares with the project, and that lead to tokio on another
     /// platform, as `getrandom` does on WebAssembly. Cargo would reject that as a cycle.
     pub(crate) fn break_cycles(&self, to_tokio: &BTreeSet<&str>) -> Result<Vec<Patch<'a>>, Error> {
-        let inner = self.simulator.dependents(is_tokio);
         let mut patches = Vec::new();
         for package in self.simulator.packages() {
             let closes_cycle = package.dependencies.iter().any(|to| {
@@ -63,7 +64,9 @@ impl<'a> Crates<'a> {
                     && !self.platform.uses(to)
                     && to_tokio.contains(to.name.as_str())
             });
-            if closes_cycle && to_tokio.contains(package.name.as_str()) && !inner.contains(&package)
+            if closes_cycle
+                && to_tokio.contains(package.name.as_str())
+                && !self.inner.contains(&package)
             {
                 self.write_copy(self.simulator, package, |_| None)?;
                 patches.push(Patch {

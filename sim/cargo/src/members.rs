@@ -215,6 +215,8 @@ pub(crate) fn set_profile<'a>(
         if [LIBRARY, SIMULATOR].contains(&name) {
             settings["debug"].or_insert(value(false));
             settings["debug-assertions"].or_insert(value(false));
+            // Each unit compiles its own copies of the generic and inline functions that it uses.
+            settings["codegen-units"].or_insert(value(4));
         }
         // The library's protocols run so many events that optimizing them pays off.
         if build == Build::Full {

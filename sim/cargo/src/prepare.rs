@@ -22,7 +22,7 @@ use crate::project::Project;
 use crate::source::{LIBRARY, PROCESS_HOSTS, SIMULATED_TOKIO, Source, is_steadfast};
 use crate::{generated, init, lock_file, members};
 
-/// Tells backup programs to skip a directory. Cargo writes it only into those that it creates.
+/// Excludes a directory from backups. Cargo writes it only into those that it creates.
 const CACHE_TAG: &str = "Signature: 8a477f597d28d172789f06886806bc55\n";
 
 /// The record of a complete mirror. It is removed before any change, and written after the last.
@@ -135,6 +135,7 @@ impl Preparation<'_> {
             folder: project.output.join("crates"),
             original: &original,
             simulator: &simulator,
+            inner: simulator.dependents(is_tokio),
             platform: self.cargo.platform()?,
         };
         let replacements = crates.write_copies()?;
