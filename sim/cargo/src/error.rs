@@ -18,6 +18,8 @@ pub(crate) enum Error {
     UnknownCommand(String),
     #[error("cannot run Cargo: {0}")]
     Cargo(io::Error),
+    #[error("cannot run the test executable or runner {program:?}: {cause}")]
+    Test { program: OsString, cause: io::Error },
     #[error("cannot access {path}: {cause}")]
     File { path: Utf8PathBuf, cause: io::Error },
     #[error("cannot parse {path}: {cause}")]
@@ -89,7 +91,7 @@ pub(crate) enum Error {
     )]
     OldEdition(String),
     #[error(
-        "{link} should be a link, but is a file with other contents: move it to {original}, or delete it"
+        "{link} should be a link, but has contents of its own: move it to {original}, or delete it"
     )]
     EditInMirror {
         link: Utf8PathBuf,

@@ -14,6 +14,7 @@
 //! | `files` | Links and atomic writes |
 //! | `crates` | The choice of the packages that get a generated manifest |
 //! | `prepare` | The steps that create the mirror, and the stamp that skips them |
+//! | `runner` | The start of each test executable in the user's directory |
 //! | `init` | The first test |
 
 #![expect(
@@ -37,6 +38,7 @@ mod lock_file;
 mod members;
 mod prepare;
 mod project;
+mod runner;
 mod source;
 
 use std::ffi::OsString;
@@ -87,12 +89,16 @@ fn main() -> ExitCode {
 }
 
 fn run() -> Result<(), Error> {
-    let words = std::env::args_os().skip(1).map(OsString::into_string);
+    let mut words = std::env::args_os().skip(1).peekable();
+    // Cargo passes the name of the subcommand first.
+    words.next_if_eq("steadfast");
+    if words.next_if_eq(runner::SUBCOMMAND).is_some() {
+        return Err(runner::run(words));
+    }
+    let words = words.map(OsString::into_string);
     let words: Vec<String> = words.collect::<Result<_, _>>().map_err(Error::Encoding)?;
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    // Cargo passes the name of the subcommand first.
-    let words = words.strip_prefix(&["steadfast"]).unwrap_or(&words);
-    match words {
+    match &words[..] {
         [] | ["-h" | "--help" | "help", ..] | ["init", "-h" | "--help"] => println!("{HELP}"),
         ["-V" | "--version"] => println!("cargo-steadfast {VERSION}"),
         ["init", rest @ ..] => init::run(&Arguments::parse(&["init"], rest))?,
