@@ -7,7 +7,7 @@
 #![expect(unsafe_code, reason = "defines and calls functions of the C library")]
 
 use std::cell::Cell;
-use std::ffi::{c_int, c_long, c_void};
+use std::ffi::{CStr, c_int, c_long, c_void};
 use std::path::Path;
 use std::ptr::null_mut;
 use std::sync::atomic::AtomicPtr;
@@ -70,10 +70,20 @@ define!(syscall(
 });
 
 // The C library opens these files through internal calls, which no wrapper sees.
-wrap!(fopen(path: Text, mode: Text) -> Pointer, null_mut(), path_of(path).map(Read));
-wrap!(fopen64(path: Text, mode: Text) -> Pointer, null_mut(), path_of(path).map(Read));
+wrap!(fopen(path: Text, mode: Text) -> Pointer, null_mut(), stream(path, mode));
+wrap!(fopen64(path: Text, mode: Text) -> Pointer, null_mut(), stream(path, mode));
 wrap!(getpwuid_r(id: u32, entry: Pointer, buffer: Pointer, len: usize, found: Pointer) -> c_int, libc::EPERM, users());
 wrap!(getpwnam_r(name: Text, entry: Pointer, buffer: Pointer, len: usize, found: Pointer) -> c_int, libc::EPERM, users());
+
+/// # Safety
+///
+/// Both arguments must be C strings that outlive `'a`.
+unsafe fn stream<'a>(path: Text, mode: Text) -> Option<Access<'a>> {
+    // SAFETY: the caller's contract is the same.
+    let (path, mode) = unsafe { (path_of(path)?, CStr::from_ptr(mode).to_bytes()) };
+    let is_read = mode.starts_with(b"r") && !mode.contains(&b'+');
+    Some(if is_read { Read(path) } else { Write(path) })
+}
 
 fn users() -> Option<Access<'static>> {
     Some(Read(Path::new("/etc/passwd")))

@@ -186,7 +186,7 @@ impl Monitor {
             }
             Access::Read(path) if is_system_file(path) => return true,
             Access::Read(path) | Access::Write(path) => {
-                let is_data = cfg!(steadfast) && path.starts_with("/dev/shm");
+                let is_data = path.starts_with("/dev/shm");
                 if INTERFACES.iter().any(|folder| path.starts_with(folder)) && !is_data {
                     return true;
                 }

@@ -8,7 +8,9 @@ use std::{io, slice};
 use nix::errno::Errno;
 use nix::libc::{self, iovec, msghdr, sockaddr, socklen_t};
 
-use super::{at_once, define, next, read_address, serve, write_address};
+use super::{
+    at_once, define, descriptors, is_denied, network, next, read_address, serve, write_address,
+};
 use crate::sockets::socket::{Protocol, Socket};
 
 const fn one(start: *const c_void, len: usize) -> [iovec; 1] {
@@ -191,14 +193,17 @@ define!(sendto(
     to: *const sockaddr, to_len: socklen_t
 ) -> isize, -1, |real| {
     // A datagram needs neither `bind` nor `connect`, which report other real sockets.
-    #[cfg(steadfast)]
-    if fd < super::descriptors::FIRST && super::is_denied("sendto", super::network(to)) {
+    if fd < descriptors::FIRST && is_denied("sendto", network(to)) {
         return -1;
     }
     serve(fd, real, |socket| transmit(socket, &one(buffer, len), flags, (to, to_len)))
 });
 
 define!(sendmsg(fd: c_int, message: *const msghdr, flags: c_int) -> isize, -1, |real| {
+    let to = message.as_ref().and_then(|message| network(message.msg_name.cast()));
+    if fd < descriptors::FIRST && is_denied("sendmsg", to) {
+        return -1;
+    }
     serve(fd, real, |socket| {
         let message = &*message;
         let to = (message.msg_name.cast_const().cast(), message.msg_namelen);
