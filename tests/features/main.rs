@@ -54,8 +54,10 @@ fn unit_tests_of_one_package_share_the_build_of_the_workspace() {
 fn project_of_the_manual_shares_its_build_between_run_and_test() {
     let root = Path::new(ROOT);
     let page = fs::read_to_string(root.join("docs/installing.md")).unwrap();
-    let mut blocks = page.split("```").filter_map(|it| it.strip_prefix("toml"));
-    let manifest = blocks.find(|it| it.contains(r#"["raft"]"#)).unwrap();
+    let mut blocks = page
+        .split("```")
+        .filter_map(|block| block.strip_prefix("toml"));
+    let manifest = blocks.find(|block| block.contains(r#"["raft"]"#)).unwrap();
     let project = tempfile::tempdir().unwrap();
     let project = project.path();
     fs::create_dir(project.join("src")).unwrap();

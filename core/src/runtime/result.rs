@@ -19,16 +19,15 @@ pub fn error_in<T: 'static>(value: &T) -> Option<String> {
     Some(message_in(value).unwrap_or_else(|| format!("the `Err` of a `{}`", without_paths(name))))
 }
 
-/// Like [`error_in`], for the inner result of a `Result<Result<(), E>, Outer>` with a common `E`.
+/// Like [`error_in`], for a `Result<(), E>` with a common `E`, inside an `Option` or a `Result<_, Outer>`.
 #[must_use]
 pub fn inner_error_in<Outer: 'static>(value: &dyn Any) -> Option<String> {
     fn inner<E: 'static, Outer: 'static>(value: &dyn Any) -> Option<String> {
-        error_in(
-            value
-                .downcast_ref::<Result<Result<(), E>, Outer>>()?
-                .as_ref()
-                .ok()?,
-        )
+        if let Some(option) = value.downcast_ref::<Option<Result<(), E>>>() {
+            return error_in(option.as_ref()?);
+        }
+        let outer = value.downcast_ref::<Result<Result<(), E>, Outer>>()?;
+        error_in(outer.as_ref().ok()?)
     }
     let describers = [
         inner::<io::Error, Outer>,

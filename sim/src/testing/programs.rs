@@ -362,14 +362,16 @@ impl Test {
 
     /// Makes findings show the message of the error when a task returns this type of `Result`. Without
     /// it, they show only the messages of common error types, because `spawn` does not require
-    /// `Display`.
+    /// `Display`. An error of this type is then also found inside an `Option`.
     ///
     /// ```
     /// let test = steadfast_sim::test("parses").describe_errors::<(), std::num::ParseIntError>();
     /// ```
     pub fn describe_errors<T: 'static, E: Display + 'static>(mut self) -> Self {
         self.policy.describers.push(|output| {
-            let error = output.downcast_ref::<Result<T, E>>()?.as_ref().err()?;
+            let nested = || output.downcast_ref::<Option<Result<T, E>>>()?.as_ref();
+            let result = output.downcast_ref::<Result<T, E>>().or_else(nested)?;
+            let error = result.as_ref().err()?;
             Some(format!("{error:#}"))
         });
         self

@@ -125,6 +125,11 @@ fn unread_error_is_found_however_its_handle_ends() {
 
     let within_timeout = host(async || drop(tokio::spawn(timeout(2 * SECOND, refuse()))));
     assert_found(within_timeout, &["on server: refused"]);
+    let within_option = host(async || drop(tokio::spawn(async { Some(refuse().await) })));
+    assert_found(within_option, &["on server: refused"]);
+    let other_type = host(async || drop(tokio::spawn(async { Some("x".parse::<u8>()) })));
+    let described = other_type.describe_errors::<u8, std::num::ParseIntError>();
+    assert_found(described, &["on server: invalid digit"]);
 
     let shut_down = host(async || {
         let mut set = JoinSet::from_iter([refuse()]);

@@ -1,7 +1,7 @@
 //! The program's code for which a library has spawned a task.
 //!
-//! A library such as hyper spawns all its tasks at one line, which does not tell the reader of a finding
-//! where to look. Resolving a backtrace is slow, so that happens only for the task of a finding.
+//! A library such as hyper spawns all its tasks at one line, so that line does not locate the cause of a
+//! finding. Resolving a backtrace is slow, so that happens only for the task of a finding.
 
 use std::backtrace::Backtrace;
 use std::sync::Arc;

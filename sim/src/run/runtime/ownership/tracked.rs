@@ -126,6 +126,8 @@ struct Running {
     last_used: Option<EndpointId>,
     end: TaskChange,
     inner_error: InnerError,
+    /// Whether a library has spawned the task, so that its callers are recorded.
+    has_callers: bool,
 }
 
 impl Running {
@@ -138,6 +140,7 @@ impl Running {
             last_used: None,
             end: TaskChange::Dropped,
             inner_error: |_| None,
+            has_callers: false,
         }
     }
 
@@ -177,8 +180,9 @@ impl Running {
             return Some(Self::new(None, number, reports_polls));
         };
         let place = runtime.0.shared.lock().locations.label(location);
-        let running = Self::on_node(runtime, Some(site(place)), None)?;
+        let mut running = Self::on_node(runtime, Some(site(place)), None)?;
         if is_in_library {
+            running.has_callers = true;
             (runtime.0.shared.callers).capture(running.number, current_task());
         }
         Some(running)
@@ -193,11 +197,15 @@ impl Running {
                 )
             });
         };
-        let mut describers = instance.shared.policy.iter().flat_map(|it| &it.describers);
-        let message = describers.find_map(|it| it(output));
+        let message = described_by_test(instance, output);
         message.or_else(|| message_in(output)).unwrap_or_else(|| {
             format!("{fallback}, whose message needs `.describe_errors::<T, E>()`")
         })
+    }
+
+    /// Returns the message of an error inside the `Ok` or `Some` of `output`.
+    fn nested_error(&self, output: &dyn Any) -> Option<String> {
+        (self.inner_error)(output).or_else(|| described_by_test(self.instance.as_deref()?, output))
     }
 
     /// Like [`poll`](Self::poll), and records a panic as the task's error.
@@ -248,12 +256,18 @@ impl Running {
     }
 }
 
+fn described_by_test(instance: &NodeInstance, output: &dyn Any) -> Option<String> {
+    let describers = &instance.shared.policy.as_ref()?.describers;
+    describers.iter().find_map(|describe| describe(output))
+}
+
 impl Drop for Running {
     fn drop(&mut self) {
         let instance = self.instance.as_deref();
         // The waker must be dropped outside the lock.
         drop(instance.map(|it| it.shared.inspections.wakers.lock().remove(&self.number)));
         if let Some(instance) = instance
+            && self.has_callers
             && matches!(self.end, TaskChange::Returned | TaskChange::Dropped)
             && instance.is_alive()
         {
@@ -291,7 +305,7 @@ impl<F: Future<Output: 'static>> Future for Tracked<F> {
         });
         if let Poll::Ready(output) = &polled {
             let error = error_in(output).map(|text| running.describe(output, &text));
-            let error = error.or_else(|| (running.inner_error)(output));
+            let error = error.or_else(|| running.nested_error(output));
             running.end = error.map_or(TaskChange::Returned, TaskChange::Failed);
             *this.running = None;
         }
