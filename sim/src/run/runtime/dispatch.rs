@@ -21,7 +21,7 @@ use super::faults::{
 };
 use super::node::{SimRuntime, terminate_program};
 use super::shared::Shared;
-use super::state::{NodeState, State, nanoseconds};
+use super::state::{State, nanoseconds};
 use super::task::wake_on;
 use crate::plan::Key;
 use crate::run::net::kernel::Exit;
@@ -111,7 +111,7 @@ fn dispatch_to_host<'a>(
         if let Some(enqueued) = state.deliver(now, message, wakers) {
             // The waker may empty the inbox, so it must run before the next message arrives.
             if let Some(waker) = enqueued.receiver {
-                let runtime = runtime_of(&state.nodes, Some(receiver));
+                let runtime = runtime_of(&state, Some(receiver));
                 drop(state);
                 world.no_earlier_than(now, || wake_on(runtime, waker));
                 state = world.lock();
@@ -125,13 +125,13 @@ fn dispatch_to_host<'a>(
         None
     };
     for waker in wakers.drain(..) {
-        wakeups.all.push((runtime_of(&state.nodes, host), waker));
+        wakeups.all.push((runtime_of(&state, host), waker));
     }
     state
 }
 
-fn runtime_of(nodes: &[NodeState], host: Option<NodeId>) -> Option<SimRuntime> {
-    nodes[host?.0 as usize - 1].instance.clone().map(SimRuntime)
+fn runtime_of(state: &State, host: Option<NodeId>) -> Option<SimRuntime> {
+    state.node(host?).instance.clone().map(SimRuntime)
 }
 
 /// The wakers of one dispatch. Its buffers can be reused.
