@@ -9,11 +9,11 @@ use cargo_metadata::{Dependency, Metadata, MetadataCommand};
 use serde::{Deserialize, Serialize};
 use toml_edit::{Array, DocumentMut, Item, TableLike, value};
 
+use crate::RUST_VERSION;
 use crate::arguments::Arguments;
 use crate::error::Error;
 use crate::files::{parent, read_toml};
 use crate::project::Project;
-use crate::{RUST_VERSION, runner};
 
 /// The part of Steadfast that is compiled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,7 +29,6 @@ pub(crate) struct Cargo<'a> {
     other_settings: Vec<String>,
     compiler: PathAndArgs,
     target: String,
-    runner: Option<PathAndArgs>,
     rustflags: Vec<String>,
     rustdocflags: Vec<String>,
 }
@@ -105,7 +104,6 @@ impl<'a> Cargo<'a> {
             other_settings,
             compiler: config.rustc().clone(),
             target: target.triple().to_owned(),
-            runner: config.runner(target)?,
             rustflags: flags(config.rustflags(target)?),
             rustdocflags: flags(config.rustdocflags(target)?),
         })
@@ -157,10 +155,6 @@ impl<'a> Cargo<'a> {
         // Only the prepared graph is known to have no other tokio.
         command.arg("--locked").args(&self.arguments.forwarded);
         self.configure(&mut command, build);
-        runner::configure(&mut command, project, &self.target, self.runner.as_ref());
-        // Backtraces have paths below this directory, which reports remove.
-        let root = project.within(&project.mirror(), &project.metadata.workspace_root);
-        command.env("STEADFAST_MIRROR", root);
         command.env("STEADFAST_TEST_COMMAND", self.arguments.test_command());
         command.env("STEADFAST_ALLOW_RELEASE_SIMULATOR", "1");
         // No seed controls the processor's sources of entropy, so these hide them from TLS libraries.

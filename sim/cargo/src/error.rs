@@ -18,8 +18,6 @@ pub(crate) enum Error {
     UnknownCommand(String),
     #[error("cannot run Cargo: {0}")]
     Cargo(io::Error),
-    #[error("cannot run the test executable or runner {program:?}: {cause}")]
-    Test { program: OsString, cause: io::Error },
     #[error("cannot access {path}: {cause}")]
     File { path: Utf8PathBuf, cause: io::Error },
     #[error("cannot parse {path}: {cause}")]

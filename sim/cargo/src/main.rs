@@ -5,6 +5,9 @@
 //! The simulator itself needs the real tokio, which Cargo cannot select beside a patch. The packages
 //! between the two therefore get generated manifests that refer to each other by path.
 //!
+//! Tests run in the mirror. A target runner could start them in the project, but rustdoc then runs all
+//! doctests in one process, where one `exit` hides the failures of the others.
+//!
 //! | Module | Responsibility |
 //! |---|---|
 //! | `arguments` | The options of Cargo that concern this command |
@@ -14,7 +17,6 @@
 //! | `files` | Links and atomic writes |
 //! | `crates` | The choice of the packages that get a generated manifest |
 //! | `prepare` | The steps that create the mirror, and the stamp that skips them |
-//! | `runner` | The start of each test executable in the user's directory |
 //! | `init` | The first test |
 
 #![expect(
@@ -38,7 +40,6 @@ mod lock_file;
 mod members;
 mod prepare;
 mod project;
-mod runner;
 mod source;
 
 use std::ffi::OsString;
@@ -89,16 +90,12 @@ fn main() -> ExitCode {
 }
 
 fn run() -> Result<(), Error> {
-    let mut words = std::env::args_os().skip(1).peekable();
-    // Cargo passes the name of the subcommand first.
-    words.next_if_eq("steadfast");
-    if words.next_if_eq(runner::SUBCOMMAND).is_some() {
-        return Err(runner::run(words));
-    }
-    let words = words.map(OsString::into_string);
+    let words = std::env::args_os().skip(1).map(OsString::into_string);
     let words: Vec<String> = words.collect::<Result<_, _>>().map_err(Error::Encoding)?;
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    match &words[..] {
+    // Cargo passes the name of the subcommand first.
+    let words = words.strip_prefix(&["steadfast"]).unwrap_or(&words);
+    match words {
         [] | ["-h" | "--help" | "help", ..] | ["init", "-h" | "--help"] => println!("{HELP}"),
         ["-V" | "--version"] => println!("cargo-steadfast {VERSION}"),
         ["init", rest @ ..] => init::run(&Arguments::parse(&["init"], rest))?,

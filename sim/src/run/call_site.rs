@@ -132,7 +132,7 @@ fn frames(backtrace: &str) -> Vec<Frame<'_>> {
     let mut frames: Vec<Frame<'_>> = Vec::new();
     for line in backtrace.lines().map(str::trim) {
         if let (Some(place), Some(frame)) = (line.strip_prefix("at "), frames.last_mut()) {
-            frame.place = within_mirror(place).unwrap_or(place);
+            frame.place = place;
         } else if let Some((_, function)) = line.split_once(": ") {
             let place = "";
             frames.push(Frame { function, place });
@@ -140,15 +140,6 @@ fn frames(backtrace: &str) -> Vec<Frame<'_>> {
     }
     frames.retain(|frame| frame.is_rust() && !frame.is_in(SIMULATOR));
     frames
-}
-
-/// Returns the path from the root of the workspace, if a place is in the mirror of `cargo steadfast`.
-fn within_mirror(place: &str) -> Option<&str> {
-    #[expect(clippy::disallowed_methods, reason = "it changes only reports")]
-    let root = std::env::var_os("STEADFAST_MIRROR")?;
-    let absolute = std::env::current_dir().ok()?.join(place);
-    let relative = absolute.strip_prefix(root).ok()?;
-    place.get(place.len().checked_sub(relative.as_os_str().len())?..)
 }
 
 /// Splits the backtrace of a task at the program's innermost frame. Returns the paths of the library

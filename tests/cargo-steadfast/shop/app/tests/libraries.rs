@@ -89,14 +89,6 @@ fn use_of_the_real_disk_by_a_client_is_reported() {
 }
 
 #[test]
-fn ordinary_test_runs_in_the_project() {
-    let mut git = std::process::Command::new("git");
-    let files = git.args(["ls-files", "build.rs"]).output().unwrap();
-    assert_eq!(files.stdout, b"build.rs\n");
-    assert_eq!(std::env::var("SHOP_RUNNER").unwrap(), "own");
-}
-
-#[test]
 fn snapshot_is_in_the_project() {
     steadfast_sim::assert_trace_snapshot!(test().nodes(1), seed = 1);
 }
