@@ -90,7 +90,7 @@ impl<'a> Crates<'a> {
         let omitted = BTreeSet::from([package.manifest_path.clone()]);
         link_entries(parent(&package.manifest_path), &folder, &omitted)?;
         let manifest = generated::copy(graph, package, &self.platform, redirect);
-        files::write(&folder.join("Cargo.toml"), &manifest)
+        files::write_manifest(&folder.join("Cargo.toml"), &manifest)
     }
 
     /// Writes the package that replaces tokio.

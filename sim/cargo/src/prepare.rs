@@ -310,7 +310,7 @@ impl Preparation<'_> {
             if folders.any(Utf8Path::is_symlink) {
                 return Err(Error::Spelling(path));
             }
-            files::write(&copy, &manifest)?;
+            files::write_manifest(&copy, &manifest)?;
         }
         Ok(())
     }
