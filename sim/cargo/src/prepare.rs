@@ -61,6 +61,8 @@ pub(crate) fn prepare(project: &Project, cargo: &Cargo<'_>) -> Result<Build, Err
         && (stamp.is_locked || !cargo.arguments.is_locked)
     {
         preparation.link(&project.mirror())?;
+        // Another tokio can change the result of an ordinary test, so every run names it.
+        preparation.print_changes(|change| change.starts_with("tokio "))?;
         return Ok(stamp.build);
     }
     files::remove(&path)?;
@@ -257,8 +259,15 @@ impl Preparation<'_> {
         if let Some(other) = graph.packages().find(|one| is_tokio(one) && !is_copy(one)) {
             return Err(Error::OtherTokio(parent(&other.manifest_path).to_owned()));
         }
-        let changes = lock_file::changes(&read_toml(&project.lock_file())?, &read_toml(&lock)?);
-        for change in changes {
+        self.print_changes(|_| true)
+    }
+
+    /// Prints the locked versions that the mirror has replaced.
+    fn print_changes(&self, is_shown: impl Fn(&str) -> bool) -> Result<(), Error> {
+        let own = self.project.lock_file();
+        let simulated = self.project.within(&self.project.mirror(), &own);
+        let changes = lock_file::changes(&read_toml(&own)?, &read_toml(&simulated)?);
+        for change in changes.iter().filter(|change| is_shown(change)) {
             self.status("Differing", &format!("{change}, for the simulator"));
         }
         Ok(())
