@@ -59,7 +59,8 @@ impl<A: ClusterActor> ActorContext<A> {
     /// state, also in a [`CheckpointStore`](super::CheckpointStore).
     ///
     /// In [`start`](super::Actor::start), a stored reminder of that name is kept, because each
-    /// activation would otherwise postpone it. Cancel it first to replace it there.
+    /// activation would otherwise postpone it. Cancel it first to replace it there. The checkpoint is
+    /// requested in either case.
     ///
     /// # Delivery
     ///
@@ -133,20 +134,20 @@ impl<A: ClusterActor> ActorContext<A> {
         };
         if self.storage().reminders.set(reminder)? {
             step.attest(self);
-            self.checkpoint();
         }
+        self.checkpoint();
         Ok(())
     }
 
-    /// Cancels the reminder of this name, if there is one, and then requests a
-    /// [checkpoint](Self::checkpoint). Once that is stored, the reminder does not fire.
+    /// Cancels the reminder of this name, and requests a [checkpoint](Self::checkpoint), even if the
+    /// reminder has fired or was never set. Once that is stored, the reminder does not fire.
     pub fn cancel_reminder(&mut self, name: &str) {
         if self.has_storage() && self.storage().reminders.remove(name).is_some() {
             Step::new(self)
                 .value(StepPart::CancelsReminder, &name)
                 .attest(self);
-            self.checkpoint();
         }
+        self.checkpoint();
     }
 
     /// Returns the time until the first reminder, if there is one.

@@ -29,6 +29,10 @@ enum Request {
     Sleep(Duration),
     /// Sets the reminder `bad` again, stores that, and panics.
     Panic,
+    /// Fails after two seconds. With `true`, it first stores the cancellation of the reminder `bad`.
+    Fail(bool),
+    /// Counts a ring, and cancels a reminder that does not exist.
+    AddAndCancel,
     Delete,
     Read,
 }
@@ -70,6 +74,18 @@ impl Actor for Bell {
                 context.remind("bad", LIMIT * 100, Request::Panic)?;
                 context.checkpoint_now(self).await?;
                 panic!("requested");
+            }
+            Request::Fail(cancels) => {
+                if cancels {
+                    context.cancel_reminder("bad");
+                    context.checkpoint_now(self).await?;
+                }
+                context.sleep(SECOND * 2).await;
+                return Err("requested".into());
+            }
+            Request::AddAndCancel => {
+                self.0 += 1;
+                context.cancel_reminder("missing");
             }
             Request::Sleep(time) => context.sleep(time).await,
             Request::Delete => context.delete(),
@@ -191,6 +207,17 @@ fn reminder_does_not_overtake_a_timely_cancellation() {
             bell.send(request).await?;
         }
         assert_eq!(rung_within(&world, SECOND * 3).await, ["due"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn cancellation_of_a_missing_reminder_stores_the_state() {
+    lone_bell("missing").run_first(async |_, system| {
+        let bell = system.actor::<Bell>("a")?;
+        bell.call(Request::AddAndCancel).await?;
+        bell.call(Request::Fail(false)).await.unwrap_err();
+        assert_eq!(bell.call(Request::Read).await?, 1);
         Ok(())
     });
 }

@@ -339,9 +339,7 @@ impl<const RELEASE: u32> Actor for Planner<RELEASE> {
         match message {
             Message::Run(script, caller) => {
                 // These steps must request the checkpoint themselves.
-                let saves = matches!(script[0], Step::Remind(..))
-                    || matches!(&script[0], Step::Cancel(name) if self.pending.contains_key(name));
-                if !saves {
+                if !matches!(script[0], Step::Remind(..) | Step::Cancel(_)) {
                     context.checkpoint();
                 }
                 self.reply(caller, context);
