@@ -7,9 +7,8 @@ use steadfast::process::Node;
 use steadfast::runtime::tokio::TokioRuntime;
 use steadfast::store::Store;
 use steadfast::store::contract::{Harness, cases};
-use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
 
-use super::server::{Server, is_etcd_missing, node, run, wait_until_serving};
+use super::server::{Server, is_etcd_missing, run, serving};
 
 struct EtcdHarness {
     server: Mutex<Server>,
@@ -18,13 +17,8 @@ struct EtcdHarness {
 }
 
 impl EtcdHarness {
-    async fn start(prefix: &str) -> Self {
-        let server = Server::start();
-        let node = node();
-        let members = EtcdCluster::new([server.address()]);
-        let options = EtcdOptions::default().prefix(prefix);
-        let store = EtcdStore::connect(node.runtime().clone(), members, options);
-        wait_until_serving(&node, &store).await;
+    async fn start(server: Server) -> Self {
+        let (node, store) = serving(&server).await;
         Self {
             server: Mutex::new(server),
             node,
@@ -65,15 +59,15 @@ const CONCURRENCY: usize = 6;
 
 #[test]
 fn contract_holds_on_etcd() {
-    check_contract("");
+    check_contract(Server::open);
 }
 
 #[test]
-fn contract_holds_under_a_prefix() {
-    check_contract("shop/");
+fn contract_holds_for_the_user_of_a_prefix() {
+    check_contract(Server::start);
 }
 
-fn check_contract(prefix: &str) {
+fn check_contract(start: fn() -> Server) {
     if is_etcd_missing() {
         return;
     }
@@ -85,7 +79,7 @@ fn check_contract(prefix: &str) {
                 let cases = cases::<EtcdHarness>();
                 for case in cases.iter().skip(share).step_by(CONCURRENCY) {
                     let verdict =
-                        run(async { case.run(Arc::new(EtcdHarness::start(prefix).await)).await });
+                        run(async { case.run(Arc::new(EtcdHarness::start(start()).await)).await });
                     if let Err(found) = verdict {
                         let found = format!("{}: {} But: {found}", case.id(), case.claim());
                         broken.lock().unwrap().push(found);

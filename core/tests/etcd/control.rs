@@ -6,11 +6,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use steadfast::__private::control::{Change, Command, Request, Response, decode, encode};
-use steadfast::System;
 use steadfast::runtime::NodeId;
 use steadfast::store::Consistency;
 
-use crate::server::{Server, with_etcd};
+use crate::server::{Server, configured, with_etcd};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -33,7 +32,7 @@ fn locks_are_broken_and_the_other_operations_name_etcdctl() {
         let server = Server::start();
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("control");
-        let builder = System::builder().etcd([server.address()]).control(&path);
+        let builder = configured([&server], "").control(&path);
         let system = builder.start().await.unwrap();
         let broken = system.lock("a", TIMEOUT).await.unwrap();
         let breaking = Change::Break {

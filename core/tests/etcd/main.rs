@@ -1,5 +1,7 @@
 //! Tests of the store against a real etcd, which they start, kill and restart.
 //!
+//! Unless a test needs an open server, it runs as a user who is restricted to a prefix.
+//!
 //! If `etcd` is not on the path, the tests print a notice and are skipped, unless
 //! `STEADFAST_REQUIRE_ETCD` is set. To test another release, put its directory first on the path.
 

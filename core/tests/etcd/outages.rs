@@ -10,11 +10,12 @@ use steadfast::process::{Context, ExitReason, Node};
 use steadfast::runtime::tokio::TokioRuntime;
 use steadfast::runtime::{Clock as _, timeout};
 use steadfast::store::{Compare, KeyRange, Transaction, Unavailable, WatchError};
-use steadfast::{System, SystemBuilder, SystemConfig};
+use steadfast::{System, SystemBuilder};
 use tokio::sync::{Notify, mpsc};
 
 use super::server::{
-    Server, assert_not_ready, connect, node, wait_until_serving, with_etcd, with_etcdctl,
+    Server, assert_not_ready, configured, connect, node, wait_until_serving, with_etcd,
+    with_etcdctl,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -35,9 +36,10 @@ async fn cluster() -> (Node<TokioRuntime>, Vec<Server>) {
 }
 
 fn builder(servers: &[Server], session_ttl: Duration) -> SystemBuilder {
-    let mut config = SystemConfig::default();
-    config.session_ttl = session_ttl;
-    System::from_config(config).etcd(servers.iter().map(Server::address))
+    configured(
+        servers,
+        &format!("session_ttl_ms = {}", session_ttl.as_millis()),
+    )
 }
 
 async fn in_time<T>(node: &Node<TokioRuntime>, work: impl Future<Output = T>) -> T {

@@ -76,7 +76,7 @@ fn election_and_counter_work() {
 #[test]
 fn second_instance_of_the_example_waits_for_the_lock() {
     with_etcd(async {
-        let server = Server::start();
+        let server = Server::open();
         let endpoint = server.address();
         let node = node();
         let started_at = node.runtime().now();

@@ -7,24 +7,24 @@ use futures_util::future::join_all;
 use steadfast::System;
 use steadfast::coordination::Mutex;
 use steadfast::runtime::{Clock as _, timeout};
-use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
+use steadfast::store::etcd::{EtcdOptions, EtcdStore};
 use steadfast::store::{KeyRange, Read, Revision, Store, TransactError, Unknown};
 
 use super::server::{
-    Server, assert_not_ready, connect, node, serving, session, wait_until_serving, with_etcd,
-    with_serving,
+    Server, access, assert_not_ready, configured, connect, node, serving, session,
+    wait_until_serving, with_etcd, with_server, with_serving,
 };
-use super::sharing::{Account, configured};
+use super::sharing::Account;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Starts a server with a small storage quota.
-fn small() -> Server {
+pub(crate) fn small() -> Server {
     Server::cluster(1, &["--quota-backend-bytes", "1000000"]).remove(0)
 }
 
 /// Writes concurrently until the store rejects a put. Returns the rejected keys.
-async fn fill(store: &Store) -> Vec<String> {
+pub(crate) async fn fill(store: &Store) -> Vec<String> {
     for member in 0..3 {
         store.put(format!("spare/{member}"), "").await.unwrap();
     }
@@ -108,7 +108,7 @@ fn node_is_not_ready_while_the_cluster_is_full() {
         let store = connect(&node, &servers);
         wait_until_serving(&node, &store).await;
         // The node itself writes nothing, and uses another member.
-        let builder = System::builder().etcd([servers[1].address()]);
+        let builder = configured([&servers[1]], "");
         let system = builder.start().await.unwrap();
         let revision = store.put("a", "").await.unwrap();
         assert!(system.ready().await.ok);
@@ -126,8 +126,8 @@ fn node_is_not_ready_while_the_cluster_is_full() {
 fn full_store_admits_its_own_cluster_and_refuses_another() {
     with_etcd(async {
         let server = small();
-        let shop = configured(&server, "cluster = 'shop'").actors::<Account>();
-        let mail = configured(&server, "cluster = 'mail'").actors::<Account>();
+        let shop = configured([&server], "cluster = 'shop'").actors::<Account>();
+        let mail = configured([&server], "cluster = 'mail'").actors::<Account>();
         shop.clone().start().await.unwrap().stop().await;
         fill(&connect(&node(), [&server])).await;
         shop.start().await.unwrap().stop().await;
@@ -146,7 +146,7 @@ async fn count_usage_incidents(system: &System) -> usize {
 fn history_above_half_of_the_quota_is_reported_once_until_it_is_compacted() {
     with_etcd(async {
         let server = Server::cluster(1, &["--quota-backend-bytes", "10000000"]).remove(0);
-        let builder = configured(&server, "quota_bytes = 10_000_000").etcd_prefix("shop/");
+        let builder = configured([&server], "quota_bytes = 10_000_000");
         let system = builder.start().await.unwrap();
         let store = system.store().unwrap();
         let two_checks = Duration::from_millis(2_500);
@@ -195,7 +195,7 @@ fn lock_rejected_by_a_full_store_is_free_once_there_is_space() {
 
 #[test]
 fn learner_endpoint_is_skipped() {
-    with_serving(async |server, node, _| {
+    with_server(Server::open, async |server, node, _| {
         let learner = Server::learner_of(&server).await;
         // Until the learner is running, it is skipped for a different reason.
         let follows = timeout(node.runtime(), TIMEOUT, async {
@@ -220,10 +220,11 @@ fn learner_endpoint_is_skipped() {
 #[test]
 fn maximal_timeouts_do_not_break_connections() {
     with_serving(async |server, node, _| {
-        let cluster = EtcdCluster::new([server.address()])
+        let (cluster, options) = access([&server]);
+        let cluster = cluster
             .connect_limit(Duration::MAX)
             .probe(Duration::MAX, Duration::MAX);
-        let options = EtcdOptions::default()
+        let options = options
             .attempt(Duration::MAX)
             .pause(Duration::MAX)
             .watch_timeout(Duration::MAX);
@@ -239,9 +240,8 @@ fn maximal_timeouts_do_not_break_connections() {
         let ttl = EtcdOptions::TTL_MAX;
         let mut limits = store.limits().clone();
         limits.lease_ttl_max = ttl;
-        let options = EtcdOptions::default().limits(limits);
-        let cluster = EtcdCluster::new([server.address()]);
-        let store = EtcdStore::connect(node.runtime().clone(), cluster, options);
+        let (cluster, options) = access([&server]);
+        let store = EtcdStore::connect(node.runtime().clone(), cluster, options.limits(limits));
         let granted = store.grant(ttl).await.unwrap();
         assert_eq!(granted.ttl, ttl);
         assert_eq!(store.keep_alive(granted.lease).await, Ok(ttl));

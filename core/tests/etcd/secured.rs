@@ -17,21 +17,11 @@ use steadfast::store::{
 };
 
 use super::server::{
-    Server, node, serving, session, succeed, wait_until_serving, with_etcd, with_openssl,
-    with_serving,
+    ROOT_PASSWORD as PASSWORD, Server, configured, node, serving, session, succeed,
+    wait_until_serving, with_etcd, with_openssl, with_server,
 };
-use super::sharing::configured;
 
-const PASSWORD: &str = "of a test";
 const REJECTED: &str = "login to etcd was rejected";
-
-/// Enables password authentication.
-async fn enable_users(server: &Server) {
-    let mut client = server.client().await;
-    client.user_add("root", PASSWORD, None).await.unwrap();
-    client.user_grant_role("root", "root").await.unwrap();
-    client.auth_enable().await.unwrap();
-}
 
 /// Connects as `root`. Each change to users invalidates this client's token.
 async fn operator(server: &Server) -> Client {
@@ -55,8 +45,8 @@ fn is_forbidden(error: &TransactError) -> bool {
 
 #[test]
 fn password_authenticates_also_after_a_restart() {
-    with_serving(async |mut server, node, anonymous| {
-        enable_users(&server).await;
+    with_server(Server::open, async |mut server, node, anonymous| {
+        server.enable_users().await;
         for store in [&anonymous, &as_user(&server, "root", "another one")] {
             let error = store.put("a", "1").await.unwrap_err();
             assert!(is_forbidden(&error), "{error:?}");
@@ -91,8 +81,8 @@ fn logins(server: &Server) -> u32 {
 
 #[test]
 fn login_that_outlasts_an_attempt_completes_and_is_not_repeated() {
-    with_serving(async |server, node, _| {
-        enable_users(&server).await;
+    with_server(Server::open, async |server, node, _| {
+        server.enable_users().await;
         let cluster = EtcdCluster::new([server.address()]).user("root", PASSWORD);
         let options = EtcdOptions::default().attempt(Duration::from_millis(10));
         let store = EtcdStore::connect(node.runtime().clone(), cluster, options);
@@ -117,8 +107,8 @@ fn login_that_outlasts_an_attempt_completes_and_is_not_repeated() {
 
 #[test]
 fn wrong_password_is_not_sent_for_every_request() {
-    with_serving(async |server, _, _| {
-        enable_users(&server).await;
+    with_server(Server::open, async |server, _, _| {
+        server.enable_users().await;
         let store = as_user(&server, "root", "another one").within(Duration::from_secs(30));
         for _ in 0..40 {
             let error = store.put("a", "").await.unwrap_err().to_string();
@@ -131,16 +121,16 @@ fn wrong_password_is_not_sent_for_every_request() {
 
 #[test]
 fn configured_credentials_authenticate_and_are_never_shown() {
-    with_serving(async |server, _, _| {
+    with_server(Server::open, async |server, _, _| {
         let name = "name-of-a-test";
         let mut client = server.client().await;
         client.user_add(name, PASSWORD, None).await.unwrap();
         client.user_grant_role(name, "root").await.unwrap();
-        enable_users(&server).await;
+        server.enable_users().await;
         let directory = tempfile::tempdir().unwrap();
         let [user, password] = ["user", "password"].map(|name| directory.path().join(name));
         let settings = format!("etcd_user.file = {user:?}\netcd_password.file = {password:?}");
-        let builder = configured(&server, &settings);
+        let builder = configured([&server], &settings);
         std::fs::write(&user, name).unwrap();
 
         std::fs::write(&password, format!("not {PASSWORD}")).unwrap();
@@ -177,9 +167,9 @@ fn tokens_invalidated_by_a_user_change_are_refreshed() {
             ["public", "key"].map(|name| directory.path().join(name).display().to_string());
         // JWT tokens contain the auth revision.
         let token = format!("jwt,pub-key={public},priv-key={key},sign-method=RS256,ttl=10m");
-        let server = Server::cluster(1, &["--auth-token", &token]).remove(0);
+        let server = Server::open_cluster(1, &["--auth-token", &token]).remove(0);
         serving(&server).await;
-        enable_users(&server).await;
+        server.enable_users().await;
         let store = as_user(&server, "root", PASSWORD);
         let mut last = store.put("a", "").await.unwrap();
         let mut watch = store.watch(KeyRange::all()).await.unwrap();
@@ -202,12 +192,12 @@ fn tokens_invalidated_by_a_user_change_are_refreshed() {
 #[test]
 fn password_is_used_only_while_authentication_is_enabled() {
     with_etcd(async {
-        let server = Server::start();
+        let server = Server::open();
         let node = node();
         let store = as_user(&server, "root", PASSWORD);
         wait_until_serving(&node, &store).await;
         store.put("a", "before there are users").await.unwrap();
-        enable_users(&server).await;
+        server.enable_users().await;
         store.put("a", "with users").await.unwrap();
         operator(&server).await.auth_disable().await.unwrap();
         store.put("a", "without users").await.unwrap();
@@ -221,14 +211,14 @@ fn password_is_used_only_while_authentication_is_enabled() {
 
 #[test]
 fn user_of_a_prefix_needs_no_other_permission() {
-    with_serving(async |server, node, _| {
+    with_server(Server::open, async |server, node, _| {
         let mut client = server.client().await;
         client.role_add("mine").await.unwrap();
         let mine = Permission::read_write("mine/").with_prefix();
         client.role_grant_permission("mine", mine).await.unwrap();
         client.user_add("me", PASSWORD, None).await.unwrap();
         client.user_grant_role("me", "mine").await.unwrap();
-        enable_users(&server).await;
+        server.enable_users().await;
 
         let store = as_user(&server, "me", PASSWORD);
         let mine = KeyRange::prefix("mine/");
@@ -331,18 +321,18 @@ fn configured_certificates_authenticate_both_sides() {
         let files = format!(
             "[etcd_tls]\nauthority = {authority:?}\ncertificate = {certificate:?}\nkey = {key:?}"
         );
-        let system = configured(&server, &files).start().await.unwrap();
+        let system = configured([&server], &files).start().await.unwrap();
         assert!(system.stop().await);
         let other = format!("start_limit_ms = 500\n{files}\ndomain = 'other.test'");
-        configured(&server, &other).start().await.unwrap_err();
+        configured([&server], &other).start().await.unwrap_err();
     });
 }
 
 #[test]
 fn campaign_continues_when_a_restart_invalidates_the_token() {
-    with_serving(async |mut server, first_node, _anonymous| {
+    with_server(Server::open, async |mut server, first_node, _anonymous| {
         let nodes = [first_node, node()];
-        enable_users(&server).await;
+        server.enable_users().await;
         let mut elections = Vec::new();
         for node in &nodes {
             let store = as_user(&server, "root", PASSWORD);

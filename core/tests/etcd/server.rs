@@ -7,13 +7,20 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use steadfast::System;
+use etcd_client::{ConnectOptions, Permission};
 use steadfast::coordination::{Coordinator, CoordinatorOptions, Session, SessionOptions};
 use steadfast::process::Node;
 use steadfast::runtime::tokio::TokioRuntime;
 use steadfast::runtime::{Clock as _, NodeId, timeout};
 use steadfast::store::Store;
 use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
+use steadfast::{System, SystemBuilder};
+
+/// The name and the password of the user with which the tests access a restricted server.
+const USER: &str = "shop";
+/// The only prefix that [`USER`] may access.
+const PREFIX: &str = "shop/";
+pub(crate) const ROOT_PASSWORD: &str = "of a test";
 
 /// Returns `true` and prints a skip notice if etcd is not installed. Panics instead if etcd
 /// is required.
@@ -68,8 +75,13 @@ pub(crate) fn with_etcdctl(test: impl Future<Output = ()>) {
 
 /// Like [`with_etcd`], with a single server that is serving, and a client node and its store.
 pub(crate) fn with_serving(test: impl AsyncFnOnce(Server, Client, Store)) {
+    with_server(Server::start, test);
+}
+
+/// Like [`with_serving`], with the server that `start` returns.
+pub(crate) fn with_server(start: fn() -> Server, test: impl AsyncFnOnce(Server, Client, Store)) {
     with_etcd(async {
-        let server = Server::start();
+        let server = start();
         let (node, store) = serving(&server).await;
         test(server, node, store).await;
     });
@@ -84,9 +96,43 @@ pub(crate) fn node() -> Client {
 
 /// A store over the given members.
 pub(crate) fn connect<'a>(node: &Client, members: impl IntoIterator<Item = &'a Server>) -> Store {
-    let endpoints = members.into_iter().map(Server::address);
-    let cluster = EtcdCluster::new(endpoints);
-    EtcdStore::connect(node.runtime().clone(), cluster, EtcdOptions::default())
+    let (cluster, options) = access(members);
+    EtcdStore::connect(node.runtime().clone(), cluster, options)
+}
+
+/// Returns the endpoints, the user and the prefix for the given members.
+pub(crate) fn access<'a>(
+    members: impl IntoIterator<Item = &'a Server>,
+) -> (EtcdCluster, EtcdOptions) {
+    let members = Vec::from_iter(members);
+    let cluster = EtcdCluster::new(members.iter().map(|member| member.address()));
+    let options = EtcdOptions::default();
+    if members[0].is_restricted {
+        return (cluster.user(USER, USER), options.prefix(PREFIX));
+    }
+    (cluster, options)
+}
+
+/// Returns a builder from a configuration file with these further settings.
+pub(crate) fn configured<'a>(
+    members: impl IntoIterator<Item = &'a Server>,
+    settings: &str,
+) -> SystemBuilder {
+    let members = Vec::from_iter(members);
+    let endpoints = Vec::from_iter(members.iter().map(|member| member.address()));
+    let mut lines = vec![format!(
+        "store = {{ engine = 'etcd', endpoints = {endpoints:?} }}"
+    )];
+    if members[0].is_restricted {
+        let file = members[0].directory.path().join("user");
+        std::fs::write(&file, USER).unwrap();
+        lines.push(format!(
+            "etcd_user.file = {file:?}\netcd_password.file = {file:?}"
+        ));
+        lines.push(format!("etcd_prefix = '{PREFIX}'"));
+    }
+    lines.push(settings.to_owned());
+    System::from_config(toml::from_str(&lines.join("\n")).unwrap())
 }
 
 /// Candidate ports. They are below the ephemeral range, because an outgoing connection
@@ -97,7 +143,7 @@ const PORTS: std::ops::Range<u32> = 20_000..32_000;
 static PROBED: AtomicU32 = AtomicU32::new(0);
 
 /// Returns an unused port that has not been returned before.
-fn free_port() -> u16 {
+pub(crate) fn free_port() -> u16 {
     loop {
         // Each process starts at a different offset.
         let first = std::process::id().wrapping_mul(131);
@@ -118,14 +164,20 @@ pub(crate) struct Server {
     /// All cluster members, in the format of `--initial-cluster`.
     cluster: String,
     more: Vec<String>,
+    is_restricted: bool,
     directory: tempfile::TempDir,
     running: Option<Child>,
 }
 
 impl Server {
-    /// Starts a single-member cluster.
+    /// Starts a single-member [cluster](Self::cluster).
     pub(crate) fn start() -> Self {
         Self::cluster(1, &[]).remove(0)
+    }
+
+    /// Starts a single-member cluster without users.
+    pub(crate) fn open() -> Self {
+        Self::open_cluster(1, &[]).remove(0)
     }
 
     /// Adds a learner to the cluster of `first` and starts it. Learners do not serve
@@ -142,14 +194,48 @@ impl Server {
         server
     }
 
-    /// Connects an unauthenticated admin client.
+    /// Connects an admin client, which logs in only if the server is restricted.
     pub(crate) async fn client(&self) -> etcd_client::Client {
-        let client = etcd_client::Client::connect([self.address()], None);
+        let root = ConnectOptions::new().with_user("root", ROOT_PASSWORD);
+        let client =
+            etcd_client::Client::connect([self.address()], self.is_restricted.then_some(root));
         client.await.unwrap()
     }
 
-    /// Starts a cluster with extra arguments, and returns its members.
+    /// Enables password authentication.
+    pub(crate) async fn enable_users(&self) {
+        let mut client = self.client().await;
+        client.user_add("root", ROOT_PASSWORD, None).await.unwrap();
+        client.user_grant_role("root", "root").await.unwrap();
+        client.auth_enable().await.unwrap();
+    }
+
+    /// Starts a cluster with extra arguments, and returns its members. The tests access it as a
+    /// user who is restricted to a prefix.
     pub(crate) fn cluster(members: usize, more: &[&str]) -> Vec<Self> {
+        let mut servers = Self::open_cluster(members, &[more, &["--bcrypt-cost", "4"]].concat());
+        let restrict = async {
+            serving(&servers[0]).await;
+            let mut client = servers[0].client().await;
+            let permission = Permission::read_write(PREFIX).with_prefix();
+            client.role_add(USER).await.unwrap();
+            client
+                .role_grant_permission(USER, permission)
+                .await
+                .unwrap();
+            client.user_add(USER, USER, None).await.unwrap();
+            client.user_grant_role(USER, USER).await.unwrap();
+            servers[0].enable_users().await;
+        };
+        tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(restrict));
+        for server in &mut servers {
+            server.is_restricted = true;
+        }
+        servers
+    }
+
+    /// Like [`cluster`](Self::cluster), without users.
+    pub(crate) fn open_cluster(members: usize, more: &[&str]) -> Vec<Self> {
         let more: Vec<_> = more.iter().map(ToString::to_string).collect();
         let mut servers: Vec<_> = (0..members)
             .map(|number| Self::new(format!("m{number}"), "http", more.clone()))
@@ -183,6 +269,7 @@ impl Server {
             peer_port: free_port(),
             cluster: String::new(),
             more,
+            is_restricted: false,
             directory: tempfile::tempdir().unwrap(),
             running: None,
         }
@@ -247,6 +334,7 @@ impl Server {
     pub(crate) fn snapshot(&self) -> tempfile::TempDir {
         let directory = tempfile::tempdir().unwrap();
         let mut save = Command::new("etcdctl");
+        save.args(["--user", "root", "--password", ROOT_PASSWORD]);
         save.args(["--endpoints", &self.address(), "snapshot", "save"]);
         succeed(save.arg(directory.path().join("snapshot")));
         directory

@@ -5,9 +5,9 @@ use std::time::Duration;
 use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor};
 use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
 use steadfast::store::{KeyRange, Read};
-use steadfast::{System, SystemBuilder, SystemError};
+use steadfast::{System, SystemError};
 
-use super::server::{Server, connect, node, with_etcd};
+use super::server::{Server, configured, connect, node, with_etcd};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const OWNER: &str = "steadfast-cluster/name";
@@ -35,19 +35,12 @@ async fn deposit(system: &System, amount: u64) -> u64 {
     account.call(amount).await.unwrap()
 }
 
-/// Returns a builder from a configuration file with these further settings.
-pub(crate) fn configured(server: &Server, settings: &str) -> SystemBuilder {
-    let endpoint = server.address();
-    let text = format!("store = {{ engine = 'etcd', endpoints = ['{endpoint}'] }}\n{settings}");
-    System::from_config(toml::from_str(&text).unwrap())
-}
-
 #[test]
 fn second_cluster_is_refused_until_the_operator_changes_the_owner() {
     with_etcd(async {
         let server = Server::start();
-        let shop = configured(&server, "cluster = 'shop'").actors::<Account>();
-        let mail = configured(&server, "cluster = 'mail'").actors::<Account>();
+        let shop = configured([&server], "cluster = 'shop'").actors::<Account>();
+        let mail = configured([&server], "cluster = 'mail'").actors::<Account>();
         for balance in [1, 2] {
             let system = shop.clone().start().await.unwrap();
             let error = format!("{:?}", mail.clone().start().await.unwrap_err());
@@ -74,8 +67,10 @@ fn second_cluster_is_refused_until_the_operator_changes_the_owner() {
 fn cluster_without_children_shares_locks_with_another() {
     with_etcd(async {
         let server = Server::start();
-        let mail = configured(&server, "cluster = 'mail'").store().messaging();
-        let shop = configured(&server, "cluster = 'shop'").actors::<Account>();
+        let mail = configured([&server], "cluster = 'mail'")
+            .store()
+            .messaging();
+        let shop = configured([&server], "cluster = 'shop'").actors::<Account>();
         let earlier = mail.clone().start().await.unwrap();
         let shop = shop.start().await.unwrap();
         let later = mail.start().await.unwrap();
@@ -93,7 +88,7 @@ fn cluster_without_children_shares_locks_with_another() {
 #[test]
 fn clusters_with_different_prefixes_share_no_keys() {
     with_etcd(async {
-        let server = Server::start();
+        let server = Server::open();
         let custom = |options: EtcdOptions| {
             let members = EtcdCluster::new([server.address()]);
             System::builder().store_from(move |node| {
@@ -103,7 +98,7 @@ fn clusters_with_different_prefixes_share_no_keys() {
         let prefixed = System::builder().etcd_prefix("app/2/");
         let mut running = Vec::new();
         for builder in [
-            configured(&server, "cluster = 'shop'\netcd_prefix = 'app/1/'"),
+            configured([&server], "cluster = 'shop'\netcd_prefix = 'app/1/'"),
             prefixed.etcd([server.address()]),
             custom(EtcdOptions::default()).etcd_prefix("app/3/"),
             custom(EtcdOptions::default().prefix("app/4/")),

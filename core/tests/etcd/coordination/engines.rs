@@ -9,7 +9,7 @@ use steadfast::store::Store;
 use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
 use steadfast::supervision::ChildSpec;
 
-use crate::server::{Server, is_etcd_missing, run};
+use crate::server::{Server, access, is_etcd_missing, run};
 
 /// Number of concurrent cases. Cases mostly wait.
 const CONCURRENCY: usize = 5;
@@ -40,15 +40,15 @@ impl Bench {
     }
 }
 
-/// The address of a running server.
-pub(crate) struct Engine(String);
+/// The settings for a running server.
+pub(crate) struct Engine((EtcdCluster, EtcdOptions));
 
 impl Engine {
     /// Returns a store backed by the server. It needs no local process.
     pub(super) fn store(self, bench: &Bench) -> (ChildSpec, Store) {
         let clock = bench.node().runtime().clone();
-        let cluster = EtcdCluster::new([self.0]);
-        let store = EtcdStore::connect(clock, cluster, EtcdOptions::default());
+        let (cluster, options) = self.0;
+        let store = EtcdStore::connect(clock, cluster, options);
         let nothing = ChildSpec::worker("store", |_| std::future::pending::<()>());
         (nothing, store)
     }
@@ -63,7 +63,7 @@ where
         let runtime = TokioRuntime::builder(NodeId(1)).build().unwrap();
         let server = Server::start();
         let node = Node::new(AnyRuntime::new(runtime));
-        case(Bench(node.clone()), Engine(server.address())).await;
+        case(Bench(node.clone()), Engine(access([&server]))).await;
         assert!(node.stop(STOP_LIMIT).await, "killed");
     });
 }
