@@ -48,6 +48,11 @@ impl Components {
             settings.backend = replicated.clone();
         }
         settings.validate().map_err(|error| failed(error.into()))?;
+        let is_external = |store: &Store| is_supplied || store.engine_kind() == EngineKind::Etcd;
+        let cluster = store
+            .as_ref()
+            .is_some_and(is_external)
+            .then(|| config.cluster.clone());
         let shared = store.filter(|store| match store.engine_kind() {
             EngineKind::Local => is_supplied,
             EngineKind::Raft => is_supplied || has_peers,
@@ -55,7 +60,7 @@ impl Components {
         });
         let default_store = match &self.coordinator {
             _ if has_peers && shared.is_none() => DefaultStore::Missing,
-            Some(coordinator) => DefaultStore::System(coordinator.store().clone()),
+            Some(coordinator) => DefaultStore::System(coordinator.store().clone(), cluster),
             None => DefaultStore::Private,
         };
         let shares_names =

@@ -14,6 +14,7 @@ mod coordination;
 #[path = "../../examples/etcd_lock.rs"]
 #[expect(dead_code, reason = "the test does not call its `main`")]
 mod etcd_lock;
+mod names;
 mod outages;
 mod progress;
 mod recipes;

@@ -23,8 +23,9 @@ pub(crate) enum DefaultStore {
     /// A new one in memory, because the registry belongs to one node.
     #[default]
     Private,
-    /// The store of the registry's system.
-    System(Store),
+    /// The store of the registry's system, and the name of its cluster if other clusters can use
+    /// that store too.
+    System(Store, Option<Label>),
     /// None. The node has peers, so a private store would give a name several holders.
     Missing,
 }

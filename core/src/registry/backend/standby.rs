@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::Answer;
 use super::outlet::Outlet;
 use super::takeover::BackendSnapshot;
 use crate::label::Label;
-use crate::registry::data::{Cause, EntryParts, Keys, RegistryChange, RegistryEntry, Value};
+use crate::registry::data::{
+    Cause, EntryParts, Keys, RegistryChange, RegistryEntry, RegistryError, Value,
+};
 use crate::runtime::NodeId;
 use crate::store::Store;
 
@@ -30,6 +33,18 @@ pub trait Standby: Send + Sync {
 
     /// Returns the registry-wide values.
     fn values(&self) -> BTreeMap<Label, Value>;
+
+    /// Fails if replacing the registry-wide values would change one of another cluster.
+    fn check_copies(&self, _values: &BTreeMap<Label, Value>) -> Result<(), RegistryError> {
+        Ok(())
+    }
+
+    /// Sets or deletes a registry-wide value. Fails if that would change one of another cluster.
+    fn copy_value(
+        &self,
+        field: Label,
+        value: Option<Value>,
+    ) -> Answer<Result<Option<Value>, RegistryError>>;
 
     /// Closes the outlet, and returns the last view that it has reported. Other nodes still see
     /// this node's names.

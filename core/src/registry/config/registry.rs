@@ -303,7 +303,9 @@ impl RegistryConfig {
                 session.entries_max = self.entries_max;
                 match store {
                     DefaultStore::Private => Consistent::on_local_store(session),
-                    DefaultStore::System(store) => Consistent::driven(session, store.clone()),
+                    DefaultStore::System(store, cluster) => {
+                        Consistent::driven(session, store.clone(), cluster.clone())
+                    }
                     DefaultStore::Missing => return Err(MissingStore),
                 }
             }

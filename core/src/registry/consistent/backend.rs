@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::encoding::Release;
-use super::requests::{Job, Rejection, Reply};
+use super::requests::{Job, Origin, Rejection, Reply};
 use super::shared::{Consistent, Shared};
 use super::state::{Link, Role};
 use super::writer::Writer;
@@ -51,7 +51,10 @@ impl Consistent {
         }))
     }
 
-    fn submit_one<T: Send + 'static>(&self, job: impl FnOnce(Reply<T>) -> Job) -> Response<T> {
+    pub(super) fn submit_one<T: Send + 'static>(
+        &self,
+        job: impl FnOnce(Reply<T>) -> Job,
+    ) -> Response<T> {
         self.submit(job)
             .map(|result| result.map_err(|(_, error)| error))
     }
@@ -155,7 +158,7 @@ impl Backend for Consistent {
     table_reads!(view.table);
 
     fn put_meta(&self, field: Label, value: Value) -> Response<Option<Value>> {
-        self.submit_one(|reply| Job::Field(field, Some(value), reply))
+        self.submit_one(|reply| Job::Field(field, Some(value), Origin::Caller, reply))
     }
 
     fn meta(&self, field: &str) -> Option<Value> {
@@ -166,7 +169,7 @@ impl Backend for Consistent {
     }
 
     fn delete_meta(&self, field: &str) -> Response<Option<Value>> {
-        self.submit_one(|reply| Job::Field(field.into(), None, reply))
+        self.submit_one(|reply| Job::Field(field.into(), None, Origin::Caller, reply))
     }
 
     fn hand_over(&self) -> Response<usize> {

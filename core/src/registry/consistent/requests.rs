@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::encoding::{Release, Row, encoded};
+use super::encoding::{Release, Row, encoded, encoded_field};
 use super::state::{Role, State, no_effect};
 use super::writer::{Action, Input, Outcome, RequestId, Write};
 use crate::event::RegistryEvent;
@@ -26,7 +26,15 @@ pub(super) enum Job {
     Register(Vec<Registration>, Reply<Vec<Registered>>),
     Unregister(Removal, Reply<RegistryEntry>),
     Update(Update, Reply<Updated>),
-    Field(Label, Option<Value>, Reply<Option<Value>>),
+    Field(Label, Option<Value>, Origin, Reply<Option<Value>>),
+}
+
+/// The origin of a change to a registry-wide value.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    Caller,
+    /// A switch of the cluster, which must not change the value of another cluster.
+    Switch,
 }
 
 impl Job {
@@ -247,7 +255,7 @@ impl State {
             Job::Register(rows, _) => return self.plan_register(rows, lease, limits),
             Job::Unregister(removal, _) => self.plan_removal(removal),
             Job::Update(update, _) => self.plan_update(update),
-            Job::Field(field, value, _) => self.plan_field(field, value.as_ref()),
+            Job::Field(field, value, origin, _) => self.plan_field(field, value.as_ref(), *origin),
         };
         let (plan, writes) = planned.map_err(|it| (0, it))?;
         writes
@@ -396,13 +404,20 @@ impl State {
         &self,
         field: &str,
         value: Option<&Value>,
+        origin: Origin,
     ) -> Result<(Plan, Vec<Write>), RegistryError> {
-        let before = self.stored(&self.layout.field(field));
+        let key = self.layout.field(field);
+        let before = self.stored(&key);
+        if origin == Origin::Switch && self.check_copy(field, value)? {
+            // The new revision fences the late writes of an undone switch.
+            let same = Action::Put(self.writer.mirror.entries[&key].value.clone());
+            return Ok((Plan::Field(before), vec![self.write(key, same)]));
+        }
         let limit = MemoryOptions::META_MAX;
         let is_new = |it: &&Started| {
             matches!(
                 (&it.job, &it.plan),
-                (Job::Field(_, Some(_), _), Plan::Field(None))
+                (Job::Field(_, Some(_), ..), Plan::Field(None))
             )
         };
         if before.is_none()
@@ -421,7 +436,8 @@ impl State {
     /// Any node may write a field, so a write that arrives late must find it unchanged. A missing
     /// key has no revision, so a new field compares that of the last deletion instead.
     fn field_writes(&self, field: &str, value: Option<&Value>) -> Vec<Write> {
-        let action = value.map_or(Action::Delete, |it| Action::Put(encoded(it)));
+        let put = |value| Action::Put(encoded_field(value, self.cluster.as_ref()));
+        let action = value.map_or(Action::Delete, put);
         let write = self.write(self.layout.field(field), action);
         let guard = match value {
             None => Action::Touch,
@@ -484,7 +500,7 @@ impl State {
         };
         let needs_space = matches!(
             job,
-            Job::Register(..) | Job::Update(..) | Job::Field(_, Some(_), _)
+            Job::Register(..) | Job::Update(..) | Job::Field(_, Some(_), ..)
         );
         if needs_space {
             self.requests.is_store_full =

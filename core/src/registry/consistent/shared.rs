@@ -42,7 +42,7 @@ pub(super) struct Shared {
 /// | a holder exits | its names are removed locally at once, and from the store by the next transactions. A node that completes none for a TTL ends its session, so they are free within twice the TTL and one `answer_limit`. |
 /// | scopes | each node opens its own; nodes that open a scope with the same key kind share its names |
 /// | a registry switches to this backend | its names are first claimed in the store; a name held there by a remote process stays with that process, and the switch fails unless the caller [accepts](crate::registry::SwitchOptions::giving_up_taken_names) the loss |
-/// | registry-wide values | stored without a lease, and changed by compare-and-set, so a node that rewrites one without pause can make other writers time out; on a switch of one node, the previous backend's values are written only where none exists |
+/// | registry-wide values | stored without a lease, and changed by compare-and-set, so a node that rewrites one without pause can make other writers time out; on a switch of one node, the previous backend's values are written only where none exists; a switch of the cluster changes none that another cluster has written |
 ///
 /// **Read consistency.** Reads are local. The state of each name is one that the store
 /// actually had, monotonic but possibly stale. This node's
@@ -147,14 +147,19 @@ impl Consistent {
                 entries_max,
                 ConsistentConfig::default().entries_max,
             );
-            Ok(Self::driven(config, store))
+            Ok(Self::driven(config, store, None))
         });
         Ok(spec.cast())
     }
 
-    pub(in crate::registry) fn driven(config: ConsistentConfig, store: Store) -> BackendSpec {
+    pub(in crate::registry) fn driven(
+        config: ConsistentConfig,
+        store: Store,
+        cluster: Option<Label>,
+    ) -> BackendSpec {
         BackendSpec::driven(move |node: &Node, host| {
             let backend = Self::build(host, node.runtime(), config);
+            backend.shared.lock().cluster = cluster;
             let driver = backend.driver("session".into(), store);
             (Arc::new(backend), driver)
         })

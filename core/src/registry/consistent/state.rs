@@ -51,6 +51,8 @@ pub(super) struct State {
     pub(super) host: SharedHost,
     pub(super) config: Arc<ConsistentConfig>,
     pub(super) layout: KeyLayout,
+    /// The name of this node's cluster, if other clusters can use the same store.
+    pub(super) cluster: Option<Label>,
     pub(super) writer: Writer,
     pub(super) view: View,
     pub(super) requests: Requests,
@@ -66,6 +68,7 @@ impl State {
     pub(super) fn new(host: SharedHost, config: Arc<ConsistentConfig>, table: Table) -> Self {
         Self {
             layout: KeyLayout::new(host.registry()),
+            cluster: None,
             host,
             config,
             writer: Writer::default(),
@@ -277,6 +280,34 @@ impl State {
         self.writer
             .mirror
             .keys_in(&KeyRange::prefix(self.layout.field("")))
+    }
+
+    /// Checks that a switch may set a registry-wide value. Returns `true` if another cluster may
+    /// have written an equal one, which must remain its own.
+    pub(super) fn check_copy(
+        &self,
+        field: &str,
+        value: Option<&Value>,
+    ) -> Result<bool, RegistryError> {
+        let key = self.layout.field(field);
+        let writer = self
+            .stored::<(Value, Label)>(&key)
+            .map(|(_, cluster)| cluster);
+        let is_foreign = self.cluster.is_some() && writer != self.cluster;
+        let Some(stored) = self.stored::<Value>(&key).filter(|_| is_foreign) else {
+            return Ok(false);
+        };
+        if Some(&stored) == value {
+            return Ok(true);
+        }
+        let writer = writer.map_or_else(
+            || "an unknown cluster".to_owned(),
+            |cluster| format!("the cluster `{cluster}`"),
+        );
+        Err(RegistryError::unavailable(format!(
+            "the store has the registry-wide value `{field}` = {stored}, which {writer} has \
+             written: set the same value with `put_meta`, or give each cluster its own `etcd_prefix`"
+        )))
     }
 
     /// Returns all registry-wide values.

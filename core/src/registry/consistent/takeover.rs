@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::config::OnLoss;
 use super::encoding::{DecodedKey, Release, Row};
-use super::requests::held_by_other_session;
+use super::requests::{Job, Origin, held_by_other_session};
 use super::shared::Consistent;
 use super::state::{Role, State};
 use crate::label::Label;
@@ -198,6 +198,20 @@ impl Standby for Consistent {
 
     fn values(&self) -> BTreeMap<Label, Value> {
         self.shared.lock().fields()
+    }
+
+    fn check_copies(&self, values: &BTreeMap<Label, Value>) -> Result<(), RegistryError> {
+        let state = self.shared.lock();
+        let check = |field: &Label| state.check_copy(field, values.get(field)).map(drop);
+        state.fields().keys().try_for_each(check)
+    }
+
+    fn copy_value(
+        &self,
+        field: Label,
+        value: Option<Value>,
+    ) -> Answer<Result<Option<Value>, RegistryError>> {
+        self.submit_one(|reply| Job::Field(field, value, Origin::Switch, reply))
     }
 
     fn step_down(&self) -> Visible {

@@ -276,6 +276,9 @@ impl<R: Runtime> Registry<R> {
     /// - No node's registry may be drained, or the result is `Undone`. Restart or remove that node.
     /// - The call also unites nodes that use different backends. Each must use `replicated` or
     ///   `consistent`, each name must have one holder, and the registry-wide values must be equal.
+    /// - A switch to `consistent` replaces the registry-wide values that this cluster has left in
+    ///   the store. In an etcd or a supplied store, it is `Undone` if it would change or delete a
+    ///   value that another cluster, or a release before 0.1.7, has written.
     /// - After a switch to `consistent`, a starting node must open its scopes itself.
     ///
     /// # Errors

@@ -249,6 +249,10 @@ impl Standby for Replicated {
             .collect()
     }
 
+    fn copy_value(&self, field: Label, value: Option<Value>) -> Response<Option<Value>> {
+        self.apply(|replica| replica.write_meta(field, value))
+    }
+
     fn step_down(&self) -> Visible {
         self.with_visible(|_| {
             self.shared.host.close();

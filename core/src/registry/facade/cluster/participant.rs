@@ -220,6 +220,10 @@ impl Participant<'_> {
             return Err("the registry has been drained: restart or remove the node".into());
         }
         let position = agent.until(|_| old.position()).await;
+        if self.changes_backend() {
+            // The node that copies the values after the next stage may run 0.1.6, which checks nothing.
+            new.check_copies(&old.values())?;
+        }
         // Replicas may still exchange values, so the hash is published until all agree on it.
         let values = || {
             let hash = xxh3_64(&encoded(&old.values()));
@@ -308,14 +312,17 @@ impl Participant<'_> {
 
     /// Replaces the registry-wide values in the new backend, which may be left from an earlier use.
     async fn set_values(&self, values: BTreeMap<Label, Value>) -> Result<(), RegistryError> {
-        let stale = standby(&self.new).values();
+        let new = standby(&self.new);
+        let stale = new.values();
         // The deletions make room for the new values.
-        let deleted = stale.keys().filter(|it| !values.contains_key(*it));
-        finish_all(deleted.map(|it| self.new.delete_meta(it)).collect()).await?;
+        let deleted = stale
+            .into_keys()
+            .filter(|field| !values.contains_key(field));
+        finish_all(deleted.map(|field| new.copy_value(field, None)).collect()).await?;
         // Equal values are written too, which fences the late writes of an undone switch.
         let puts = values
             .into_iter()
-            .map(|(field, value)| self.new.put_meta(field, value));
+            .map(|(field, value)| new.copy_value(field, Some(value)));
         finish_all(puts.collect()).await
     }
 
