@@ -74,8 +74,10 @@ impl<A: ClusterActor> ActorContext<A> {
     /// - Otherwise, the reminders of one actor fire in the order of their times, after the messages that
     ///   it had accepted by then. None fires on a node that is starting or stopping. If the actor
     ///   stops while a reminder is due, that can take another second.
-    /// - In a backlog, each node activates up to 256 actors at a time. An actor counts until it has
-    ///   handled a reminder, for at most 5 seconds.
+    /// - In a backlog, each node activates 256 actors at a time, divided equally among the types. An
+    ///   actor counts until it has handled a reminder, for at most 5 seconds, or 1 second if its start
+    ///   fails. One that cannot start is activated again from a separate share, with a backoff of up
+    ///   to 30 seconds.
     /// - An actor is not passivated for being idle while a reminder is due within
     ///   [`passivate_after`](super::ActorType::passivate_after). If none is, one that was activated only
     ///   for its reminders is passivated a second after them.

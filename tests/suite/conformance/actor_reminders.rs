@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
+use steadfast::actor::Resumed;
 use steadfast::prelude::*;
 use steadfast::store::{KeyRange, Read};
 use steadfast_sim::fault::Target;
@@ -53,6 +55,8 @@ impl Actor for Bell {
         } else if context.key() == "eager" {
             context.remind("start", LIMIT, Request::Ring("replaced".into()))?;
             context.remind("start", SECOND * 5, Request::Ring("start".into()))?;
+        } else if context.key().starts_with("broken") && context.resumed() != Resumed::New {
+            return Err("requested".into());
         }
         Ok(())
     }
@@ -218,6 +222,22 @@ fn cancellation_of_a_missing_reminder_stores_the_state() {
         bell.call(Request::AddAndCancel).await?;
         bell.call(Request::Fail(false)).await.unwrap_err();
         assert_eq!(bell.call(Request::Read).await?, 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn actors_that_cannot_start_do_not_starve_another_reminder() {
+    let test = bells("starving", || in_store().intensity(0, SECOND * 2));
+    test.nodes(1).seeds(0..1).run_first(async |world, system| {
+        let set = async |key: String, seconds| {
+            let bell = system.actor::<Bell>(key)?;
+            bell.call(ring("due", seconds)).await?;
+            Ok::<_, TestError>(bell.stop().await?)
+        };
+        try_join_all((0..300).map(|number| set(format!("broken{number}"), 5))).await?;
+        set("healthy".into(), 6).await?;
+        assert_eq!(rung_within(&world, SECOND * 9).await, ["due"]);
         Ok(())
     });
 }

@@ -5,6 +5,11 @@
 //! reminders, so an alarm matters only while the actor has no record.
 //!
 //! Every node receives all alarms with its view, and one host is responsible for each.
+//!
+//! Alarms wait in *lanes*, which divide a window of activations equally. Each type has one lane for
+//! first attempts and one for retries, so broken actors delay neither another type nor, after their
+//! first attempt, their own. A retry has a backoff here, because the actor's record, which has the
+//! backoff of its restarts, is deleted if it cannot start.
 
 use std::time::Duration;
 
@@ -12,16 +17,19 @@ use serde::{Deserialize, Serialize};
 
 use super::record;
 use crate::collections::{SortedMap, SortedSet};
+use crate::label::Label;
 use crate::runtime::Timestamp;
 use crate::store::{self, Entry, Revision, Value};
 use crate::types::Key;
 
-/// The number of actors that a node has activated, and whose alarms are still unchanged.
+/// The number of actors that a node has activated, and whose alarms are still unchanged. A lane that
+/// becomes due gets its share at once, so this is exceeded until the others have shrunk to theirs.
 pub(super) const WAKING_MAX: usize = 256;
 /// The time after which such an actor no longer counts, so that stuck ones do not block the others.
 const WAKING_LIMIT: Duration = Duration::from_secs(5);
-/// The least time between two activations for the same alarm.
+/// The time between two activations for the same alarm, which doubles from the third retry on.
 const REPEAT_DELAY: Duration = Duration::from_secs(1);
+const REPEAT_DELAY_MAX: Duration = Duration::from_secs(30);
 /// The number of alarms that one turn examines, because the view is locked meanwhile.
 const TURN_LEN_MAX: usize = 4_096;
 /// The bounds on the time between turns. The wall clock can jump, and an earlier alarm can appear.
@@ -78,16 +86,55 @@ impl Alarm {
     }
 }
 
+/// The time of a turn. Backoffs use the monotonic clock, so that a jump cannot prolong them.
+#[derive(Clone, Copy)]
+pub(super) struct Now {
+    pub(super) monotonic: Timestamp,
+    pub(super) unix: Duration,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Lane {
+    actor_type: Label,
+    is_retry: bool,
+}
+
+/// The alarms of a lane, by the time of their next activation.
+type Queue = SortedSet<(Duration, Key)>;
+
+impl Lane {
+    /// Returns the time until the first alarm of its queue.
+    fn remaining(&self, queue: &Queue, now: Now) -> Duration {
+        let now = if self.is_retry {
+            now.monotonic.since(Timestamp::ZERO)
+        } else {
+            now.unix
+        };
+        let first = queue.first();
+        first.map_or(Duration::MAX, |(time, _)| time.saturating_sub(now))
+    }
+}
+
+/// This node's activations for one alarm.
+struct Attempts {
+    last_at: Timestamp,
+    /// The number of records that were deleted while the alarm was unchanged.
+    failed: u32,
+}
+
 struct Waking {
+    lane: Lane,
     since: Timestamp,
+    /// Whether the actor has failed to start, or its record was deleted.
     has_exited: bool,
 }
 
-/// Each alarm is in exactly one of `queue`, `waking` and `passed`.
+/// Each alarm is in exactly one of `queues`, `waking` and `passed`.
 #[derive(Default)]
 pub(super) struct Alarms {
     all: SortedMap<Key, Alarm>,
-    queue: SortedSet<(AlarmTime, Key)>,
+    attempts: SortedMap<Key, Attempts>,
+    queues: SortedMap<Lane, Queue>,
     waking: SortedMap<Key, Waking>,
     /// The due alarms that are left to an instance or to another node.
     passed: SortedSet<Key>,
@@ -103,24 +150,65 @@ impl Alarms {
     }
 
     pub(super) fn set(&mut self, actor: Key, alarm: Option<Alarm>) {
-        if let Some(earlier) = self.all.remove(&actor) {
-            self.queue.remove(&(earlier.time, actor.clone()));
-            self.waking.remove(&actor);
-            self.passed.remove(&actor);
+        if let (Some(earlier), Some(alarm)) = (self.all.get_mut(&actor), alarm)
+            && earlier.time == alarm.time
+        {
+            // Writing the same time again is no progress.
+            *earlier = alarm;
+            return;
         }
+        let (lane, time) = self.position(&actor);
+        if let Some(queue) = self.queues.get_mut(&lane) {
+            queue.remove(&(time, actor.clone()));
+        }
+        self.all.remove(&actor);
+        self.attempts.remove(&actor);
+        self.waking.remove(&actor);
+        self.passed.remove(&actor);
         if let Some(alarm) = alarm {
-            self.queue.insert((alarm.time, actor.clone()));
-            self.all.insert(actor, alarm);
+            self.all.insert(actor.clone(), alarm);
+            self.enqueue(actor);
         }
     }
 
+    /// Returns an alarm's lane and its time there. Neither changes while it is queued.
+    fn position(&self, actor: &Key) -> (Lane, Duration) {
+        let retry = self.attempts.get(actor).filter(|retry| retry.failed > 0);
+        let time = retry.map_or_else(
+            || self.get(actor).time.remaining(Duration::ZERO),
+            |retry| {
+                let delay = REPEAT_DELAY * 2_u32.saturating_pow(retry.failed.saturating_sub(2));
+                retry.last_at.since(Timestamp::ZERO) + delay.min(REPEAT_DELAY_MAX)
+            },
+        );
+        let lane = Lane {
+            actor_type: actor.scope.clone(),
+            is_retry: retry.is_some(),
+        };
+        (lane, time)
+    }
+
     fn enqueue(&mut self, actor: Key) {
-        self.queue.insert((self.get(&actor).time, actor));
+        let (lane, time) = self.position(&actor);
+        self.queues.entry(lane).or_default().insert((time, actor));
+    }
+
+    /// Records that an actor has failed to start, so that it leaves the window early.
+    pub(super) fn on_failed_start(&mut self, actor: &Key) {
+        if let Some(waking) = self.waking.get_mut(actor) {
+            waking.has_exited = true;
+        }
     }
 
     /// Records that an actor's record was deleted.
     pub(super) fn on_passivation(&mut self, actor: &Key) {
-        if self.passed.remove(actor) {
+        let was_passed = self.passed.remove(actor);
+        if let Some(attempts) = self.attempts.get_mut(actor)
+            && (was_passed || self.waking.contains_key(actor))
+        {
+            attempts.failed = attempts.failed.saturating_add(1);
+        }
+        if was_passed {
             self.enqueue(actor.clone());
         } else if let Some(waking) = self.waking.get_mut(actor) {
             waking.has_exited = true;
@@ -138,53 +226,75 @@ impl Alarms {
     /// whether an actor has none, and this node is responsible for it.
     pub(super) fn turn(
         &mut self,
-        now: Timestamp,
-        unix_time: Duration,
+        now: Now,
         waking_max: usize,
         must_activate: impl Fn(&Key) -> bool,
     ) -> Vec<Key> {
-        let expired = self.waking.iter().filter(|(_, it)| {
-            now.since(it.since)
-                >= if it.has_exited {
-                    REPEAT_DELAY
+        self.expire(now.monotonic, &must_activate);
+        self.queues.retain(|_, queue| !queue.is_empty());
+        let queues = self.queues.iter();
+        let due = queues.filter(|(lane, queue)| lane.remaining(queue, now).is_zero());
+        let mut busy = SortedMap::from_iter(due.map(|(lane, _)| (lane.clone(), 0)));
+        for waking in self.waking.values() {
+            *busy.entry(waking.lane.clone()).or_default() += 1;
+        }
+        for (lane, taken) in &busy {
+            let mut room = waking_max.div_ceil(busy.len()).saturating_sub(*taken);
+            for _ in 0..TURN_LEN_MAX.div_ceil(busy.len()) {
+                let queue = self.queues.get_mut(lane);
+                let queue = queue.filter(|queue| room > 0 && lane.remaining(queue, now).is_zero());
+                let Some((_, actor)) = queue.and_then(Queue::pop_first) else {
+                    break;
+                };
+                if must_activate(&actor) {
+                    room -= 1;
+                    self.wake(actor, lane.clone(), now.monotonic);
                 } else {
-                    WAKING_LIMIT
+                    self.passed.insert(actor);
                 }
+            }
+        }
+        let waking = self.waking.iter();
+        let inactive = waking.filter(|(actor, waking)| !waking.has_exited && must_activate(actor));
+        inactive.map(|(actor, _)| actor.clone()).collect()
+    }
+
+    fn wake(&mut self, actor: Key, lane: Lane, now: Timestamp) {
+        let failed = self.attempts.get(&actor).map_or(0, |retry| retry.failed);
+        let attempts = Attempts {
+            last_at: now,
+            failed,
+        };
+        self.attempts.insert(actor.clone(), attempts);
+        let waking = Waking {
+            lane,
+            since: now,
+            has_exited: false,
+        };
+        self.waking.insert(actor, waking);
+    }
+
+    /// Removes the actors from the window whose time there is over.
+    fn expire(&mut self, now: Timestamp, must_activate: impl Fn(&Key) -> bool) {
+        let expired = self.waking.iter().filter(|(_, waking)| {
+            let age = now.since(waking.since);
+            age >= WAKING_LIMIT || waking.has_exited && age >= REPEAT_DELAY
         });
         for actor in Vec::from_iter(expired.map(|(actor, _)| actor.clone())) {
             self.waking.remove(&actor);
-            self.enqueue(actor);
-        }
-        for _ in 0..TURN_LEN_MAX {
-            if self.waking.len() >= waking_max || !self.remaining(unix_time).is_zero() {
-                break;
-            }
-            let Some((_, actor)) = self.queue.pop_first() else {
-                break;
-            };
             if must_activate(&actor) {
-                let waking = Waking {
-                    since: now,
-                    has_exited: false,
-                };
-                self.waking.insert(actor, waking);
+                self.enqueue(actor);
             } else {
                 self.passed.insert(actor);
             }
         }
-        let waking = self.waking.iter();
-        let inactive = waking.filter(|(actor, it)| !it.has_exited && must_activate(actor));
-        inactive.map(|(actor, _)| actor.clone()).collect()
-    }
-
-    fn remaining(&self, unix_time: Duration) -> Duration {
-        let first = self.queue.first();
-        first.map_or(Duration::MAX, |(time, _)| time.remaining(unix_time))
     }
 
     /// Returns the time until the next turn.
-    pub(super) fn pause(&self, unix_time: Duration) -> Duration {
-        self.remaining(unix_time).clamp(PAUSE_MIN, PAUSE_MAX)
+    pub(super) fn pause(&self, now: Now) -> Duration {
+        let queues = self.queues.iter();
+        let waits = queues.map(|(lane, queue)| lane.remaining(queue, now));
+        waits.fold(PAUSE_MAX, Duration::min).max(PAUSE_MIN)
     }
 }
 
@@ -208,8 +318,38 @@ mod tests {
     }
 
     fn turn(alarms: &mut Alarms, second: u64, must_activate: impl Fn(&Key) -> bool) -> Vec<Key> {
-        let now = Duration::from_secs(second);
-        alarms.turn(Timestamp::ZERO + now, now, 2, must_activate)
+        let unix = Duration::from_secs(second);
+        let monotonic = Timestamp::ZERO + unix;
+        alarms.turn(Now { monotonic, unix }, 2, must_activate)
+    }
+
+    #[test]
+    fn type_that_fills_the_window_does_not_delay_another() {
+        let mut alarms = alarms(6);
+        assert_eq!(turn(&mut alarms, 9, |_| true), [key(1), key(2)]);
+        let other = Key::new("b", "1");
+        alarms.set(other.clone(), Some(alarms.get(&key(6))));
+        assert_eq!(turn(&mut alarms, 9, |actor| *actor > key(2)), [other]);
+    }
+
+    #[test]
+    fn retries_back_off_and_do_not_delay_a_first_attempt() {
+        let mut alarms = alarms(9);
+        let mut activations = SortedMap::<Key, Vec<u64>>::new();
+        for second in 9..120 {
+            for actor in turn(&mut alarms, second, |_| true) {
+                alarms.on_passivation(&actor);
+                alarms.set(actor.clone(), Some(alarms.get(&actor)));
+                activations.entry(actor).or_default().push(second);
+            }
+        }
+        assert_eq!(activations[&key(9)][0], 16);
+        let gaps = activations[&key(1)].windows(2);
+        let gaps = Vec::from_iter(gaps.map(|pair| pair[1] - pair[0]));
+        assert!(
+            matches!(gaps[..], [.., 16..=18, 30..=32, 30..=32]),
+            "{gaps:?}"
+        );
     }
 
     #[test]

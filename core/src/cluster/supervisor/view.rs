@@ -275,8 +275,13 @@ impl View {
             self.review(&key);
             self.records.apply(&key, stored.clone());
             self.settle_if_created(&key);
-            if stored.is_none() {
-                self.alarms.on_passivation(&key);
+            match stored
+                .as_ref()
+                .map(|stored| &stored.record.extension.problem)
+            {
+                None => self.alarms.on_passivation(&key),
+                Some(Some(_)) => self.alarms.on_failed_start(&key),
+                Some(None) => {}
             }
             return Some(key).zip(stored);
         }

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::task::Waker;
 
-use super::alarms::{Alarm, WAKING_MAX};
+use super::alarms::{Alarm, Now, WAKING_MAX};
 use super::directory::Directory;
 use super::view::View;
 use crate::runtime::{Clock as _, Identity as _};
@@ -35,20 +35,21 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
         let is_ready = |view: &View| takes_reminders(view) && view.followed_at().is_some();
         directory.until(is_ready).await;
         let waking_max = runtime.threshold("cluster.alarms.waking", WAKING_MAX);
-        let (now, unix_time, own) = (runtime.now(), runtime.unix_time(), runtime.node());
+        let (monotonic, unix, own) = (runtime.now(), runtime.unix_time(), runtime.node());
+        let now = Now { monotonic, unix };
         let pause = {
             let view = &mut *directory.view.lock();
             let must_activate = |actor: &Key| {
                 !view.records.watched.contains_key(actor)
                     && view.hosts.responsible_for_alarm(actor) == Some(own)
             };
-            for actor in view.alarms.turn(now, unix_time, waking_max, must_activate) {
+            for actor in view.alarms.turn(now, waking_max, must_activate) {
                 // The waker of a waiting sender must stay.
                 if !view.activations.contains_key(&actor) {
                     view.request_activation(&actor, Waker::noop());
                 }
             }
-            view.alarms.pause(unix_time)
+            view.alarms.pause(now)
         };
         directory.requested.notify_all();
         runtime.sleep(pause).await;
