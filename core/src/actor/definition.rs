@@ -50,7 +50,7 @@ use crate::process::Address;
 /// message, which a plain cluster child does not.
 ///
 /// A handler that fails loses nothing if the state was saved before it began. It then does not fail
-/// a drain, but like any failure of an actor, it makes a stop unclean.
+/// a drain, but it makes a stop unclean, unless it is that of a reminder, which stays stored.
 ///
 /// # Examples
 ///

@@ -230,6 +230,12 @@ impl Reminders {
         Some(first.clone())
     }
 
+    /// Returns `true` if a reminder is firing, and would be retried. `has_saved` is set if its handler
+    /// has awaited a checkpoint, which may have stored its cancellation.
+    pub(super) const fn survives_failure(&self, has_saved: bool) -> bool {
+        matches!(self.phase, Phase::Firing { is_removed, .. } if !(is_removed && has_saved))
+    }
+
     /// Removes or replaces the reminder whose handler has returned, if there is one.
     pub(super) fn consume(&mut self) {
         if let Phase::Firing {

@@ -341,7 +341,12 @@ impl<R: Runtime> Context<R> {
 
     /// Makes an abnormal exit of this process fail a stop of the node that is under way.
     pub(crate) fn require_finish(&self) {
-        self.control.require_finish();
+        self.control.set_must_finish(true);
+    }
+
+    /// Undoes [`require_finish`](Self::require_finish), because the work that has failed is retried.
+    pub(crate) fn waive_finish(&self) {
+        self.control.set_must_finish(false);
     }
 
     /// Emits an event.

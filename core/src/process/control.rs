@@ -301,8 +301,8 @@ impl Control {
         self.state.lock().must_finish
     }
 
-    pub(super) fn require_finish(&self) {
-        self.state.lock().must_finish = true;
+    pub(super) fn set_must_finish(&self, must_finish: bool) {
+        self.state.lock().must_finish = must_finish;
     }
 
     pub(super) fn set_trap(&self, trap: bool) -> bool {

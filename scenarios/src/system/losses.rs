@@ -132,7 +132,10 @@ impl Instance {
             }
         }
         let is_cut_short = self.is_interrupted() || self.exit.is_some() && !self.has_finished;
-        (self.has_work && is_cut_short && !self.is_reported && !self.has_crashed)
+        // A reminder that fails stays stored, and `settle.rs` waits for its retry.
+        let is_retried = matches!(&self.exit, Some(ExitReason::Error(cause))
+            if cause.message.starts_with("in the reminder"));
+        (self.has_work && is_cut_short && !is_retried && !self.is_reported && !self.has_crashed)
             .then_some("it has not stopped in order")
     }
 }

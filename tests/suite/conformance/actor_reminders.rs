@@ -33,6 +33,7 @@ enum Request {
     Panic,
     /// Fails after two seconds. With `true`, it first stores the cancellation of the reminder `bad`.
     Fail(bool),
+    Add,
     /// Counts a ring, and cancels a reminder that does not exist.
     AddAndCancel,
     Delete,
@@ -87,6 +88,7 @@ impl Actor for Bell {
                 context.sleep(SECOND * 2).await;
                 return Err("requested".into());
             }
+            Request::Add => self.0 += 1,
             Request::AddAndCancel => {
                 self.0 += 1;
                 context.cancel_reminder("missing");
@@ -240,6 +242,26 @@ fn actors_that_cannot_start_do_not_starve_another_reminder() {
         assert_eq!(rung_within(&world, SECOND * 9).await, ["due"]);
         Ok(())
     });
+}
+
+#[test]
+fn failed_reminder_makes_a_stop_unclean_only_with_a_loss() {
+    for (earlier, cancels, is_clean) in [
+        ((|| Request::Read) as fn() -> _, false, true),
+        (|| Request::Read, true, false),
+        (|| Request::Add, false, false),
+    ] {
+        lone_bell("stop").run_first(move |world, system| async move {
+            let bell = system.actor::<Bell>("a")?;
+            let bad = Request::Set("bad".into(), TENTH * 5, Box::new(Request::Fail(cancels)));
+            bell.call(bad).await?;
+            bell.call(earlier()).await?;
+            world.sleep(SECOND).await;
+            assert_eq!(system.stop().await, is_clean);
+            assert!(is_reported(&world, "in the reminder \"bad\": requested"));
+            Ok(())
+        });
+    }
 }
 
 #[test]

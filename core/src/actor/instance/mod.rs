@@ -413,6 +413,10 @@ impl<A: ClusterActor> Instance<A> {
     }
 
     async fn handle_reminder(&mut self) -> Result<(), ExitReason> {
+        // Otherwise a failure would count the earlier handlers that have changed nothing as a loss.
+        if !self.activity.is_saved() && self.is_stored() {
+            self.activity.report(Report::Saved);
+        }
         let Some((name, message)) = self.runner.context.fire_reminder() else {
             return Ok(self.save_as_requested().await?);
         };
@@ -424,12 +428,24 @@ impl<A: ClusterActor> Instance<A> {
             cause.message =
                 format!("in the reminder {:?}: {}", truncated(&name), cause.message).into();
         }
+        if result.is_err() {
+            self.excuse_failed_reminder();
+        }
         let error = result
             .as_ref()
             .err()
             .map(|reason| reason.to_string().into());
         attest(&self.runner.context, ActorFact::Reminded(error));
         result
+    }
+
+    /// Keeps the failure of a reminder out of the result of a stop, if it stays stored. The host still
+    /// accounts for unsaved changes and for messages.
+    fn excuse_failed_reminder(&mut self) {
+        let storage = self.storage();
+        if storage.reminders.survives_failure(storage.awaited > 0) {
+            self.runner.context.waive_finish();
+        }
     }
 
     async fn handle(&mut self, mut request: Request<A>) -> Result<(), ExitReason> {
@@ -505,6 +521,9 @@ impl<A: ClusterActor> Instance<A> {
 
 impl<A: ClusterActor> Drop for Instance<A> {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.excuse_failed_reminder();
+        }
         let storage = self.runner.context.storage();
         if storage
             .reminders
