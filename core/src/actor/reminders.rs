@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::cluster::AlarmTime;
+use crate::collections::SortedSet;
 use crate::label::Label;
 use crate::store::Value;
 
@@ -157,6 +158,13 @@ impl Reminders {
         self.pending.first().map_or(AlarmTime::NEVER, |it| it.due)
     }
 
+    /// Returns the names of the reminders that are due at a wall-clock time.
+    fn due_at(&self, now: Duration) -> impl Iterator<Item = &Label> {
+        let pending = self.pending.iter();
+        let due = pending.take_while(move |reminder| reminder.due.remaining(now).is_zero());
+        due.map(|reminder| &reminder.name)
+    }
+
     /// Adds or replaces a reminder. Returns `false` if it keeps an existing one instead.
     pub(super) fn set(&mut self, reminder: Reminder) -> Result<bool, ReminderError> {
         let replaced = self.pending.iter().find(|it| it.name == reminder.name);
@@ -217,17 +225,17 @@ impl Reminders {
         self.retries.clear();
     }
 
-    /// Begins to handle the first reminder. It remains pending, so that a checkpoint in the middle of
+    /// Begins to handle a reminder. It remains pending, so that a checkpoint in the middle of
     /// its handler does not consume it.
-    pub(super) fn fire(&mut self) -> Option<Reminder> {
-        let first = self.pending.first()?;
+    pub(super) fn fire(&mut self, name: &Label) -> Option<Reminder> {
+        let reminder = self.pending.iter().find(|known| known.name == *name)?;
         self.phase = Phase::Firing {
-            name: first.name.clone(),
-            failures: first.failures,
+            name: name.clone(),
+            failures: reminder.failures,
             is_removed: false,
             next: None,
         };
-        Some(first.clone())
+        Some(reminder.clone())
     }
 
     /// Returns `true` if a reminder is firing, and would be retried. `has_saved` is set if its handler
@@ -305,30 +313,44 @@ impl Reminders {
 
 /// The place of the due reminders among an instance's messages. They follow those that were pending when
 /// it noticed them, any of which may have been sent in time to cancel them.
+///
+/// The place belongs to their names, so a message that sets one again without postponing it cannot
+/// put it behind the later messages.
 #[derive(Default)]
 pub(super) struct Place {
-    /// The wall-clock time at which it noticed them.
-    noticed_at: Duration,
+    names: SortedSet<Label>,
     /// The sequence number of the first later message, in each of its queues.
     before: [u64; 2],
 }
 
 impl Place {
-    /// Returns `true` if it is the turn of a due reminder. `backlog` has the numbers in each queue.
-    pub(super) fn is_reached(
+    /// Removes the reminders that the last handler has cancelled or postponed.
+    pub(super) fn review(&mut self, reminders: &Reminders, now: impl FnOnce() -> Duration) {
+        if !self.names.is_empty() {
+            // The time of a reminder without a delay is rounded up.
+            let due = reminders.due_at(now() + Duration::from_millis(1));
+            let kept = due.filter(|name| self.names.contains(*name));
+            self.names = kept.cloned().collect();
+        }
+    }
+
+    /// Returns the due reminder whose turn it is. `backlog` has the numbers in each queue.
+    pub(super) fn take(
         &mut self,
-        due: AlarmTime,
+        reminders: &Reminders,
         now: Duration,
         backlog: &[Range<u64>; 2],
-    ) -> bool {
-        if !due.remaining(self.noticed_at).is_zero() || now < self.noticed_at {
-            self.noticed_at = now;
+    ) -> Option<Label> {
+        if !reminders.due_at(now).any(|name| self.names.contains(name)) {
+            self.names.extend(reminders.due_at(now).cloned());
             self.before = backlog.each_ref().map(|queue| queue.end);
         }
-        backlog
-            .iter()
-            .zip(self.before)
-            .all(|(queue, next)| queue.start >= next)
+        let mut queues = backlog.iter().zip(self.before);
+        if queues.any(|(queue, next)| queue.start < next) {
+            return None;
+        }
+        let mut due = reminders.due_at(now);
+        due.find(|name| self.names.remove(*name)).cloned()
     }
 }
 

@@ -74,6 +74,11 @@ impl<A: ClusterActor> ActorContext<A> {
     /// - Otherwise, the reminders of one actor fire in the order of their times, after the messages that
     ///   it had accepted by then. None fires on a node that is starting or stopping. If the actor
     ///   stops while a reminder is due, that can take another second.
+    /// - A due reminder keeps its turn if a message sets it again, unless the new time is still in the
+    ///   future after that message's checkpoint. Each message can thus set a reminder without a delay
+    ///   to flush a buffer, or with a delay to detect inactivity.
+    /// - A [`send`](super::ActorRef::send) from an actor can return while the message waits on the
+    ///   sender's node, as during a move. A reminder can overtake it then, so use a call to cancel one.
     /// - In a backlog, each node activates 256 actors at a time, divided equally among the types. An
     ///   actor counts until it has handled a reminder, for at most 5 seconds, or 1 second if its start
     ///   fails. One that cannot start is activated again from a separate share, with a backoff of up
@@ -179,16 +184,16 @@ impl<A: ClusterActor> ActorContext<A> {
         Poll::Pending
     }
 
-    /// Returns the name and the message of the first reminder, or postpones it if this release cannot
+    /// Returns the message of a reminder, or postpones it if this release cannot
     /// decode that. Requests a checkpoint in either case.
-    pub(super) fn fire_reminder(&mut self) -> Option<(Label, A::Message)> {
-        let reminder = self.storage().reminders.fire()?;
+    pub(super) fn fire_reminder(&mut self, name: &Label) -> Option<A::Message> {
+        let reminder = self.storage().reminders.fire(name)?;
         self.checkpoint();
         Step::new(self)
             .value(StepPart::FiresReminder, &reminder.name)
             .attest(self);
         let problem = match format::message_of::<A>(&reminder) {
-            Ok(message) => return Some((reminder.name, message)),
+            Ok(message) => return Some(message),
             Err(problem) => problem,
         };
         let error = Undecodable(self.path().clone(), problem);

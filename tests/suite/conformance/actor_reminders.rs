@@ -265,6 +265,24 @@ fn failed_reminder_makes_a_stop_unclean_only_with_a_loss() {
 }
 
 #[test]
+fn due_reminder_fires_although_each_message_sets_it_again() {
+    for delay in [Duration::ZERO, Duration::from_micros(1)] {
+        bells("busy", in_store).run_first(move |world, system| async move {
+            let bell = system.actor::<Bell>("a")?;
+            let set = || Request::Set("due".into(), delay, Box::new(Request::Ring("due".into())));
+            let caller = async |_| {
+                let start = world.time();
+                while bell.call(set()).await? == 0 {
+                    assert!(world.time() < start + SECOND * 2, "it has not fired");
+                }
+                Ok::<_, TestError>(())
+            };
+            try_join_all((0..5).map(caller)).await.map(drop)
+        });
+    }
+}
+
+#[test]
 fn backoff_outlasts_a_start_hook_that_replaces_the_reminder() {
     let test = bells("stubborn", ActorType::new).nodes(1);
     test.run_systems(async |world, all| {

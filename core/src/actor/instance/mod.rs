@@ -86,7 +86,7 @@ struct LegacyStates(&'static str);
 /// The next thing that an instance must do.
 enum Input<A: ClusterActor> {
     Request(Request<A>),
-    Reminder,
+    Reminder(Label),
     CheckIdleness,
     PrepareMove,
     Finish,
@@ -346,8 +346,8 @@ impl<A: ClusterActor> Instance<A> {
                             budget.checked_sub(Box::pin(self.save_between_messages()).await);
                     }
                 }
-                Input::Reminder => {
-                    Box::pin(self.handle_reminder()).await?;
+                Input::Reminder(name) => {
+                    Box::pin(self.handle_reminder(name)).await?;
                     idleness.after_reminder(runtime.now());
                 }
                 Input::CheckIdleness => {
@@ -374,32 +374,37 @@ impl<A: ClusterActor> Instance<A> {
         if may_move && !self.is_ready_to_move && self.runner.mailbox.is_empty() {
             return Poll::Ready(Ok(Input::PrepareMove));
         }
-        if !std::mem::take(&mut self.was_reminded) && self.takes_reminder(task)? {
-            return Poll::Ready(Ok(Input::Reminder));
+        let Storage {
+            reminders, slot, ..
+        } = self.runner.context.storage();
+        self.place
+            .review(reminders, || slot.directory().runtime().unix_time());
+        if !std::mem::take(&mut self.was_reminded)
+            && let Some(name) = self.take_reminder(task)?
+        {
+            return Poll::Ready(Ok(Input::Reminder(name)));
         }
-        match self.runner.poll_next(task) {
-            Poll::Pending if self.takes_reminder(task)? => Poll::Ready(Ok(Input::Reminder)),
-            next @ (Poll::Pending | Poll::Ready(_)) => {
-                next.map_ok(|request| request.map_or(Input::Finish, Input::Request))
-            }
+        let next = self.runner.poll_next(task);
+        if next.is_pending()
+            && let Some(name) = self.take_reminder(task)?
+        {
+            return Poll::Ready(Ok(Input::Reminder(name)));
         }
+        next.map_ok(|request| request.map_or(Input::Finish, Input::Request))
     }
 
-    /// Returns `true` if the first reminder is the next input.
-    fn takes_reminder(&mut self, task: &mut task::Context<'_>) -> Result<bool, ExitReason> {
-        let context = &mut self.runner.context;
-        if context
-            .poll_reminder(&mut self.reminder_timer, task)
-            .is_ready()
-        {
-            let (due, now) = (
-                context.storage().reminders.first_due(),
-                context.runtime().unix_time(),
-            );
-            self.was_reminded = self.place.is_reached(due, now, &self.runner.backlog())
-                && self.runner.admit_reminder(task)?;
+    /// Returns the name of a reminder, if that is the next input.
+    fn take_reminder(&mut self, task: &mut task::Context<'_>) -> Result<Option<Label>, ExitReason> {
+        let runner = &mut self.runner;
+        let due = runner.context.poll_reminder(&mut self.reminder_timer, task);
+        if due.is_pending() {
+            return Ok(None);
         }
-        Ok(self.was_reminded)
+        let (now, backlog) = (runner.context.runtime().unix_time(), runner.backlog());
+        let reminders = &runner.context.storage().reminders;
+        let name = self.place.take(reminders, now, &backlog);
+        self.was_reminded = name.is_some() && runner.admit_reminder(task)?;
+        Ok(name.filter(|_| self.was_reminded))
     }
 
     /// Returns `true` if a passivation would drop a timer or a caller, or would not last.
@@ -412,12 +417,12 @@ impl<A: ClusterActor> Instance<A> {
                 .is_some_and(|wait| wait <= self.shared.idle_limit)
     }
 
-    async fn handle_reminder(&mut self) -> Result<(), ExitReason> {
+    async fn handle_reminder(&mut self, name: Label) -> Result<(), ExitReason> {
         // Otherwise a failure would count the earlier handlers that have changed nothing as a loss.
         if !self.activity.is_saved() && self.is_stored() {
             self.activity.report(Report::Saved);
         }
-        let Some((name, message)) = self.runner.context.fire_reminder() else {
+        let Some(message) = self.runner.context.fire_reminder(&name) else {
             return Ok(self.save_as_requested().await?);
         };
         attest(&self.runner.context, ActorFact::Reminds);

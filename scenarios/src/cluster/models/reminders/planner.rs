@@ -101,12 +101,16 @@ struct Pending {
     due: Duration,
     /// Whether it may keep the backoff of a failed reminder of the same name.
     may_back_off: bool,
+    /// Whether it may keep the turn of a due reminder of the same name.
+    may_keep_turn: bool,
 }
 
 #[derive(Default)]
 struct Instance {
     callers: Vec<ReplyTo<String>>,
     on_stop: Script,
+    /// The reminders that were due when the current handler began.
+    due: Vec<String>,
     /// The name of the reminder that is firing, and its replacement if the handler succeeds.
     firing: Option<(String, Option<Pending>)>,
     /// Whether it has only handled reminders, and the time of the last.
@@ -151,6 +155,7 @@ impl<const RELEASE: u32> Planner<RELEASE> {
             id,
             due,
             may_back_off,
+            may_keep_turn: self.instance.due.contains(&name),
         };
         if let Some((firing, next)) = &mut self.instance.firing
             && *firing == name
@@ -279,8 +284,10 @@ impl<const RELEASE: u32> Planner<RELEASE> {
         }
         expect_matches!("a reminder is never early", (now, due), _ if now >= due)?;
         // Times are rounded to milliseconds.
-        let is_earlier = |it: &&Pending| {
-            it.due + ms(1) < due && !it.may_back_off && !journal.attempts.contains_key(&it.id)
+        let is_ordered = own.is_some_and(|own| !own.may_keep_turn);
+        let is_earlier = |other: &&Pending| {
+            let is_delayed = other.may_back_off || journal.attempts.contains_key(&other.id);
+            is_ordered && other.due + ms(1) < due && !is_delayed
         };
         expect_matches!(
             "reminders fire in order",
@@ -335,6 +342,9 @@ impl<const RELEASE: u32> Actor for Planner<RELEASE> {
     async fn handle(&mut self, message: Message, context: &mut ActorContext<Self>) -> ActorResult {
         let is_reminder = matches!(message, Message::Fire(..));
         self.instance.is_only_reminded &= is_reminder;
+        let soon = context.runtime().unix_time() + ms(1);
+        let due = self.pending.iter().filter(|(_, own)| own.due <= soon);
+        self.instance.due = due.map(|(name, _)| name.clone()).collect();
         let mut is_deleted = false;
         match message {
             Message::Run(script, caller) => {
