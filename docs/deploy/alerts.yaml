@@ -25,6 +25,12 @@ groups:
       - alert: ActorCallsFail
         expr: rate(steadfast_actor_calls_total{outcome!="ok"}[5m]) > 0
         for: 10m
+      - alert: RemindersFail
+        expr: steadfast_reminders_failing > 0
+        for: 10m
+      - alert: RemindersOverdue
+        expr: steadfast_reminders_overdue > 0
+        for: 5m
       - alert: LocksLost
         expr: increase(steadfast_locks_lost_total[10m]) > 0
       - alert: CertificateExpiresSoon

@@ -98,8 +98,8 @@ pub(crate) enum Command {
     /// or more voters are missing.
     ///
     /// JSON: `node`, `cluster`, `cluster_id`, `version`, `uptime_ms`, `members`, and `ready`,
-    /// `alive` and `store` as in the node's `/status`. `store.fault_tolerance` is `null` if it is
-    /// unknown.
+    /// `alive`, `store` and `reminders` as in the node's `/status`. `store.fault_tolerance` is `null`
+    /// if it is unknown.
     Status,
     /// List and remove members, and transfer leadership.
     ///

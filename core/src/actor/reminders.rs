@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::cluster::AlarmTime;
+use crate::cluster::{AlarmTime, DueTime};
 use crate::collections::SortedSet;
 use crate::label::Label;
 use crate::store::Value;
@@ -50,7 +50,7 @@ pub enum ReminderError {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Reminder {
     pub(crate) name: Label,
-    pub(crate) due: AlarmTime,
+    pub(crate) due: DueTime,
     /// The number of attempts to handle it that have failed.
     pub(crate) failures: u32,
     /// The body of a named message, as `wire.rs` describes it.
@@ -68,7 +68,7 @@ impl Reminder {
 pub(super) struct Retry {
     name: Label,
     failures: u32,
-    due: AlarmTime,
+    due: DueTime,
 }
 
 /// An instance passes these to the next one, because the store may be the cause of the failures.
@@ -117,9 +117,14 @@ impl Reminders {
         (reminders, state)
     }
 
-    /// Returns the time of the first reminder in a stored value.
+    /// Returns the alarm for the reminders in a stored value.
     pub(super) fn first_in(value: Option<&[u8]>) -> AlarmTime {
-        Self::split(value.unwrap_or_default()).0.first_due()
+        let (reminders, _) = Self::split(value.unwrap_or_default());
+        let failures = reminders.pending.iter().map(|reminder| reminder.failures);
+        AlarmTime {
+            due: reminders.first_due(),
+            failures: failures.max().unwrap_or(0),
+        }
     }
 
     /// Returns the value that stores these reminders with a state.
@@ -154,8 +159,8 @@ impl Reminders {
         self.pending.iter_mut().map(|it| &mut it.message)
     }
 
-    pub(super) fn first_due(&self) -> AlarmTime {
-        self.pending.first().map_or(AlarmTime::NEVER, |it| it.due)
+    pub(super) fn first_due(&self) -> DueTime {
+        self.pending.first().map_or(DueTime::NEVER, |it| it.due)
     }
 
     /// Returns the names of the reminders that are due at a wall-clock time.
@@ -196,6 +201,15 @@ impl Reminders {
         self.remove(&reminder.name);
         self.insert(reminder);
         Ok(true)
+    }
+
+    /// Returns the failures of a reminder that is set now. A message that only brings its retry
+    /// forward must not hide that it keeps failing.
+    pub(super) fn inherited_failures(&self, name: &Label, delay: Duration) -> u32 {
+        let is_own = matches!(&self.phase, Phase::Firing { name: firing, .. } if firing == name);
+        let replaced = self.pending.iter().find(|known| known.name == *name);
+        let retried = replaced.filter(|_| !is_own && delay <= RETRY_DELAY);
+        retried.map_or(0, |reminder| reminder.failures)
     }
 
     fn insert(&mut self, reminder: Reminder) {
@@ -281,7 +295,7 @@ impl Reminders {
         self.retries.push(Retry {
             name,
             failures: failures.saturating_add(1),
-            due: AlarmTime::after(now(), delay),
+            due: DueTime::after(now(), delay),
         });
         true
     }
@@ -364,7 +378,7 @@ mod tests {
         assert_eq!(*reminders.join(vec![2, 9].into()), [2, 9]);
         let reminder = Reminder {
             name: "a".into(),
-            due: AlarmTime(7),
+            due: DueTime(7),
             failures: 3,
             message: vec![5].into(),
         };

@@ -8,7 +8,7 @@ use super::definition::ClusterActor;
 use super::evidence::Step;
 use super::format;
 use super::reminders::{Reminder, ReminderError, Retries};
-use crate::cluster::{AlarmTime, Timer, wire};
+use crate::cluster::{DueTime, Timer, wire};
 use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::label::Label;
@@ -71,6 +71,7 @@ impl<A: ClusterActor> ActorContext<A> {
     ///   doubles up to 10 minutes. This does not count towards the restart limit, and the actor handles
     ///   other messages and reminders meanwhile. A handler that sets its own reminder again replaces it
     ///   only when it returns `Ok`. If the actor moves with the failure, the first retry is immediate.
+    ///   A message that sets it again with a delay of up to a second keeps its count of failures.
     /// - Otherwise, the reminders of one actor fire in the order of their times, after the messages that
     ///   it had accepted by then. None fires on a node that is starting or stopping. If the actor
     ///   stops while a reminder is due, that can take another second.
@@ -134,9 +135,9 @@ impl<A: ClusterActor> ActorContext<A> {
             .value(StepPart::SetsReminder, &name)
             .value(StepPart::ReminderDelay, &format_args!("{delay:.0?}"));
         let reminder = Reminder {
+            failures: self.storage().reminders.inherited_failures(&name, delay),
             name,
-            due: AlarmTime::after(self.runtime().unix_time(), delay),
-            failures: 0,
+            due: DueTime::after(self.runtime().unix_time(), delay),
             message: encoded.into(),
         };
         if self.storage().reminders.set(reminder)? {
@@ -160,7 +161,7 @@ impl<A: ClusterActor> ActorContext<A> {
     /// Returns the time until the first reminder, if there is one.
     pub(super) fn next_reminder(&mut self) -> Option<Duration> {
         let due = self.storage().reminders.first_due();
-        (due != AlarmTime::NEVER).then(|| due.remaining(self.runtime().unix_time()))
+        (due != DueTime::NEVER).then(|| due.remaining(self.runtime().unix_time()))
     }
 
     /// Waits until the first reminder may fire.

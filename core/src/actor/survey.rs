@@ -18,7 +18,8 @@ use super::reminders::Reminders;
 use super::saver::{Saver, prefix};
 use super::slot::{MOVING, Slot};
 use crate::cluster::{
-    Alarm, AlarmTime, ChildError, Cluster, Deployment, Directory, Fence, StateReport, Visit,
+    Alarm, AlarmTime, ChildError, Cluster, Deployment, Directory, DueTime, Fence, StateReport,
+    Visit,
 };
 use crate::collections::SortedMap;
 use crate::label::Label;
@@ -241,9 +242,9 @@ impl Surveyor {
     /// restored from different times. The instance then corrects the alarm.
     async fn restore_alarm(&self, item: &Item) -> Result<(), Label> {
         let actor = Key::new(&self.saver.actor_type, item.key());
-        let is_late = self.directory.alarm(&actor).time > Reminders::first_in(item.state());
+        let is_late = self.directory.alarm(&actor).time.due > Reminders::first_in(item.state()).due;
         // Only the earliest time is safe without a fence.
-        if is_late && let Some(value) = AlarmTime(0).encode() {
+        if is_late && let Some(value) = AlarmTime::at(DueTime(0)).encode() {
             let put = self.directory.store().put(Alarm::key(&actor), value).await;
             put.map_err(|error| ErrorCause::new(&error).to_string())?;
         }

@@ -88,9 +88,9 @@ pub use monitor::{Down, Monitor};
 #[cfg(test)]
 pub(crate) use supervisor::encode_loadable;
 pub(crate) use supervisor::{
-    Activity, Alarm, AlarmTime, Body, Deployment, Directory, Ending, Fence, Limits, Mail, Messages,
-    Origin, Packer, Remains, Report, STATE_LEN_MAX, STOP_GRACE, SharedVoter, StartArgs, Survey,
-    Visit, batch_len_max, transact_batch,
+    Activity, Alarm, AlarmTime, Body, Deployment, Directory, DueTime, Ending, Fence, Limits, Mail,
+    Messages, Origin, Packer, Remains, Report, STATE_LEN_MAX, STOP_GRACE, SharedVoter, StartArgs,
+    Survey, Visit, batch_len_max, transact_batch,
 };
 pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild, StateReport};
 #[cfg(all(unix, feature = "control"))]

@@ -1,6 +1,7 @@
 //! The status of cluster children and of messaging between nodes.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +17,9 @@ use crate::runtime::NodeId;
 pub struct MessagingStatus {
     /// The child types that have children.
     pub child_types: Vec<ChildTypeStatus>,
+    /// The actor types that have reminders.
+    #[serde(default)]
+    pub reminders: Vec<ReminderStatus>,
     /// The established links to other nodes.
     pub links: Vec<LinkStatus>,
     /// Messages sent to other nodes.
@@ -42,6 +46,20 @@ pub struct ChildTypeStatus {
     pub given_up: usize,
     /// Up to [`Status::NAMES_MAX`] children, starting with those that are not running.
     pub children: Vec<ClusterChildStatus>,
+}
+
+/// The reminders of one actor type, in the whole cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ReminderStatus {
+    /// The name of the type.
+    pub name: Label,
+    /// The number of actors with a reminder whose last attempt has failed. It omits the failures on
+    /// nodes with Steadfast 0.1.6.
+    pub failing: usize,
+    /// The number of actors with a reminder that has been due for more than 30 seconds. It includes
+    /// those of a type that no node runs.
+    pub overdue: usize,
 }
 
 /// A cluster child.
@@ -77,7 +95,7 @@ pub struct LinkStatus {
 
 /// Returns the status. It counts all children, and lists those whose name, type or node contains
 /// `filter`, ignoring case.
-pub(super) fn status(cluster: &Cluster, filter: &str) -> MessagingStatus {
+pub(super) fn status(cluster: &Cluster, filter: &str, unix_time: Duration) -> MessagingStatus {
     let (counts, links) = cluster.traffic();
     let links = links.into_iter().map(|link| LinkStatus {
         node: link.node,
@@ -87,12 +105,29 @@ pub(super) fn status(cluster: &Cluster, filter: &str) -> MessagingStatus {
     });
     MessagingStatus {
         child_types: child_types(cluster, &filter.to_lowercase()),
+        reminders: reminders(cluster, unix_time),
         links: links.collect(),
         sent: counts.sent,
         received: counts.received,
         casts_failed: counts.casts_lost,
         links_lost: counts.links_lost,
     }
+}
+
+fn reminders(cluster: &Cluster, unix_time: Duration) -> Vec<ReminderStatus> {
+    let mut types = Vec::<ReminderStatus>::new();
+    cluster.visit_alarms(|actor, alarm| {
+        let earlier = types.pop_if(|status| status.name == actor.scope);
+        let mut status = earlier.unwrap_or_else(|| ReminderStatus {
+            name: actor.scope.clone(),
+            failing: 0,
+            overdue: 0,
+        });
+        status.failing += usize::from(alarm.failures > 0);
+        status.overdue += usize::from(alarm.is_overdue(unix_time));
+        types.push(status);
+    });
+    types
 }
 
 fn child_types(cluster: &Cluster, filter: &str) -> Vec<ChildTypeStatus> {

@@ -69,7 +69,7 @@ pub(super) async fn summary(sources: &Sources, filter: &str) -> Status {
         sessions: queues.sessions,
         network: (sources.settings.network)(node),
         certificate: (sources.settings.certificate)(node),
-        messaging: cluster.map(|cluster| super::cluster::status(cluster, filter)),
+        messaging: cluster.map(|cluster| super::cluster::status(cluster, filter, time)),
         actors: sources.actors.status(),
         incidents: incidents(sources, now, time),
         missing,

@@ -30,7 +30,9 @@ mod tree;
 
 pub use certificate::CertificateStatus;
 pub(crate) use certificate::certificate_monitor;
-pub use cluster::{ChildTypeStatus, ClusterChildStatus, LinkStatus, MessagingStatus};
+pub use cluster::{
+    ChildTypeStatus, ClusterChildStatus, LinkStatus, MessagingStatus, ReminderStatus,
+};
 #[cfg(all(unix, feature = "control"))]
 pub(crate) use queues::Queues;
 pub use report::{

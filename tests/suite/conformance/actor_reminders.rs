@@ -133,6 +133,12 @@ async fn count_alarms(system: &System) -> Result<usize, TestError> {
     Ok(system.store()?.read(alarms).await?.count)
 }
 
+/// Returns the numbers of actors with a failing and with an overdue reminder.
+async fn count_troubled(system: &System) -> Option<(usize, usize)> {
+    let bells = system.status().await.messaging?.reminders.pop()?;
+    Some((bells.failing, bells.overdue))
+}
+
 #[test]
 fn reminder_activates_its_actor_unless_it_is_replaced_cancelled_or_deleted() {
     for settings in [in_store, in_database] {
@@ -193,6 +199,7 @@ fn failing_reminder_backs_off_and_blocks_nothing() {
         // The attempts are 1, 2, 4 and 8 seconds apart.
         let rung = rung_within(&world, SECOND * 13).await;
         assert_eq!(rung, ["panic", "panic", "good", "panic", "panic"]);
+        assert_eq!(count_troubled(&system).await, Some((1, 0)));
         assert_eq!(bell.call(Request::Cancel("bad".into())).await?, 1);
         assert_eq!(rung_within(&world, LIMIT).await, [""; 0]);
         Ok(())
@@ -240,6 +247,18 @@ fn actors_that_cannot_start_do_not_starve_another_reminder() {
         try_join_all((0..300).map(|number| set(format!("broken{number}"), 5))).await?;
         set("healthy".into(), 6).await?;
         assert_eq!(rung_within(&world, SECOND * 9).await, ["due"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn reminder_of_an_actor_that_cannot_start_is_counted_as_overdue() {
+    lone_bell("overdue").run_first(async |world, system| {
+        system.actor::<Bell>("broken")?.call(ring("due", 5)).await?;
+        for overdue in [0, 1] {
+            world.sleep(SECOND * 20).await;
+            assert_eq!(count_troubled(&system).await, Some((0, overdue)));
+        }
         Ok(())
     });
 }

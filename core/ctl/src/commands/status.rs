@@ -10,7 +10,9 @@ use steadfast::__private::control::{Command, Failure, NodeReport, Response};
 use steadfast::Label;
 use steadfast::actor::ActorStatus;
 use steadfast::runtime::NodeId;
-use steadfast::status::{ChildTypeStatus, MemberState, MemberStatus, Status, TreeStatus};
+use steadfast::status::{
+    ChildTypeStatus, MemberState, MemberStatus, ReminderStatus, Status, TreeStatus,
+};
 
 use super::Remote;
 use crate::client::unexpected;
@@ -41,6 +43,11 @@ struct Member {
 fn child_types(status: &Status) -> impl Iterator<Item = &ChildTypeStatus> {
     let messaging = status.messaging.iter();
     messaging.flat_map(|messaging| &messaging.child_types)
+}
+
+fn reminders(status: &Status) -> impl Iterator<Item = &ReminderStatus> {
+    let messaging = status.messaging.iter();
+    messaging.flat_map(|messaging| &messaging.reminders)
 }
 
 impl Member {
@@ -152,6 +159,14 @@ fn summary(report: &NodeReport) -> Vec<String> {
             sum(|kind| kind.given_up)
         ));
     }
+    for kind in reminders(status).filter(|kind| kind.failing + kind.overdue > 0) {
+        lines.push(format!(
+            "Reminders: {} failing and {} overdue in {}: see `actor reminders`",
+            kind.failing,
+            kind.overdue,
+            escape(&*kind.name)
+        ));
+    }
     let types = &status.actors.types;
     if !types.is_empty() {
         lines.push(format!(
@@ -216,6 +231,7 @@ pub(super) fn status(remote: &Remote<'_>) -> Result<ExitCode, Failure> {
             "ready": status.ready,
             "alive": status.alive,
             "store": status.store,
+            "reminders": Vec::from_iter(reminders(status)),
             "members": members,
         })
     };

@@ -30,6 +30,8 @@ const WAKING_LIMIT: Duration = Duration::from_secs(5);
 /// The time between two activations for the same alarm, which doubles from the third retry on.
 const REPEAT_DELAY: Duration = Duration::from_secs(1);
 const REPEAT_DELAY_MAX: Duration = Duration::from_secs(30);
+/// The time after which a reminder that has not been handled is reported as overdue.
+const OVERDUE_AFTER: Duration = Duration::from_secs(30);
 /// The number of alarms that one turn examines, because the view is locked meanwhile.
 const TURN_LEN_MAX: usize = 4_096;
 /// The bounds on the time between turns. The wall clock can jump, and an earlier alarm can appear.
@@ -38,10 +40,9 @@ const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// A wall-clock time, in milliseconds since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct AlarmTime(pub(crate) u64);
+pub(crate) struct DueTime(pub(crate) u64);
 
-impl AlarmTime {
-    /// The time of an actor that has no alarm.
+impl DueTime {
     pub(crate) const NEVER: Self = Self(u64::MAX);
 
     /// Rounds up, so that a reminder is never early.
@@ -53,10 +54,35 @@ impl AlarmTime {
     pub(crate) const fn remaining(self, now: Duration) -> Duration {
         Duration::from_millis(self.0).saturating_sub(now)
     }
+}
+
+/// The value of an alarm.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct AlarmTime {
+    pub(crate) due: DueTime,
+    /// The most failed attempts of any of the actor's reminders. It serves only for monitoring.
+    pub(crate) failures: u32,
+}
+
+impl AlarmTime {
+    /// The value for an actor that has no alarm.
+    pub(crate) const NEVER: Self = Self::at(DueTime::NEVER);
+
+    pub(crate) const fn at(due: DueTime) -> Self {
+        Self { due, failures: 0 }
+    }
+
+    pub(crate) fn is_overdue(self, now: Duration) -> bool {
+        self.due < DueTime::after(now.saturating_sub(OVERDUE_AFTER), Duration::ZERO)
+    }
 
     /// Returns the value of an alarm's key, unless that must be deleted.
     pub(crate) fn encode(self) -> Option<Value> {
-        (self != Self::NEVER).then(|| self.0.to_be_bytes().to_vec().into())
+        let mut bytes = self.due.0.to_be_bytes().to_vec();
+        if self.failures > 0 {
+            bytes.extend(self.failures.to_be_bytes());
+        }
+        (self != Self::NEVER).then(|| bytes.into())
     }
 }
 
@@ -78,9 +104,11 @@ impl Alarm {
 
     /// Reads an alarm. A damaged one is due, so that its actor replaces it.
     pub(super) fn read(entry: &Entry) -> Self {
-        let bytes = entry.value.first_chunk().copied().unwrap_or_default();
+        let (due, rest) = entry.value.split_first_chunk().unwrap_or((&[0; 8], &[]));
+        let failures = rest.first_chunk().copied().map_or(0, u32::from_be_bytes);
+        let due = DueTime(u64::from_be_bytes(*due));
         Self {
-            time: AlarmTime(u64::from_be_bytes(bytes)),
+            time: AlarmTime { due, failures },
             revision: entry.mod_revision,
         }
     }
@@ -149,6 +177,10 @@ impl Alarms {
         self.all.is_empty()
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&Key, &Alarm)> {
+        self.all.iter()
+    }
+
     pub(super) fn set(&mut self, actor: Key, alarm: Option<Alarm>) {
         if let (Some(earlier), Some(alarm)) = (self.all.get_mut(&actor), alarm)
             && earlier.time == alarm.time
@@ -175,7 +207,7 @@ impl Alarms {
     fn position(&self, actor: &Key) -> (Lane, Duration) {
         let retry = self.attempts.get(actor).filter(|retry| retry.failed > 0);
         let time = retry.map_or_else(
-            || self.get(actor).time.remaining(Duration::ZERO),
+            || self.get(actor).time.due.remaining(Duration::ZERO),
             |retry| {
                 let delay = REPEAT_DELAY * 2_u32.saturating_pow(retry.failed.saturating_sub(2));
                 retry.last_at.since(Timestamp::ZERO) + delay.min(REPEAT_DELAY_MAX)
@@ -311,7 +343,7 @@ mod tests {
         let mut alarms = Alarms::default();
         for second in 1..=last {
             let mut alarm = Alarm::NONE;
-            alarm.time = AlarmTime(second * 1_000);
+            alarm.time = AlarmTime::at(DueTime(second * 1_000));
             alarms.set(key(second), Some(alarm));
         }
         alarms

@@ -70,7 +70,7 @@ mod waking;
 mod writes;
 
 pub(crate) use activity::{Activity, Messages, Origin, Packer, Remains, Report};
-pub(crate) use alarms::{Alarm, AlarmTime};
+pub(crate) use alarms::{Alarm, AlarmTime, DueTime};
 pub(crate) use child::{Body, StartArgs};
 pub use child::{Child, ChildType};
 pub(crate) use closing::Limits;

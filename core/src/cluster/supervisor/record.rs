@@ -19,7 +19,8 @@ use crate::types::Key;
 const VERSION: u8 = 1;
 pub(super) const ROOT: &str = "steadfast-cluster/";
 /// The prefix of `TYPE/NAME` of an actor that has reminders. The value is a time in milliseconds since
-/// the Unix epoch, as 8 bytes in big-endian order. It sorts first, outside [`all_but_children`].
+/// the Unix epoch, as 8 bytes in big-endian order. After a failure, the number of failed attempts
+/// follows as 4 bytes, which earlier releases ignore. It sorts first, outside [`all_but_children`].
 pub(super) const ALARMS: &str = "steadfast-cluster/alarms/";
 /// The prefix of `TYPE/NAME`, whose value is a [`Record`].
 pub(super) const CHILDREN: &str = "steadfast-cluster/children/";

@@ -3,9 +3,10 @@
 use std::convert::Infallible;
 use std::task::Waker;
 
-use super::alarms::{Alarm, Now, WAKING_MAX};
+use super::alarms::{Alarm, AlarmTime, Now, WAKING_MAX};
 use super::directory::Directory;
 use super::view::View;
+use crate::cluster::handle::Cluster;
 use crate::runtime::{Clock as _, Identity as _};
 use crate::types::Key;
 
@@ -18,6 +19,17 @@ impl Directory {
     /// Returns `true` if reminders may fire on this node.
     pub(crate) fn takes_reminders(&self) -> bool {
         takes_reminders(&self.view.lock())
+    }
+}
+
+impl Cluster {
+    /// Visits the alarms in this node's view, in the order of their actors. The view is locked meanwhile.
+    pub(crate) fn visit_alarms(&self, mut visit: impl FnMut(&Key, AlarmTime)) {
+        if let Some(directory) = &self.0.directory {
+            for (actor, alarm) in directory.view.lock().alarms.iter() {
+                visit(actor, alarm.time);
+            }
+        }
     }
 }
 

@@ -12,7 +12,7 @@ use prometheus_client::registry::Registry;
 
 use crate::actor::ActorTypeStatus;
 use crate::status::certificate::CertificateStatus;
-use crate::status::cluster::{ChildTypeStatus, MessagingStatus};
+use crate::status::cluster::{ChildTypeStatus, MessagingStatus, ReminderStatus};
 use crate::status::report::{MemberState, NetworkStatus, Status, StoreStatus};
 use crate::telemetry::Metrics;
 
@@ -130,6 +130,7 @@ fn registry(status: &Status) -> Registry {
     if let Some(messaging) = &status.messaging {
         self::messaging(r, messaging);
         cluster_children(r, status, &messaging.child_types);
+        reminders(r, &messaging.reminders);
     }
     registry
 }
@@ -285,6 +286,19 @@ fn cluster_children(r: &mut Registry, status: &Status, child_types: &[ChildTypeS
     }
     let help = "Children of the cluster supervisor, by type and state";
     r.register("cluster_children", help, children);
+}
+
+fn reminders(r: &mut Registry, types: &[ReminderStatus]) {
+    let [failing, overdue] = [(); 2].map(|()| Labelled::default());
+    for status in types {
+        let label = [("type", status.name.to_string())];
+        failing.get_or_create(&label).set(count(status.failing));
+        overdue.get_or_create(&label).set(count(status.overdue));
+    }
+    let help = "Actors in the cluster with a reminder whose last attempt failed, by type";
+    r.register("reminders_failing", help, failing);
+    let help = "Actors in the cluster with a reminder that is over 30 seconds late, by type";
+    r.register("reminders_overdue", help, overdue);
 }
 
 fn gauge(r: &mut Registry, name: &str, help: &str, value: f64) {
