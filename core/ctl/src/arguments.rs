@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Parser, Subcommand, ValueEnum, ValueHint};
+use steadfast::registry::ClusterBackend;
 use steadfast::runtime::NodeId;
 use steadfast_ctl::__private::certificates::{self, CertificatesArguments};
 
@@ -71,7 +72,7 @@ pub(crate) struct Options {
     #[arg(long, short, global = true)]
     pub(crate) yes: bool,
     /// Timeout of the operation, such as 30s. [default: 10s; 10m for `drain`, `actor check` and
-    /// `actor convert`; 1m for the rest of `actor`, and to restart, move or stop a child]
+    /// `actor convert`; 1m for the rest of `actor`, for `registry switch`, and to restart, move or stop a child]
     ///
     /// The command waits 5 s longer for a node that does not respond at all. A watch and the
     /// transfer of a backup have no timeout.
@@ -136,6 +137,9 @@ pub(crate) enum Command {
     /// List actors, and show, repair, check and convert their stored states.
     #[command(subcommand)]
     Actor(ActorCommand),
+    /// Show and switch the backend of the process registry.
+    #[command(subcommand)]
+    Registry(RegistryCommand),
     /// Move all children and actors off a node, and keep it empty.
     ///
     /// Waits until each has started on another node. Exits with 1 if one cannot start elsewhere. It
@@ -256,6 +260,20 @@ pub(crate) enum MemberCommand {
 }
 
 #[derive(Debug, Subcommand)]
+pub(crate) enum RegistryCommand {
+    /// Print this node's backend.
+    ///
+    /// JSON: `backend`.
+    Show,
+    /// Switch all nodes to a backend. All must be up.
+    Switch {
+        /// `replicated` or `consistent`.
+        #[arg(value_parser = parse_backend)]
+        backend: ClusterBackend,
+    },
+}
+
+#[derive(Debug, Subcommand)]
 pub(crate) enum ActorCommand {
     /// List the actors of a type, active or not.
     ///
@@ -297,8 +315,29 @@ pub(crate) enum ActorCommand {
     Delete(ChildName),
     /// List an actor's reminders, in the order in which they fire.
     ///
+    /// Without an actor, lists all actors that have a reminder whose last attempt has failed, or that
+    /// is over 30 s late. DUE is then the time of the first reminder, and FAILURES the highest count.
+    ///
     /// JSON: `reminders`, each with `name`, `due_ms` (since the Unix epoch), `failures` and `message`.
-    Reminders(ChildName),
+    /// Without an actor: `total`, and `actors`, each with `type`, `name`, `due_ms` and `failures`.
+    #[command(mut_args(|argument| argument.required(false)))]
+    Reminders {
+        #[command(flatten)]
+        actor: Option<ChildName>,
+        /// The maximum number of actors, up to 100000.
+        #[arg(long, default_value_t = 1000, value_parser = parse_limit)]
+        limit: usize,
+    },
+    /// Retry an actor's failed and due reminders now. This kills a running instance.
+    ///
+    /// JSON: `message` and `previous`, as for `delete`.
+    RetryReminder {
+        #[command(flatten)]
+        actor: ChildName,
+        /// Retry only the reminder of this name.
+        #[arg(long, value_name = "NAME")]
+        reminder: Option<String>,
+    },
     /// Cancel a reminder, and print the previous state for `replace`. This kills a running instance.
     ///
     /// JSON: `message` and `previous`, as for `delete`.
@@ -437,7 +476,9 @@ pub(crate) enum QueueCommand {
     },
 }
 
+// clap derives an empty group for a struct that flattens another, and then never finds an optional one.
 #[derive(Debug, Args)]
+#[group(args = ["child_type"])]
 pub(crate) struct ChildName {
     /// The name of the child type or actor type, or TYPE/NAME or TYPE:NAME.
     ///
@@ -512,6 +553,14 @@ pub(crate) struct NewCluster {
 
 pub(crate) fn parse_node(text: &str) -> Result<NodeId, &'static str> {
     certificates::parse_node(text).map(NodeId)
+}
+
+fn parse_backend(text: &str) -> Result<ClusterBackend, &'static str> {
+    match text {
+        "replicated" => Ok(ClusterBackend::Replicated),
+        "consistent" => Ok(ClusterBackend::Consistent),
+        _ => Err("expected `replicated` or `consistent`"),
+    }
 }
 
 fn parse_limit(text: &str) -> Result<usize, &'static str> {

@@ -52,6 +52,10 @@ struct Wallet {
 enum Order {
     Add(u64),
     AddTomorrow(u64),
+    /// Sets a reminder for `AddIfFunded`.
+    AddSoon,
+    /// Fails while the balance is zero.
+    AddIfFunded,
     Hang,
     /// Blocks the thread until the test ends that, and then requests a checkpoint.
     BlockAndAdd(u64),
@@ -78,6 +82,9 @@ impl Actor for Wallet {
                 let day = Duration::from_secs(86_400);
                 context.remind("interest", day, Order::Add(amount))?;
             }
+            Order::AddSoon => context.remind("bonus", Duration::ZERO, Order::AddIfFunded)?,
+            Order::AddIfFunded if self.balance == 0 => return Err("the wallet is empty".into()),
+            Order::AddIfFunded => self.balance += 1,
             Order::Hang => {
                 self.census.is_stuck.store(true, Ordering::SeqCst);
                 std::future::pending::<()>().await;
@@ -634,5 +641,28 @@ async fn reminder_is_listed_survives_a_replacement_and_can_be_cancelled() -> Act
         assert_eq!(system.store()?.get(ALARM).await?, None);
         system.stop().await;
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn failing_reminder_is_listed_without_its_key_and_retried_at_once() -> ActorResult {
+    let site = Site::new();
+    let system = site.start(Some(Table::default())).await;
+    let ann = system.actor::<Wallet>("ann")?;
+    ann.call(Order::AddTomorrow(7)).await?;
+    site.check("actor retry-reminder wallet/ann -y", 3, "no such reminder");
+    let late = || site.run("actor reminders --format json").json()["actors"][0].clone();
+    // Each replacement keeps the count, which makes the next backoff longer than any wait here.
+    for failures in 1..=9 {
+        ann.call(Order::AddSoon).await?;
+        until("it fails", || late()["failures"].as_u64() >= Some(failures));
+    }
+    site.check("actor reminders", 0, "wallet/ann");
+    site.check("status", 0, "1 failing and 0 overdue in wallet");
+    assert_eq!(add(&system, "ann", 5).await?, 5);
+    site.check("actor retry-reminder wallet/ann -y", 0, "scheduled");
+    until("it succeeds", || late().is_null());
+    assert_eq!(add(&system, "ann", 0).await?, 6);
+    assert!(system.stop().await);
     Ok(())
 }

@@ -237,6 +237,28 @@ fn upgrade_a_node(service: &mut Service) {
 }
 
 #[test]
+fn registry_of_all_nodes_is_switched() {
+    // The published package does not contain the example.
+    if Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("Cargo.toml.orig")
+        .exists()
+    {
+        return;
+    }
+    let mut service = Service::new();
+    service.succeeds("bootstrap --cluster jobs --node 1 --data 1", "");
+    for node in 1..=3 {
+        service.start(node);
+    }
+    service.await_health();
+    let switch = "-s 1.sock registry switch consistent";
+    service.run(switch).expect(4, "overrides");
+    service.succeeds("-s 2.sock registry show", "replicated");
+    service.succeeds(&format!("{switch} --yes"), "all nodes use");
+    assert_eq!(service.query(2, "registry show")["backend"], "consistent");
+}
+
+#[test]
 fn operator_handles_a_lost_node_a_stuck_lock_an_upgrade_and_a_lost_cluster() {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     // The published package does not contain the example.

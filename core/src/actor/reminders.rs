@@ -300,6 +300,21 @@ impl Reminders {
         true
     }
 
+    /// Ends the backoff of the failed reminders, or only of one. A due one gets a new time too, which
+    /// ends the backoff of its alarm. Returns `false` if there is no such reminder.
+    #[cfg(all(unix, feature = "control"))]
+    pub(super) fn retry_now(&mut self, name: Option<&Label>, due: DueTime) -> bool {
+        let retried = Vec::from_iter(self.pending.extract_if(.., |reminder| {
+            name.is_none_or(|name| reminder.name == *name)
+                && (reminder.failures > 0 || reminder.due <= due)
+        }));
+        let is_found = !retried.is_empty();
+        for reminder in retried {
+            self.insert(Reminder { due, ..reminder });
+        }
+        is_found
+    }
+
     /// Delays the reminders until their retries, so that they block neither messages nor other
     /// reminders. Returns `true` if that has changed one.
     pub(super) fn postpone(&mut self) -> bool {

@@ -15,9 +15,12 @@ use super::reminders::{Reminder, Reminders};
 use super::saver::{Saver, prefix};
 use super::slot::{MOVING, Slot, Urgency};
 use super::survey::{self, Item, PAGE_LEN};
-use crate::cluster::{ChildError, Cluster, ClusterChild, Deployment, Directory, Hold, wire};
+use crate::cluster::{
+    ChildError, Cluster, ClusterChild, Deployment, Directory, DueTime, Hold, wire,
+};
 use crate::collections::SortedSet;
 use crate::label::Label;
+use crate::runtime::Clock as _;
 use crate::store::{KeyRange, Value};
 use crate::types::{ErrorCause, Key};
 
@@ -35,6 +38,8 @@ pub(crate) enum RepairError {
     Save(ErrorCause),
     #[error("the actor has no reminder {0:?}")]
     NoReminder(Label),
+    #[error("the actor has no such reminder that has failed or is due")]
+    NothingToRetry,
     #[error(transparent)]
     Store(#[from] ChildError),
 }
@@ -44,6 +49,8 @@ pub(crate) enum Edit {
     Replace(Replacement),
     Delete,
     CancelReminder(Label),
+    /// Makes the failed and due reminders fire now, or only the one of this name.
+    RetryReminder(Option<Label>),
 }
 
 /// The parts of a repair that depend on the actor's type.
@@ -312,6 +319,13 @@ impl Repair<'_> {
                 Some(_) => Ok(Some(reminders.join(state.to_vec().into()))),
                 None => Err(RepairError::NoReminder(name.clone())),
             },
+            Edit::RetryReminder(name) => {
+                let now = DueTime::after(self.directory.runtime().unix_time(), Duration::ZERO);
+                if !reminders.retry_now(name.as_ref(), now) {
+                    return Err(RepairError::NothingToRetry);
+                }
+                Ok(Some(reminders.join(state.to_vec().into())))
+            }
             Edit::Replace(replacement) => {
                 let is_legacy = matches!(state, [] | [1, ..]);
                 let readers = Deployment::of(self.directory, &self.key.scope).readers(is_legacy);

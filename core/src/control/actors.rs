@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use super::changes::count;
 use super::failure::{Failure, FailureKind};
-use super::handler::{Handler, describe};
-use super::protocol::{ActorState, Cursor, Outcome, Reminder, Response};
+use super::handler::{CHILDREN_MAX, Handler, describe};
+use super::protocol::{ActorState, Cursor, LateActor, Outcome, Reminder, Response};
 use super::server::Connection;
 use crate::actor::{Actors, Edit, Repair};
 use crate::cluster::{ChildLocation, Hold};
 use crate::label::Label;
-use crate::runtime::timeout;
+use crate::runtime::{Clock as _, timeout};
 use crate::store::{Read, Value};
 
 /// The time for the release of a hold after the request's timeout. A client waits 5 s longer.
@@ -85,6 +85,28 @@ impl Handler<'_> {
         })
     }
 
+    pub(super) async fn list_late_actors(&self, limit: usize) -> Result<Response, Failure> {
+        let cluster = self.cluster()?;
+        let loaded = cluster.loaded_directory();
+        self.step(FailureKind::Unavailable, "reading the store", loaded)
+            .await?;
+        let now = self.sources.node.runtime().unix_time();
+        let (mut actors, mut total) = (Vec::new(), 0);
+        cluster.visit_alarms(|actor, alarm| {
+            let is_late = alarm.failures > 0 || alarm.is_overdue(now);
+            total += usize::from(is_late);
+            if is_late && actors.len() < limit.min(CHILDREN_MAX) {
+                actors.push(LateActor {
+                    actor_type: actor.scope.clone(),
+                    name: actor.name.clone(),
+                    due_ms: alarm.due.0,
+                    failures: alarm.failures,
+                });
+            }
+        });
+        Ok(Response::LateActors(actors, total))
+    }
+
     pub(super) async fn show_state(
         &self,
         actor_type: &Label,
@@ -117,18 +139,18 @@ impl Handler<'_> {
                  Any reminders are deleted with it."
             ),
             Edit::CancelReminder(reminder) => {
-                // A wrong name must not kill the instance. A database need not support this read.
-                let read = self.step(
-                    FailureKind::Unavailable,
-                    "reading the state",
-                    actors.read(name),
-                );
-                if let Ok(stored) = read.await {
-                    repair.apply(stored.as_deref())?;
-                }
                 format!("This cancels the reminder {reminder:?} of {actor}.")
             }
+            Edit::RetryReminder(_) => format!("This retries reminders of {actor} now."),
         }];
+        if let Edit::CancelReminder(_) | Edit::RetryReminder(_) = edit {
+            // A wrong name must not kill the instance. A database need not support this read.
+            let read = actors.read(name);
+            let read = self.step(FailureKind::Unavailable, "reading the state", read);
+            if let Ok(stored) = read.await {
+                repair.apply(stored.as_deref())?;
+            }
+        }
         let child = actors.directory.describe(&repair.key);
         if let Some(ChildLocation::Node(node)) = child.map(|child| child.location) {
             effects.push(format!(
@@ -167,6 +189,7 @@ impl Handler<'_> {
             (Edit::Replace(_), true) => Ok("replaced the state of"),
             (Edit::Replace(_), false) => Ok("created the state of"),
             (Edit::CancelReminder(_), _) => Ok("cancelled the reminder of"),
+            (Edit::RetryReminder(_), _) => Ok("scheduled the retry of"),
             (Edit::Delete, true) => Ok("deleted the state of"),
             (Edit::Delete, false) if hold.was_active => Ok("found no stored state, and restarted"),
             (Edit::Delete, false) => Err(no_state(actor_type, name)),

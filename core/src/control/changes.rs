@@ -52,6 +52,9 @@ const CONVERSION_EFFECTS: [&str; 2] = [
      have the types that stored them, or they are converted incorrectly.",
 ];
 
+const SWITCH_EFFECT: &str = "This switches the registry of all nodes, and overrides their \
+                             configured backend from now on. Changes of names wait meanwhile.";
+
 const ETCD_REMOVAL: &str = "its nodes are not members, so drain and stop the node instead; \
                             `etcdctl member remove` removes one of etcd's own servers";
 const ETCD_TRANSFER: &str = "`etcdctl move-leader` changes the leader of its servers";
@@ -160,6 +163,11 @@ impl Handler<'_> {
                 let edit = Edit::CancelReminder(reminder.clone());
                 self.repair_effects(actor_type, name, &edit).await?
             }
+            Change::RetryReminder(actor_type, name, reminder) => {
+                let edit = Edit::RetryReminder(reminder.clone());
+                self.repair_effects(actor_type, name, &edit).await?
+            }
+            Change::SwitchBackend(_) => self.registry().map(|_| vec![SWITCH_EFFECT.to_owned()])?,
             Change::Retire {
                 actor_type,
                 with_states,
@@ -221,6 +229,15 @@ impl Handler<'_> {
                 actor_type,
                 with_states,
             } => self.retire(&actor_type, with_states).await?,
+            Change::RetryReminder(actor_type, name, reminder) => {
+                let edit = Edit::RetryReminder(reminder);
+                self.repair(&actor_type, &name, &edit, connection).await?
+            }
+            Change::SwitchBackend(backend) => {
+                let registry = self.registry()?;
+                registry.switch_cluster(backend, self.timeout).await?;
+                Outcome::new(format!("all nodes use the backend {backend}"))
+            }
             Change::Drain(node) => self.drain(node, connection).await?,
             Change::Undrain(node) => {
                 // Use the transaction's result, because this node's view may lack a recent drain.

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::actor::RepairError;
 use crate::cluster::{ChildError, RetireError};
+use crate::registry::SwitchError;
 #[cfg(feature = "raft")]
 use crate::store::{ChangeMembersError, TransferError};
 use crate::store::{LeaseError, ReadError, TransactError, Unavailable, WatchError};
@@ -148,8 +149,21 @@ impl From<RepairError> for Failure {
             RepairError::ForeignType(_) | RepairError::External => FailureKind::Refused,
             RepairError::Rejected(_) => FailureKind::Invalid,
             RepairError::Load(_) => FailureKind::Failed,
-            RepairError::NoReminder(_) => FailureKind::NotFound,
+            RepairError::NoReminder(_) | RepairError::NothingToRetry => FailureKind::NotFound,
             RepairError::Save(_) => FailureKind::Unknown,
+        };
+        kind.of(&error)
+    }
+}
+
+impl From<SwitchError> for Failure {
+    fn from(error: SwitchError) -> Self {
+        let kind = if matches!(error, SwitchError::Unconfirmed { .. }) {
+            FailureKind::Unknown
+        } else if matches!(error, SwitchError::Busy { .. } | SwitchError::Undone { .. }) {
+            FailureKind::Unavailable
+        } else {
+            FailureKind::Refused
         };
         kind.of(&error)
     }

@@ -9,6 +9,7 @@ use crate::cluster::{ChildError, ChildLocation, Cluster, ClusterChild, StateRepo
 use crate::collections::CompactSort;
 use crate::coordination::{CoordinatorOptions, Overview, Selection};
 use crate::label::Label;
+use crate::registry::Registry;
 use crate::runtime::{Clock as _, Timestamp};
 use crate::status::{Queues, Sources};
 #[cfg(feature = "raft")]
@@ -28,7 +29,7 @@ const PAGE_BYTES: usize = 1 << 20;
 const QUEUE_ENTRIES_MAX: usize = 10_000;
 
 /// The maximum number of children that are listed.
-const CHILDREN_MAX: usize = 100_000;
+pub(super) const CHILDREN_MAX: usize = 100_000;
 
 const ETCD_BACKUP: &str = "use `etcdctl snapshot save`";
 
@@ -81,6 +82,11 @@ impl<'a> Handler<'a> {
     pub(super) fn cluster(&self) -> Result<&'a Cluster, Failure> {
         let cluster = self.sources.cluster.get();
         cluster.ok_or_else(|| self.missing("messaging: use a node that runs children", true))
+    }
+
+    pub(super) fn registry(&self) -> Result<&'a Registry, Failure> {
+        let registry = self.sources.registry.get();
+        registry.ok_or_else(|| self.missing("registry", self.sources.settings.registry))
     }
 
     /// Returns the Raft store. `with_etcd` is the remedy if the store is etcd.

@@ -29,7 +29,7 @@ mod tests;
 pub use backup::inspect;
 pub use failure::{Failure, FailureKind};
 pub use protocol::{
-    ActorState, Change, Child, Command, Cursor, NodeReport, Outcome, REQUEST_LEN_MAX, Reminder,
-    Request, Response, decode, encode, quoted,
+    ActorState, Change, Child, Command, Cursor, LateActor, NodeReport, Outcome, REQUEST_LEN_MAX,
+    Reminder, Request, Response, decode, encode, quoted,
 };
 pub(crate) use server::child_spec;

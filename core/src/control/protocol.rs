@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::failure::Failure;
 use crate::cluster::StateReport;
 use crate::label::Label;
+use crate::registry::ClusterBackend;
 use crate::status::{ElectionStatus, LockStatus, Status};
 use crate::store::{Consistency, Key, KeyRange, Reading, Revision, Value};
 use crate::types::{FencingToken, NodeId};
@@ -86,6 +87,10 @@ pub enum Command {
     },
     /// Returns `ActorState` for the actor that has this type and name.
     ActorState(Label, Label),
+    /// Returns `LateActors`, with at most this many.
+    LateActors(usize),
+    /// Returns `Backend`.
+    Backend,
     /// Returns `BackupStarted`, the file as `Data`, and `Done`.
     Backup,
     /// Checks a change without applying it, and returns `Plan`.
@@ -167,6 +172,10 @@ pub enum Change {
     },
     /// Cancels a reminder. Contains the type and the name of its actor, and its own name.
     CancelReminder(Label, Label, Label),
+    /// Makes an actor's failed and due reminders fire now, or only the one of this name.
+    RetryReminder(Label, Label, Option<Label>),
+    /// Switches the registry of all nodes to a backend.
+    SwitchBackend(ClusterBackend),
 }
 
 /// Describes the change for the log, without the value of a key.
@@ -213,6 +222,10 @@ impl fmt::Display for Change {
                 f,
                 "cancel the reminder {reminder:?} of {name:?} of {actor_type:?}"
             ),
+            Self::RetryReminder(actor_type, name, _) => {
+                write!(f, "retry reminders of {name:?} of {actor_type:?}")
+            }
+            Self::SwitchBackend(backend) => write!(f, "switch the registry to {backend}"),
             Self::Retire {
                 actor_type,
                 with_states,
@@ -283,6 +296,10 @@ pub enum Response {
     },
     /// The stored state of an actor.
     ActorState(ActorState),
+    /// The first actors with a failing or overdue reminder, and the number of all such actors.
+    LateActors(Vec<LateActor>, usize),
+    /// The backend of the node's registry.
+    Backend(Label),
     /// A backup was taken. Contains its approximate length in bytes.
     BackupStarted(u64),
     /// The next part of a backup.
@@ -374,6 +391,21 @@ pub struct Reminder {
     pub failures: u32,
     /// Its message as MessagePack, unless that is stored without names.
     pub message: Option<Value>,
+}
+
+/// An actor with a failing or overdue reminder.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LateActor {
+    /// The name of its type.
+    #[serde(rename = "type")]
+    pub actor_type: Label,
+    /// Its name.
+    pub name: Label,
+    /// The time of its first reminder, in milliseconds since the Unix epoch.
+    pub due_ms: u64,
+    /// The most failed attempts of any of its reminders.
+    pub failures: u32,
 }
 
 impl ActorState {

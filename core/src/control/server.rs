@@ -162,6 +162,8 @@ impl Server {
                 limit,
             } => handler.list_actors(&actor_type, &from, limit).await,
             Command::ActorState(actor_type, name) => handler.show_state(&actor_type, &name).await,
+            Command::LateActors(limit) => handler.list_late_actors(limit).await,
+            Command::Backend => Ok(Response::Backend(handler.registry()?.backend_kind().into())),
             Command::Backup => {
                 let permit = self.backups.try_acquire();
                 let _permit = permit.map_err(|_full| at_limit(BACKUPS_MAX, "backups"))?;

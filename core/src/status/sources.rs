@@ -54,7 +54,7 @@ pub(crate) struct Sources {
     pub(crate) coordinator: OnceLock<Coordinator>,
     #[cfg(feature = "raft")]
     pub(crate) raft: OnceLock<RaftStore>,
-    pub(super) registry: OnceLock<Registry>,
+    pub(crate) registry: OnceLock<Registry>,
     pub(crate) cluster: OnceLock<Cluster>,
     pub(crate) application: OnceLock<SupervisorRef>,
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use serde::Serialize;
 use serde_json::json;
 use steadfast::__private::control::{
-    ActorState, Change, Child, Command, Cursor, Failure, FailureKind, Reminder, Response,
+    ActorState, Change, Child, Command, Cursor, Failure, FailureKind, LateActor, Reminder, Response,
 };
 use steadfast::Label;
 use steadfast::cluster::StateReport;
@@ -47,7 +47,16 @@ pub(super) fn run(remote: &Remote<'_>, command: ActorCommand) -> Result<(), Fail
             let (actor_type, name) = actor.split()?;
             repair(remote, Change::DeleteState(actor_type, name))
         }
-        ActorCommand::Reminders(actor) => reminders(remote, &actor),
+        ActorCommand::Reminders { actor, limit } => match actor {
+            Some(actor) => reminders(remote, &actor),
+            None => late_actors(remote, limit),
+        },
+        ActorCommand::RetryReminder { actor, reminder } => {
+            let (actor_type, name) = actor.split()?;
+            let reminder = reminder.map(|name| label(&name, actor.escaping.escaped));
+            let change = Change::RetryReminder(actor_type, name, reminder.transpose()?);
+            repair(remote, change)
+        }
         ActorCommand::CancelReminder { actor, reminder } => {
             let (actor_type, name) = actor.split()?;
             let reminder = label(&reminder, actor.escaping.escaped)?;
@@ -216,6 +225,31 @@ const REMINDERS_FORMAT: u8 = 4;
 /// The end of the year 9999, after which RFC 3339 has no times.
 const DATE_MAX_MS: u64 = 253_402_300_799_999;
 
+fn date(unix_ms: u64) -> String {
+    let time = UNIX_EPOCH + Duration::from_millis(unix_ms.min(DATE_MAX_MS));
+    humantime::format_rfc3339_seconds(time).to_string()
+}
+
+fn late_actors(remote: &Remote<'_>, limit: usize) -> Result<(), Failure> {
+    let Response::LateActors(actors, total) = remote.client.call(Command::LateActors(limit))?
+    else {
+        return Err(unexpected());
+    };
+    let row = |actor: &LateActor| {
+        let name = escape(format!("{}/{}", actor.actor_type, actor.name));
+        [name, date(actor.due_ms), actor.failures.to_string()]
+    };
+    remote.output.print(
+        || json!({ "actors": actors, "total": total }),
+        || table(["ACTOR", "DUE", "FAILURES"], actors.iter().map(row)),
+    )?;
+    if total > actors.len() {
+        let note = format!("There are {total} such actors: raise --limit.");
+        remote.output.note(&note);
+    }
+    Ok(())
+}
+
 fn reminders(remote: &Remote<'_>, actor: &ChildName) -> Result<(), Failure> {
     let state = read_state(remote, actor)?;
     // A node of an earlier release lists no reminders, whether or not there are any.
@@ -233,10 +267,9 @@ fn reminders(remote: &Remote<'_>, actor: &ChildName) -> Result<(), Failure> {
         })
     };
     let row = |it: &Reminder| {
-        let due = UNIX_EPOCH + Duration::from_millis(it.due_ms.min(DATE_MAX_MS));
         [
             escape(&*it.name),
-            humantime::format_rfc3339_seconds(due).to_string(),
+            date(it.due_ms),
             it.failures.to_string(),
             sanitize_json(&message(it).to_string()),
         ]

@@ -15,7 +15,9 @@ use clap::CommandFactory as _;
 use serde_json::json;
 use steadfast::__private::control::{self, Change, Failure, Response};
 
-use crate::arguments::{ActorCommand, Arguments, ChildCommand, Command, MemberCommand, Options};
+use crate::arguments::{
+    ActorCommand, Arguments, ChildCommand, Command, MemberCommand, Options, RegistryCommand,
+};
 use crate::client::{Client, unexpected};
 use crate::output::{self, Output};
 
@@ -69,6 +71,10 @@ pub(crate) fn run(
             actors::run(&within(BULK_TIMEOUT)?, command)
         }
         Command::Actor(command) => actors::run(&within(HANDOVER_TIMEOUT)?, command),
+        Command::Registry(RegistryCommand::Show) => status::backend(&remote()?),
+        Command::Registry(RegistryCommand::Switch { backend }) => {
+            within(HANDOVER_TIMEOUT)?.change(Change::SwitchBackend(backend))
+        }
         Command::Drain(target) => within(BULK_TIMEOUT)?.apply(Change::Drain(target.node)),
         Command::Undrain(target) => remote()?.apply(Change::Undrain(target.node)),
         Command::Tree => status::tree(&remote()?),

@@ -263,6 +263,14 @@ pub(super) fn members(remote: &Remote<'_>) -> Result<(), Failure> {
     Ok(())
 }
 
+pub(super) fn backend(remote: &Remote<'_>) -> Result<(), Failure> {
+    let Response::Backend(backend) = remote.client.call(Command::Backend)? else {
+        return Err(unexpected());
+    };
+    let text = || vec![escape(&*backend)];
+    remote.output.print(|| json!({ "backend": backend }), text)
+}
+
 pub(super) fn tree(remote: &Remote<'_>) -> Result<(), Failure> {
     let status = fetch(remote)?.status;
     let text = || {
