@@ -9,6 +9,7 @@ use steadfast::prelude::*;
 use super::account::{Account, AccountMessage, Change, Declined};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Stage {
@@ -54,15 +55,18 @@ pub(crate) enum OrderMessage {
 
 impl Order {
     /// Changes the account. A retry in the same stage has the same ID, and so is applied only once.
+    ///
+    /// Returns `None` if the call has failed, as it does while the account's node is down. Returning
+    /// that error from the handler would fail this actor, and all callers that wait for it.
     async fn settle(
         &self,
         change: Change,
         context: &mut ActorContext<Self>,
-    ) -> ActorResult<Result<(), Declined>> {
+    ) -> ActorResult<Option<Result<(), Declined>>> {
         let id = format!("{}/{:?}", context.key(), self.stage);
         let account = context.system()?.actor::<Account>(&self.account)?;
         let apply = |caller| AccountMessage::Apply(id, change, caller);
-        Ok(account.within(CALL_TIMEOUT).ask(apply).await?)
+        Ok(account.within(CALL_TIMEOUT).ask(apply).await.ok())
     }
 }
 
@@ -90,6 +94,7 @@ impl Actor for Order {
                     let charge = OrderMessage::Charge { confirm_within };
                     context.remind("charge", Duration::ZERO, charge)?;
                 }
+                self.waiting.retain(ReplyTo::is_awaited);
                 self.waiting.push(caller);
             }
             OrderMessage::Confirm(caller) => {
@@ -102,11 +107,12 @@ impl Actor for Order {
             OrderMessage::Stage(caller) => context.reply(caller, self.stage),
             OrderMessage::Charge { confirm_within } => {
                 match self.settle(Change::Charge(self.price), context).await? {
-                    Ok(()) => {
+                    Some(Ok(())) => {
                         self.stage = Stage::Charged;
                         context.remind("deadline", confirm_within, OrderMessage::Expire)?;
                     }
-                    Err(Declined) => self.stage = Stage::Cancelled,
+                    Some(Err(Declined)) => self.stage = Stage::Cancelled,
+                    None => context.remind("charge", RETRY_DELAY, message)?,
                 }
             }
             OrderMessage::Expire => {
@@ -115,8 +121,10 @@ impl Actor for Order {
                 context.remind("refund", Duration::ZERO, OrderMessage::Refund)?;
             }
             OrderMessage::Refund => {
-                self.settle(Change::Deposit(self.price), context).await??;
-                self.stage = Stage::Cancelled;
+                match self.settle(Change::Deposit(self.price), context).await? {
+                    Some(refund) => self.stage = refund.map(|()| Stage::Cancelled)?,
+                    None => context.remind("refund", RETRY_DELAY, message)?,
+                }
             }
         }
 

@@ -133,3 +133,28 @@ fn every_order_is_paid_or_refunded_through_an_upgrade() {
             Ok(())
         });
 }
+
+#[test]
+fn caller_keeps_waiting_while_the_node_of_the_account_is_down() {
+    steadfast_sim::test("checkout_outage")
+        .seeds(0..1)
+        .duration(SECOND * 60)
+        .end_early()
+        .system_per_node(|node, builder| match node {
+            NodeId(3) => builder.actors::<Account>(),
+            _ => builder.actors::<Order>(),
+        })
+        .crash("n3", SECOND * 3..SECOND * 15)
+        .run(async |world| {
+            world.sleep_until(SECOND * 8).await;
+            let order = world.system(NodeId(1)).await.actor::<Order>("book")?;
+            let place = |caller| OrderMessage::Place {
+                account: "alice".into(),
+                price: 0,
+                confirm_within: SECOND * 5,
+                caller,
+            };
+            assert_eq!(order.ask(place).await?, Stage::Charged);
+            Ok(())
+        });
+}
