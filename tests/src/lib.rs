@@ -39,6 +39,10 @@ struct Actors;
 struct ActorTimers;
 
 #[cfg(doctest)]
+#[doc = include_str!("../../docs/actor-messages.md")]
+struct ActorMessages;
+
+#[cfg(doctest)]
 #[doc = include_str!("../../docs/actor-states.md")]
 struct ActorStates;
 
