@@ -19,8 +19,7 @@ use crate::process::reply::{ReplySender, reply};
 use crate::process::{Address, Context, DurableMailbox, ExitReason, FullPolicy};
 use crate::runtime::{AnyRuntime, BoxFuture, Observer, timeout};
 use crate::store::{
-    self, Compare, Entry, Operation, Reserve, Revision, Store, TransactError, Transaction, Unknown,
-    Value,
+    self, Compare, Entry, Operation, Reserve, Revision, Store, TransactError, Transaction, Value,
 };
 use crate::supervision::ChildSpec;
 use crate::sync::{Semaphore, first, join};
@@ -315,12 +314,7 @@ async fn transact(runtime: &AnyRuntime, puts: &[&Put]) -> Vec<Outcome> {
         }
         Err(error) => {
             let problem = ErrorCause::new(&error).to_string().into();
-            let is_rejected = matches!(
-                error,
-                TransactError::Full { .. }
-                    | TransactError::Unknown(Unknown::Full { .. })
-                    | TransactError::Invalid(_)
-            );
+            let is_rejected = error.is_full() || matches!(error, TransactError::Invalid(_));
             let outcome = if is_rejected {
                 Outcome::Rejected(problem)
             } else {

@@ -10,9 +10,7 @@ use crate::label::Label;
 use crate::runtime::{Identity as _, NodeId};
 #[cfg(feature = "raft")]
 use crate::store::RaftStatus;
-use crate::store::{
-    Compare, EngineKind, Operation, Store, TransactError, Transaction, Unavailable, Unknown,
-};
+use crate::store::{Compare, EngineKind, Operation, Store, Transaction, Unavailable};
 use crate::sync::join;
 
 /// Timeout for the requests that check the store.
@@ -103,10 +101,7 @@ async fn etcd_problem(store: &Store, root: &str) -> Option<Label> {
     let write = Transaction::when(never).then([Operation::put(&*key, "")]);
     match join(store.check_restore(root), store.transact(write)).await {
         (Err(restored @ Unavailable::Restored { .. }), _) => Some(restored.to_string().into()),
-        (_, Err(TransactError::Unknown(Unknown::Full { reason }))) => {
-            Some(format!("the store is full: {reason}").into())
-        }
-        _ => None,
+        (_, written) => written.err()?.full_reason().map(Into::into),
     }
 }
 

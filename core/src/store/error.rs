@@ -275,7 +275,8 @@ pub enum TransactError {
         /// The lease.
         lease: LeaseId,
     },
-    /// The store is full. No effect. Deletes still succeed; retry after deleting keys.
+    /// The store is full. No effect. Deletes still succeed; retry after deleting keys. Use
+    /// [`is_full`](Self::is_full) to recognize a full etcd too.
     #[error(
         "the store is full: it would hold {bytes} bytes, but its quota is {bytes_max}; delete \
          keys, or raise `quota_bytes`"
@@ -286,6 +287,26 @@ pub enum TransactError {
         /// The limit, in bytes.
         bytes_max: usize,
     },
+}
+
+impl TransactError {
+    /// Returns `true` if the store is full, on any engine. Deletes still succeed. The transaction
+    /// may have been applied if the error is [`Unknown`](Self::Unknown), as it is on etcd.
+    #[must_use]
+    pub const fn is_full(&self) -> bool {
+        matches!(
+            self,
+            Self::Full { .. } | Self::Unknown(Unknown::Full { .. })
+        )
+    }
+
+    /// Returns the cause and the remedy if the store [is full](Self::is_full), without the outcome.
+    pub(crate) fn full_reason(&self) -> Option<String> {
+        if let Self::Unknown(Unknown::Full { reason }) = self {
+            return Some(format!("the store is full: {reason}"));
+        }
+        self.is_full().then(|| self.to_string())
+    }
 }
 
 /// An operation on a lease failed. It had no effect, unless the error is [`Unknown`].

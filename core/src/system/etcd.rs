@@ -7,9 +7,7 @@ use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Context, Node};
 use crate::runtime::Clock as _;
-use crate::store::{
-    Compare, Operation, ReadError, Store, TransactError, Transaction, Unknown, Value,
-};
+use crate::store::{Compare, Operation, ReadError, Store, TransactError, Transaction, Value};
 use crate::supervision::ChildSpec;
 use crate::telemetry;
 
@@ -88,7 +86,7 @@ async fn claim_once(store: &Store, cluster: &str) -> Result<Option<Value>, Trans
     let transacted = match store.transact(claim).await {
         // A node can start while etcd is full, and then leaves the claim to a later one.
         // Early 3.4 releases then reject even a transaction that only reads.
-        Err(full @ TransactError::Unknown(Unknown::Full { .. })) => {
+        Err(full) if full.is_full() => {
             return match store.get(OWNER).await {
                 Ok(entry) => Ok(entry.map(|entry| entry.value)),
                 Err(ReadError::Unavailable(cause)) => Err(cause.into()),

@@ -6,8 +6,9 @@ use std::time::Duration;
 use steadfast::process::Node;
 use steadfast::runtime::tokio::TokioRuntime;
 use steadfast::store::Store;
-use steadfast::store::contract::{Harness, cases};
+use steadfast::store::contract::{Case, Harness, cases, quota_cases};
 
+use super::refusals::small;
 use super::server::{Server, is_etcd_missing, run, serving};
 
 struct EtcdHarness {
@@ -59,15 +60,20 @@ const CONCURRENCY: usize = 6;
 
 #[test]
 fn contract_holds_on_etcd() {
-    check_contract(Server::open);
+    check_contract(Server::open, cases);
 }
 
 #[test]
 fn contract_holds_for_the_user_of_a_prefix() {
-    check_contract(Server::start);
+    check_contract(Server::start, cases);
 }
 
-fn check_contract(start: fn() -> Server) {
+#[test]
+fn contract_holds_on_a_full_etcd() {
+    check_contract(small, quota_cases);
+}
+
+fn check_contract(start: fn() -> Server, cases: fn() -> Vec<Case<EtcdHarness>>) {
     if is_etcd_missing() {
         return;
     }
@@ -76,7 +82,7 @@ fn check_contract(start: fn() -> Server) {
         for share in 0..CONCURRENCY {
             let broken = &broken;
             scope.spawn(move || {
-                let cases = cases::<EtcdHarness>();
+                let cases = cases();
                 for case in cases.iter().skip(share).step_by(CONCURRENCY) {
                     let verdict =
                         run(async { case.run(Arc::new(EtcdHarness::start(start()).await)).await });

@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use steadfast::System;
-use steadfast::registry::{ClusterBackend, Registry};
+use steadfast::process::{ProcessId, ProcessSpec};
+use steadfast::registry::{ClusterBackend, Registration, Registry};
 
-use super::server::{Server, configured, free_port, with_etcd};
+use super::refusals::{fill, small};
+use super::server::{Server, configured, connect, free_port, node, with_etcd};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -15,6 +17,19 @@ async fn consistent(server: &Server, settings: &str) -> (System, Registry) {
     let system = system.unwrap();
     let registry = system.registry().unwrap().clone();
     (system, registry)
+}
+
+fn idle(system: &System) -> ProcessId {
+    let body = |_| std::future::pending::<()>();
+    system.node().start(ProcessSpec::new("idle"), body).unwrap()
+}
+
+async fn until(system: &System, condition: impl Fn() -> bool) {
+    let deadline = std::time::Instant::now() + TIMEOUT;
+    while !condition() {
+        assert!(std::time::Instant::now() < deadline, "timed out");
+        system.sleep(Duration::from_millis(20)).await;
+    }
 }
 
 #[test]
@@ -51,5 +66,28 @@ fn switch_replaces_only_the_values_that_its_own_cluster_has_written() {
             shop.put_meta("rate", 8).await.unwrap();
         }
         tokio::join!(first.stop(), second.stop());
+    });
+}
+
+#[test]
+fn full_store_refuses_new_names_and_an_exit_frees_only_its_own() {
+    with_etcd(async {
+        let server = small();
+        let (system, registry) = consistent(&server, "").await;
+        let (other, observer) = consistent(&server, "id = 2").await;
+        let register = |name, holder| registry.register(Registration::new("s", name, holder));
+        let (leaving, staying) = (idle(&system), idle(&system));
+        register("leaving", leaving).await.unwrap();
+        register("staying", staying).await.unwrap();
+        fill(&connect(&node(), [&server])).await;
+
+        let refused = register("new", staying).await.unwrap_err();
+        assert!(!refused.may_have_happened(), "{refused}");
+        assert!(refused.to_string().contains("NOSPACE"), "{refused}");
+        assert!(registry.health().detail.contains("full"));
+        system.node().kill(leaving);
+        until(&other, || observer.whereis("s", "leaving") == Ok(None)).await;
+        assert_eq!(observer.whereis("s", "staying"), Ok(Some(staying)));
+        tokio::join!(system.stop(), other.stop());
     });
 }

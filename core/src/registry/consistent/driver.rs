@@ -13,7 +13,9 @@ use crate::label::Label;
 use crate::process::{Context, ExitReason, impl_into_exit_reason};
 use crate::registry::backend::Host as _;
 use crate::runtime::{Clock, timeout};
-use crate::store::{KeepAlive, LeaseEnd, Read, Store, Transaction, Watch, WatchError};
+use crate::store::{
+    KeepAlive, LeaseEnd, Read, Store, TransactError, Transaction, Watch, WatchError,
+};
 use crate::sync::{Either, either, first};
 
 /// Startup timeout of the driver.
@@ -213,7 +215,8 @@ impl Driver<'_> {
     }
 
     /// Sends transactions. Gives the session up if names that no process holds may have been in the
-    /// store for a TTL without any progress, so that the lease removes them.
+    /// store for a TTL without any progress, so that the lease removes them. A full store
+    /// does not count: it may reject a fence indefinitely, and would grant no new session.
     async fn write(&self) -> Ended {
         let (runtime, config) = (self.context.runtime(), &self.shared.config);
         let mut stalled_since = None;
@@ -233,13 +236,17 @@ impl Driver<'_> {
                 timeout(runtime, config.retry, watched).await.unwrap_or(());
             }
             let has_failed = response.is_err();
+            let is_full = response.as_ref().is_err_and(TransactError::is_full);
             let stepped = self.step(Input::Response(response));
             if stepped.ended.is_some() {
                 return (LeaseEnd::Gone, stepped.ended);
             } else if stepped.has_progressed {
                 stalled_since = None;
             } else if has_failed {
-                if self.shared.lock().writer.is_behind() && runtime.now().since(since) >= config.ttl
+                if is_full {
+                    stalled_since = None;
+                } else if self.shared.lock().writer.is_behind()
+                    && runtime.now().since(since) >= config.ttl
                 {
                     return (LeaseEnd::Orphaned, None);
                 }

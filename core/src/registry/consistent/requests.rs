@@ -503,13 +503,13 @@ impl State {
             Job::Register(..) | Job::Update(..) | Job::Field(_, Some(_), ..)
         );
         if needs_space {
-            self.requests.is_store_full =
-                matches!(outcome, Outcome::Refused(store::TransactError::Full { .. }));
+            self.requests.is_store_full = matches!(outcome, Outcome::Full(_));
         }
         let rejection = match outcome {
             Outcome::Committed => return self.confirm(job, plan),
             Outcome::Conflict => self.conflict(&job, &plan),
             Outcome::Refused(error) => Some((0, no_effect(error))),
+            Outcome::Full(reason) => Some((0, no_effect(reason))),
             Outcome::Dropped => Some((0, no_effect("the session with the store has ended"))),
             Outcome::Unknown => Some((0, self.config.unknown_outcome())),
         };

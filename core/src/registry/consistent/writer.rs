@@ -102,6 +102,8 @@ pub(super) enum Outcome {
     Conflict,
     /// No effect: the store rejected the transaction.
     Refused(TransactError),
+    /// No effect: the store is full, with this cause and remedy.
+    Full(String),
     /// No effect: it was cancelled, or the session ended.
     Dropped,
     /// It may have taken effect, but the node holds no new key.
@@ -160,12 +162,13 @@ struct Flight {
     awaits: Awaited,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum Awaited {
     Response,
     Fence,
-    /// A read of the record, which suffices if the transaction can no longer arrive.
-    Read,
+    /// A read of the record, after a full store has failed the transaction with this reason. It can
+    /// no longer arrive, but may have been applied.
+    Read(String),
 }
 
 #[derive(Debug, Clone, Default, Hash)]
@@ -395,7 +398,7 @@ impl Writer {
         let transaction = Transaction::when([unchanged]).otherwise([Operation::read(&session.key)]);
         self.flight.take_if(|it| it.record.is_none());
         if let Some(flight) = &mut self.flight {
-            if flight.awaits == Awaited::Read {
+            if matches!(flight.awaits, Awaited::Read(_)) {
                 return Some(transaction);
             }
             flight.awaits = Awaited::Fence;
@@ -512,28 +515,41 @@ impl Writer {
         let is_gone = matches!(error, TransactError::LeaseNotFound { .. });
         // The error of a fence reveals nothing about the transaction before it.
         if let Some(mut flight) = self.flight.take_if(|it| it.awaits == Awaited::Response) {
-            if let TransactError::Unknown(unknown) = error {
-                flight.awaits = if unknown.is_settled() {
-                    Awaited::Read
-                } else {
-                    Awaited::Fence
-                };
+            self.is_full |= error.is_full();
+            let reason = error.full_reason();
+            if let TransactError::Unknown(_) = error {
+                flight.awaits = reason.map_or(Awaited::Fence, Awaited::Read);
                 self.flight = Some(flight);
-                return;
-            }
-            let is_full = matches!(error, TransactError::Full { .. });
-            self.is_full |= is_full;
-            let mut refused = flight.requests;
-            // A full store may accept the deletions without the other requests.
-            if is_full && refused.iter().any(Request::needs_space) {
-                self.requeue(refused.extract_if(.., |it| !it.needs_space()).collect());
-            }
-            for request in refused {
-                self.finish(request, Outcome::Refused(error.clone()), out);
+            } else if let Some(reason) = reason {
+                self.refuse_for_space(flight.requests, &reason, out);
+            } else {
+                for request in flight.requests {
+                    self.finish(request, Outcome::Refused(error.clone()), out);
+                }
             }
         }
         if is_gone {
             self.close(out);
+        }
+    }
+
+    /// Refuses the requests of a transaction that a full store has not applied. It may accept the
+    /// deletions without the other requests.
+    fn refuse_for_space(
+        &mut self,
+        mut requests: Vec<Request>,
+        reason: &str,
+        out: &mut Vec<Output>,
+    ) {
+        if requests.iter().any(Request::needs_space) {
+            self.requeue(
+                requests
+                    .extract_if(.., |request| !request.needs_space())
+                    .collect(),
+            );
+        }
+        for request in requests {
+            self.finish(request, Outcome::Full(reason.to_owned()), out);
         }
     }
 
@@ -566,6 +582,8 @@ impl Writer {
         } else if flight.awaits == Awaited::Fence {
             session.written = done.revision;
             seen.insert(session.key.clone(), Some(session.stored(&session.fence())));
+        } else if let Awaited::Read(reason) = &flight.awaits {
+            return self.refuse_for_space(flight.requests, reason, out);
         }
         let conflicts = |write: &Write| {
             let state = seen

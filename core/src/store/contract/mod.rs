@@ -14,6 +14,7 @@ mod expiry;
 mod history;
 mod keys;
 mod leases;
+mod quota;
 mod reads;
 mod transactions;
 mod verdict;
@@ -69,6 +70,12 @@ pub fn cases<H: Harness>() -> Vec<Case<H>> {
     cases.extend(leases::cases());
     cases.extend(expiry::cases());
     cases
+}
+
+/// Returns the further cases that fill the store. Their harness needs a quota of 1 to 4 MB.
+#[must_use]
+pub fn quota_cases<H: Harness>() -> Vec<Case<H>> {
+    quota::cases()
 }
 
 /// Runs all cases sequentially, each on a new harness.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use steadfast::process::{ExitReason, Node};
 use steadfast::runtime::{NodeId, Port};
-use steadfast::store::contract::{Harness, cases};
+use steadfast::store::contract::{Harness, cases, quota_cases};
 use steadfast::store::etcd::{EtcdOptions, EtcdStore};
 use steadfast::store::{Limits, LocalOptions, LocalStore, RaftOptions, RaftStore, Store};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
@@ -38,9 +38,13 @@ struct StoreHarness {
 }
 
 impl StoreHarness {
-    async fn start(node: Node<SimRuntime>, engine: Engine) -> Result<Self, TestError> {
+    async fn start(
+        node: Node<SimRuntime>,
+        engine: Engine,
+        quota: usize,
+    ) -> Result<Self, TestError> {
         let runtime = node.runtime();
-        let limits = || Limits::default().history_len_max(150);
+        let limits = || Limits::default().history_len_max(150).bytes_max(quota);
         let (child, mut store) = if engine == Engine::Raft {
             let options = RaftOptions::new([NODE])
                 .limits(limits())
@@ -126,11 +130,14 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 }
 
 async fn drive(world: World) -> Result<(), TestError> {
-    let cases = cases::<StoreHarness>();
+    let default = Limits::default().bytes_max;
+    let mut cases = Vec::from_iter(cases().into_iter().map(|case| (case, default)));
+    cases.extend(quota_cases().into_iter().map(|case| (case, 1 << 20)));
     let seed = world.plan().seed as usize;
     let engine = ENGINES[seed % ENGINES.len()];
-    let case = &cases[seed / ENGINES.len() % cases.len()];
-    let harness = StoreHarness::start(world.node(NODE).ok_or("n1 is down")?, engine).await?;
+    let (case, quota) = &cases[seed / ENGINES.len() % cases.len()];
+    let harness =
+        StoreHarness::start(world.node(NODE).ok_or("n1 is down")?, engine, *quota).await?;
     let result = case.run(Arc::new(harness)).await;
     result.map_err(|broken| {
         format!("{engine:?}, {}: {} But: {broken}", case.id(), case.claim()).into()
@@ -148,5 +155,12 @@ mod tests {
     fn local_store_satisfies_the_contract_in_simulation() {
         let runs = 0..cases::<StoreHarness>().len() * SCHEDULES;
         crate::common::assert_passes(&*scenario(), runs.map(|run| (run * ENGINES.len()) as u64));
+    }
+
+    #[test]
+    fn every_engine_satisfies_the_contract_of_a_full_store() {
+        let first = cases::<StoreHarness>().len() * ENGINES.len();
+        let runs = quota_cases::<StoreHarness>().len() * ENGINES.len();
+        crate::common::assert_passes(&*scenario(), (first..first + runs).map(|seed| seed as u64));
     }
 }

@@ -42,6 +42,10 @@ enum Move {
     /// Like `Send`, but a copy of a successful transaction may arrive later.
     Repeat,
     Full,
+    /// The error of a full etcd, which may have applied the transaction.
+    Alarm {
+        is_applied: bool,
+    },
     /// Another node takes `b`, or another client deletes it.
     Rival,
     Expire,
@@ -214,6 +218,14 @@ impl World {
                 };
                 self.step(Input::Response(Err(full)));
             }
+            Move::Alarm { is_applied } => {
+                let transaction = self.send()?;
+                if is_applied {
+                    drop(self.transact(transaction));
+                }
+                let reason = String::new();
+                self.step(Input::Response(Err(Unknown::Full { reason }.into())));
+            }
             Move::Rival => {
                 let is_taken = self.entries().iter().any(|it| &*it.key == b"b");
                 let write = if is_taken {
@@ -239,6 +251,7 @@ impl World {
         moves.extend(calls.map(|call| (call, 1, 0)));
         let faults = [LoseResponse, Delay, Repeat, Full, Rival, Expire, Reopen];
         moves.extend(faults.map(|fault| (fault, 0, 1)));
+        moves.extend([false, true].map(|is_applied| (Alarm { is_applied }, 0, 1)));
         moves.retain(|(_, calls, faults)| *calls <= self.calls && *faults <= self.faults);
         moves
     }
@@ -259,7 +272,7 @@ impl World {
             let outcome = &self.requests[usize::from(row.value[0])].1;
             let has_failed = matches!(
                 outcome,
-                Some(Outcome::Conflict | Outcome::Refused(_) | Outcome::Dropped)
+                Some(Outcome::Conflict | Outcome::Refused(_) | Outcome::Full(_) | Outcome::Dropped)
             );
             let is_allowed = is_staged || !has_failed;
             ensure(is_allowed, "a definite error has had an effect")?;
