@@ -91,3 +91,27 @@ fn full_store_refuses_new_names_and_an_exit_frees_only_its_own() {
         tokio::join!(system.stop(), other.stop());
     });
 }
+
+#[test]
+fn large_batch_is_spread_over_leases_and_becomes_visible_at_once() {
+    with_etcd(async {
+        let server = Server::start();
+        let (system, registry) = consistent(&server, "").await;
+        let (other, observer) = consistent(&server, "id = 2").await;
+        let (holder, registry) = (idle(&system), registry.with_limit(TIMEOUT));
+        let rows = (0..4_000).map(|name| Registration::new("s", format!("{name}"), holder));
+        registry.register_all(rows.collect()).await.unwrap();
+        let count = || observer.names("s").unwrap().len();
+        until(&other, || count() > 0).await;
+        assert_eq!(count(), 4_000, "the batch was visible in part");
+
+        let store = other.store().unwrap();
+        for lease in store.leases().await.unwrap() {
+            let keys = store.lease(lease).await.unwrap().keys.len();
+            assert!(keys < 1_000, "etcd checks {keys} keys for each put");
+        }
+        system.stop().await;
+        until(&other, || count() == 0).await;
+        other.stop().await;
+    });
+}

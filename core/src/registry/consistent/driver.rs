@@ -5,6 +5,10 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
+use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
+
 use super::shared::Shared;
 use super::state::{Link, Role, State, Stepped};
 use super::writer::{Input, Room};
@@ -14,15 +18,21 @@ use crate::process::{Context, ExitReason, impl_into_exit_reason};
 use crate::registry::backend::Host as _;
 use crate::runtime::{Clock, timeout};
 use crate::store::{
-    KeepAlive, LeaseEnd, Read, Store, TransactError, Transaction, Watch, WatchError,
+    EngineKind, KeepAlive, LeaseEnd, LeaseError, Read, Store, TransactError, Transaction, Watch,
+    WatchError,
 };
 use crate::sync::{Either, either, first};
 
 /// Startup timeout of the driver.
 pub(super) const START_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Timeout for each of the last deletions and the revocation of the lease.
+/// Timeout for each of the last deletions and the revocation of the leases.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The number of keys that fill a lease, and the maximum number of a session's leases on etcd.
+/// Beyond their product, the leases grow evenly.
+const LEASE_KEYS: usize = 256;
+const LEASES_MAX: usize = 64;
 
 /// The end of a session, and the number of names lost with it if the writer has detected it.
 type Ended = (LeaseEnd, Option<usize>);
@@ -58,10 +68,9 @@ impl Driver<'_> {
     /// Serves requests, opening a new session whenever one ends.
     async fn serve(&self) -> Infallible {
         loop {
-            let keep_alive = self.session().await;
-            let renewal = async { (keep_alive.run().await, None) };
+            let renewal = Box::pin(self.renew(self.session().await));
             let (end, lost) = first(renewal, first(Box::pin(self.watch()), self.write())).await;
-            *self.shared.lease.lock() = None;
+            self.shared.leases.lock().clear();
             let entries = self.step(Input::Closed).ended.or(lost).unwrap_or(0);
             if self.shared.host.is_open() {
                 let registry = self.shared.host.registry().clone();
@@ -79,25 +88,61 @@ impl Driver<'_> {
     }
 
     /// Resumes the session of a crashed predecessor, or opens a new one.
-    async fn session(&self) -> KeepAlive {
+    async fn session(&self) -> Vec<KeepAlive> {
         let clock = || self.context.runtime().clone();
-        let before = self.shared.lease.lock().clone();
-        let keep_alive = match before {
-            Some(before) => before.resume(clock()),
-            None => loop {
-                match KeepAlive::grant(&self.store, clock(), self.shared.config.ttl).await {
-                    Ok(keep_alive) => break keep_alive,
-                    Err(error) => {
-                        self.wait_for_store(format!("no session could be opened ({error})"))
-                            .await;
-                    }
+        let before = self.shared.leases.lock().clone();
+        let mut keep_alives = Vec::from_iter(before.iter().map(|lease| lease.resume(clock())));
+        while keep_alives.is_empty() {
+            match self.add_lease().await {
+                Ok(keep_alive) => keep_alives.push(keep_alive),
+                Err(error) => {
+                    self.wait_for_store(format!("no session could be opened ({error})"))
+                        .await;
                 }
-            },
-        };
-        let lease = self.shared.lease.lock().insert(keep_alive.handle()).lease();
+            }
+        }
+        *self.shared.leases.lock() = keep_alives.iter().map(KeepAlive::handle).collect();
+        keep_alives
+    }
+
+    async fn add_lease(&self) -> Result<KeepAlive, LeaseError> {
+        let clock = self.context.runtime().clone();
+        let keep_alive = KeepAlive::grant(&self.store, clock, self.shared.config.ttl).await?;
+        let lease = keep_alive.handle().lease();
+        self.shared.leases.lock().push(keep_alive.handle());
         self.shared
             .update(|state| state.step(Input::Opened(lease, state.layout.session(lease))));
-        keep_alive
+        Ok(keep_alive)
+    }
+
+    /// Renews the session's leases until one of them ends.
+    async fn renew(&self, keep_alives: Vec<KeepAlive>) -> Ended {
+        let mut renewals = FuturesUnordered::from_iter(keep_alives.into_iter().map(KeepAlive::run));
+        loop {
+            match either(renewals.select_next_some(), self.further_lease()).await {
+                Either::Left(end) => return (end, None),
+                Either::Right(keep_alive) => renewals.push(keep_alive.run()),
+            }
+        }
+    }
+
+    /// Adds a lease to a session on etcd, once all of its leases are filled.
+    async fn further_lease(&self) -> KeepAlive {
+        if self.store.engine_kind() != EngineKind::Etcd {
+            return std::future::pending().await;
+        }
+        let leases_max = LEASES_MAX.min(self.store.limits().transaction_len_max / 2);
+        let is_needed = |State { writer, .. }: &State| {
+            (1..leases_max).contains(&writer.lease_count()) && writer.has_filled_leases(LEASE_KEYS)
+        };
+        loop {
+            self.shared.until(is_needed).await;
+            // The writer continues with the filled leases, and reports the store's errors.
+            if let Ok(keep_alive) = self.add_lease().await {
+                return keep_alive;
+            }
+            self.context.runtime().sleep(self.shared.config.retry).await;
+        }
     }
 
     /// Closes the session, which releases all names of this node.
@@ -120,16 +165,10 @@ impl Driver<'_> {
             // The caller that stops the registry decides what happens to the holders.
             state.view.out.exits.clear();
         });
-        let handle = self.shared.lease.lock().take();
-        if let Some(handle) = handle {
-            // If revocation fails, the lease expires on its own.
-            drop(
-                self.store
-                    .within(CLOSE_TIMEOUT)
-                    .revoke(handle.lease())
-                    .await,
-            );
-        }
+        let handles = std::mem::take(&mut *self.shared.leases.lock());
+        let store = self.store.within(CLOSE_TIMEOUT);
+        // If revocation fails, the lease expires on its own.
+        drop(join_all(handles.iter().map(|handle| store.revoke(handle.lease()))).await);
     }
 
     /// Watches all keys of the registry, and reloads them whenever the watch ends or stalls.
@@ -260,7 +299,10 @@ impl Driver<'_> {
         if state.link != Link::Stopped {
             state.advance(limits);
         }
-        let writes = limits.transaction_len_max.saturating_sub(1);
+        // A transaction may write the record of each lease.
+        let writes = limits
+            .transaction_len_max
+            .saturating_sub(state.writer.lease_count());
         let room = Room {
             // The two writes of a registry-wide value must share a transaction.
             writes: self
@@ -269,6 +311,7 @@ impl Driver<'_> {
                 .tuned("registry.writes", writes, 2)
                 .max(2),
             bytes: limits.transaction_bytes_max / 2,
+            lease_keys: LEASE_KEYS,
         };
         state.step(Input::Send(room)).transaction
     }

@@ -31,6 +31,8 @@ pub(super) struct Mirror {
     pub(super) watched: Revision,
     /// The keys that are known at a later revision.
     ahead: BTreeMap<Key, Revision>,
+    /// The number of keys of each lease that has any.
+    attached: BTreeMap<LeaseId, usize>,
 }
 
 impl Mirror {
@@ -43,6 +45,11 @@ impl Mirror {
 
     pub(super) fn lease(&self, key: &Key) -> Option<LeaseId> {
         self.entries.get(key)?.lease
+    }
+
+    /// Returns the number of keys of a lease.
+    pub(super) fn attached(&self, lease: LeaseId) -> usize {
+        self.attached.get(&lease).copied().unwrap_or(0)
     }
 
     pub(super) fn keys_in(&self, range: &KeyRange) -> impl Iterator<Item = &Key> + use<'_> {
@@ -60,6 +67,15 @@ impl Mirror {
         }
         self.ahead.insert(key.clone(), revision);
         let is_changed = self.entries.get(key) != state.as_ref();
+        if let Some(lease) = self.lease(key) {
+            match self.attached(lease) {
+                1 => self.attached.remove(&lease),
+                count => self.attached.insert(lease, count - 1),
+            };
+        }
+        if let Some(lease) = state.as_ref().and_then(|stored| stored.lease) {
+            *self.attached.entry(lease).or_default() += 1;
+        }
         match state {
             Some(state) => self.entries.insert(key.clone(), state),
             None => self.entries.remove(key),

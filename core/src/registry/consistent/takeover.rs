@@ -52,7 +52,7 @@ impl Consistent {
                     .map(|it| (&it.entry.key, it.entry.process)),
             );
             for (store_key, stored) in &state.writer.mirror.entries {
-                if stored.lease != state.writer.lease()
+                if !state.writer.owns(stored.lease)
                     && let Some(DecodedKey::Registration(key, _)) = state.layout.decode(store_key)
                     && let Some(row) = state.stored::<Row>(store_key)
                     && exported.contains(&(&key, row.process))

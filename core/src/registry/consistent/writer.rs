@@ -10,6 +10,11 @@
 //!
 //! A request that exceeds one transaction is *staged*: the record makes other nodes hide its rows
 //! until the last one is written. If it fails, they are repaired like released keys.
+//!
+//! A session can have several leases, because etcd checks a restricted user's permission for every
+//! key of a lease in each put under it. Each lease has its own record, so other nodes, including
+//! those of earlier releases, treat it as a session. The writer uses one at a time, and changes to
+//! another only while no transaction is in flight.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -49,11 +54,13 @@ pub(super) struct Write {
     pub(super) action: Action,
 }
 
-/// The size of a transaction, without the session's record.
+/// The size of a transaction, without the session's records.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Room {
     pub(super) writes: usize,
     pub(super) bytes: usize,
+    /// The number of keys from which a lease is used only if no other has fewer.
+    pub(super) lease_keys: usize,
 }
 
 impl Room {
@@ -76,7 +83,7 @@ impl Room {
 
 #[derive(Debug, Clone)]
 pub(super) enum Input {
-    /// A session has started, with this lease and this key for its record.
+    /// Adds a lease, with this key for its record. The first one starts a session.
     Opened(LeaseId, Key),
     /// The session has ended.
     Closed,
@@ -139,6 +146,7 @@ impl Request {
     }
 }
 
+/// One lease of the session, and its record.
 #[derive(Debug, Clone, Hash)]
 struct Session {
     lease: LeaseId,
@@ -174,7 +182,10 @@ enum Awaited {
 #[derive(Debug, Clone, Default, Hash)]
 pub(super) struct Writer {
     pub(super) mirror: Mirror,
+    /// The lease in use.
     session: Option<Session>,
+    /// The other leases of the session.
+    spares: Vec<Session>,
     /// The confirmed values of the keys that this node holds.
     held: BTreeMap<Key, Value>,
     /// The keys to repair while they have this lease: to restore if held, and otherwise to delete.
@@ -193,14 +204,16 @@ impl Writer {
     pub(super) fn step(&mut self, input: Input) -> Vec<Output> {
         let mut out = Vec::new();
         match input {
+            Input::Opened(lease, _) if self.owns(Some(lease)) => {}
             Input::Opened(lease, key) => {
-                self.session.get_or_insert(Session {
+                self.spares.push(Session {
                     lease,
                     key,
                     written: Revision::NONE,
                     sequence: 0,
                     staged_after: None,
                 });
+                self.session = self.session.take().or_else(|| self.spares.pop());
             }
             Input::Closed => self.close(&mut out),
             Input::Submit(id, writes) => {
@@ -249,11 +262,28 @@ impl Writer {
         self.session.as_ref().map(|it| it.lease)
     }
 
+    fn leases(&self) -> impl Iterator<Item = &Session> {
+        self.session.iter().chain(&self.spares)
+    }
+
+    pub(super) fn lease_count(&self) -> usize {
+        self.leases().count()
+    }
+
+    pub(super) fn owns(&self, lease: Option<LeaseId>) -> bool {
+        self.leases().any(|own| Some(own.lease) == lease)
+    }
+
+    /// Returns `true` if each of the session's leases has at least this many keys.
+    pub(super) fn has_filled_leases(&self, keys: usize) -> bool {
+        self.leases()
+            .all(|own| self.mirror.attached(own.lease) >= keys)
+    }
+
     /// Returns the revision of the session's last write.
     pub(super) fn written(&self) -> Revision {
-        self.session
-            .as_ref()
-            .map_or(Revision::NONE, |it| it.written)
+        let written = self.leases().map(|own| own.written);
+        written.max().unwrap_or(Revision::NONE)
     }
 
     pub(super) const fn held(&self) -> &BTreeMap<Key, Value> {
@@ -326,7 +356,7 @@ impl Writer {
         let mut lost = Vec::new();
         for output in out.iter() {
             if let Output::Changed(key, _) = output
-                && self.mirror.lease(key) != Some(session.lease)
+                && !self.is_leased(key)
                 && self.held.remove(key).is_some()
             {
                 lost.push(Output::Lost(key.clone()));
@@ -339,6 +369,8 @@ impl Writer {
         let Some(session) = self.session.take() else {
             return;
         };
+        let leases = self.spares.drain(..).chain([session]);
+        let records = BTreeMap::from_iter(leases.map(|own| (Some(own.lease), own.key)));
         out.push(Output::Ended(self.held.len()));
         out.extend(std::mem::take(&mut self.held).into_keys().map(Output::Lost));
         for request in self.flight.take().into_iter().flat_map(|it| it.requests) {
@@ -349,7 +381,10 @@ impl Writer {
         }
         // The lease may outlast the session. Its record stays, because it fences late writes.
         for (key, stored) in &self.mirror.entries {
-            if stored.lease == Some(session.lease) && *key != session.key {
+            if records
+                .get(&stored.lease)
+                .is_some_and(|record| record != key)
+            {
                 self.dirty
                     .entry(key.clone())
                     .or_insert((stored.lease, Release::NodeGone));
@@ -386,17 +421,40 @@ impl Writer {
     }
 
     pub(super) fn is_leased(&self, key: &Key) -> bool {
-        self.lease().is_some() && self.mirror.lease(key) == self.lease()
+        self.owns(self.mirror.lease(key))
     }
 }
 
 /// Building transactions.
 impl Writer {
+    /// Changes to the lease with the fewest keys, if the current one is filled.
+    fn select_lease(&mut self, lease_keys: usize) -> Option<()> {
+        let keys = |own: &Session| self.mirror.attached(own.lease);
+        let current = self
+            .session
+            .as_mut()
+            .filter(|own| keys(own) >= lease_keys)?;
+        let emptier = self
+            .spares
+            .iter_mut()
+            .filter(|spare| keys(spare) < keys(current));
+        let next = emptier.min_by_key(|spare| keys(spare))?;
+        next.sequence = current.sequence;
+        if current.staged_after.is_some() {
+            next.staged_after.get_or_insert(next.written);
+        }
+        std::mem::swap(current, next);
+        Some(())
+    }
+
     fn send(&mut self, room: Room) -> Option<Transaction> {
+        self.flight.take_if(|flight| flight.record.is_none());
+        if self.flight.is_none() && !self.queue.is_empty() {
+            self.select_lease(room.lease_keys);
+        }
         let session = self.session.as_mut()?;
         let unchanged = Compare::mod_revision(&session.key, session.written);
         let transaction = Transaction::when([unchanged]).otherwise([Operation::read(&session.key)]);
-        self.flight.take_if(|it| it.record.is_none());
         if let Some(flight) = &mut self.flight {
             if matches!(flight.awaits, Awaited::Read(_)) {
                 return Some(transaction);
@@ -418,6 +476,13 @@ impl Writer {
             self.next_requests(&session, room)?
         };
         let mut transaction = transaction.then(flight.record.iter().map(|it| session.put(it)));
+        if let Some(record) = &flight.record {
+            let unstaged = self
+                .spares
+                .iter()
+                .filter(|spare| spare.is_unstaged_by(record));
+            transaction = transaction.then(unstaged.map(|spare| spare.put(record)));
+        }
         let mut touched = BTreeSet::new();
         for Write {
             key,
@@ -616,9 +681,15 @@ impl Writer {
         };
         let mut states = States::new();
         if let Some(record) = &flight.record {
-            session.written = modified;
-            session.staged_after = record.staged_after;
-            states.insert(session.key.clone(), Some(session.stored(record)));
+            let unstaged = self
+                .spares
+                .iter_mut()
+                .filter(|spare| spare.is_unstaged_by(record));
+            for own in unstaged.chain([&mut *session]) {
+                own.written = modified;
+                own.staged_after = record.staged_after;
+                states.insert(own.key.clone(), Some(own.stored(record)));
+            }
         }
         let len = flight.writes.len();
         for Write { key, action, .. } in flight.writes {
@@ -663,6 +734,12 @@ impl Writer {
 }
 
 impl Session {
+    /// Returns `true` if a record of another lease ends a batch with rows under this one. It is
+    /// written for both, so that all rows become visible in one revision.
+    const fn is_unstaged_by(&self, record: &SessionRecord) -> bool {
+        self.staged_after.is_some() && record.staged_after.is_none()
+    }
+
     const fn fence(&self) -> SessionRecord {
         SessionRecord {
             sequence: self.sequence + 1,

@@ -21,6 +21,7 @@ const RIVAL: LeaseId = LeaseId(99);
 const ROOM: Room = Room {
     writes: 2,
     bytes: 1_000,
+    lease_keys: 2,
 };
 /// The keys of the possible requests. The first two share a transaction, and the last is staged.
 const REQUESTS: [&[&str]; 3] = [&["a"], &["b"], &["a", "c", "b"]];
@@ -56,7 +57,9 @@ enum Move {
 struct World {
     writer: Writer,
     store: Machine,
+    /// The last lease, and the number of leases of each session.
     lease: LeaseId,
+    leases: u8,
     response: Option<Result<Transacted, TransactError>>,
     late: Vec<Transaction>,
     /// The keys and the outcome of each request. Its index is also the value that it writes.
@@ -92,9 +95,11 @@ impl World {
     fn reopen(&mut self) {
         self.step(Input::Closed);
         self.response = None;
-        self.lease.0 += 1;
-        self.grant(self.lease);
-        self.step(Input::Opened(self.lease, session_key(self.lease)));
+        for _ in 0..self.leases {
+            self.lease.0 += 1;
+            self.grant(self.lease);
+            self.step(Input::Opened(self.lease, session_key(self.lease)));
+        }
     }
 
     fn entries(&self) -> Vec<Entry> {
@@ -277,9 +282,16 @@ impl World {
             let is_allowed = is_staged || !has_failed;
             ensure(is_allowed, "a definite error has had an effect")?;
             let confirmed = self.confirmed.get(&row.key);
-            let confirmed = confirmed.filter(|_| row.lease == Some(self.lease));
+            let confirmed = confirmed.filter(|_| self.writer.owns(row.lease));
             let is_kept = confirmed.is_none_or(|value| *value <= row.value);
             ensure(is_kept, "a confirmed write was undone")?;
+            let is_hidden = is_staged
+                && confirmed == Some(&row.value)
+                && self
+                    .requests
+                    .iter()
+                    .all(|(_, outcome)| *outcome == Some(Outcome::Committed));
+            ensure(!is_hidden, "a confirmed write stays hidden")?;
         }
         let is_quiet = self.response.is_none()
             && self.writer.mirror.watched >= self.store.revision()
@@ -287,7 +299,7 @@ impl World {
         if is_quiet {
             let are_done = self.requests.iter().all(|(_, outcome)| outcome.is_some());
             ensure(are_done, "a request has no outcome")?;
-            let stored = own().filter(|row| row.lease == self.writer.lease());
+            let stored = own().filter(|row| self.writer.owns(row.lease));
             let is_same = stored.map(|row| (&row.key, &row.value)).eq(&self.confirmed);
             ensure(is_same, "the store differs from the results")?;
         }
@@ -325,11 +337,12 @@ fn visit(world: &World, path: &mut Vec<Move>, seen: &mut BTreeSet<u64>) -> Resul
 }
 
 /// Returns the number of states, or the first violation.
-fn search(calls: u8, faults: u8, is_unfenced: bool) -> Result<usize, String> {
+fn search(leases: u8, calls: u8, faults: u8, is_unfenced: bool) -> Result<usize, String> {
     let mut world = World {
         writer: Writer::default(),
         store: Machine::new(Limits::default()),
         lease: LeaseId(0),
+        leases,
         response: None,
         late: Vec::new(),
         requests: Vec::new(),
@@ -350,11 +363,13 @@ fn search(calls: u8, faults: u8, is_unfenced: bool) -> Result<usize, String> {
 #[expect(clippy::print_stdout, reason = "it reports the size of the search")]
 fn results_are_exact_under_late_lost_and_repeated_writes() {
     let (calls, faults) = few_or_all((2, 1), (2, 2));
-    println!("{} states", search(calls, faults, false).unwrap());
+    for leases in [1, 2] {
+        println!("{} states", search(leases, calls, faults, false).unwrap());
+    }
 }
 
 #[test]
 fn one_fault_breaks_a_writer_without_the_fence() {
-    assert!(search(2, 0, true).is_ok());
-    assert!(search(2, 1, true).is_err());
+    assert!(search(1, 2, 0, true).is_ok());
+    assert!(search(1, 2, 1, true).is_err());
 }
