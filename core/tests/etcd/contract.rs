@@ -65,7 +65,11 @@ fn contract_holds_on_etcd() {
 
 #[test]
 fn contract_holds_for_the_user_of_a_prefix() {
-    check_contract(Server::start, cases);
+    // Current releases allow only `root` to compact.
+    let is_permitted = |case: &Case<_>| !case.id().starts_with("history.");
+    check_contract(Server::start, || {
+        cases().into_iter().filter(is_permitted).collect()
+    });
 }
 
 #[test]
@@ -73,7 +77,7 @@ fn contract_holds_on_a_full_etcd() {
     check_contract(small, quota_cases);
 }
 
-fn check_contract(start: fn() -> Server, cases: fn() -> Vec<Case<EtcdHarness>>) {
+fn check_contract(start: fn() -> Server, cases: impl Fn() -> Vec<Case<EtcdHarness>> + Copy + Send) {
     if is_etcd_missing() {
         return;
     }

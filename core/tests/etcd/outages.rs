@@ -183,7 +183,7 @@ async fn bump_revision(node: &Node<TokioRuntime>, servers: &mut [Server], revisi
         store.put("bump", "").await.unwrap();
     }
     let revision = store.put("bump", "").await.unwrap();
-    store.compact(revision).await.unwrap();
+    servers[0].compact(revision).await;
     for server in &*servers {
         wait_until_serving(node, &connect(node, [server])).await;
     }

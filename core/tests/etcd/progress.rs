@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use steadfast::runtime::{Clock as _, timeout};
-use steadfast::store::KeyRange;
+use steadfast::store::{KeyRange, Read, ReadError};
 
 use super::server::{Server, connect, serving, wait_until_serving, with_etcd};
 
@@ -31,9 +31,11 @@ fn quiet_watch_survives_a_compaction_and_a_restart() {
         let mut watch = store.watch(KeyRange::key("quiet")).await.unwrap();
         // The second round needs a further progress notification.
         for _ in 0..2 {
-            store.put("other", "").await.unwrap();
+            let earlier = store.put("other", "").await.unwrap();
             let revision = store.put("other", "").await.unwrap();
-            store.compact(revision).await.unwrap();
+            server.compact(revision).await;
+            let past = store.read(Read::new(KeyRange::all()).at(earlier)).await;
+            assert!(matches!(past, Err(ReadError::Compacted { .. })), "{past:?}");
             let advanced = async {
                 while watch.position() <= revision {
                     let next = timeout(node.runtime(), Duration::from_millis(50), watch.next());

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use etcd_client::{AlarmAction, AlarmOptions, AlarmType, CompactionOptions};
+use etcd_client::{AlarmAction, AlarmOptions, AlarmType};
 use futures_util::future::join_all;
 use steadfast::System;
 use steadfast::coordination::Mutex;
@@ -51,11 +51,8 @@ pub(crate) async fn fill(store: &Store) -> Vec<String> {
 
 /// Compacts the history through a member, and defragments that member.
 async fn defragment(server: &Server, revision: Revision) {
-    let options = CompactionOptions::new().with_physical();
-    let mut client = server.client().await;
-    let compacted = client.compact(revision.0 as i64, Some(options));
-    compacted.await.unwrap();
-    client.defragment().await.unwrap();
+    server.compact(revision).await;
+    server.client().await.defragment().await.unwrap();
 }
 
 /// Applies the remedy that the error message recommends.
@@ -145,7 +142,8 @@ async fn count_usage_incidents(system: &System) -> usize {
 #[test]
 fn history_above_half_of_the_quota_is_reported_once_until_it_is_compacted() {
     with_etcd(async {
-        let server = Server::cluster(1, &["--quota-backend-bytes", "10000000"]).remove(0);
+        // Current releases report their size only to `root`.
+        let server = Server::open_cluster(1, &["--quota-backend-bytes", "10000000"]).remove(0);
         let builder = configured([&server], "quota_bytes = 10_000_000");
         let system = builder.start().await.unwrap();
         let store = system.store().unwrap();

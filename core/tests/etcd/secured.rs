@@ -7,14 +7,12 @@ use std::pin::pin;
 use std::process::Command;
 use std::time::Duration;
 
-use etcd_client::{Client, ConnectOptions, Permission};
+use etcd_client::{Client, ConnectOptions};
 use futures_util::future::join_all;
-use steadfast::coordination::{Coordinator, CoordinatorOptions, Election, Mutex, SessionOptions};
+use steadfast::coordination::Election;
 use steadfast::runtime::{Clock as _, timeout};
 use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore, EtcdTls};
-use steadfast::store::{
-    CompactError, KeyRange, Read, ReadError, Revision, Store, TransactError, Unavailable,
-};
+use steadfast::store::{KeyRange, Store, TransactError, Unavailable};
 
 use super::server::{
     ROOT_PASSWORD as PASSWORD, Server, configured, node, serving, session, succeed,
@@ -206,60 +204,6 @@ fn password_is_used_only_while_authentication_is_enabled() {
         server.client().await.auth_enable().await.unwrap();
         store.put("a", "with users again").await.unwrap();
         another.put("a", "with users again").await.unwrap();
-    });
-}
-
-#[test]
-fn user_of_a_prefix_needs_no_other_permission() {
-    with_server(Server::open, async |server, node, _| {
-        let mut client = server.client().await;
-        client.role_add("mine").await.unwrap();
-        let mine = Permission::read_write("mine/").with_prefix();
-        client.role_grant_permission("mine", mine).await.unwrap();
-        client.user_add("me", PASSWORD, None).await.unwrap();
-        client.user_grant_role("me", "mine").await.unwrap();
-        server.enable_users().await;
-
-        let store = as_user(&server, "me", PASSWORD);
-        let mine = KeyRange::prefix("mine/");
-        let denied = store.put("other", "").await.unwrap_err();
-        assert!(is_forbidden(&denied), "{denied:?}");
-        let mut watch = store.watch(mine.clone()).await.unwrap();
-        let lease = store.grant(Duration::from_secs(60)).await.unwrap().lease;
-        let first = store.put("mine/a", "1").await.unwrap();
-        assert_eq!(watch.next().await.unwrap().revision, first);
-        assert_eq!(store.leases().await, Ok(vec![lease]));
-
-        let second = store.put("mine/a", "2").await.unwrap();
-        store.compact(second).await.unwrap();
-        let (requested, compacted) = (first, second);
-        let past = store.read(Read::new(mine.clone()).at(requested)).await;
-        let expected = ReadError::Compacted {
-            requested,
-            compacted,
-        };
-        assert_eq!(past, Err(expected));
-        let compacted = requested;
-        let expected = CompactError::Compacted {
-            requested,
-            compacted,
-        };
-        assert_eq!(store.compact(requested).await, Err(expected));
-        let (requested, current) = (Revision(99), second);
-        let later = store.read(Read::new(mine).at(requested)).await;
-        assert_eq!(later, Err(ReadError::Future { requested, current }));
-        let later = store.compact(requested).await;
-        assert_eq!(later, Err(CompactError::Future { requested, current }));
-
-        let options = CoordinatorOptions::default().root("mine");
-        let coordinator = Coordinator::start(&node, "coordination", store, options);
-        let coordinator = coordinator.await.unwrap();
-        let session = coordinator.session(SessionOptions::ttl(Duration::from_secs(5)));
-        let session = session.await.unwrap();
-        let limit = Duration::from_secs(20);
-        let lock = Mutex::new(&session, "a").lock(limit).await.unwrap();
-        lock.release().await.unwrap();
-        assert!(node.stop(limit).await, "killed");
     });
 }
 

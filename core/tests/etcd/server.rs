@@ -7,13 +7,13 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use etcd_client::{ConnectOptions, Permission};
+use etcd_client::{CompactionOptions, ConnectOptions, Permission};
 use steadfast::coordination::{Coordinator, CoordinatorOptions, Session, SessionOptions};
 use steadfast::process::Node;
 use steadfast::runtime::tokio::TokioRuntime;
 use steadfast::runtime::{Clock as _, NodeId, timeout};
-use steadfast::store::Store;
 use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
+use steadfast::store::{Revision, Store};
 use steadfast::{System, SystemBuilder};
 
 /// The name and the password of the user with which the tests access a restricted server.
@@ -200,6 +200,16 @@ impl Server {
         let client =
             etcd_client::Client::connect([self.address()], self.is_restricted.then_some(root));
         client.await.unwrap()
+    }
+
+    /// Compacts the history through this member. Current releases allow that only to `root`.
+    pub(crate) async fn compact(&self, revision: Revision) {
+        let options = CompactionOptions::new().with_physical();
+        let mut client = self.client().await;
+        client
+            .compact(revision.0 as i64, Some(options))
+            .await
+            .unwrap();
     }
 
     /// Enables password authentication.
