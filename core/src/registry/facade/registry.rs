@@ -271,8 +271,8 @@ impl<R: Runtime> Registry<R> {
     ///
     /// # Requirements
     ///
-    /// - Every node must be up, and run 0.1.6 or later. After `NodesAbsent`, start, upgrade or
-    ///   remove the listed nodes.
+    /// - Every node must be up, run 0.1.6 or later, and have a registry, even one without scopes.
+    ///   `NodesAbsent` lists the others.
     /// - No node's registry may be drained, or the result is `Undone`. Restart or remove that node.
     /// - The call also unites nodes that use different backends. Each must use `replicated` or
     ///   `consistent`, each name must have one holder, and the registry-wide values must be equal.

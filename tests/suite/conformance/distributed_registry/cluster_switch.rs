@@ -2,7 +2,9 @@
 
 use futures_util::future::try_join_all;
 use steadfast::registry::ClusterBackend::{Consistent, Replicated};
-use steadfast::registry::{Query, Registration, Registry, SwitchError, SwitchOptions};
+use steadfast::registry::{
+    Query, Registration, Registry, RegistryConfig, SwitchError, SwitchOptions,
+};
 use steadfast::runtime::NodeId;
 use steadfast::status::MemberState;
 
@@ -85,6 +87,7 @@ fn switch_is_refused_if_a_node_cannot_take_part() {
         let refused = first.switch_cluster(Replicated, SECOND * 10).await;
         let error = refused.unwrap_err();
         assert_matches!(error, SwitchError::NodesAbsent { nodes, .. } if *nodes == [NodeId(3)]);
+        assert_contains(error, ".registry(RegistryConfig::new())");
         Ok(())
     });
     cluster(3).system(replicated).run(|world| async move {
@@ -92,6 +95,22 @@ fn switch_is_refused_if_a_node_cannot_take_part() {
         let refused = first.switch_cluster(Consistent, SECOND).await;
         assert_eq!(refused, Err(SwitchError::NoCluster));
         Ok(())
+    });
+}
+
+#[test]
+fn gateway_takes_part_with_an_empty_registry() {
+    let test = cluster(3).system_per_node(|id, builder| match id.0 {
+        3 => builder
+            .messaging()
+            .learner()
+            .registry(RegistryConfig::new()),
+        _ => with_store(builder),
+    });
+    test.run(|world| async move {
+        let [first, ..] = registries(&world).await;
+        register(&first, "billing").await?;
+        Ok(first.switch_cluster(Consistent, SECOND * 10).await?)
     });
 }
 
