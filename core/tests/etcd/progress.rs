@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use steadfast::runtime::{Clock as _, timeout};
-use steadfast::store::{KeyRange, Read, ReadError};
+use steadfast::store::{KeyRange, Read, ReadError, WatchError};
 
-use super::server::{Server, connect, serving, wait_until_serving, with_etcd};
+use super::server::{Server, connect, serving, wait_until_serving, with_etcd, with_serving};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -73,5 +73,23 @@ fn slow_watch_skips_no_change_that_the_member_has_queued() {
             assert_eq!(changes.unwrap().unwrap().revision, revision);
             node.runtime().sleep(Duration::from_millis(10)).await;
         }
+    });
+}
+
+#[test]
+fn watch_whose_backlog_exceeds_a_response_fails_as_compacted() {
+    with_serving(async |_server, node, store| {
+        let first = store.put("a", "").await.unwrap();
+        // Each change also has the previous value.
+        for _ in 0..520 {
+            store.put("a", vec![0; 1 << 18]).await.unwrap();
+        }
+        let mut watch = store.watch_from(KeyRange::all(), first).await.unwrap();
+        let next = timeout(node.runtime(), TIMEOUT, watch.next()).await;
+        let next = next.unwrap().map(|changes| changes.revision);
+        assert!(
+            matches!(next, Err(WatchError::Compacted { .. })),
+            "{next:?}"
+        );
     });
 }

@@ -30,7 +30,8 @@ pub struct EtcdOptions {
     pub attempt: Duration,
     /// The delay after an endpoint fails. At least one millisecond.
     pub pause: Duration,
-    /// The time for which a watch tries to reconnect before it fails.
+    /// The time for which a watch tries to reconnect before it fails. It also fails if three or
+    /// more new connections in a row break before their first event, over this time.
     pub watch_patience: Duration,
     /// The maximum number of concurrent requests.
     pub in_flight_max: usize,

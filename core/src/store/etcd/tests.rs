@@ -540,3 +540,22 @@ fn reconnection_times_out_even_with_maximal_delays() {
         }
     });
 }
+
+#[test]
+fn watch_fails_if_its_connections_keep_breaking_before_any_event() {
+    run(1, |node| async move {
+        let break_often =
+            |wire: Scripted| (0..400).fold(wire, |wire, _| wire.with_watch([Err(lost())]));
+        // Each series lasts 20 s, so only the last two together exceed the timeout.
+        let wire = break_often(Scripted::new([])).with_watch([changed(&[3]), Err(lost())]);
+        let wire = break_often(wire).with_watch([changed(&[4]), Err(lost())]);
+        let store = break_often(break_often(wire)).store(&node);
+        let mut watch = watch_all(&store).await;
+        for revision in [3, 4] {
+            assert_eq!(watch.next().await, Ok(changes(revision)));
+        }
+        let next = timeout(node.runtime(), Duration::from_secs(31), watch.next()).await;
+        let error = next.unwrap().unwrap_err().to_string();
+        assert!(error.contains("connection reset"), "{error}");
+    });
+}

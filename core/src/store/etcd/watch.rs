@@ -14,6 +14,10 @@ use crate::runtime::{BoxFuture, Clock, Timestamp};
 use crate::store::permit::Permit;
 use crate::store::{Changes, KeyRange, Revision, WatchError, WatchSource};
 
+/// The number of consecutive connections that may break before their first event, however long
+/// that takes. A quiet watch must survive the restart of each member of a cluster.
+const BREAKS_TOLERATED: u32 = 3;
+
 /// An endpoint and the result of connecting to it.
 type Connected = (usize, Result<Box<dyn WireWatch>, WireError>);
 
@@ -38,6 +42,9 @@ pub(super) struct EtcdWatch {
     /// Revisions received but not yet delivered.
     received: VecDeque<Changes>,
     stage: Stage,
+    connected_at: Timestamp,
+    /// The time of the first break since a connection has worked, and the number of further ones.
+    breaks: Option<(Timestamp, u32)>,
     _permit: Permit,
 }
 
@@ -62,6 +69,8 @@ impl EtcdWatch {
             next,
             received: VecDeque::new(),
             stage: Stage::Connected(endpoint, first, unusable),
+            connected_at: engine.clock.now(),
+            breaks: None,
             _permit: permit,
         }
     }
@@ -95,14 +104,26 @@ impl EtcdWatch {
         self.stage = Stage::Connecting(Box::pin(connecting), deadline);
     }
 
-    /// Reconnects after a failure of `endpoint`.
-    fn leave(&mut self, endpoint: usize) {
+    /// Reconnects after a failure of `endpoint`. Fails if no connection has worked within the
+    /// timeout: a member can accept every watch, and yet serve none.
+    fn leave(&mut self, endpoint: usize, reason: String) -> Result<(), WatchError> {
         self.endpoints.fail_over(endpoint, &*self.wire);
-        self.reconnect(self.clock.now() + self.options.watch_patience);
+        let (now, limit) = (self.clock.now(), self.options.watch_patience);
+        // A connection that has lasted this long had nothing to deliver.
+        let breaks = self.breaks.filter(|_| now.since(self.connected_at) < limit);
+        let (since, count) =
+            breaks.map_or((now, 0), |(since, count)| (since, count.saturating_add(1)));
+        if count >= BREAKS_TOLERATED && now.since(since) >= limit {
+            return Err(timeout_error(limit, Some(reason)).into());
+        }
+        self.breaks = Some((since, count));
+        self.reconnect(now + limit);
+        Ok(())
     }
 
     /// Handles an event.
     fn apply(&mut self, event: WireEvent) -> Result<(), WatchError> {
+        self.breaks = None;
         match event {
             WireEvent::Changes(changes) => {
                 if let Some(last) = changes.last() {
@@ -122,7 +143,7 @@ impl EtcdWatch {
             }
             WireEvent::Compacted(compacted) => Err(WatchError::Compacted {
                 requested: self.next,
-                compacted,
+                compacted: compacted.max(self.next.next()),
             }),
         }
     }
@@ -136,9 +157,8 @@ impl EtcdWatch {
         match event {
             Ok(event) => self.apply(event),
             Err(WireError::Refused(refusal)) => Err(refusal_error(&refusal).into()),
-            Err(WireError::NotTaken { .. } | WireError::Lost { .. }) => {
-                self.leave(endpoint);
-                Ok(())
+            Err(WireError::NotTaken { reason } | WireError::Lost { reason }) => {
+                self.leave(endpoint, reason)
             }
         }
     }
@@ -154,6 +174,7 @@ impl EtcdWatch {
             Ok(watch) => {
                 let unusable = self.probes.until_unusable(endpoint, &self.range);
                 self.stage = Stage::Connected(endpoint, watch, unusable);
+                self.connected_at = self.clock.now();
                 Ok(())
             }
             Err(WireError::Refused(refusal)) => Err(refusal_error(&refusal).into()),
@@ -184,8 +205,7 @@ impl WatchSource for EtcdWatch {
                     } else {
                         ready!(unusable.as_mut().poll(context));
                         self.revisions.check()?;
-                        self.leave(endpoint);
-                        Ok(())
+                        self.leave(endpoint, "the member does not respond".to_owned())
                     }
                 }
                 Stage::Connecting(connecting, deadline) => {

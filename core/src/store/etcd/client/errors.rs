@@ -190,6 +190,12 @@ pub(super) fn is_permission_denied(error: &Error) -> bool {
         if matches!(status.message(), "etcdserver: permission denied" | "auth: permission denied"))
 }
 
+/// Returns `true` if the client discarded a response because of its size.
+pub(super) fn is_oversized(error: &Error) -> bool {
+    matches!(error, Error::GRpcStatus(status)
+        if status.code() == Code::OutOfRange && status.message().contains("length too large"))
+}
+
 /// Returns `true` if the request failed before a member read it.
 pub(super) fn is_unread(error: &Error) -> bool {
     matches!(error, Error::GRpcStatus(status)

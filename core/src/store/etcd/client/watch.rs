@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 
 use etcd_client::{Client, WatchResponse, WatchResponseStream};
 
-use super::errors::{Failure, classify, classify_cancellation, unexpected};
+use super::errors::{Failure, classify, classify_cancellation, is_oversized, unexpected};
 use super::response::{changes, revision};
 use super::{progress, request};
 use crate::runtime::BoxFuture;
@@ -48,6 +48,7 @@ pub(super) async fn begin(
     let progress = progress::request_periodically(clock.clone(), client, requests);
     Ok(Box::new(ClientWatch {
         stream,
+        began: revision(response.header()).unwrap_or(from),
         pending,
         progress: Box::pin(progress),
     }))
@@ -74,6 +75,8 @@ fn final_event(response: &WatchResponse) -> Result<WireEvent, Failure> {
 
 struct ClientWatch {
     stream: WatchResponseStream,
+    /// The member's revision when it accepted the watch.
+    began: Revision,
     pending: VecDeque<WireEvent>,
     /// Sends progress requests, and never completes.
     progress: BoxFuture<'static, Infallible>,
@@ -92,6 +95,11 @@ impl WireWatch for ClientWatch {
             Ok(None) => {
                 let reason = "the member closed the stream".to_owned();
                 return Poll::Ready(Err(WireError::Lost { reason }));
+            }
+            // A member sends up to 1,000 revisions at once, and would repeat them on each connection.
+            // `etcd-client` does not mark fragments, so the caller must read the range again.
+            Err(error) if is_oversized(&error) => {
+                return Poll::Ready(Ok(WireEvent::Compacted(self.began)));
             }
             Err(error) => return Poll::Ready(Err(classify(&error).into())),
         };
