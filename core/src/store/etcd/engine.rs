@@ -99,6 +99,8 @@ impl Endpoints {
 pub(super) enum Retry {
     /// Safe to retry: the request is read-only or idempotent.
     Always,
+    /// Like `Always`, for the renewal of a lease, which other requests must not displace.
+    Renewal,
     /// Not safe to retry: if the response is lost, the outcome is unknown.
     IfUnsent,
 }
@@ -115,6 +117,7 @@ pub(super) struct EtcdEngine {
     pub(super) probes: Arc<Probes>,
     pub(super) watches: Permits,
     in_flight: Permits,
+    renewals: Permits,
 }
 
 impl EtcdEngine {
@@ -140,6 +143,7 @@ impl EtcdEngine {
             probes: Arc::new(probes),
             watches: Permits::default(),
             in_flight: Permits::default(),
+            renewals: Permits::default(),
         }
     }
 
@@ -147,9 +151,13 @@ impl EtcdEngine {
         self.clock.now() + limit
     }
 
-    fn permit(&self) -> Result<Permit, Unavailable> {
+    fn permit(&self, retry: Retry) -> Result<Permit, Unavailable> {
         let limit = self.options.in_flight_max;
-        self.in_flight
+        let permits = match retry {
+            Retry::Always | Retry::IfUnsent => &self.in_flight,
+            Retry::Renewal => &self.renewals,
+        };
+        permits
             .try_acquire(limit)
             .ok_or(Unavailable::TooManyInFlight { limit })
     }
@@ -167,7 +175,7 @@ impl EtcdEngine {
         let response = self.send_unchecked(retry, deadline, limit, call).await?;
         match (self.revisions.check(), retry) {
             (Ok(()), _) => Ok(response),
-            (Err(restored), Retry::Always) => Err(restored.into()),
+            (Err(restored), Retry::Always | Retry::Renewal) => Err(restored.into()),
             (Err(_), Retry::IfUnsent) => Err(RequestFailure::Unknown(Unknown::Restored)),
         }
     }
@@ -183,7 +191,7 @@ impl EtcdEngine {
         limit: Duration,
         call: impl Fn(&'a dyn Wire, usize) -> Call<'a, T> + Send + Sync,
     ) -> Result<T, RequestFailure> {
-        let _permit = self.permit()?;
+        let _permit = self.permit(retry)?;
         let mut last = None;
         loop {
             let remaining = deadline.since(self.clock.now());
@@ -192,7 +200,7 @@ impl EtcdEngine {
             }
             let endpoint = self.endpoints.current(&*self.wire);
             let wait = match retry {
-                Retry::Always => remaining.min(self.options.attempt),
+                Retry::Always | Retry::Renewal => remaining.min(self.options.attempt),
                 Retry::IfUnsent => remaining,
             };
             let call = call(&*self.wire, endpoint);

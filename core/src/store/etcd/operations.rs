@@ -329,7 +329,7 @@ impl Engine for EtcdEngine {
     fn keep_alive(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Duration, LeaseError> {
         Box::pin(async move {
             let deadline = self.deadline(limit);
-            let renewed = self.send(Retry::Always, deadline, limit, |wire, endpoint| {
+            let renewed = self.send(Retry::Renewal, deadline, limit, |wire, endpoint| {
                 wire.lease_keep_alive(endpoint, lease)
             });
             renewed.await.map_err(|error| to_lease_error(error, lease))

@@ -33,7 +33,7 @@ pub struct EtcdOptions {
     /// The time for which a watch tries to reconnect before it fails. It also fails if three or
     /// more new connections in a row break before their first event, over this time.
     pub watch_patience: Duration,
-    /// The maximum number of concurrent requests.
+    /// The maximum number of concurrent requests. As many lease renewals can run in addition.
     pub in_flight_max: usize,
     /// The maximum number of concurrent watches.
     pub watches_max: usize,

@@ -559,3 +559,18 @@ fn watch_fails_if_its_connections_keep_breaking_before_any_event() {
         assert!(error.contains("connection reset"), "{error}");
     });
 }
+
+#[test]
+fn lease_is_renewed_while_other_requests_are_at_their_limit() {
+    run(1, |node| async move {
+        let options = EtcdOptions {
+            in_flight_max: 1,
+            ..EtcdOptions::default()
+        };
+        let store = Scripted::new([Hang]).store_with(&node, options);
+        let others = join(store.get("a"), store.keep_alive(LeaseId(1)));
+        let (_, (read, renewed)) = join(store.put("a", ""), others).await;
+        assert_eq!(read, Err(Unavailable::TooManyInFlight { limit: 1 }.into()));
+        assert_eq!(renewed, Ok(Duration::from_secs(1)));
+    });
+}
