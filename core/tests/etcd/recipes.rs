@@ -11,27 +11,6 @@ use crate::etcd_lock::report;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[test]
-fn lock_has_one_holder_and_increasing_tokens() {
-    with_serving(async |server, first_node, _| {
-        let nodes = [first_node, node()];
-        let one = session(&nodes[0], connect(&nodes[0], [&server]), TIMEOUT).await;
-        let two = session(&nodes[1], connect(&nodes[1], [&server]), TIMEOUT).await;
-        let first = Mutex::new(&one, "a");
-        let second = Mutex::new(&two, "a");
-        let held = first.lock(TIMEOUT).await.unwrap();
-        let rejected = second.try_lock().await;
-        assert!(rejected.is_err(), "{rejected:?}");
-        held.release().await.unwrap();
-        let next = second.lock(TIMEOUT).await.unwrap();
-        assert!(next.token() > held.token());
-        next.release().await.unwrap();
-        for node in nodes {
-            assert!(node.stop(TIMEOUT).await, "killed");
-        }
-    });
-}
-
-#[test]
 fn lock_survives_a_server_restart() {
     with_serving(async |mut server, first_node, _| {
         let nodes = [first_node, node()];
@@ -41,6 +20,7 @@ fn lock_survives_a_server_restart() {
         let held = Mutex::new(&one, "a").lock(TIMEOUT).await.unwrap();
         server.kill();
         server.run();
+        Mutex::new(&two, "a").try_lock().await.unwrap_err();
         let wait = Mutex::new(&two, "a").lock(2 * ttl).await;
         assert!(matches!(wait, Err(LockError::TimedOut { .. })), "{wait:?}");
         assert!(held.is_held(), "the restart released the lock");

@@ -1,6 +1,5 @@
-//! Tests of the store over a simulated etcd cluster: it satisfies the engine contract,
-//! fails over between members, and its watches miss no events despite crashes and broken
-//! connections.
+//! Tests of the store over a simulated etcd cluster: it fails over between members, and its
+//! watches miss no events despite crashes and broken connections.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -13,13 +12,12 @@ use steadfast::coordination::{
 };
 use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, NodeId, Port};
-use steadfast::store::contract::{Harness, cases};
 use steadfast::store::etcd::{EtcdOptions, EtcdStore};
 use steadfast::store::{
-    CompactError, Compare, KeyRange, Limits, LocalOptions, LocalStore, Operation, RaftOptions,
-    RaftStore, Read, ReadError, Revision, Store, TransactError, Transaction, Unavailable,
+    CompactError, Compare, KeyRange, LocalOptions, LocalStore, Operation, RaftOptions, RaftStore,
+    Read, ReadError, Revision, Store, TransactError, Transaction, Unavailable,
 };
-use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
+use steadfast::supervision::{Strategy, Supervisor, SupervisorSpec};
 use steadfast_sim::etcd::{Member, MemberWire, Restrictions};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::{Key, SimRuntime, Test, TestError, World, test};
@@ -39,92 +37,22 @@ fn over(node: &Node<SimRuntime>, members: &[NodeId]) -> Result<Store, TestError>
     let runtime = node.runtime().clone();
     let members = members.iter().copied();
     let wire = MemberWire::open(&runtime, members, MEMBER_PORT, RESPONSE_PORT)?;
-    let limits = Limits::default().history_len_max(150);
-    let options = EtcdOptions::default().limits(limits);
-    Ok(EtcdStore::over(runtime, Arc::new(wire), options))
+    Ok(EtcdStore::over(
+        runtime,
+        Arc::new(wire),
+        EtcdOptions::default(),
+    ))
 }
 
-/// One member on n1 and its client on n2.
-struct OneMember {
-    server: Node<SimRuntime>,
-    supervisor: SupervisorRef<SimRuntime>,
-    client: Node<SimRuntime>,
-    store: Store,
-}
-
-impl OneMember {
-    async fn start(world: &World) -> Result<Self, TestError> {
-        Self::restricted(world, Restrictions::default()).await
-    }
-
-    async fn restricted(world: &World, restrictions: Restrictions) -> Result<Self, TestError> {
-        let server = world.node(NodeId(1)).ok_or("n1 is down")?;
-        let client = world.node(NodeId(2)).ok_or("n2 is down")?;
-        let limits = Limits::default().history_len_max(150);
-        let options = LocalOptions::default().limits(limits);
-        let (behind, store) = LocalStore::child_spec(server.runtime(), "store", options);
-        let runtime = server.runtime();
-        let member = Member::restricted(runtime, "etcd", store, MEMBER_PORT, restrictions);
-        let spec = supervisor().child(behind).child(member);
-        let supervisor = Supervisor::start(&server, "stores", spec).await?;
-        let store = over(&client, &[NodeId(1)])?;
-        Ok(Self {
-            server,
-            supervisor,
-            client,
-            store,
-        })
-    }
-}
-
-impl Harness for OneMember {
-    type Clock = SimRuntime;
-
-    async fn store(&self) -> Store {
-        self.store.clone()
-    }
-
-    fn clock(&self) -> SimRuntime {
-        self.client.runtime().clone()
-    }
-
-    async fn depose(&self) {
-        // The member stops with the store.
-        let child = self.supervisor.which_child("store").await;
-        let process = child
-            .expect("the supervisor runs")
-            .process
-            .expect("the store runs");
-        self.server.kill(process);
-        drop(self.server.exited(process).await);
-    }
-
-    fn ttl(&self) -> Duration {
-        Duration::from_secs(1)
-    }
-
-    fn slack(&self) -> Duration {
-        Duration::from_millis(200)
-    }
-}
-
-/// Number of schedules per case.
-const SCHEDULES: u64 = 3;
-
-#[test]
-fn etcd_engine_satisfies_the_store_contract() {
-    let count = cases::<OneMember>().len() as u64;
-    test("etcd_contract")
-        .nodes(2)
-        .seeds(0..count * few_or_all(1, SCHEDULES))
-        .plan(|plan| plan.limits.safety = Duration::from_secs(180))
-        .run(|world| async move {
-            let cases = cases::<OneMember>();
-            let case = &cases[(world.plan().seed % cases.len() as u64) as usize];
-            let verdict = case.run(Arc::new(OneMember::start(&world).await?)).await;
-            verdict
-                .map_err(|broken| format!("{}: {} But: {broken}", case.id(), case.claim()).into())
-        });
+/// Starts one member on n1, and returns its client on n2.
+async fn one_member(world: &World, restrictions: Restrictions) -> Result<Store, TestError> {
+    let server = world.node(NodeId(1)).ok_or("n1 is down")?;
+    let client = world.node(NodeId(2)).ok_or("n2 is down")?;
+    let (behind, store) =
+        LocalStore::child_spec(server.runtime(), "store", LocalOptions::default());
+    let member = Member::restricted(server.runtime(), "etcd", store, MEMBER_PORT, restrictions);
+    Supervisor::start(&server, "stores", supervisor().child(behind).child(member)).await?;
+    over(&client, &[NodeId(1)])
 }
 
 /// The members of a cluster with durable disks, and its client n4.
@@ -469,8 +397,7 @@ fn prefix_permission_is_sufficient_for_all_operations() {
         .seeds(0..2)
         .run(|world| async move {
             let restrictions = Restrictions::default();
-            let member = OneMember::restricted(&world, restrictions.clone()).await?;
-            let store = &member.store;
+            let store = one_member(&world, restrictions.clone()).await?;
             let mine = KeyRange::prefix("mine/");
             restrictions.permit_only(mine.clone());
             let denied = store.put("other", "").await;
@@ -523,7 +450,7 @@ fn lock_rejected_by_a_full_store_is_free_afterwards() {
         .seeds(0..6)
         .run(|world| async move {
             let restrictions = Restrictions::default();
-            let member = OneMember::restricted(&world, restrictions.clone()).await?;
+            one_member(&world, restrictions.clone()).await?;
             let one = session(&world, NodeId(3)).await?;
             let two = session(&world, NodeId(4)).await?;
             let limit = Duration::from_secs(3);
@@ -541,7 +468,6 @@ fn lock_rejected_by_a_full_store_is_free_afterwards() {
                 drop(Lock::new(&two, lock).lock(limit).await?);
             }
             assert!(one.is_alive(), "the rejected client lost its session");
-            drop(member);
             Ok(())
         });
 }

@@ -252,16 +252,10 @@ impl RegistryConfig {
     pub(crate) fn backend_spec_for(&self, backend: &BackendConfig) -> BackendSpec {
         let mut config = self.clone().backend(backend.clone());
         BackendSpec::inheriting(move |inherited| {
-            let Self {
-                owner_only,
-                indexes,
-                entries_max,
-                ..
-            } = &mut config;
             inherited.apply(
-                owner_only,
-                indexes,
-                entries_max,
+                &mut config.owner_only,
+                &mut config.indexes,
+                &mut config.entries_max,
                 Self::default().entries_max,
             );
             config.resolve(&inherited.store)

@@ -136,16 +136,10 @@ impl Consistent {
         config.validate()?;
         let spec = BackendSpec::inheriting(move |inherited| {
             let mut config = config;
-            let ConsistentConfig {
-                owner_only,
-                indexes,
-                entries_max,
-                ..
-            } = &mut config;
             inherited.apply(
-                owner_only,
-                indexes,
-                entries_max,
+                &mut config.owner_only,
+                &mut config.indexes,
+                &mut config.entries_max,
                 ConsistentConfig::default().entries_max,
             );
             Ok(Self::driven(config, store, None))

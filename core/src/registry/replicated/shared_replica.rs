@@ -252,16 +252,10 @@ impl Replicated {
         let feed = Arc::new(move || Box::new(feed()) as Box<dyn MemberFeed>);
         let spec = BackendSpec::inheriting(move |inherited| {
             let mut config = config;
-            let ReplicatedConfig {
-                owner_only,
-                indexes,
-                entries_max,
-                ..
-            } = &mut config;
             inherited.apply(
-                owner_only,
-                indexes,
-                entries_max,
+                &mut config.owner_only,
+                &mut config.indexes,
+                &mut config.entries_max,
                 ReplicatedConfig::default().entries_max,
             );
             Ok(Self::driven(config, feed))

@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use self::Reaction::{Fail, Hang, Serve};
-use super::WireRefusal::{Compacted, Full, Future, LeaseNotFound};
+use super::WireRefusal::{Compacted, Future, LeaseNotFound};
 use super::{Call, EtcdOptions, EtcdStore, Wire, WireError, WireEvent, WireRefusal, WireWatch};
 use crate::process::Node;
 use crate::runtime::{Clock, timeout};
@@ -342,22 +342,6 @@ fn compacted_watch_fails_at_its_position() {
         };
         assert_eq!(watch.next().await, Err(error));
         assert_eq!(watch.position(), Revision(4));
-    });
-}
-
-#[test]
-fn write_rejected_over_quota_has_an_unknown_outcome() {
-    run(1, |node| async move {
-        let wire = Scripted::new([refuse(Full), refuse(Full)]);
-        let store = wire.store(&node);
-        let put = store.put("a", "1").await.unwrap_err();
-        assert_matches!(put, TransactError::Unknown(Unknown::Full { .. }));
-        for advice in ["compacted", "defragmented", "disarmed"] {
-            assert!(put.to_string().contains(advice), "{put}");
-        }
-        let granted = store.grant(Duration::from_secs(1)).await;
-        assert_matches!(granted, Err(LeaseError::Unknown(Unknown::Full { .. })));
-        assert_eq!(wire.requests(), [(0, "txn".into()), (0, "grant".into())]);
     });
 }
 

@@ -158,6 +158,15 @@ mod tests {
     }
 
     #[test]
+    fn etcd_engine_satisfies_the_contract_in_simulation() {
+        let runs = 0..cases::<StoreHarness>().len();
+        crate::common::assert_passes(
+            &*scenario(),
+            runs.map(|run| (run * ENGINES.len() + 1) as u64),
+        );
+    }
+
+    #[test]
     fn every_engine_satisfies_the_contract_of_a_full_store() {
         let first = cases::<StoreHarness>().len() * ENGINES.len();
         let runs = quota_cases::<StoreHarness>().len() * ENGINES.len();
