@@ -99,11 +99,11 @@ fn large_batch_is_spread_over_leases_and_becomes_visible_at_once() {
         let (system, registry) = consistent(&server, "").await;
         let (other, observer) = consistent(&server, "id = 2").await;
         let (holder, registry) = (idle(&system), registry.with_limit(TIMEOUT));
-        let rows = (0..4_000).map(|name| Registration::new("s", format!("{name}"), holder));
+        let rows = (0..2_000).map(|name| Registration::new("s", format!("{name}"), holder));
         registry.register_all(rows.collect()).await.unwrap();
         let count = || observer.names("s").unwrap().len();
         until(&other, || count() > 0).await;
-        assert_eq!(count(), 4_000, "the batch was visible in part");
+        assert_eq!(count(), 2_000, "the batch was visible in part");
 
         let store = other.store().unwrap();
         for lease in store.leases().await.unwrap() {

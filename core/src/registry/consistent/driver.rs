@@ -31,7 +31,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The number of keys that fill a lease, and the maximum number of a session's leases on etcd.
 /// Beyond their product, the leases grow evenly.
-const LEASE_KEYS: usize = 256;
+const LEASE_KEYS: usize = 200;
 const LEASES_MAX: usize = 64;
 
 /// The end of a session, and the number of names lost with it if the writer has detected it.
@@ -126,14 +126,16 @@ impl Driver<'_> {
         }
     }
 
-    /// Adds a lease to a session on etcd, once all of its leases are filled.
+    /// Adds a lease to a session on etcd, once all of its leases are half filled, so that the
+    /// writer has it in time.
     async fn further_lease(&self) -> KeepAlive {
         if self.store.engine_kind() != EngineKind::Etcd {
             return std::future::pending().await;
         }
         let leases_max = LEASES_MAX.min(self.store.limits().transaction_len_max / 2);
         let is_needed = |State { writer, .. }: &State| {
-            (1..leases_max).contains(&writer.lease_count()) && writer.has_filled_leases(LEASE_KEYS)
+            (1..leases_max).contains(&writer.lease_count())
+                && writer.has_filled_leases(LEASE_KEYS / 2)
         };
         loop {
             self.shared.until(is_needed).await;

@@ -37,7 +37,7 @@ pub(super) struct Shared {
 /// | a response of the store is lost | the backend determines the outcome and repeats the change if necessary, until the caller's timeout |
 /// | a change times out or is cancelled | a lookup on this node shows the final outcome of a new registration or a removal; other nodes may briefly list a registration that is then withdrawn. Any other change may take effect later, but not after a later change of the same name or value has succeeded. |
 /// | a batch exceeds one transaction | its rows become visible together, but already block registrations on other nodes while it is written |
-/// | a node fails | its names are released when its session TTL expires. On etcd, a session spreads more than 256 names over up to 64 leases, which expire separately. |
+/// | a node fails | its names are released when its session TTL expires. On etcd, a session spreads its names over up to 64 leases, which expire separately. |
 /// | a node loses its session | its names are removed **before** another node can register them: watchers receive [`Cause::NodeGone`](crate::registry::Cause::NodeGone), and the holders receive an exit signal unless configured otherwise |
 /// | a holder exits | its names are removed locally at once, and from the store by the next transactions. A node that completes none for a TTL ends its session, so they are free within twice the TTL and one `answer_limit`, unless the store is full. |
 /// | the store is full | changes that need space fail; names are kept, and released as usual |
