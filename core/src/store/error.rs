@@ -387,7 +387,7 @@ pub enum WatchError {
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
     /// The next changes have been compacted: the watch started too far back or fell behind.
-    /// On etcd, it also fails if its next 1,000 revisions exceed 256 MiB with their previous values.
+    /// On etcd, it also fails if its next 1,000 revisions, with previous values, exceed 256 MiB.
     /// Read the range, then watch from the revision after that of the
     /// [`Reading`](super::Reading).
     #[error(

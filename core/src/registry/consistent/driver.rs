@@ -90,8 +90,9 @@ impl Driver<'_> {
     /// Resumes the session of a crashed predecessor, or opens a new one.
     async fn session(&self) -> Vec<KeepAlive> {
         let clock = || self.context.runtime().clone();
-        let before = self.shared.leases.lock().clone();
-        let mut keep_alives = Vec::from_iter(before.iter().map(|lease| lease.resume(clock())));
+        let before = std::mem::take(&mut *self.shared.leases.lock());
+        let resumed = before.iter().map(|lease| self.open(lease.resume(clock())));
+        let mut keep_alives = Vec::from_iter(resumed);
         while keep_alives.is_empty() {
             match self.add_lease().await {
                 Ok(keep_alive) => keep_alives.push(keep_alive),
@@ -101,18 +102,22 @@ impl Driver<'_> {
                 }
             }
         }
-        *self.shared.leases.lock() = keep_alives.iter().map(KeepAlive::handle).collect();
         keep_alives
     }
 
     async fn add_lease(&self) -> Result<KeepAlive, LeaseError> {
         let clock = self.context.runtime().clone();
         let keep_alive = KeepAlive::grant(&self.store, clock, self.shared.config.ttl).await?;
+        Ok(self.open(keep_alive))
+    }
+
+    /// Makes a lease known to the writer, and to a restarted driver.
+    fn open(&self, keep_alive: KeepAlive) -> KeepAlive {
         let lease = keep_alive.handle().lease();
         self.shared.leases.lock().push(keep_alive.handle());
         self.shared
             .update(|state| state.step(Input::Opened(lease, state.layout.session(lease))));
-        Ok(keep_alive)
+        keep_alive
     }
 
     /// Renews the session's leases until one of them ends.

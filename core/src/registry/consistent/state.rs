@@ -306,7 +306,7 @@ impl State {
         );
         Err(RegistryError::unavailable(format!(
             "the store has the registry-wide value `{field}` = {stored}, which {writer} has \
-             written: set the same value with `put_meta`, or give each cluster its own `etcd_prefix`"
+             written: set the same value with `put_meta`, or use another `etcd_prefix`"
         )))
     }
 

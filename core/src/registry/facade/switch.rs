@@ -181,8 +181,8 @@ pub enum SwitchError {
     /// Some nodes cannot take part in a switch of the cluster. Retryable once they can.
     #[error(
         "these nodes are down, have no registry or run a release before 0.1.6, which cannot follow \
-         a switch: {}; start, upgrade or remove them. A node that uses no names, such as a gateway, \
-         needs `.registry(RegistryConfig::new())` on its builder, or `registry = {{}}` in its file",
+         a switch: {}; start, upgrade or remove them. A node that uses no names, such as a \
+         gateway, needs `.registry(RegistryConfig::new())`, or `registry = {{}}` in its file",
         Vec::from_iter(nodes.iter().map(NodeId::to_string)).join(", ")
     )]
     #[non_exhaustive]

@@ -12,9 +12,9 @@ use super::{Call, EtcdOptions, EtcdStore, Wire, WireError, WireEvent, WireRefusa
 use crate::process::Node;
 use crate::runtime::{Clock, timeout};
 use crate::store::{
-    Change, Changes, CompactError, Compare, Consistency, Granted, Invalid, KeyRange, LeaseError,
-    LeaseId, LeaseInfo, Limits, Operation, Read, ReadError, Reading, Revision, Store,
-    TransactError, Transacted, Transaction, Unavailable, Unknown, Watch, WatchError,
+    Change, Changes, CompactError, Compare, Consistency, Granted, Invalid, KeyRange, LeaseId,
+    LeaseInfo, Limits, Operation, Read, ReadError, Reading, Revision, Store, TransactError,
+    Transacted, Transaction, Unavailable, Unknown, Watch, WatchError,
 };
 use crate::sync::join;
 use crate::testing::{TestRuntime, assert_matches, run};

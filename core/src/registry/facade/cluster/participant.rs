@@ -221,7 +221,7 @@ impl Participant<'_> {
         }
         let position = agent.until(|_| old.position()).await;
         if self.changes_backend() {
-            // The node that copies the values after the next stage may run 0.1.6, which checks nothing.
+            // The node that copies the values may run 0.1.6, which does not check them.
             new.check_copies(&old.values())?;
         }
         // Replicas may still exchange values, so the hash is published until all agree on it.

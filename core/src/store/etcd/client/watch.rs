@@ -96,7 +96,7 @@ impl WireWatch for ClientWatch {
                 let reason = "the member closed the stream".to_owned();
                 return Poll::Ready(Err(WireError::Lost { reason }));
             }
-            // A member sends up to 1,000 revisions at once, and would repeat them on each connection.
+            // A member sends up to 1,000 revisions at once, and again on each connection.
             // `etcd-client` does not mark fragments, so the caller must read the range again.
             Err(error) if is_oversized(&error) => {
                 return Poll::Ready(Ok(WireEvent::Compacted(self.began)));
