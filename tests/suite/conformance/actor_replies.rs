@@ -208,6 +208,24 @@ fn name_follows_a_restart_but_an_entry_does_not() {
 }
 
 #[test]
+fn published_actor_skips_a_call_that_expires_behind_its_full_mailbox() {
+    desks("expired_call").run_systems(async |_, all| {
+        let local = all[1].spawn(<Desk>::default).await?;
+        let remote = all[0].actor_named::<Desk>("names", "2")?;
+        remote.call(Request::Forget).await?;
+        local.send(Request::Sleep).await?;
+        for _ in 0..1_024 {
+            local.send(Request::Forget).await?;
+        }
+        let impatient = remote.within(TENTH);
+        let expired = impatient.ask(|reply| Request::Grow(1, reply)).await;
+        assert_matches!(expired, Err(ActorError::Unknown(_)));
+        assert_eq!(remote.ask(|reply| Request::Grow(0, reply)).await?, 0);
+        Ok(())
+    });
+}
+
+#[test]
 fn watch_reports_an_exit_or_a_lost_node_unless_it_is_cancelled() {
     let test = desks("watches").fault_on_note(CRASH, Target::Node(NodeId(3)), LIMIT);
     test.run_systems(async |world, all| {

@@ -33,7 +33,6 @@ struct Delivery {
     len: usize,
     addressee: Option<ProcessId>,
     receiver: ProcessId,
-    reply: Option<EncodedReply>,
 }
 
 /// The result of offering a message to its mailbox.
@@ -61,6 +60,9 @@ pub(super) struct Incoming {
     pub(super) caller: Option<Caller>,
     backlogs: SortedMap<Lane, Backlog>,
     waiting: Jobs<(Delivery, Result<(), Rejection>)>,
+    /// The calls that wait for a mailbox and have not been cancelled. One in a backlog has no reply
+    /// yet, because it has not been decoded.
+    unaccepted: SortedMap<u64, Option<EncodedReply>>,
     responses: Jobs<Response>,
     /// The last accepted message of each lane, if the peer has yet to be notified.
     accepted: SortedMap<Lane, u64>,
@@ -80,6 +82,7 @@ impl Incoming {
             caller: None,
             backlogs: SortedMap::new(),
             waiting: Jobs::new(),
+            unaccepted: SortedMap::new(),
             responses: Jobs::new(),
             accepted: SortedMap::new(),
             credit: 0,
@@ -112,6 +115,9 @@ impl Incoming {
         Frame::Message(id, *envelope).write(body, &mut frame);
         backlog.frames.push_back((frame, caller));
         backlog.len += body.len();
+        if envelope.mode == Mode::Call {
+            self.unaccepted.insert(id, None);
+        }
         Ok(())
     }
 
@@ -145,21 +151,23 @@ impl Incoming {
             len: body.len(),
             addressee: envelope.process,
             receiver,
-            reply: offered.reply,
         };
         let is_full = offered.waiting.is_some();
         hub.runtime()
             .sometimes("steadfast.cluster.mailbox_is_full", is_full);
         let Some(waiting) = offered.waiting else {
-            self.accept(hub, id, delivery);
+            self.accept(hub, id, &delivery, offered.reply);
             return Offer::Settled;
         };
+        if offered.reply.is_some() {
+            self.unaccepted.insert(id, offered.reply);
+        }
         let waiting = async move { (delivery, waiting.await) };
         self.waiting.insert(id, Box::pin(waiting));
         Offer::Waiting
     }
 
-    fn accept(&mut self, hub: &Hub, id: u64, delivery: Delivery) {
+    fn accept(&mut self, hub: &Hub, id: u64, delivery: &Delivery, reply: Option<EncodedReply>) {
         hub.attest(|_| ClusterEvidence::Delivered {
             from: self.from,
             id,
@@ -174,7 +182,7 @@ impl Incoming {
                 delivery.len.max(Lane::BYTES_MAX / Lane::MESSAGES_MAX)
             }
         };
-        if let Some(reply) = delivery.reply {
+        if let Some(reply) = reply {
             self.respond(id, reply);
         }
     }
@@ -211,7 +219,9 @@ impl Incoming {
         self.responses.insert(id, response);
     }
 
+    /// Drops the reply channel of a request, wherever it waits, so that its receiver can detect that.
     pub(super) fn cancel(&mut self, id: u64) {
+        self.unaccepted.remove(&id);
         self.responses.remove(id);
     }
 
@@ -235,6 +245,11 @@ impl Incoming {
         while let Some((frame, caller)) = backlog.frames.pop_front() {
             if let Ok(Some((Frame::Message(id, envelope), body))) = Frame::read(&mut &frame[..]) {
                 backlog.len -= body.len();
+                if envelope.mode == Mode::Call && self.unaccepted.remove(&id).is_none() {
+                    // It was cancelled. The rejection returns its credit.
+                    self.reject(id, lane, Rejection::Full);
+                    continue;
+                }
                 let offer = Caller::decoding(caller, || self.offer(hub, id, &envelope, body));
                 if offer == Offer::Waiting {
                     self.backlogs.insert(lane, backlog);
@@ -257,8 +272,9 @@ impl Incoming {
             let lane = delivery.lane;
             hub.runtime()
                 .sometimes("steadfast.cluster.full_mailbox_closes", sent.is_err());
+            let reply = self.unaccepted.remove(&id).flatten();
             match sent {
-                Ok(()) => self.accept(hub, id, delivery),
+                Ok(()) => self.accept(hub, id, &delivery, reply),
                 Err(cause) => self.reject(id, lane, cause),
             }
             self.resume(hub, lane);

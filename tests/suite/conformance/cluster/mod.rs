@@ -3,6 +3,7 @@
 
 mod children;
 mod messaging;
+mod waits;
 
 use std::future::pending;
 use std::time::Duration;
