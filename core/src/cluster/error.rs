@@ -10,6 +10,10 @@ use crate::runtime::NodeId;
 use crate::store::{ReadError, TransactError};
 use crate::types::Key;
 
+/// The number of monitors or of tasks that a node may have on another one, and of its calls that may
+/// wait for one receiver there. Release 0.1.6 has at most as many requests of all kinds together.
+pub(super) const WAITS_MAX: usize = 65_536;
+
 /// An error sending a message, making a call or running a task.
 ///
 /// A message or a result can have at most 1 MiB.
@@ -88,7 +92,7 @@ pub enum Rejection {
         /// The receiver's version.
         accepted: u32,
     },
-    /// The node could not spawn the task's process.
+    /// The node could not spawn the task's process, or already runs 65,536 tasks for this node.
     #[error("cannot start the task: {0}")]
     NotStarted(Label),
     /// The cluster child exceeded its restart limit. Contains its last failure.
@@ -146,6 +150,14 @@ pub enum ReceiverError {
     /// The actor has handled the message, but has neither used nor kept its `ReplyTo`.
     #[error("the handler dropped its `ReplyTo`: pass that to `context.reply`, or keep it")]
     Ignored,
+    /// The receiver has taken the call without replying, while 65,536 earlier calls from this node
+    /// were waiting for its replies. It treats the caller as one that has stopped waiting.
+    // Release 0.1.6 cannot decode this, but never has that many calls.
+    #[error(
+        "the receiver has reached its limit of {WAITS_MAX} calls from one node that wait for a \
+         reply: retry once some have ended, or spread the callers over several receivers"
+    )]
+    TooManyWaiters,
 }
 
 /// An error in an operation on cluster children.

@@ -13,7 +13,7 @@ use super::deadline::Deadline;
 use super::error::{ChildError, Rejection, RemoteError};
 use super::liveness::Probe;
 use super::message::Message;
-use super::messaging::{Counts, Endpoint, Hub, Lane, Task, TaskType, inlet, run_driver};
+use super::messaging::{Counts, Endpoint, Hub, Lane, LinkLimit, Task, TaskType, inlet, run_driver};
 use super::monitor::Monitor;
 use super::supervisor::{
     self, ChildType, ClusterChild, Directory, HostSettings, Requests, Restarted, SharedVoter,
@@ -247,10 +247,19 @@ impl Cluster {
     /// caller sends afterwards.
     ///
     /// It fires with [`Down::Unreachable`](super::Down::Unreachable) within 3.5 seconds of
-    /// the node becoming unreachable, and at once if 65,536 requests to that node are
-    /// already pending.
+    /// the node becoming unreachable.
+    ///
+    /// A node has at most 65,536 monitors and actors' watches of processes on each other node. A
+    /// further one fires at once with [`Down::Refused`](super::Down::Refused), as does one that finds
+    /// 16 MiB waiting for the link. Both raise an incident.
     pub fn monitor(&self, process: ProcessId) -> Monitor {
-        Monitor::new(&self.0.hub, process)
+        self.try_monitor(process)
+            .unwrap_or_else(|limit| Monitor::refused(&self.0.hub, process, limit))
+    }
+
+    /// Like [`monitor`](Self::monitor), but returns a refusal as an error.
+    pub(crate) fn try_monitor(&self, process: ProcessId) -> Result<Monitor, LinkLimit> {
+        Monitor::start(&self.0.hub, process)
     }
 
     /// Runs a task in a new process on `node`, which may be this node, and returns its
@@ -649,7 +658,7 @@ impl Cluster {
             node: *node,
             queued_bytes: peer.link.queued(),
             unconfirmed: peer.unsettled(),
-            pending: peer.pending.len(),
+            pending: peer.pending(),
         });
         (state.counts, links.collect())
     }

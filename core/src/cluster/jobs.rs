@@ -76,6 +76,12 @@ impl<T> Jobs<T> {
         self.jobs.remove(&id);
     }
 
+    /// Removes a job, and polls it for the last time.
+    pub(super) fn finish(&mut self, id: u64) -> Option<Poll<T>> {
+        let (mut job, waker) = self.jobs.remove(&id)?;
+        Some(job.as_mut().poll(&mut Context::from_waker(&waker)))
+    }
+
     /// Returns a completed job, or arranges for `task` to be woken when there may be one.
     pub(crate) fn next(&mut self, task: &Waker) -> Option<(u64, T)> {
         loop {

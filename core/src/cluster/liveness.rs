@@ -33,7 +33,7 @@ impl Liveness for Probe {
                 local: 0,
                 ..process
             };
-            let (Some(exit), Some(response)) = (hub.monitor(process), hub.monitor(absent)) else {
+            let (Some(exit), Some(response)) = (hub.probe(process), hub.probe(absent)) else {
                 return false;
             };
             let has_responded = matches!(response.await, Err(RemoteError::Failed(_)));

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use super::error::{ReceiverError, RemoteError};
-use super::messaging::Hub;
+use super::messaging::{Hub, LinkLimit};
+use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
 use crate::runtime::audit::{ClusterEvidence, Evidence};
 use crate::runtime::{AnyRuntime, BoxFuture, Identity as _};
@@ -20,6 +21,9 @@ pub enum Down {
     Exited(ExitReason),
     /// The process's node is unreachable. The process may still be running.
     Unreachable,
+    /// The monitor was not set, because it exceeds the limit that the text names. The state of the
+    /// process is unknown.
+    Refused(Label),
 }
 
 /// A future that resolves once, when a process exits or its node becomes unreachable.
@@ -32,11 +36,11 @@ pub struct Monitor {
 }
 
 impl Monitor {
-    pub(super) fn new(hub: &Arc<Hub>, process: ProcessId) -> Self {
+    pub(super) fn start(hub: &Arc<Hub>, process: ProcessId) -> Result<Self, LinkLimit> {
         let down: BoxFuture<'static, Down> = if process.node == hub.runtime().node() {
             let exit = hub.node.monitor_exit(process);
             Box::pin(async { Down::Exited(exit.await) })
-        } else if let Some(pending) = hub.monitor(process) {
+        } else if let Some(pending) = hub.monitor(process)? {
             Box::pin(async {
                 match pending.await {
                     Err(RemoteError::Failed(ReceiverError::Exited(reason))) => Down::Exited(reason),
@@ -46,6 +50,15 @@ impl Monitor {
         } else {
             Box::pin(async { Down::Unreachable })
         };
+        Ok(Self::new(hub, process, down))
+    }
+
+    pub(super) fn refused(hub: &Hub, process: ProcessId, limit: LinkLimit) -> Self {
+        let down = Down::Refused(limit.to_string().into());
+        Self::new(hub, process, Box::pin(async { down }))
+    }
+
+    fn new(hub: &Hub, process: ProcessId, down: BoxFuture<'static, Down>) -> Self {
         let runtime = hub.runtime().clone();
         Self {
             process,

@@ -13,16 +13,16 @@ use super::frame::{CALLER, Envelope, Frame, Lane, Mode};
 use super::letter::Body;
 use super::link::{ACK_DELAY, Epoch, Link, RETRY_MIN};
 use super::outbox::{Outbox, QueueId};
-use super::peer::{Outcome, PENDING_MAX, Peer, QUEUED_MAX};
+use super::peer::{Outcome, Peer, QUEUED_MAX, RequestKind};
 use super::task::Task;
 use crate::cluster::deadline::Deadline;
-use crate::cluster::error::{Interruption, ReceiverError, Rejection, RemoteError};
+use crate::cluster::error::{Interruption, ReceiverError, Rejection, RemoteError, WAITS_MAX};
 use crate::cluster::message::{Encoding, Message};
 use crate::cluster::wire;
 use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::label::Label;
-use crate::process::reply::{ReplyReceiver, reply};
+use crate::process::reply::ReplyReceiver;
 use crate::process::{Node, ProcessId};
 use crate::runtime::audit::{
     ClusterEvidence, Concern, Evidence, ExtendedEvidence, UpgradeEvidence,
@@ -34,12 +34,31 @@ use crate::types::Member;
 /// The number of queued bytes at which a monitor, which cannot wait, is rejected.
 const MONITOR_QUEUED_MAX: usize = 16 << 20;
 
-/// The minimum interval between two reports of undecodable values of one type.
-const UNDECODABLE_INTERVAL: Duration = Duration::from_secs(60);
+/// The minimum interval between two reports of the same problem.
+const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Debug, thiserror::Error)]
 #[error("messaging with {0} fails: {1}")]
-struct Undecodable(NodeId, Label);
+struct Problem(NodeId, Label);
+
+/// A limit that a request to another node has reached.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+pub(crate) enum LinkLimit {
+    #[error(
+        "this node has reached its limit of {WAITS_MAX} monitors and watches of processes on {0}: \
+         cancel some, or share one among several watchers"
+    )]
+    Monitors(NodeId),
+    #[error(
+        "a monitor or watch exceeds the limit of {MONITOR_QUEUED_MAX} bytes that wait for the link \
+         to {0}: retry after a delay"
+    )]
+    Bytes(NodeId),
+    #[error(
+        "this node has reached its limit of {WAITS_MAX} tasks on {0}: retry once some have ended"
+    )]
+    Tasks(NodeId),
+}
 
 /// A request, before it has an ID.
 #[derive(Clone, Copy)]
@@ -48,6 +67,7 @@ pub(crate) enum Request<'a> {
     Message(Envelope<'a>, Option<QueueId>, Option<&'a Caller>),
     Task(&'a str, u32, Encoding),
     Monitor(ProcessId),
+    Probe(ProcessId),
 }
 
 impl<'a> Request<'a> {
@@ -55,7 +75,7 @@ impl<'a> Request<'a> {
         match self {
             Self::Message(envelope, ..) => Frame::Message(id, envelope),
             Self::Task(name, version, encoding) => Frame::Task(id, name, version, encoding),
-            Self::Monitor(process) => Frame::Monitor(id, process),
+            Self::Monitor(process) | Self::Probe(process) => Frame::Monitor(id, process),
         }
     }
 
@@ -66,21 +86,22 @@ impl<'a> Request<'a> {
                 Mode::Locate => RequestKind::Query,
             },
             Self::Task(..) => RequestKind::Task,
-            Self::Monitor(_) => RequestKind::Query,
+            Self::Monitor(_) => RequestKind::Monitor,
+            Self::Probe(_) => RequestKind::Query,
         }
     }
 
     const fn mode(self) -> Option<Mode> {
         match self {
             Self::Message(envelope, ..) => Some(envelope.mode),
-            Self::Task(..) | Self::Monitor(_) => None,
+            Self::Task(..) | Self::Monitor(_) | Self::Probe(_) => None,
         }
     }
 
     const fn queue(self) -> Option<QueueId> {
         match self {
             Self::Message(_, queue, _) => queue,
-            Self::Task(..) | Self::Monitor(_) => None,
+            Self::Task(..) | Self::Monitor(_) | Self::Probe(_) => None,
         }
     }
 
@@ -91,14 +112,14 @@ impl<'a> Request<'a> {
                 format!("{mode} to {}/{}", envelope.scope, envelope.name)
             }
             Self::Task(name, ..) => format!("task {name}"),
-            Self::Monitor(process) => format!("monitor of {process}"),
+            Self::Monitor(process) | Self::Probe(process) => format!("monitor of {process}"),
         }
     }
 
     const fn lane(self) -> Lane {
         match self {
             Self::Message(envelope, ..) => envelope.lane,
-            Self::Task(..) | Self::Monitor(_) => Lane::NONE,
+            Self::Task(..) | Self::Monitor(_) | Self::Probe(_) => Lane::NONE,
         }
     }
 }
@@ -119,8 +140,8 @@ pub(crate) struct State {
     pub(crate) is_open: bool,
     pub(crate) driver: Option<Waker>,
     pub(crate) counts: Counts,
-    /// The earliest time of the next [`Undecodable`], by the name of a type that this node has.
-    undecodable: SortedMap<Label, Timestamp>,
+    /// The earliest time of the next [`Problem`] with a limit, or with a type that this node has.
+    reports: SortedMap<Label, Timestamp>,
     /// The last number used for a request, a waiter or an epoch.
     last_number: u64,
 }
@@ -204,23 +225,35 @@ impl Hub {
         });
     }
 
-    /// Reports that a message or reply from `node` cannot be decoded, unless its type has had a recent
-    /// report. Every message of a busy type may fail.
-    pub(crate) fn report_undecodable(&self, node: NodeId, type_name: &str, problem: Label) {
+    /// Reports a problem, unless its `subject` has had a recent report. Every request of a busy
+    /// sender may have it.
+    pub(super) fn report(&self, node: NodeId, subject: &str, problem: impl FnOnce() -> Label) {
         let now = self.runtime().now();
         let mut state = self.lock();
-        let next_at = state
-            .undecodable
-            .entry(type_name.to_owned().into())
-            .or_default();
-        if now >= *next_at {
-            *next_at = now + UNDECODABLE_INTERVAL;
+        if state
+            .reports
+            .get(subject)
+            .is_none_or(|next_at| now >= *next_at)
+        {
+            state
+                .reports
+                .insert(subject.to_owned().into(), now + REPORT_INTERVAL);
             drop(state);
             self.node
-                .failure(Undecodable(node, problem))
+                .failure(Problem(node, problem()))
                 .about([Concern::Node(node)])
                 .report(Severity::Warning);
         }
+    }
+
+    fn report_limit(&self, limit: LinkLimit) -> LinkLimit {
+        let (node, subject) = match limit {
+            LinkLimit::Monitors(node) => (node, "monitors"),
+            LinkLimit::Bytes(node) => (node, "bytes"),
+            LinkLimit::Tasks(node) => (node, "tasks"),
+        };
+        self.report(node, subject, || limit.to_string().into());
+        limit
     }
 
     /// Returns the encoding in which to send a type that prefers one. It can change until the link
@@ -278,17 +311,38 @@ impl Hub {
         wake_driver(self.lock());
     }
 
-    /// Queues a monitor without waiting, so that it precedes the caller's later messages.
-    pub(crate) fn monitor(self: &Arc<Self>, process: ProcessId) -> Option<PendingRequest> {
-        let mut state = self.lock();
+    /// Queues a monitor without waiting, so that it precedes the caller's later messages. Returns
+    /// `None` if messaging has stopped.
+    pub(crate) fn monitor(
+        self: &Arc<Self>,
+        process: ProcessId,
+    ) -> Result<Option<PendingRequest>, LinkLimit> {
+        let (mut state, to) = (self.lock(), process.node);
+        if !state.is_open {
+            return Ok(None);
+        }
+        let peer = state.peer(self.runtime(), to);
+        let limit = if peer.is_at_limit(RequestKind::Monitor) {
+            LinkLimit::Monitors(to)
+        } else if peer.link.queued() >= MONITOR_QUEUED_MAX {
+            LinkLimit::Bytes(to)
+        } else {
+            return Ok(self
+                .queue(state, to, Request::Monitor(process), &[])
+                .pending);
+        };
+        drop(state);
+        Err(self.report_limit(limit))
+    }
+
+    /// Like [`monitor`](Self::monitor), for the registry's brief probes. They are exempt from the
+    /// limits, because a refusal would make a live process lose its name.
+    pub(crate) fn probe(self: &Arc<Self>, process: ProcessId) -> Option<PendingRequest> {
+        let state = self.lock();
         if !state.is_open {
             return None;
         }
-        let peer = state.peer(self.runtime(), process.node);
-        if peer.pending.len() >= PENDING_MAX || peer.link.queued() >= MONITOR_QUEUED_MAX {
-            return None;
-        }
-        self.queue(state, process.node, Request::Monitor(process), &[])
+        self.queue(state, process.node, Request::Probe(process), &[])
             .pending
     }
 
@@ -319,18 +373,14 @@ impl Hub {
             what: request.describe().into(),
             is_cast,
         });
-        let pending = (!is_cast).then(|| {
-            let (requester, outcome) = reply();
-            peer.pending.insert(id, requester);
-            PendingRequest {
-                hub: self.clone(),
-                to,
-                id,
-                encoding: frame.encoding(),
-                outcome,
-                is_settled: false,
-                kind: request.kind(),
-            }
+        let pending = (!is_cast).then(|| PendingRequest {
+            hub: self.clone(),
+            to,
+            id,
+            encoding: frame.encoding(),
+            outcome: peer.add_pending(id, request.kind()),
+            is_settled: false,
+            kind: request.kind(),
         });
         wake_driver(state);
         Queued { id, pending }
@@ -396,6 +446,11 @@ impl Waiter {
         let number = state.next_number();
         let runtime = self.hub.runtime();
         let peer = state.peer(runtime, self.to);
+        if request.kind() == RequestKind::Task && peer.is_at_limit(RequestKind::Task) {
+            drop(state);
+            let limit = self.hub.report_limit(LinkLimit::Tasks(self.to));
+            return Poll::Ready(Err(Rejection::NotStarted(limit.to_string().into())));
+        }
         let credit = runtime.threshold("cluster.messaging.credit", Lane::MESSAGES_MAX);
         let Some(lane) = peer.blocked_on(request.lane(), credit) else {
             if peer.link.needs_positions() && request.frame(0).encoding().is_named() {
@@ -441,16 +496,6 @@ pub(crate) struct PendingRequest {
     kind: RequestKind,
 }
 
-/// The kind of a [`Request`], which determines the evidence about its end.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum RequestKind {
-    /// A message for a mailbox.
-    Delivery,
-    Task,
-    /// A monitor or a lookup, which delivers nothing.
-    Query,
-}
-
 impl PendingRequest {
     /// Waits for the outcome, which is unknown if the deadline passes first.
     pub(crate) async fn until(self, deadline: &Deadline<'_>) -> Outcome {
@@ -470,7 +515,7 @@ impl PendingRequest {
         decode(&self.until(deadline).await?, encoding).map_err(|problem| {
             let problem = wire::undecodable_reply::<M>(&problem, encoding);
             hub.attest_incompatible(node, M::NAME, &problem);
-            hub.report_undecodable(node, &format!("reply to {}", M::NAME), problem.clone());
+            hub.report(node, &format!("reply to {}", M::NAME), || problem.clone());
             RemoteError::Failed(ReceiverError::InvalidResult(problem))
         })
     }
@@ -511,7 +556,7 @@ impl Drop for PendingRequest {
         }
         let mut state = self.hub.lock();
         if let Some(peer) = state.peers.get_mut(&self.to)
-            && let Some(requester) = peer.pending.remove(&id)
+            && let Some(requester) = peer.remove_pending(id)
         {
             peer.write(&Frame::Cancel(id), &[], None);
             wake_driver(state);

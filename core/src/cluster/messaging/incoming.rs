@@ -2,13 +2,16 @@
 //! their waiting messages and kills their tasks.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::Waker;
+use std::task::{Poll, Waker};
 
 use super::caller::Caller;
+use super::endpoint::Endpoint;
 use super::frame::{Envelope, Frame, Lane, Malformed, Mode, VARIANTS};
 use super::hub::Hub;
 use super::link::ACK_DELAY;
+use super::open_calls::OpenCalls;
 use crate::cluster::error::{ReceiverError, Rejection};
 use crate::cluster::jobs::Jobs;
 use crate::cluster::message::{self, truncated};
@@ -18,7 +21,7 @@ use crate::collections::SortedMap;
 use crate::process::{ExitReason, ProcessId};
 use crate::runtime::audit::ClusterEvidence;
 use crate::runtime::{BoxFuture, Observer as _, Timestamp};
-use crate::types::Member;
+use crate::types::{Key, Member};
 
 /// The encoded result of a call or task, or the exit reason of a monitored process.
 pub(super) type Response = Result<Payload, ReceiverError>;
@@ -32,7 +35,7 @@ struct Delivery {
     mode: Mode,
     len: usize,
     addressee: Option<ProcessId>,
-    receiver: ProcessId,
+    receiver: Arc<Endpoint>,
 }
 
 /// The result of offering a message to its mailbox.
@@ -63,6 +66,7 @@ pub(super) struct Incoming {
     /// The calls that wait for a mailbox and have not been cancelled. One in a backlog has no reply
     /// yet, because it has not been decoded.
     unaccepted: SortedMap<u64, Option<EncodedReply>>,
+    open_calls: OpenCalls,
     responses: Jobs<Response>,
     /// The last accepted message of each lane, if the peer has yet to be notified.
     accepted: SortedMap<Lane, u64>,
@@ -83,6 +87,7 @@ impl Incoming {
             backlogs: SortedMap::new(),
             waiting: Jobs::new(),
             unaccepted: SortedMap::new(),
+            open_calls: OpenCalls::default(),
             responses: Jobs::new(),
             accepted: SortedMap::new(),
             credit: 0,
@@ -127,16 +132,16 @@ impl Incoming {
         let offered = hub.endpoints.find(envelope).and_then(|endpoint| {
             if envelope.mode == Mode::Locate {
                 endpoint.is_located.store(true, Ordering::Relaxed);
-                return Ok((endpoint.process, None));
+                return Ok((endpoint, None));
             }
             let offered = endpoint.inlet.offer(envelope, body)?;
-            Ok((endpoint.process, Some(offered)))
+            Ok((endpoint, Some(offered)))
         });
         let (receiver, offered) = match offered {
             Ok((receiver, Some(offered))) => (receiver, offered),
             Ok((receiver, None)) => {
                 self.accepted.insert(lane, id);
-                let encoded = message::encode(&receiver, 0).map(Payload::from);
+                let encoded = message::encode(&receiver.process, 0).map(Payload::from);
                 self.write_response(id, encoded.map_err(invalid_result));
                 return Offer::Settled;
             }
@@ -172,7 +177,7 @@ impl Incoming {
             from: self.from,
             id,
             addressee: delivery.addressee,
-            receiver: delivery.receiver,
+            receiver: delivery.receiver.process,
         });
         self.accepted.insert(delivery.lane, id);
         self.credit += match delivery.mode {
@@ -184,6 +189,25 @@ impl Incoming {
         };
         if let Some(reply) = reply {
             self.respond(id, reply);
+            let queued = || delivery.receiver.inlet.status().len;
+            for excess in self.open_calls.open(id, delivery.lane, queued) {
+                self.end_excess_call(hub, excess, &delivery.receiver.key);
+            }
+        }
+    }
+
+    /// Fails a call that exceeds the limit of its receiver, unless it has a reply.
+    fn end_excess_call(&mut self, hub: &Hub, id: u64, receiver: &Key) {
+        match self.responses.finish(id) {
+            Some(Poll::Ready(response)) => self.write_response(id, response),
+            Some(Poll::Pending) => {
+                let cause = ReceiverError::TooManyWaiters;
+                hub.report(self.from.node, "waiters", || {
+                    format!("a call to {receiver} is refused: {cause}").into()
+                });
+                self.write_response(id, Err(cause));
+            }
+            None => {}
         }
     }
 
@@ -202,8 +226,9 @@ impl Incoming {
             hub.attest_incompatible(self.from.node, type_name, &cause);
         }
         if let Rejection::Undecodable(problem) = &cause {
-            let problem = format!("cannot decode the message {problem}");
-            hub.report_undecodable(self.from.node, type_name, problem.into());
+            hub.report(self.from.node, &format!("message {type_name}"), || {
+                format!("cannot decode the message {problem}").into()
+            });
         }
         self.reject(id, lane, cause);
     }
@@ -222,10 +247,12 @@ impl Incoming {
     /// Drops the reply channel of a request, wherever it waits, so that its receiver can detect that.
     pub(super) fn cancel(&mut self, id: u64) {
         self.unaccepted.remove(&id);
+        self.open_calls.close(id);
         self.responses.remove(id);
     }
 
     fn write_response(&mut self, id: u64, response: Response) {
+        self.open_calls.close(id);
         let cause = match response {
             Ok(Payload { body, variants }) => {
                 if !variants.is_empty() {

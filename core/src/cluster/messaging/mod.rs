@@ -7,7 +7,7 @@
 //! | `caller.rs` | the deadline and the trace of a call |
 //! | `outbox.rs`, `letter.rs` | the messages that wait for a receiver, in order |
 //! | `hub.rs`, `peer.rs` | requests to other nodes, and their flow control |
-//! | `incoming.rs`, `endpoint.rs`, `task.rs` | requests from other nodes, and their receivers |
+//! | `incoming.rs`, `open_calls.rs`, `endpoint.rs`, `task.rs` | requests from other nodes, and their receivers |
 //! | `driver.rs` | the process that connects the links to the network |
 //!
 //! Each pair of nodes has its own link over the lossy `Network`: a retransmitted byte stream with a
@@ -26,6 +26,7 @@ mod hub;
 mod incoming;
 mod letter;
 mod link;
+mod open_calls;
 mod outbox;
 mod peer;
 mod task;
@@ -34,7 +35,7 @@ pub(crate) use caller::Caller;
 pub(super) use driver::run_driver;
 pub(super) use endpoint::{Endpoint, Inlet, inlet};
 pub(super) use frame::{Envelope, Lane, Mode, hash};
-pub(super) use hub::{Counts, Hub};
+pub(super) use hub::{Counts, Hub, LinkLimit};
 pub(super) use letter::{Delivered, Destination, Holder, Letter, Parcel};
 pub(super) use outbox::{Outbox, QueueId, Urgency};
 pub use task::Task;

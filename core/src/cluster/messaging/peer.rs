@@ -6,21 +6,30 @@ use std::task::Waker;
 use super::frame::{Frame, Lane, Mode};
 use super::link::Link;
 use super::outbox::QueueId;
-use crate::cluster::error::{Interruption, Rejection, RemoteError};
+use crate::cluster::error::{Interruption, Rejection, RemoteError, WAITS_MAX};
 use crate::cluster::wire::Payload;
 use crate::collections::SortedMap;
-use crate::process::reply::ReplySender;
+use crate::process::reply::{ReplyReceiver, ReplySender, reply};
 use crate::runtime::NodeId;
 use crate::runtime::audit::Concern;
 use crate::types::Key;
 
 /// The number of queued bytes at which new requests wait.
 pub(crate) const QUEUED_MAX: usize = 256 << 10;
-/// The number of requests awaiting a response at which new requests wait.
-pub(crate) const PENDING_MAX: usize = 65_536;
 
 /// The encoded result of a request.
 pub(crate) type Outcome = Result<Payload, RemoteError>;
+
+/// The kind of a request, which determines its limit and the evidence about its end.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum RequestKind {
+    /// A message for a mailbox. Credit limits it until it is accepted, and then its receiver's node.
+    Delivery,
+    /// A lookup or a probe, which delivers nothing and ends promptly.
+    Query,
+    Task,
+    Monitor,
+}
 
 /// The messages of a lane that the peer has neither accepted nor rejected.
 #[derive(Default)]
@@ -115,7 +124,10 @@ pub(crate) struct Peer {
     /// See [`QUEUED_MAX`].
     queued_max: usize,
     lanes: SortedMap<Lane, Unsettled>,
-    pub(crate) pending: SortedMap<u64, ReplySender<Outcome>>,
+    /// The requests that await a response. They may last indefinitely, so they block no other.
+    pending: SortedMap<u64, (RequestKind, ReplySender<Outcome>)>,
+    /// Their number, by kind.
+    pending_counts: [usize; 4],
     /// Senders that wait for a lane's credit, or under [`Lane::NONE`] for the link.
     pub(crate) waiters: SortedMap<(Lane, u64), Waker>,
     /// The variants in the next response.
@@ -130,15 +142,38 @@ impl Peer {
             queued_max,
             lanes: SortedMap::new(),
             pending: SortedMap::new(),
+            pending_counts: [0; 4],
             waiters: SortedMap::new(),
             variants: Vec::new(),
         }
     }
 
     fn has_room(&self) -> bool {
-        self.link.established().is_some()
-            && self.link.queued() < self.queued_max
-            && self.pending.len() < PENDING_MAX
+        self.link.established().is_some() && self.link.queued() < self.queued_max
+    }
+
+    /// Returns the number of requests that await a response.
+    pub(crate) const fn pending(&self) -> usize {
+        self.pending.len()
+    }
+
+    /// Returns `true` if no further task or monitor, whichever is given, may be requested.
+    pub(super) const fn is_at_limit(&self, kind: RequestKind) -> bool {
+        self.pending_counts[kind as usize] >= WAITS_MAX
+    }
+
+    /// Returns the future of the response to a request.
+    pub(super) fn add_pending(&mut self, id: u64, kind: RequestKind) -> ReplyReceiver<Outcome> {
+        let (requester, outcome) = reply();
+        self.pending.insert(id, (kind, requester));
+        self.pending_counts[kind as usize] += 1;
+        outcome
+    }
+
+    pub(super) fn remove_pending(&mut self, id: u64) -> Option<ReplySender<Outcome>> {
+        let (kind, requester) = self.pending.remove(&id)?;
+        self.pending_counts[kind as usize] -= 1;
+        Some(requester)
     }
 
     /// Returns the lane to wait under, or `None` if a request can be sent. A lane holds at most
@@ -187,7 +222,7 @@ impl Peer {
     }
 
     pub(crate) fn complete(&mut self, id: u64, outcome: Outcome, effects: &mut Effects) {
-        if let Some(requester) = self.pending.remove(&id) {
+        if let Some(requester) = self.remove_pending(id) {
             effects.outcomes.push((requester, outcome));
         }
     }
@@ -235,7 +270,7 @@ impl Peer {
         for message in self.lanes.into_values().flat_map(|lane| lane.messages) {
             effects.settle(self.node, &message, Some(error(message.id)));
         }
-        for (id, requester) in self.pending {
+        for (id, (_, requester)) in self.pending {
             effects.outcomes.push((requester, Err(error(id))));
         }
         effects.wakers.extend(self.waiters.into_values());
