@@ -236,7 +236,7 @@ mod tests {
             let caller = Caller {
                 deadline: at(*deadline),
                 reply_by: at(*deadline),
-                trace: None,
+                ..Caller::UNLIMITED
             };
             if !forecast.rejects(Some(&caller), number == deadlines.len()) {
                 kept.push(*deadline);

@@ -235,8 +235,8 @@ impl<A: Actor> Runner<A> {
     /// Returns the responder for a call, or rejects the call if it has expired or would be late.
     fn admit(&mut self, reply: Channel<A>, caller: &Caller) -> Option<Responder<A>> {
         // A local caller stops waiting at its deadline, which is cheaper to check than the clock.
-        if matches!(self.keeper, Keeper::Host(_)) || self.overload.is_some() || !reply.is_awaited()
-        {
+        let may_be_late = caller.is_remote || !reply.is_awaited();
+        if matches!(self.keeper, Keeper::Host(_)) || self.overload.is_some() || may_be_late {
             let now = self.context.runtime().now();
             let overload = self.overload.as_mut().filter(|_| !self.intake.is_exiting());
             if now >= caller.deadline

@@ -121,7 +121,8 @@ impl<A: Actor> ActorContext<A> {
     /// # Errors
     ///
     /// Fails if the process is on another node and this one has no messaging, or if 65,536 timers,
-    /// watches and messages to itself are pending.
+    /// watches and messages to itself are pending. Also fails at this node's limits of
+    /// [monitors](crate::cluster::Cluster::monitor).
     pub fn watch(
         &mut self,
         process: ProcessId,
@@ -131,7 +132,9 @@ impl<A: Actor> ActorContext<A> {
             let exit = self.node().monitor_exit(process);
             Box::pin(async { Down::Exited(exit.await) })
         } else {
-            Box::pin(self.system()?.cluster()?.monitor(process))
+            // An earlier watch must not count against the limit of its replacement.
+            self.unwatch(process);
+            Box::pin(self.system()?.cluster()?.try_monitor(process)?)
         };
         let runtime = self.runtime().clone();
         let earliest = runtime.now() + WATCH_MIN;

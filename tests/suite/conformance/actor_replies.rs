@@ -255,6 +255,21 @@ fn watch_reports_an_exit_or_a_lost_node_unless_it_is_cancelled() {
 }
 
 #[test]
+fn watch_fails_at_the_limit_of_monitors() {
+    let test = desks("watch_limit").seeds(0..1);
+    test.run_systems(async |_, all| {
+        let watcher = all[0].spawn(<Desk>::default).await?;
+        let watched = all[1].spawn(<Desk>::default).await?;
+        let process = watched.ask(Request::Identify).await?;
+        let cluster = all[0].cluster()?;
+        let _monitors = Vec::from_iter((0..65_536).map(|_| cluster.monitor(process)));
+        let refused = watcher.call(Request::Watch(process)).await;
+        assert_contains(refused.unwrap_err(), "65536 monitors");
+        Ok(())
+    });
+}
+
+#[test]
 fn exit_does_not_overtake_accepted_messages() {
     desks("watch_order").nodes(1).run_first(async |_, system| {
         let watcher = system.actor::<Desk>("a")?;

@@ -25,6 +25,8 @@ pub(crate) struct Caller {
     /// The time by which a reply should be sent, so that it arrives before that.
     pub(crate) reply_by: Timestamp,
     pub(crate) trace: Option<Arc<CallTrace>>,
+    /// Whether it is on another node, whose cancellation can arrive long after the deadline.
+    pub(crate) is_remote: bool,
 }
 
 /// The microseconds until `deadline` and until `reply_by`, and the trace. More may follow.
@@ -36,6 +38,7 @@ impl Caller {
         deadline: Timestamp::MAX,
         reply_by: Timestamp::MAX,
         trace: None,
+        is_remote: false,
     };
 
     pub(crate) fn new(now: Timestamp, limit: Duration, trace: Option<Arc<CallTrace>>) -> Self {
@@ -43,6 +46,7 @@ impl Caller {
             deadline: now + limit,
             reply_by: now + limit.saturating_sub(limit / 8),
             trace,
+            is_remote: false,
         }
     }
 
@@ -59,6 +63,7 @@ impl Caller {
             deadline: now + Duration::from_micros(deadline),
             reply_by: now + Duration::from_micros(reply_by),
             trace: trace.map(|context| CallTrace::remote(truncated(context))),
+            is_remote: true,
         })
     }
 
