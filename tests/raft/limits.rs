@@ -1,10 +1,11 @@
-//! The quota, large responses, and requests that cannot reach a leader.
+//! The quota, overload, large responses, and requests that cannot reach a leader.
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use steadfast::process::Node;
 use steadfast::runtime::Identity as _;
-use steadfast::store::{LeaseError, RaftStatus, TransactError};
+use steadfast::store::{LeaseError, RaftOptions, RaftStatus, TransactError, Unavailable};
 use steadfast_sim::fault::Target;
 use steadfast_sim::{SimRuntime, test};
 
@@ -74,4 +75,38 @@ fn lease_query_without_a_response_is_unavailable_and_not_unknown() {
             assert_matches!(store.lease(lease).await, Err(LeaseError::Unavailable(_)));
             Ok(())
         });
+}
+
+#[test]
+fn writers_at_all_followers_succeed_or_are_refused_and_a_lease_is_still_renewed() {
+    let test = test("raft_writers").seeds(0..1).watchdog(WATCHDOG);
+    let test = test.boot(|node| boot_with(node, RaftOptions::new(NODES)));
+    let test = test.shrink(Duration::ZERO).end_early();
+    test.run(|world| async move {
+        make_leader(&world, NODES[0]).await?;
+        let stores = [store_of(&world, NODES[1])?, store_of(&world, NODES[2])?];
+        let lease = stores[0].grant(LIMIT).await?.lease;
+        stores[1].put("session", "").await?;
+        let write = async |writer: usize| {
+            // Thousands of small writes could overtake the upload of the first one.
+            let len = if writer == 0 { 250_000 } else { 1 };
+            for _ in 0..5 {
+                stores[writer % 2]
+                    .put(writer.to_string(), vec![0; len])
+                    .await?;
+            }
+            Ok::<_, TransactError>(())
+        };
+        let writers = join_all(Vec::from_iter((0..1_100).map(write)));
+        let brief = stores[0].within(LIMIT / 100);
+        let (results, renewed) = tokio::join!(writers, brief.keep_alive(lease));
+        let errors = Vec::from_iter(results.into_iter().filter_map(Result::err));
+        let refusal = TransactError::from(Unavailable::TooManyInFlight { limit: 512 });
+        assert_eq!(errors, vec![refusal; 1_100 - 2 * 512]);
+        assert_eq!(renewed, Ok(LIMIT));
+        let incidents = world.incidents().into_iter();
+        let reports = incidents.filter(|incident| incident.what.contains("512 requests"));
+        assert_eq!(reports.count(), 2);
+        Ok(())
+    });
 }

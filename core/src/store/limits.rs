@@ -37,7 +37,8 @@ pub struct Limits {
     /// The maximum number of client sessions, which deduplicate retries. The least recently
     /// used session is evicted.
     pub sessions_max: usize,
-    /// The maximum number of responses cached per session for retries.
+    /// The maximum number of responses cached per session for retries. A node's write waits while
+    /// one that is this many writes older is still pending.
     pub session_answers_max: usize,
 }
 

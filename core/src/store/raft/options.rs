@@ -52,7 +52,8 @@ pub struct RaftOptions {
     /// The time that a supervised store has to read its files.
     pub start_limit: Duration,
     /// The maximum number of concurrent requests from this node. A request counts until its future
-    /// completes or is dropped.
+    /// completes or is dropped, even after its timeout if it is no longer polled. Further requests
+    /// fail with `TooManyInFlight`, and the first of them is reported. Lease renewals do not count.
     pub in_flight_max: usize,
     /// The maximum number of concurrent watches on this node.
     pub watches_max: usize,

@@ -1,12 +1,15 @@
 //! Client-side request handling: forwarding to the leader, retries and timeouts.
 
 use std::fmt;
+use std::future::poll_fn;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::dedup::Dedup;
+use super::dedup::{Dedup, StampGuard};
+use crate::failure::Severity;
 use crate::runtime::{AnyRuntime, Clock, Identity, NodeId, Requester, Timestamp, timeout};
 use crate::store::machine::{self, Command, Proposal, Refusal, SessionId};
 use crate::store::permit::{Permit, Permits};
@@ -63,6 +66,7 @@ pub(crate) struct RaftEngine {
     pub(crate) requester: Mutex<Option<Requester<AnyRuntime>>>,
     dedup: Dedup,
     in_flight: Permits,
+    has_reported_overload: AtomicBool,
 }
 
 impl RaftEngine {
@@ -78,6 +82,7 @@ impl RaftEngine {
             requester: Mutex::new(None),
             dedup: Dedup::default(),
             in_flight: Permits::default(),
+            has_reported_overload: AtomicBool::new(false),
         }
     }
 
@@ -113,10 +118,17 @@ impl RaftEngine {
     }
 
     fn permit(&self) -> Result<Permit, Unavailable> {
-        let max = self.options.in_flight_max;
-        self.in_flight
-            .try_acquire(max)
-            .ok_or(Unavailable::TooManyInFlight { limit: max })
+        let limit = self.options.in_flight_max;
+        self.in_flight.try_acquire(limit).ok_or_else(|| {
+            let error = Unavailable::TooManyInFlight { limit };
+            if let Ok(replica) = self.replica()
+                && !self.has_reported_overload.swap(true, Ordering::Relaxed)
+            {
+                let failure = replica.node.failure(error.clone());
+                failure.report(Severity::Warning);
+            }
+            error
+        })
     }
 
     /// Proposes a command, which is applied at most once regardless of retries.
@@ -135,11 +147,42 @@ impl RaftEngine {
         };
         let stamp = Some(guard.stamp);
         let proposal = Proposal { stamp, command };
-        let response = self.propose_until(&proposal, deadline, limit).await;
+        let mut response = pin!(async {
+            self.await_turn(&guard, deadline, limit).await?;
+            self.propose_until(&proposal, deadline, limit).await
+        });
+        // A wait for the leader wakes this future after each heartbeat interval.
+        let response = poll_fn(|task| {
+            guard.hold_until(self.runtime.now() + self.options.election * ATTEMPT_ELECTIONS_MAX);
+            response.as_mut().poll(task)
+        });
+        let response = response.await;
         if response == Ok(Err(Refusal::SessionForgotten)) {
             self.dedup.forget(guard.stamp.session);
         }
         response
+    }
+
+    /// Waits until a proposal cannot displace an earlier one from the store's cache of responses.
+    async fn await_turn(
+        &self,
+        guard: &StampGuard<'_>,
+        deadline: Timestamp,
+        limit: Duration,
+    ) -> Result<(), Unavailable> {
+        let answers_max = self.options.limits.session_answers_max;
+        let may_send = || !guard.must_wait(self.runtime.now(), answers_max);
+        while !may_send() {
+            let remaining = deadline.since(self.runtime.now());
+            if remaining.is_zero() {
+                return Err(Unavailable::TimedOut { limit });
+            }
+            // A hold ends without a notification.
+            let slice = remaining.min(self.options.heartbeat);
+            let turn = self.dedup.completed.until(may_send);
+            timeout(&self.runtime, slice, turn).await.unwrap_or(());
+        }
+        Ok(())
     }
 
     async fn open_session(
@@ -194,9 +237,10 @@ impl RaftEngine {
         deadline: Timestamp,
         limit: Duration,
     ) -> Result<Result<machine::Response, Refusal>, RequestFailure> {
-        let result = self.catch_up(deadline, limit).await;
-        let timed_out = RequestFailure::Unknown(Unknown::TimedOut { limit });
-        result.map_err(|_| timed_out)?;
+        // The proposal's permit covers this read, which would not get another one at the limit.
+        if self.catch_up_with_permit(deadline, limit, limit).await != Ok(true) {
+            return Err(RequestFailure::Unknown(Unknown::TimedOut { limit }));
+        }
         let state = self.shared.lock();
         let response = proposal.stamp.and_then(|stamp| state.machine.answer(stamp));
         response.ok_or(RequestFailure::Unknown(Unknown::Forgotten))
@@ -393,6 +437,16 @@ impl RaftEngine {
         max_wait: Duration,
     ) -> Result<bool, Unavailable> {
         let _permit = self.permit()?;
+        self.catch_up_with_permit(deadline, limit, max_wait).await
+    }
+
+    /// Like [`try_catch_up`](Self::try_catch_up), for a caller that already holds a permit.
+    async fn catch_up_with_permit(
+        &self,
+        deadline: Timestamp,
+        limit: Duration,
+        max_wait: Duration,
+    ) -> Result<bool, Unavailable> {
         let timed_out = || Unavailable::TimedOut { limit };
         let extract = Response::into_read_index;
         loop {

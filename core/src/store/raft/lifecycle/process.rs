@@ -287,7 +287,10 @@ fn requester(context: &Context, engine: &RaftEngine) -> Result<Requester<AnyRunt
         return Ok(requester.clone());
     }
     let port = Port(engine.options.port.0 + 1);
+    // Clients can take only half, so that votes, replication and lease renewals always have room.
     let limits = RequestLimits::default();
+    let in_flight_max = engine.options.in_flight_max.saturating_mul(2);
+    let limits = limits.in_flight_max(limits.in_flight_max.max(in_flight_max));
     let opened = context.track_failure(Requester::open(context.runtime(), port, limits))?;
     *slot = Some(opened.clone());
     Ok(opened)

@@ -25,7 +25,8 @@ use crate::store::raft::transport::RpcError;
 use crate::store::{Reserve, TransactError};
 use crate::sync::Mutex;
 
-/// The maximum number of queued proposals.
+/// The maximum number of queued proposals. Control commands are exempt, so that clients' writes
+/// cannot make a lease expire.
 const WAITING_MAX: usize = 1_024;
 
 /// The maximum number of proposals and bytes per entry. A single proposal may exceed the
@@ -118,10 +119,10 @@ impl Proposals {
             }
             // Withdrawn proposals must not fill the queue, and large retries must not pile up in
             // it.
-            if bytes >= BATCH_BYTES_MAX || queue.waiting.len() == WAITING_MAX {
+            if bytes >= BATCH_BYTES_MAX || queue.waiting.len() >= WAITING_MAX {
                 queue.waiting.retain(|waiting| waiting.sender.is_awaited());
             }
-            if queue.waiting.len() == WAITING_MAX {
+            if queue.waiting.len() >= WAITING_MAX && !matches!(step, Step::Control(_)) {
                 return Err(RpcError::Busy);
             }
             queue.waiting.push_back(QueuedStep {

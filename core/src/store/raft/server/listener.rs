@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::runtime::{
@@ -17,8 +18,16 @@ use crate::store::raft::transport::{
     Metadata, PIECE_ELECTIONS_MAX, Response, RpcError, decode_with_metadata, rpc,
 };
 
-/// The maximum number of requests served concurrently. Further requests are declined.
-const WORK_MAX: usize = 256;
+/// The number of one peer's concurrent requests beyond which its proposals and reads are rejected
+/// as `Busy`. It is twice the default of `in_flight_max`, because a retry can overlap its original.
+const CLIENT_WORK_MAX: usize = 1_024;
+
+/// The number beyond which all its requests are declined. The difference is left to votes,
+/// replication and lease renewals.
+const WORK_MAX: usize = 2 * CLIENT_WORK_MAX;
+
+/// The number of requests of all peers that can arrive between two turns of this process.
+const INBOX_MAX: usize = 8 * CLIENT_WORK_MAX;
 
 /// The timeout of most requests, in election timeouts. No node waits longer for a response, and a
 /// stalled disk would block one indefinitely.
@@ -29,16 +38,19 @@ const ENVELOPE_LEN_MAX: usize = 128;
 
 /// Serves requests, each in its own task, until the runtime closes the port.
 pub(crate) async fn run(replica: Arc<Replica>, port: Port) -> ExitReason {
-    let opened = Responder::open(replica.runtime(), port, WORK_MAX);
+    let opened = Responder::open(replica.runtime(), port, INBOX_MAX);
     let mut responder = match opened.map_err(|error| replica.node.failure(error)) {
         Ok(responder) => responder,
         Err(failure) => return failure.escalate(),
     };
-    let permits = Permits::default();
+    let mut peers = SortedMap::<NodeId, Permits>::new();
     while let Some(request) = responder.receive().await {
-        match permits.try_acquire(WORK_MAX) {
+        let permits = peers.entry(request.from).or_insert_with(Permits::default);
+        let permit = permits.try_acquire(CLIENT_WORK_MAX);
+        let is_busy = permit.is_none();
+        match permit.or_else(|| permits.try_acquire(WORK_MAX)) {
             Some(permit) => {
-                let work = handle(replica.clone(), request, permit);
+                let work = handle(replica.clone(), request, is_busy, permit);
                 replica.host.spawn(Box::pin(work));
             }
             None => report_unsent(&replica, request.decline()),
@@ -47,7 +59,12 @@ pub(crate) async fn run(replica: Arc<Replica>, port: Port) -> ExitReason {
     ExitReason::failed("the port of the store was closed")
 }
 
-async fn handle(replica: Arc<Replica>, request: Request<AnyRuntime>, _permit: Permit) {
+async fn handle(
+    replica: Arc<Replica>,
+    request: Request<AnyRuntime>,
+    is_busy: bool,
+    _permit: Permit,
+) {
     let transport = &replica.transport;
     let Some((theirs, message)) = transport.open(request.from, &request.payload) else {
         return report_unsent(&replica, request.decline());
@@ -56,7 +73,7 @@ async fn handle(replica: Arc<Replica>, request: Request<AnyRuntime>, _permit: Pe
         return report_unsent(&replica, request.answer(&transport.wrap(&[], None)));
     };
     transport.record_protocol(request.from, metadata);
-    let response = respond(&replica, request.from, theirs, message, metadata).await;
+    let response = respond(&replica, request.from, theirs, message, metadata, is_busy).await;
     // Reply even without a response, so that the peer receives this node's affiliation.
     let reply = match response {
         Some((bytes, own)) => transport.wrap(&bytes, Some(own)),
@@ -75,6 +92,7 @@ async fn respond(
     theirs: Affiliation,
     mut request: rpc::Request,
     metadata: Option<Metadata>,
+    is_busy: bool,
 ) -> Option<(Vec<u8>, Metadata)> {
     let transport = &replica.transport;
     let runtime = replica.runtime();
@@ -97,6 +115,9 @@ async fn respond(
     if let rpc::Request::Large(id) = request {
         let bytes = transport.buffers().whole((from, id))?;
         request = decode(&bytes)?;
+    }
+    if is_busy && let Some(response) = busy_response(&request) {
+        return Some((encode(&response), Metadata::default()));
     }
     let own = Metadata {
         is_suspect: request
@@ -139,6 +160,18 @@ async fn respond(
         encode(&response)
     };
     Some((bytes, own))
+}
+
+/// Returns the rejection of a proposal or a read. Unlike a decline, it shows that the request had
+/// no effect.
+const fn busy_response(request: &rpc::Request) -> Option<Response> {
+    if matches!(request, rpc::Request::Propose(_)) {
+        Some(Response::Proposed(Err(RpcError::Busy)))
+    } else if matches!(request, rpc::Request::ReadIndex) {
+        Some(Response::ReadIndex(Err(RpcError::Busy)))
+    } else {
+        None
+    }
 }
 
 /// Returns `true` if the request proposes a transaction that only reads.
