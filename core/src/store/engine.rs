@@ -114,6 +114,12 @@ pub trait Engine: Send + Sync + fmt::Debug {
         None
     }
 
+    /// Returns that size and the quota, as this node knows them.
+    #[doc(hidden)]
+    fn size_and_quota(&self) -> Option<(usize, usize)> {
+        Some((self.stored_bytes()?, self.limits().bytes_max))
+    }
+
     /// Returns a request for the size of the external database, if the engine has one. The request
     /// is sent when it is first polled.
     #[doc(hidden)]

@@ -145,6 +145,12 @@ impl Store {
         self.engine.stored_bytes()
     }
 
+    /// Returns the quota, or the configured limit if the engine does not report one.
+    pub(crate) fn quota(&self) -> usize {
+        let reported = self.engine.size_and_quota();
+        reported.map_or(self.limits().bytes_max, |(_, quota)| quota)
+    }
+
     /// See [`Engine::usage`].
     pub(crate) fn usage(&self) -> Option<Pending<'_, Usage, Unavailable>> {
         self.engine.usage(self.limit)

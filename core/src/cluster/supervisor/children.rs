@@ -3,11 +3,11 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use super::activity::Messages;
+use super::activity::{Messages, Packer};
 use super::child::ChildType;
 use super::exit::Problem;
 use super::instances::{Instance, Parent};
-use super::mail::Mail;
+use super::mail::{Mail, Packed};
 use super::mode::Mode;
 use super::moves::{Moves, STALL_MAX, WAVE_INTERVAL, WAVE_LEN};
 use super::placement;
@@ -31,6 +31,8 @@ use crate::types::Key;
 const CHILDREN_PER_TURN: usize = 512;
 /// The number of instances that are stopping at which further waves wait.
 const STOPPING_MAX: usize = 2 * WAVE_LEN;
+/// The quota divided by this is the space for the mail of all actors.
+const MAIL_SHARES: usize = 8;
 /// The time after which children that were too busy to move are tried again.
 const REBALANCE_RETRY: Duration = Duration::from_secs(15);
 
@@ -63,6 +65,8 @@ pub(super) struct Children<'a> {
     rebalance_at: Timestamp,
     /// The number of slots that are handing over.
     stopping: usize,
+    /// The size of the mail that slots are about to store.
+    unwritten_mail_len: usize,
     /// The number of states that were lost with the lease.
     pub(super) abandoned_states: usize,
 }
@@ -80,6 +84,7 @@ impl<'a> Children<'a> {
             moves: Moves::default(),
             rebalance_at: Timestamp::MAX,
             stopping: 0,
+            unwritten_mail_len: 0,
             abandoned_states: 0,
         }
     }
@@ -171,15 +176,34 @@ impl<'a> Children<'a> {
         reporter.count_cluster_child(ChildChange::Exited(&reason));
         let (mut exit, messages) = instance.into_exit(hub, reason);
         let settings = self.parent.settings;
-        if let Some(messages) = messages.as_ref().filter(|_| !exit.run().has_run)
+        entry.messages = messages;
+        if let Some(messages) = &self.entries[&key].messages
+            && exit.remains.has_sends
+            && !exit.run().has_run
             && let Some(packer) = settings.cluster.0.child_types[&key.scope].packer
         {
-            let value_len_max = settings.directory.store().limits().value_len_max;
-            exit.packed = (packer.pack)(messages, STATE_LEN_MAX.min(value_len_max / 2));
+            exit.packed = self.pack(&key, messages, packer);
         }
-        entry.messages = messages;
         self.moves.forget(&key);
         self.step(mode, now, &key, Input::Exited(exit));
+    }
+
+    /// Encodes the sends of a failed start, as far as one record and the share of all have room.
+    fn pack(&self, key: &Key, messages: &Messages, packer: Packer) -> Option<Packed> {
+        let directory = &self.parent.settings.directory;
+        let len_max = STATE_LEN_MAX.min(directory.store().limits().value_len_max / 2);
+        let share = (directory.store().quota() / MAIL_SHARES).max(STATE_LEN_MAX);
+        let room = {
+            let records = &directory.view.lock().records;
+            // Messages that are already stored keep their place.
+            let own = records.get(key).map_or(0, |own| own.record.mail_len());
+            own + share.saturating_sub(records.mail_len + self.unwritten_mail_len)
+        };
+        let packed = (packer.pack)(messages, len_max.min(room));
+        if room < len_max && packed.as_ref().is_none_or(|packed| !packed.is_complete) {
+            directory.report(key, Problem::MailExceedsShare(share));
+        }
+        packed
     }
 
     /// Steps one slot with one snapshot of the view, and performs its effects.
@@ -225,7 +249,9 @@ impl<'a> Children<'a> {
         };
         let mut effects = Vec::new();
         self.stopping -= usize::from(slot.is_handing_over());
+        self.unwritten_mail_len -= slot.unwritten_mail_len();
         let deadline = slot.step(input, &env, &mut effects);
+        self.unwritten_mail_len += slot.unwritten_mail_len();
         self.stopping += usize::from(slot.is_handing_over());
         if !vacant.is_vacant() {
             let entry = Entry {

@@ -31,6 +31,11 @@ pub(super) enum Problem {
     MailLost(usize),
     #[error("has lost its node, and may not have handled {0} messages from before a failed start")]
     MailInDoubt(usize),
+    #[error(
+        "cannot store all its accepted messages, because those of actors that cannot start may \
+         take only {0} bytes: repair or stop these actors, or raise `quota_bytes`"
+    )]
+    MailExceedsShare(usize),
     #[error("is left to a node that can decode its state: {0}")]
     Undecodable(Label),
 }
@@ -43,6 +48,7 @@ impl Problem {
             | Self::Unhandled(_)
             | Self::MailLost(_)
             | Self::MailInDoubt(_)
+            | Self::MailExceedsShare(_)
             | Self::Undecodable(_) => Severity::Warning,
         }
     }

@@ -125,6 +125,7 @@ async fn load(directory: &Directory) -> Result<Revision, ReadError> {
     update(directory, Source::Load, |view| {
         let before = std::mem::take(&mut view.records.watched);
         runtime.sometimes("steadfast.cluster.view_is_reloaded", !before.is_empty());
+        view.records.mail_len = 0;
         view.hosts = Arc::default();
         view.is_suspended = false;
         view.alarms = Alarms::default();

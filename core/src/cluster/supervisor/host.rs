@@ -13,7 +13,7 @@ use super::instances::{HostSettings, Parent};
 use super::mode::{Cause, Facts, Mode};
 use super::record::HostRecord;
 use super::refresh::{self, RefreshFailed};
-use super::slot::Input;
+use super::slot::{Input, WriteOutcome};
 use super::view::PendingChanges;
 use super::writes::{Fenced, Writes};
 use crate::cluster::deadline::Timer;
@@ -223,7 +223,8 @@ impl<'a> Host<'a> {
         let mut deadline = self.children.advance(&mut self.mode, now);
         for (key, input) in self.children.writes.poll(now, task.waker())? {
             if let Input::Written {
-                is_in_doubt: false, ..
+                outcome: WriteOutcome::Known | WriteOutcome::MailRejected,
+                ..
             } = input
             {
                 self.mode.record_progress(now);

@@ -5,6 +5,8 @@
 //!
 //! Only the owner knows whether an instance has received them. Its next write then removes them, and
 //! so does a claim from an owner that has lost its lease. No message is therefore handled twice.
+//!
+//! The messages of all actors share a part of the quota, and never use the store's reserve.
 
 use serde::{Deserialize, Serialize};
 
@@ -67,6 +69,16 @@ impl Mail {
         let messages = self.messages.iter().filter(|_| self.version == M::VERSION);
         let decoded = messages.filter_map(|it| wire::decode_message(it, encoding, false).ok());
         decoded.map(|(message, _)| message).collect()
+    }
+
+    /// Returns the first messages that fit into `len_max` bytes, if there are any.
+    pub(super) fn truncated(mut self: Box<Self>, len_max: usize) -> Option<Box<Self>> {
+        let mut len = 0;
+        self.messages.retain(|message| {
+            len += message.len() + PREFIX_LEN;
+            len <= len_max
+        });
+        (self.count() > 0).then_some(self)
     }
 
     pub(crate) const fn count(&self) -> usize {

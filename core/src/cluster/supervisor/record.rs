@@ -172,6 +172,11 @@ impl Record {
         self.is_on_probation() || !self.extension.left.is_empty() || self.extension.mail.is_some()
     }
 
+    /// Returns the size of its mail, in bytes.
+    pub(super) fn mail_len(&self) -> usize {
+        self.extension.mail.as_deref().map_or(0, Mail::encoded_len)
+    }
+
     /// Returns `true` if a caller waits for its instance to exit.
     pub(super) fn is_requested(&self) -> bool {
         self.extension.is_recalled || self.phase == Phase::Stopping

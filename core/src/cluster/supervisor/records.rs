@@ -13,6 +13,8 @@ use crate::types::Key;
 pub(super) struct Records {
     /// All records as of `revision`.
     pub(super) watched: SortedMap<Key, StoredRecord>,
+    /// The total size of their mail.
+    pub(super) mail_len: usize,
     /// The last revision that the watch has delivered, unless it is not loaded.
     pub(super) revision: Option<Revision>,
     /// The records that are known as of a later revision. An entry is void once the watch reaches it.
@@ -82,9 +84,11 @@ impl Records {
         {
             self.ahead.remove(key);
         }
-        match stored {
+        self.mail_len += stored.as_ref().map_or(0, |stored| stored.record.mail_len());
+        let replaced = match stored {
             Some(stored) => self.watched.insert(key.clone(), stored),
             None => self.watched.remove(key),
         };
+        self.mail_len -= replaced.map_or(0, |replaced| replaced.record.mail_len());
     }
 }

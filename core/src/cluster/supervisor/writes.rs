@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::directory::{Directory, batch_len_max, transact_batch};
 use super::record::{self, HostRecord, StoredRecord};
-use super::slot::{Input, Interruption, Write};
+use super::slot::{Input, Interruption, Write, WriteOutcome};
 use crate::cluster::jobs::Jobs;
 use crate::failure::Severity;
 use crate::runtime::{BoxFuture, Clock as _, Identity as _, Observer as _, Timestamp};
@@ -23,6 +23,15 @@ const BATCH_LEN: usize = 128 << 10;
 #[derive(Debug, thiserror::Error)]
 #[error("cannot update the records of cluster children; retrying")]
 struct WriteFailed(#[source] TransactError);
+
+/// Returns the space that a write may use beyond the quota.
+fn reserve_of(write: &Write) -> Option<Reserve> {
+    match &write.record {
+        Some(_) if write.adds_mail => None,
+        Some(record) if write.is_exit && !record.state.is_empty() => Some(Reserve::States),
+        Some(_) | None => Some(Reserve::Records),
+    }
+}
 
 /// The host's key is gone, so its lease has ended.
 pub(super) struct Fenced;
@@ -107,10 +116,8 @@ impl<'a> Writes<'a> {
         if is_alone {
             self.flush();
         }
-        self.batch_len += write.record.as_ref().map_or(0, |record| {
-            let mail = record.extension.mail.as_ref();
-            record.state.len() + mail.map_or(0, |mail| mail.encoded_len())
-        });
+        let record = write.record.as_ref();
+        self.batch_len += record.map_or(0, |record| record.state.len() + record.mail_len());
         self.batch.push((key, write));
         let is_full = self.batch.len() >= batch_len_max(self.directory.store());
         let runtime = self.directory.runtime();
@@ -128,14 +135,20 @@ impl<'a> Writes<'a> {
         }
     }
 
+    /// Sends one transaction per reserve, so that no write uses that of another, or is rejected
+    /// with one that has less.
     fn flush(&mut self) {
-        if self.batch.is_empty() {
-            return;
-        }
-        let batch = std::mem::take(&mut self.batch);
         self.batch_len = 0;
+        while let Some((_, first)) = self.batch.first() {
+            let reserve = reserve_of(first);
+            let is_alike = |(_, write): &mut (Key, Write)| reserve_of(write) == reserve;
+            let batch = self.batch.extract_if(.., is_alike).collect();
+            self.send(batch, reserve);
+        }
+    }
+
+    fn send(&mut self, batch: Vec<(Key, Write)>, reserve: Option<Reserve>) {
         let mut transaction = Transaction::default();
-        let mut reserve = Reserve::Records;
         for (key, write) in &batch {
             let mark = || record::interrupted_key(key);
             let change = write.interruption.map(|change| match change {
@@ -145,9 +158,6 @@ impl<'a> Writes<'a> {
             transaction.success.extend(change);
             let key = record::child_key(key);
             let record = write.record.as_ref();
-            if write.is_exit && record.is_some_and(|record| !record.state.is_empty()) {
-                reserve = Reserve::States;
-            }
             transaction
                 .compares
                 .push(Compare::mod_revision(&key, write.over));
@@ -167,7 +177,7 @@ impl<'a> Writes<'a> {
         let store = self.directory.store().clone();
         let runtime = self.directory.runtime().clone();
         let transact = async move {
-            let outcome = transact_batch(&runtime, &store, Some(reserve), transaction).await;
+            let outcome = transact_batch(&runtime, &store, reserve, transaction).await;
             (batch, outcome)
         };
         self.sent += 1;
@@ -196,7 +206,13 @@ impl<'a> Writes<'a> {
     ) -> Result<Vec<(Key, Input)>, Fenced> {
         let mut inputs = Vec::new();
         while let Some((_, (batch, outcome))) = self.in_flight.next(task) {
+            let is_full = matches!(outcome, Err(TransactError::Full { .. }));
             let done = self.settle(outcome);
+            let outcome = match done {
+                Some(_) => WriteOutcome::Known,
+                None if is_full && batch[0].1.adds_mail => WriteOutcome::MailRejected,
+                None => WriteOutcome::InDoubt,
+            };
             let is_conflict = done.as_ref().is_some_and(|done| !done.succeeded);
             let runtime = self.directory.runtime();
             runtime.sometimes("steadfast.cluster.host_write_conflicts", is_conflict);
@@ -208,7 +224,7 @@ impl<'a> Writes<'a> {
             inputs.extend(batch.iter().map(|(key, write)| {
                 let input = Input::Written {
                     over: write.over,
-                    is_in_doubt: done.is_none(),
+                    outcome,
                     retry_at: now + delay,
                 };
                 (key.clone(), input)

@@ -8,8 +8,8 @@ use steadfast::runtime::NodeId;
 use steadfast_sim::fault::Target;
 use steadfast_sim::{TestError, World};
 
-use super::{Counter, Job, Start, Starts, counters_once, script_starts};
-use crate::conformance::actors::is_reported;
+use super::{Counter, Job, Start, Starts, counters_once, nodes, script_starts};
+use crate::conformance::actors::{count_incidents, is_reported};
 use crate::conformance::cluster_moves::{CRASH, LIMIT, TestExt as _, systems};
 use crate::conformance::harness::SECOND;
 
@@ -103,4 +103,38 @@ fn sends_that_a_crashed_host_may_have_handled_are_reported_and_not_repeated() {
         assert!(is_reported(&world, "may not have handled 2 messages"));
         Ok(())
     });
+}
+
+/// Sends 100 kB to each of 12 counters that cannot start, beside `used` bytes of a quota of 1 MiB.
+fn assert_stored_sends(used: usize, stored: usize) {
+    let test = nodes("mail_quota", 1).seeds(0..1).system(|builder| {
+        let builder = builder.nodes([1]).actors::<Counter>();
+        builder.configure(|config| config.quota_bytes = Some(1 << 20))
+    });
+    test.run_first(move |world, system| async move {
+        for key in ["a", "b", "c", "d"] {
+            system.store()?.put(key, vec![0; used / 4]).await?;
+        }
+        script_starts(&world, &[1], Start::FailsAfter(SECOND));
+        for key in 0..12 {
+            let counter = system.actor::<Counter>(key.to_string())?;
+            counter.send(Job::Bytes(vec![0; 100_000])).await?;
+        }
+        // The sends stay in memory until their actor is given up.
+        world.sleep(SECOND * 60).await;
+        system.store()?.put("bystander", vec![0; 30_000]).await?;
+        let lost = count_incidents(&world, "without handling 1 messages");
+        assert_eq!(lost, 12 - stored);
+        Ok(())
+    });
+}
+
+#[test]
+fn sends_beyond_their_share_of_the_quota_are_reported_and_leave_room_for_others() {
+    assert_stored_sends(0, 1);
+}
+
+#[test]
+fn sends_that_exceed_the_quota_are_reported_and_do_not_use_the_reserve() {
+    assert_stored_sends(1_000_000, 0);
 }

@@ -43,6 +43,9 @@ impl Slot {
         if matches!(self.state, State::Killed { .. }) || !is_current && env.owned().is_none() {
             return Timestamp::MAX;
         }
+        if self.write.is_some_and(|write| write.must_fence) {
+            return self.write(Some(record.clone()), env, fx);
+        }
         let mut candidates = env
             .hosts
             .candidates(&env.key.scope, &record.extension.refused);
@@ -302,11 +305,13 @@ impl Slot {
             over: env.revision(),
             retry_at: Timestamp::MAX,
             is_in_doubt: self.write.is_some_and(|write| write.is_in_doubt),
+            must_fence: false,
         });
         fx.push(Effect::Write(Box::new(Write {
             over: env.revision(),
             created: env.stored.map_or(Revision::NONE, |stored| stored.created),
             interruption: self.interruption(record.is_none(), env),
+            adds_mail: record.as_ref().map_or(0, Record::mail_len) > env.mail_len(),
             record,
             marks,
             is_exit: matches!(self.state, State::Exited(..)),

@@ -60,9 +60,18 @@ pub(super) enum Input {
     /// The write that replaces this revision has returned. The view includes what it has shown.
     Written {
         over: Revision,
-        is_in_doubt: bool,
+        outcome: WriteOutcome,
         retry_at: Timestamp,
     },
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum WriteOutcome {
+    Known,
+    /// It may still take effect.
+    InDoubt,
+    /// The quota has no room for the mail that it adds.
+    MailRejected,
 }
 
 #[derive(Debug)]
@@ -118,6 +127,8 @@ pub(super) struct Write {
     pub(super) interruption: Option<Interruption>,
     /// Whether it records the exit of an instance.
     pub(super) is_exit: bool,
+    /// Whether the record has more mail than the one that it replaces.
+    pub(super) adds_mail: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -172,6 +183,10 @@ impl Env<'_> {
     /// Returns the record if it names this host.
     fn owned(&self) -> Option<&StoredRecord> {
         self.stored.filter(|it| it.record.owner == Some(self.own))
+    }
+
+    fn mail_len(&self) -> usize {
+        self.stored.map_or(0, |stored| stored.record.mail_len())
     }
 
     fn has_started(&self) -> bool {
@@ -277,6 +292,8 @@ struct LastWrite {
     retry_at: Timestamp,
     /// Whether it, or an earlier write over the same revision, may still take effect.
     is_in_doubt: bool,
+    /// Whether the next write must only make those fail, so that the mail can change.
+    must_fence: bool,
 }
 
 /// The messages of a failed instance.
@@ -285,8 +302,8 @@ struct Inherited {
     /// The only start that may handle them. After any other, later messages may have been handled.
     start: StartId,
     has_sends: bool,
-    /// The sends that a release stores. It never changes, so that any of several writes in doubt has
-    /// the same effect.
+    /// The sends that a release stores. It never changes while a write is in doubt, so that any of
+    /// those has the same effect.
     mail: Option<Box<Mail>>,
     /// Whether the mail omits a send.
     loses_sends: bool,
@@ -379,6 +396,13 @@ impl Slot {
         self.exit().is_some_and(|exited| exited.has_new_state)
     }
 
+    /// Returns the size of the mail that the write of an exit may store.
+    pub(super) fn unwritten_mail_len(&self) -> usize {
+        let inherited = self.exit().and(self.inherited.as_ref());
+        let mail = inherited.and_then(|inherited| inherited.mail.as_deref());
+        mail.map_or(0, Mail::encoded_len)
+    }
+
     /// Handles an input, and returns the time of the next [`Input::Review`].
     pub(super) fn step(&mut self, input: Input, env: &Env<'_>, fx: &mut Vec<Effect>) -> Timestamp {
         match input {
@@ -387,15 +411,9 @@ impl Slot {
             Input::Exited(exit) => self.exited(&exit, env, fx),
             Input::Written {
                 over,
-                is_in_doubt,
+                outcome,
                 retry_at,
-            } => {
-                if let Some(write) = self.write.as_mut().filter(|write| write.over == over) {
-                    write.retry_at = retry_at;
-                    // A late creation assigns the child to no host.
-                    write.is_in_doubt |= is_in_doubt && over != Revision::NONE;
-                }
-            }
+            } => self.written(over, outcome, retry_at, env),
         }
         if env.mode.is_over() {
             self.abandon(env, fx);
@@ -411,6 +429,30 @@ impl Slot {
         self.handover()
             .map_or(check_at, |handover| handover.check_at)
             .min(decide_at)
+    }
+
+    fn written(
+        &mut self,
+        over: Revision,
+        outcome: WriteOutcome,
+        retry_at: Timestamp,
+        env: &Env<'_>,
+    ) {
+        let Some(write) = self.write.as_mut().filter(|write| write.over == over) else {
+            return;
+        };
+        write.retry_at = retry_at;
+        match (outcome, &mut self.inherited) {
+            // A late creation assigns the child to no host.
+            (WriteOutcome::InDoubt, _) => write.is_in_doubt |= over != Revision::NONE,
+            (WriteOutcome::MailRejected, _) if write.is_in_doubt => write.must_fence = true,
+            (WriteOutcome::MailRejected, Some(inherited)) => {
+                let mail = inherited.mail.take();
+                inherited.mail = mail.and_then(|mail| mail.truncated(env.mail_len()));
+                inherited.loses_sends = true;
+            }
+            (WriteOutcome::Known | WriteOutcome::MailRejected, _) => {}
+        }
     }
 
     fn handover(&self) -> Option<&Handover> {

@@ -509,21 +509,32 @@ impl Model {
             });
         }
         for (index, write) in world.a.in_flight.iter().enumerate() {
-            let written = |is_in_doubt| Input::Written {
+            let written = |outcome| Input::Written {
                 over: write.over,
-                is_in_doubt,
+                outcome,
                 retry_at: NOW,
             };
             add("the write returns", Turn::Fair, &|it| {
                 it.world.a.in_flight.remove(index);
                 it.world.apply(write);
                 self.learn(it);
-                self.step(it, written(false));
+                self.step(it, written(WriteOutcome::Known));
             });
             add("the write times out", Turn::Event, &|it| {
                 it.world.late.push(it.world.a.in_flight.remove(index));
-                self.step(it, written(!self.ignores(Without::Doubt)));
+                let outcome = match self.ignores(Without::Doubt) {
+                    true => WriteOutcome::Known,
+                    false => WriteOutcome::InDoubt,
+                };
+                self.step(it, written(outcome));
             });
+            let stored = world.store.record.as_ref();
+            if write.adds_mail && stored.is_some_and(|stored| stored.modified == write.over) {
+                add("the store rejects the mail", Turn::Event, &|node| {
+                    node.world.a.in_flight.remove(index);
+                    self.step(node, written(WriteOutcome::MailRejected));
+                });
+            }
         }
         let known = from.records.get(&self.key);
         let has_stale_hosts = world.a.has_cast && world.a.newest_offers().1 != world.store.offers;

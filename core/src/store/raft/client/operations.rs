@@ -99,6 +99,11 @@ impl Engine for RaftEngine {
         })
     }
 
+    fn size_and_quota(&self) -> Option<(usize, usize)> {
+        let state = serving(&self.shared).ok()?;
+        Some((state.machine.bytes(), state.machine.limits().bytes_max))
+    }
+
     fn kind(&self) -> &'static str {
         "raft"
     }
