@@ -37,9 +37,11 @@ const SLOW: Duration = Duration::from_secs(1);
 /// The number of concurrent loads from the database, and of saves outside a batch.
 const CALLS_MAX: usize = 128;
 
+const ROOT: &str = "steadfast-actors/";
+
 /// Returns the prefix of a type's states in the system's store.
 pub(super) fn prefix(actor_type: &str) -> String {
-    format!("steadfast-actors/{actor_type}/")
+    format!("{ROOT}{actor_type}/")
 }
 
 /// One attempt to write a key of the system's store.
@@ -110,6 +112,10 @@ impl Saver {
 
     pub(super) fn store_key(&self, key: &str) -> store::Key {
         (prefix(&self.actor_type) + key).into()
+    }
+
+    pub(super) fn store_key_len(&self, key: &str) -> usize {
+        ROOT.len() + self.actor_type.len() + 1 + key.len()
     }
 
     /// Returns the state in a row of the database, which rejects all earlier tokens from then on.

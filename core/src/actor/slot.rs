@@ -37,6 +37,9 @@ const RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
 /// The factor by which the delay is longer after a rejection. A full store still writes each attempt
 /// to its log.
 const REJECTED_FACTOR: u32 = 5;
+/// The time after which a rejected save is retried although this node's replica, which may lag,
+/// shows no room for it.
+const REJECTED_DELAY_MAX: Duration = Duration::from_secs(20);
 /// The conflicts that a save retries at once, whatever its deadline. A cancelled save, a change of
 /// the actor's record and another member of the batch can each cause one in a healthy store.
 const ROUTINE_CONFLICTS: u32 = 3;
@@ -48,6 +51,8 @@ pub(super) enum Urgency {
     /// The actor can do without it, and handles no message meanwhile.
     Optional,
     Checkpoint,
+    /// It takes the reserve that the final save would need, while the actor can still stay.
+    BeforeHandover,
     /// The instance has stopped, so its state is lost without it.
     Final,
 }
@@ -56,7 +61,7 @@ impl Urgency {
     const fn limit(self) -> Duration {
         match self {
             Self::Optional => RETRY_DELAY_MAX,
-            Self::Checkpoint => LIMIT,
+            Self::Checkpoint | Self::BeforeHandover => LIMIT,
             Self::Final => FINAL_LIMIT,
         }
     }
@@ -72,6 +77,8 @@ pub(super) enum SlotError {
     Move(#[from] TransactError),
     #[error("cannot store the actor's state: {0}")]
     Save(Label),
+    #[error("cannot store the actor's state: {0}")]
+    Rejected(Label),
     #[error("cannot confirm that the actor's state is stored")]
     Confirm(#[source] ReadError),
     #[error("cannot store the actor's state, because a later instance has started")]
@@ -109,6 +116,8 @@ pub(super) struct Slot {
     sequence: u64,
     /// The revision of the key in the system's store.
     revision: Revision,
+    /// The size of that key and its value, which the next value frees.
+    stored_len: usize,
     /// Whether an attempt to create the key has failed, and may still take effect.
     may_be_created: bool,
     /// The first reminder of all values that may be stored.
@@ -135,6 +144,7 @@ impl Slot {
             is_in_database: false,
             sequence: 0,
             revision: Revision::NONE,
+            stored_len: 0,
             may_be_created: false,
             first_due: AlarmTime::NEVER,
             alarm: None,
@@ -275,6 +285,7 @@ impl Slot {
         self.revision = entry
             .as_ref()
             .map_or(Revision::NONE, |entry| entry.mod_revision);
+        self.stored_len = self.len_of(entry.as_ref().map(|entry| &entry.value));
         Ok(entry
             .map(|entry| entry.value)
             .filter(|value| !value.is_empty()))
@@ -404,6 +415,9 @@ impl Slot {
                 Outcome::Saved(revision) => {
                     runtime.sometimes(SAVE_IS_FENCED, false);
                     *self.revision_of(to) = revision;
+                    if to != Destination::Alarm {
+                        self.stored_len = self.len_of(value.as_ref());
+                    }
                     return Ok(());
                 }
                 Outcome::Conflict(revision, record) => {
@@ -424,7 +438,7 @@ impl Slot {
                 // The retry is outside any batch, so this does not repeat.
                 Outcome::BatchFailed => continue,
                 Outcome::Rejected(problem) if urgency != Urgency::Final => {
-                    return Err(SlotError::Save(problem));
+                    return Err(SlotError::Rejected(problem));
                 }
                 Outcome::Rejected(problem) => problem,
                 Outcome::Failed(problem) => {
@@ -441,6 +455,24 @@ impl Slot {
             let pause = runtime.interval("actor.saves.retry", delay * factor);
             runtime.sleep(pause).await;
             delay = (delay * 2).min(RETRY_DELAY_MAX);
+            if is_rejected {
+                Box::pin(self.await_room(value.as_ref())).await;
+            }
+        }
+    }
+
+    /// Returns the number of bytes that a value takes of the store's quota.
+    fn len_of(&self, value: Option<&Value>) -> usize {
+        value.map_or(0, |value| self.saver.store_key_len(&self.key) + value.len())
+    }
+
+    /// Waits until a final save can fit, without a request to the store.
+    async fn await_room(&self, value: Option<&Value>) {
+        let runtime = self.directory.runtime();
+        let growth = self.len_of(value).saturating_sub(self.stored_len);
+        let deadline = runtime.now() + REJECTED_DELAY_MAX;
+        while self.directory.store().lacks_reserve(growth) && runtime.now() < deadline {
+            runtime.sleep(RETRY_DELAY_MAX).await;
         }
     }
 
@@ -467,7 +499,8 @@ impl Slot {
             replaces: self.revision,
             value: value.cloned(),
             alarm: None,
-            reserve: (urgency == Urgency::Final).then_some(Reserve::States),
+            reserve: matches!(urgency, Urgency::BeforeHandover | Urgency::Final)
+                .then_some(Reserve::States),
         };
         if to == Destination::Alarm {
             put.key = Alarm::key(&self.actor());

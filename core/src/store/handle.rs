@@ -151,6 +151,14 @@ impl Store {
         reported.map_or(self.limits().bytes_max, |(_, quota)| quota)
     }
 
+    /// Returns `true` if this node knows that the quota and the reserve for final states have less
+    /// than `len` bytes free.
+    pub(crate) fn lacks_reserve(&self, len: usize) -> bool {
+        let reported = self.engine.size_and_quota();
+        reported
+            .is_some_and(|(size, quota)| Reserve::States.raise(quota).saturating_sub(size) < len)
+    }
+
     /// See [`Engine::usage`].
     pub(crate) fn usage(&self) -> Option<Pending<'_, Usage, Unavailable>> {
         self.engine.usage(self.limit)

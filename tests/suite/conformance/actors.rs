@@ -541,8 +541,45 @@ fn actor_can_delete_its_state_after_final_saves_have_used_up_the_reserve() {
         }
         let waiting = || all[0].cluster().unwrap().children().len();
         assert!(waiting() > 5, "{}", waiting());
+        let log_len = || all[0].raft().unwrap().status().unwrap().last_index;
+        let before = log_len();
+        world.sleep(SECOND * 10).await;
+        assert_eq!(log_len(), before, "saves that cannot fit are repeated");
         buffer(0)?.call(CLEAR).await?;
         assert!(world.until(SECOND, || waiting() == 1).await);
+        Ok(())
+    });
+}
+
+#[test]
+fn actor_whose_state_does_not_fit_into_the_reserve_stays_callable_and_others_move() {
+    let test = one_run("rejected_move", 90).system(|builder| {
+        let builder = builder.actors::<Buffer>();
+        builder.configure(|config| config.quota_bytes = Some(1 << 10))
+    });
+    test.run_first(async |world, system| {
+        let cluster = system.cluster()?;
+        let buffer = |key: &str| system.actor::<Buffer>(key);
+        for key in ["large", "small"] {
+            buffer(key)?.call(1).await?;
+            move_actor::<Buffer>(cluster, key, 1).await?;
+        }
+        for key in (0..32).map(|number| number.to_string()) {
+            buffer(&key)?.call(130_000).await?;
+            cluster.stop_child(Buffer::NAME, key, LIMIT).await?;
+        }
+        let large = buffer("large")?;
+        large.call(99_999).await?;
+        buffer("small")?.call(1).await?;
+        let moved = move_actor::<Buffer>(cluster, "large", 2).await;
+        assert!(moved.is_err() && is_reported(&world, "large stays on this node"));
+        assert_eq!(large.call(0).await?, 100_000);
+        assert!(cluster.drain(NodeId(1), SECOND * 3).await.is_err());
+        assert_eq!(large.call(0).await?, 100_000);
+        assert_eq!(buffer("small")?.call(0).await?, 2);
+        buffer("0")?.call(CLEAR).await?;
+        cluster.drain(NodeId(1), SECOND * 20).await?;
+        assert_eq!(large.call(0).await?, 100_000);
         Ok(())
     });
 }

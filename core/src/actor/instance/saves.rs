@@ -8,7 +8,7 @@ use super::super::definition::ClusterActor;
 use super::super::error::ActorResult;
 use super::super::format::{self, Draft, Readers};
 use super::super::saving::Write;
-use super::super::slot::Urgency;
+use super::super::slot::{SlotError, Urgency};
 use super::Instance;
 use crate::cluster::Report;
 use crate::cluster::encoding::Shape;
@@ -24,6 +24,10 @@ const PROBE_LIMIT: Duration = Duration::from_secs(1);
 #[derive(Debug, thiserror::Error)]
 #[error("the actor {0} stays active, because its state cannot be stored: {1}")]
 struct NotPassivated(Label, String);
+
+#[derive(Debug, thiserror::Error)]
+#[error("the actor {0} stays on this node, because its state cannot be stored: {1}")]
+struct NotMoved(Label, Label);
 
 #[derive(Debug, thiserror::Error)]
 #[error(
@@ -62,6 +66,9 @@ impl<A: ClusterActor> Instance<A> {
     /// Stores the state before an optional handover, and declines that if it would lose the state,
     /// fail a deferred reply, or leave the actor unavailable.
     pub(super) async fn prepare_move(&mut self) {
+        if self.activity.must_save_first() {
+            return self.save_before_handover().await;
+        }
         let is_saved = !self.runner.context.has_deferred_reply()
             && self.save_if_changed(Urgency::Optional).await.is_ok();
         let runtime = self.runner.context.runtime().clone();
@@ -69,6 +76,25 @@ impl<A: ClusterActor> Instance<A> {
             && timeout(&runtime, PROBE_LIMIT, self.storage().slot.is_available()).await == Ok(true);
         if !self.is_ready_to_move && self.activity.decline() {
             self.runner.context.own_mailbox().hand_over_when_idle(false);
+        }
+    }
+
+    /// Stores the state while the mailbox is still open, and declines the handover if the store
+    /// rejects it. After any other error, the final save retries.
+    async fn save_before_handover(&mut self) {
+        let saved = self.save_if_changed(Urgency::BeforeHandover).await;
+        let mailbox = self.runner.context.own_mailbox();
+        if let Err(error) = &saved
+            && let Some(SlotError::Rejected(problem)) = error.downcast_ref()
+            && !mailbox.status().is_handed_over
+        {
+            self.activity.end_first_save(true);
+            mailbox.hand_over_when_idle(false);
+            let context = &self.runner.context;
+            let error = NotMoved(context.path().clone(), problem.clone());
+            context.node().failure(error).report(Severity::Warning);
+        } else {
+            self.activity.end_first_save(false);
         }
     }
 
@@ -97,6 +123,10 @@ impl<A: ClusterActor> Instance<A> {
                 self.actor = A::default();
                 self.prepare_default();
             }
+        }
+        // A busy actor never becomes idle for `prepare_move`.
+        if self.activity.must_save_first() {
+            Box::pin(self.save_before_handover()).await;
         }
         Ok(())
     }

@@ -152,10 +152,21 @@ pub(crate) struct Remains {
     pub(crate) has_dropped: bool,
 }
 
+/// The conditions of the host's last request for a handover.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Terms {
+    /// The body cannot decline, or there is no request.
+    Mandatory,
+    Optional,
+    /// The store is nearly full, so the mailbox stays open until the body has tried to save.
+    SaveFirst,
+    /// The store has rejected that save.
+    Rejected,
+}
+
 struct Shared {
     status: Status,
-    /// Whether the host requests a handover that the body may decline.
-    may_decline: bool,
+    terms: Terms,
     remains: Remains,
     /// Those of its predecessor until the body takes them, and its own once it has exited.
     messages: Option<Messages>,
@@ -181,7 +192,7 @@ impl Activity {
     ) -> Arc<Self> {
         let shared = Shared {
             status: Status::NEW,
-            may_decline: false,
+            terms: Terms::Mandatory,
             remains: Remains::default(),
             messages,
         };
@@ -209,12 +220,29 @@ impl Activity {
     }
 
     pub(crate) fn may_decline(&self) -> bool {
-        self.shared.lock().may_decline
+        matches!(self.terms(), Terms::Optional | Terms::SaveFirst)
     }
 
     /// Ends an optional request. Returns `false` if the host has made it mandatory meanwhile.
     pub(crate) fn decline(&self) -> bool {
-        std::mem::take(&mut self.shared.lock().may_decline)
+        let terms = &mut self.shared.lock().terms;
+        let is_optional = *terms == Terms::Optional;
+        if is_optional {
+            *terms = Terms::Mandatory;
+        }
+        is_optional
+    }
+
+    pub(crate) fn must_save_first(&self) -> bool {
+        self.terms() == Terms::SaveFirst
+    }
+
+    pub(crate) fn end_first_save(&self, is_rejected: bool) {
+        self.set_terms(if is_rejected {
+            Terms::Rejected
+        } else {
+            Terms::Mandatory
+        });
     }
 
     pub(crate) fn take_messages(&self) -> Option<Messages> {
@@ -231,8 +259,12 @@ impl Activity {
         drop(earlier);
     }
 
-    pub(super) fn set_may_decline(&self, may_decline: bool) {
-        self.shared.lock().may_decline = may_decline;
+    pub(super) fn terms(&self) -> Terms {
+        self.shared.lock().terms
+    }
+
+    pub(super) fn set_terms(&self, terms: Terms) {
+        self.shared.lock().terms = terms;
     }
 
     pub(super) fn status(&self) -> Status {

@@ -243,6 +243,12 @@ impl<'a> Children<'a> {
             has_sender: snapshot.is_wanted
                 && (settings.directory.is_stopping() || Outbox::has_dependents(hub, key)),
             may_write: self.writes.has_room(),
+            lacks_reserve: &|| {
+                settings
+                    .directory
+                    .store()
+                    .lacks_reserve(STOPPING_MAX * STATE_LEN_MAX)
+            },
             instance: instance.map(Instance::observe),
             place: &|record, nodes| place(parent, child_type, key, record, nodes),
             blocked_on: &|| hub.outbox.blocked_on(instance?.process()),
@@ -341,8 +347,8 @@ impl<'a> Children<'a> {
         }
         let instance = self.entries.get(key).and_then(|it| it.instance.as_ref());
         match (effect, instance) {
-            (Effect::Request { is_optional }, Some(instance)) => {
-                instance.request_handover(hub, is_optional, child_type.is_passive);
+            (Effect::Request { terms }, Some(instance)) => {
+                instance.request_handover(hub, terms, child_type.is_passive);
             }
             (Effect::Insist, Some(instance)) => instance.insist(),
             (Effect::Withdraw, Some(instance)) => instance.withdraw(),

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
-use super::activity::{Activity, Messages, OnStart, Remains, Status};
+use super::activity::{Activity, Messages, OnStart, Remains, Status, Terms};
 use super::child::{ChildType, StartArgs};
 use super::directory::Directory;
 use super::exit::{Ending, Exit};
@@ -150,14 +150,15 @@ impl Instance {
         let mailbox = self.endpoint.inlet.status();
         Observation {
             status: self.activity.status(),
+            terms: self.activity.terms(),
             queued: mailbox.len,
             is_handed_over: mailbox.is_handed_over,
             final_saves: self.activity.final_saves(),
         }
     }
 
-    pub(super) fn request_handover(&self, hub: &Hub, is_optional: bool, is_passive: bool) {
-        self.activity.set_may_decline(is_optional);
+    pub(super) fn request_handover(&self, hub: &Hub, terms: Terms, is_passive: bool) {
+        self.activity.set_terms(terms);
         self.endpoint.inlet.hand_over_when_idle(true);
         self.set_urgency(hub, Some(Urgency::Continue));
         if is_passive {
@@ -167,12 +168,12 @@ impl Instance {
     }
 
     pub(super) fn insist(&self) {
-        self.activity.set_may_decline(false);
+        self.activity.set_terms(Terms::Mandatory);
     }
 
     pub(super) fn withdraw(&self) {
         self.endpoint.inlet.hand_over_when_idle(false);
-        self.activity.set_may_decline(false);
+        self.activity.set_terms(Terms::Mandatory);
     }
 
     pub(super) fn set_urgency(&self, hub: &Hub, urgency: Option<Urgency>) {

@@ -191,6 +191,18 @@ impl Record {
         self.extension.timeout_ms = timeout.as_millis().try_into().ok();
     }
 
+    /// Returns the record without the restart or move that its owner on `node` cannot perform.
+    /// A caller can detect this: nothing else ends a recall before the owner or the start changes.
+    pub(super) fn without_recall(&self, node: NodeId) -> Self {
+        let mut record = self.clone();
+        let extension = &mut record.extension;
+        extension.is_recalled = false;
+        extension.timeout_ms = None;
+        extension.pinned.take_if(|pinned| *pinned != node);
+        extension.left.retain(|left| *left != node);
+        record
+    }
+
     /// Forgets its failures and lost nodes.
     pub(super) fn end_probation(&mut self) {
         self.restarts = 0;

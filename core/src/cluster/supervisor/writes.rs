@@ -19,6 +19,9 @@ use crate::types::Key;
 const IN_FLIGHT_MAX: usize = 8;
 /// The size of a batch's values at which it is sent.
 const BATCH_LEN: usize = 128 << 10;
+/// The factor by which the delay is longer after a final state was rejected. A full store still
+/// writes each attempt to its log.
+const REJECTED_FACTOR: u32 = 10;
 
 #[derive(Debug, thiserror::Error)]
 #[error("cannot update the records of cluster children; retrying")]
@@ -218,6 +221,8 @@ impl<'a> Writes<'a> {
             runtime.sometimes("steadfast.cluster.host_write_conflicts", is_conflict);
             let delay = if is_conflict {
                 self.directory.conflict_delay()
+            } else if is_full && outcome == WriteOutcome::InDoubt {
+                self.directory.retry_delay() * REJECTED_FACTOR
             } else {
                 self.directory.retry_delay()
             };

@@ -71,10 +71,16 @@ impl Slot {
                 self.request_handover(false, env, fx);
                 Timestamp::MAX
             }
-            Step::Move => {
-                fx.extend((!self.must_hand_over()).then_some(Effect::QueueMove));
-                Timestamp::MAX
-            }
+            Step::Move => match self.rejected_until(env) {
+                Some(_) if record.extension.is_recalled => {
+                    return self.write(Some(record.without_recall(env.node)), env, fx);
+                }
+                Some(retry_at) if env.now < retry_at => retry_at,
+                Some(_) | None => {
+                    fx.extend((!self.must_hand_over()).then_some(Effect::QueueMove));
+                    Timestamp::MAX
+                }
+            },
             Step::Wait => {
                 if let State::Idle(wait) = &mut self.state {
                     *wait = Wait::Nothing;
@@ -89,6 +95,13 @@ impl Slot {
             return self.write(Some(record.clone()), env, fx);
         }
         next_at
+    }
+
+    /// Returns the time of the next attempt, if a full store has ended this record's handover.
+    fn rejected_until(&self, env: &Env<'_>) -> Option<Timestamp> {
+        let (revision, retry_at) = self.instance()?.rejected?;
+        let is_current = revision == env.revision() && !self.is_handing_over();
+        (is_current && env.may_stay()).then_some(retry_at)
     }
 
     fn conditions<'a>(
@@ -159,6 +172,7 @@ impl Slot {
             started_at: env.now,
             // A round waits for a flush as it would have for the failed instance.
             round: round.saturating_sub(is_flush.into()),
+            rejected: None,
         };
         fx.push(Effect::Start(self.waiting_mail(env).cloned().map(Box::new)));
         *self = Self {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::super::activity::{self, Status};
+use super::super::activity::{self, Status, Terms};
 use super::super::handover::{Handover, Progress, Reason, Stage};
 use super::{Effect, Env, Observation, Slot, State};
 use crate::runtime::Timestamp;
@@ -11,6 +11,8 @@ use crate::types::Key;
 /// The time after which a start is tried on another node. It doubles with each such kill, so an
 /// actor that is slow everywhere still starts.
 const START_LIMIT: Duration = Duration::from_secs(30);
+/// The time after which a drain tries again to move an actor whose state the store has rejected.
+const REJECTED_RETRY: Duration = Duration::from_secs(15);
 
 impl Slot {
     pub(super) fn request_handover(
@@ -23,7 +25,14 @@ impl Slot {
             State::Running(instance) => {
                 let handover = Box::new(Handover::new(env.now, is_optional));
                 self.state = State::HandingOver(*instance, handover);
-                fx.push(Effect::Request { is_optional });
+                let terms = if is_optional {
+                    Terms::Optional
+                } else if env.may_stay() && (env.lacks_reserve)() {
+                    Terms::SaveFirst
+                } else {
+                    Terms::Mandatory
+                };
+                fx.push(Effect::Request { terms });
             }
             // A later request can only make the first one mandatory.
             State::HandingOver(_, handover) if !is_optional && handover.is_optional() => {
@@ -56,6 +65,17 @@ impl Slot {
             State::HandingOver(instance, _) if is_overdue && env.reason() == Reason::Drain => {
                 self.state = State::Running(*instance);
                 Some(limit)
+            }
+            // Before the first check, the terms may be those of an earlier request.
+            State::HandingOver(instance, handover)
+                if env.now >= handover.check_at
+                    && seen.terms == Terms::Rejected
+                    && !seen.is_handed_over =>
+            {
+                instance.rejected = Some((stored.modified, env.now + REJECTED_RETRY));
+                self.state = State::Running(*instance);
+                fx.push(Effect::Declined);
+                None
             }
             State::HandingOver(instance, handover) if env.now >= handover.check_at => {
                 match handover.stage {
@@ -99,19 +119,20 @@ fn advance(
     fx: &mut Vec<Effect>,
 ) -> Option<Duration> {
     let status = seen.status;
+    let stays_open = seen.terms == Terms::SaveFirst && env.may_stay();
     let progress = Progress {
-        queued: seen.queued,
+        // The messages that an open mailbox accepts are no progress.
+        queued: if stays_open { 0 } else { seen.queued },
         steps: status.steps,
         saves: status.is_saving.then_some(seen.final_saves),
     };
     let is_blocked = || (env.blocked_on)().is_some();
     let exceeded = handover.advance(env.now, progress, env.reason(), env.stop_limit, is_blocked);
-    let is_aborting = handover.stage == Stage::Aborting;
-    fx.push(if is_aborting {
-        Effect::Abort
-    } else {
-        Effect::Close
-    });
+    if handover.stage == Stage::Aborting {
+        fx.push(Effect::Abort);
+    } else if !stays_open {
+        fx.push(Effect::Close);
+    }
     exceeded
 }
 

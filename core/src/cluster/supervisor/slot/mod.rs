@@ -32,14 +32,14 @@ mod model_tests;
 
 use std::time::Duration;
 
-use super::activity::{self, Status};
+use super::activity::{self, Status, Terms};
 use super::exit::{Exit, Kind, Problem};
 use super::handover::{Handover, Reason};
 use super::mail::Mail;
 use super::mode::{Cause, Mode};
 use super::placement::Hosts;
 use super::plan::{Policy, Run, Termination};
-use super::record::{Record, StartId, StoredRecord};
+use super::record::{Phase, Record, StartId, StoredRecord};
 use crate::label::Label;
 use crate::process::{ExitReason, Loss};
 use crate::runtime::{NodeId, Timestamp};
@@ -83,13 +83,13 @@ pub(super) enum Effect {
     QueueMove,
     /// Close the mailbox as soon as the instance is idle.
     Request {
-        is_optional: bool,
+        terms: Terms,
     },
     /// Make that request mandatory.
     Insist,
     /// Take an optional request back.
     Withdraw,
-    /// The instance stays, because it was too busy for an optional move.
+    /// The instance stays, because it was too busy for an optional move, or cannot store its state.
     Declined,
     /// Close the mailbox now.
     Close,
@@ -141,6 +141,7 @@ pub(super) enum Interruption {
 #[derive(Clone, Copy)]
 pub(super) struct Observation {
     pub(super) status: Status,
+    pub(super) terms: Terms,
     pub(super) queued: usize,
     pub(super) is_handed_over: bool,
     /// The number of final saves on the whole host.
@@ -168,6 +169,8 @@ pub(super) struct Env<'a> {
     /// Whether a sender on this stopping node waits for the child, which no other node can run.
     pub(super) has_sender: bool,
     pub(super) may_write: bool,
+    /// Returns `true` if the store may reject the final states of the current handovers.
+    pub(super) lacks_reserve: &'a dyn Fn() -> bool,
     pub(super) instance: Option<Observation>,
     /// Selects the node of a child among some.
     pub(super) place: &'a dyn Fn(&Record, &[NodeId]) -> Option<NodeId>,
@@ -192,6 +195,15 @@ impl Env<'_> {
     fn has_started(&self) -> bool {
         let stage = self.instance.map(|instance| instance.status.stage);
         stage.is_some_and(|stage| stage != activity::Stage::Starting)
+    }
+
+    /// Returns `true` if the child is an actor that can stay here when its state cannot be stored.
+    fn may_stay(&self) -> bool {
+        // An operator's repair lists all hosts as refusing.
+        let is_kept = |StoredRecord { record, .. }: &StoredRecord| {
+            record.phase == Phase::Active && !record.extension.refused.contains(&self.own)
+        };
+        self.kind.is_on_demand && *self.mode == Mode::Serving && self.stored.is_some_and(is_kept)
     }
 
     /// Returns `true` if this node is drained, but keeps the child because no other node can run it.
@@ -244,6 +256,9 @@ struct Instance {
     started_at: Timestamp,
     /// The round of a stopping node in which it started; see `closing.rs`.
     round: u32,
+    /// The record's revision when the store rejected the save before a handover, and the time of
+    /// the next attempt.
+    rejected: Option<(Revision, Timestamp)>,
 }
 
 /// An exit that the store does not reflect yet.

@@ -333,8 +333,10 @@ impl Model {
             stop_limit: Duration::ZERO,
             has_sender: a.has_sender && hosts.candidates(&self.key.scope, &[]).is_empty(),
             may_write: true,
+            lacks_reserve: &|| false,
             instance: a.process.map(|_| Observation {
                 status: exit(&[], ExitReason::Normal, None).status,
+                terms: Terms::Mandatory,
                 queued: 0,
                 is_handed_over: false,
                 final_saves: 0,
