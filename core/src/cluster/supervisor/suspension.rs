@@ -60,9 +60,7 @@ enum SuspensionError {
     TimedOut(Duration),
     #[error("this node stops waiting for other nodes, because its view has stalled for {0:?}")]
     Stalled(Duration),
-    #[error(
-        "at least {0} children of other nodes did not complete their handover: see their incidents"
-    )]
+    #[error("other nodes have lost at least {0} states or messages: see their incidents")]
     Lost(usize),
 }
 
