@@ -181,7 +181,7 @@ impl<C: Clock> KeepAlive<C> {
     ) -> Result<Self, LeaseError> {
         let sent_at = clock.now();
         let granted = store.grant_beyond(ttl, delay).await?;
-        let renewal = Renewal::new(granted.ttl, sent_at);
+        let renewal = Renewal::new(granted.ttl, delay, sent_at);
         Ok(Self::from_renewal(store, clock, granted.lease, renewal))
     }
 

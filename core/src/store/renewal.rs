@@ -53,20 +53,23 @@ pub(super) enum Step {
 ///
 /// The TTL is counted from when a renewal was sent, not from its response. The store starts
 /// counting later, so the holder considers the lease expired before the store does,
-/// provided that both clocks run at the same rate.
+/// provided that both clocks run at the same rate. The margin covers a slower clock of the holder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Renewal {
     ttl: Duration,
+    /// The part of the TTL on which the holder does not rely.
+    margin: Duration,
     until: Timestamp,
     next: Timestamp,
 }
 
 impl Renewal {
     /// Creates the schedule for a lease that was requested at `sent_at`.
-    pub(super) fn new(ttl: Duration, sent_at: Timestamp) -> Self {
+    pub(super) fn new(ttl: Duration, margin: Duration, sent_at: Timestamp) -> Self {
         Self {
             ttl,
-            until: sent_at + ttl,
+            margin,
+            until: sent_at + ttl.saturating_sub(margin),
             next: sent_at + ttl / RENEWALS_PER_TTL,
         }
     }
@@ -90,7 +93,7 @@ impl Renewal {
     /// Records that the renewal sent at `sent_at` succeeded with this TTL.
     pub(super) fn renewed(&mut self, ttl: Duration, sent_at: Timestamp) {
         self.ttl = ttl;
-        self.until = self.until.max(sent_at + ttl);
+        self.until = self.until.max(sent_at + ttl.saturating_sub(self.margin));
         self.next = sent_at + ttl / RENEWALS_PER_TTL;
     }
 
@@ -114,7 +117,7 @@ mod tests {
 
     #[test]
     fn renewals_are_a_third_of_the_ttl_apart() {
-        let mut renewal = Renewal::new(TTL, at(0));
+        let mut renewal = Renewal::new(TTL, Duration::ZERO, at(0));
         assert_eq!(renewal.step(at(1)), Step::WaitUntil(at(3)));
         assert_eq!(renewal.step(at(3)), Step::Renew(TTL / 3));
         renewal.renewed(TTL, at(3));
@@ -126,7 +129,7 @@ mod tests {
 
     #[test]
     fn failed_renewals_are_retried_until_the_lease_lapses() {
-        let mut renewal = Renewal::new(TTL, at(0));
+        let mut renewal = Renewal::new(TTL, Duration::ZERO, at(0));
         let mut now = at(3);
         let mut attempts = 0;
         loop {

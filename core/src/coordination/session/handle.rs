@@ -183,7 +183,8 @@ impl<R: Runtime> fmt::Debug for Session<R> {
 /// measured by its own clock. The store keeps the lease for `ttl + delay` after that
 /// renewal, measured by its leader's clock. The next holder is therefore granted at least
 /// `delay` after the previous one's session ended (like Consul's lock delay), and two
-/// holders can overlap only if their clock rates differ by more than `delay / ttl`.
+/// holders can overlap only if the first one's clock is slower than the store's by more than
+/// `delay / (ttl + delay)`, which is 9% by default.
 ///
 /// A change of the store's leader delays the expiry by up to one TTL. Further changes delay it only
 /// a little, because each new leader records the remaining TTL of the leases that are not being

@@ -137,7 +137,7 @@ impl SessionState {
     /// Returns the time, on the holder's clock, until which it relies on the session.
     pub(super) fn until(&self) -> Option<Timestamp> {
         match self.lease.state() {
-            LeaseState::Valid { until } => Some(until - self.delay),
+            LeaseState::Valid { until } => Some(until),
             LeaseState::Ended(_) => None,
         }
     }
@@ -146,7 +146,7 @@ impl SessionState {
     /// renewed.
     pub(super) fn expiry(&self) -> Timestamp {
         match self.lease.state() {
-            LeaseState::Valid { until } => until,
+            LeaseState::Valid { until } => until + self.delay,
             LeaseState::Ended(_) => self.runtime().now(),
         }
     }
