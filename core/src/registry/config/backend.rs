@@ -43,7 +43,7 @@ use crate::registry::replicated::{ReplicatedConfig, ReplicatedConfigError};
 /// rows.
 ///
 /// The name of a holder that has exited is free on other nodes once it is deleted from the store.
-/// If the holder's node cannot write, that takes up to 22 s by default, and one TTL more if the
+/// If the holder's node cannot write, that takes up to 23 s by default, and one TTL more if the
 /// store elects a leader.
 ///
 /// A node that is cut off removes its own names before they are free for others. However, its

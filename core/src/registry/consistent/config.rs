@@ -25,8 +25,8 @@ pub enum OnLoss {
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ConsistentConfig {
-    /// The session TTL, for which the names of a failed node stay reserved. Defaults to 10
-    /// s.
+    /// The session TTL. The names of a failed node stay reserved for a tenth longer, which covers
+    /// clock drift. Defaults to 10 s.
     #[serde(rename = "ttl_ms", with = "crate::milliseconds")]
     pub ttl: Duration,
     /// Timeout for one store request. Defaults to 2 s.

@@ -107,7 +107,9 @@ impl Driver<'_> {
 
     async fn add_lease(&self) -> Result<KeepAlive, LeaseError> {
         let clock = self.context.runtime().clone();
-        let keep_alive = KeepAlive::grant(&self.store, clock, self.shared.config.ttl).await?;
+        // As for a lock, the delay covers a clock that is up to 9% slower than the store's.
+        let ttl = self.shared.config.ttl;
+        let keep_alive = KeepAlive::grant_beyond(&self.store, clock, ttl, ttl / 10).await?;
         Ok(self.open(keep_alive))
     }
 

@@ -341,3 +341,32 @@ fn large_batch_gets_a_longer_timeout() {
         Ok(())
     });
 }
+
+#[test]
+fn holder_whose_clock_is_9_percent_slow_loses_its_name_and_lock_before_a_successor_has_them() {
+    let slow = Fault::ClockDrift { rate_ppm: -90_000 };
+    let slow = Episode::during(slow, Target::Node(NodeId(1)), SECOND..SECOND * 60);
+    let test = cluster(3).system(consistent);
+    let test = test.faults(move |_| vec![slow.clone()]);
+    let test = test.partition("n1", SECOND * 5..SECOND * 60);
+    test.run(|world| async move {
+        let [first, second, _] = registries(&world).await;
+        let [old, new] = [world.system(NodeId(1)).await, world.system(NodeId(2)).await];
+        // An election after the partition would extend the leases.
+        assert_ne!(old.raft()?.status().unwrap().leader, Some(NodeId(1)));
+        let holder = register(&first, "k").await?;
+        let lock = old.lock("k", SECOND).await?;
+        let name_overlaps = async {
+            while register(&second, "k").await.is_err() {
+                world.sleep(SECOND / 50).await;
+            }
+            first.whereis(SCOPE, "k") == Ok(Some(holder))
+        };
+        let lock_overlaps = async {
+            let _next = new.lock("k", SECOND * 30).await.unwrap();
+            lock.is_held()
+        };
+        assert_eq!(join(name_overlaps, lock_overlaps).await, (false, false));
+        Ok(())
+    });
+}

@@ -19,8 +19,8 @@ crate::common::invariants! {
 }
 
 const SECOND: u64 = 1_000_000_000;
-/// The documented 22 s, and the TTL by which an election extends a lease.
-const RELEASE_LIMIT: u64 = 32 * SECOND;
+/// The documented 23 s, and the TTL by which an election extends a lease.
+const RELEASE_LIMIT: u64 = 34 * SECOND;
 /// On `replicated`, either of two claims within this time may win.
 const RACE: u64 = SECOND;
 /// The time in which a resumed node runs its due timers.
