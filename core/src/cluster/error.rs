@@ -227,6 +227,13 @@ pub enum ChildError {
         /// The error of the start.
         reason: Label,
     },
+    /// The store and its reserve have no room for the actor's state. The actor keeps running on its
+    /// node.
+    #[error(
+        "the actor {0} keeps running, because the store is full and rejects its state: delete keys, \
+         or raise `quota_bytes`"
+    )]
+    StoreFull(Key),
 }
 
 impl_into_exit_reason!(RemoteError, ChildError);

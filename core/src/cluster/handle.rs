@@ -400,7 +400,9 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// Returns [`ChildError::NotFound`] if there is no such child.
+    /// Returns [`ChildError::NotFound`] if there is no such child, and [`ChildError::StoreFull`] if
+    /// the store rejects an actor's state before its mailbox closes. If only the remaining messages
+    /// or the `stop` hook make the state too large, the handover waits for room instead.
     ///
     /// # Cancel safety
     ///

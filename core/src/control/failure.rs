@@ -133,6 +133,7 @@ impl From<ChildError> for Failure {
             ChildError::AlreadyStarted(_)
             | ChildError::NoOtherNode(_)
             | ChildError::HandoverFailed(_)
+            | ChildError::StoreFull(_)
             | ChildError::CannotStart { .. }
             | ChildError::States(_)
             | ChildError::ListUnsupported

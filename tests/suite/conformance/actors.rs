@@ -572,7 +572,8 @@ fn actor_whose_state_does_not_fit_into_the_reserve_stays_callable_and_others_mov
         large.call(99_999).await?;
         buffer("small")?.call(1).await?;
         let moved = move_actor::<Buffer>(cluster, "large", 2).await;
-        assert!(moved.is_err() && is_reported(&world, "large stays on this node"));
+        assert_contains(moved.unwrap_err(), "the store is full");
+        assert!(is_reported(&world, "large stays on this node"));
         assert_eq!(large.call(0).await?, 100_000);
         assert!(cluster.drain(NodeId(1), SECOND * 3).await.is_err());
         assert_eq!(large.call(0).await?, 100_000);

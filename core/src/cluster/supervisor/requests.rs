@@ -291,7 +291,13 @@ impl<'a> Requests<'a> {
                 _ if view.watched_at() < revision => return None,
                 // An actor has been passivated, or a caller has stopped the child.
                 None => return Some(Ok(Restarted::Cleanly)),
-                Some(stored) if stored.start() == before.start() => return None,
+                Some(stored) if stored.start() == before.start() => {
+                    // See `Record::without_recall`.
+                    let record = &stored.record;
+                    let is_kept = had_owner && record.owner == before.record.owner;
+                    let is_rejected = is_kept && !record.is_requested();
+                    return is_rejected.then(|| Err(ChildError::StoreFull(key.clone())));
+                }
                 Some(stored) => stored,
             };
             if let Some(target) = target
