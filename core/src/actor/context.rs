@@ -224,6 +224,9 @@ impl<A: Actor> ActorContext<A> {
     /// default state differs, as one with a random ID does. A later instance cannot distinguish a
     /// deleted state from a new one. It stores the default state if it makes a checkpoint during a
     /// call, or if it makes any checkpoint after the actor was passivated.
+    ///
+    /// A delayed activation can start the actor again after its deletion, even if the message for it
+    /// has already failed. A `start` hook that always sets a reminder then keeps the actor alive.
     pub const fn delete(&mut self) {
         self.save = Save::Delete;
     }

@@ -267,7 +267,8 @@ impl<R: Runtime> Registry<R> {
     /// starts or stops before all are ready. A node that loses the store after it is ready is
     /// unhealthy, and accepts no change, until it can read the outcome.
     ///
-    /// Such a node can lose its names, as it can with either backend.
+    /// Such a node can lose its names, as it can with either backend. An undone switch can leave
+    /// copies of the registry-wide values in the store, until the next switch removes them.
     ///
     /// # Requirements
     ///
