@@ -113,7 +113,7 @@ fn append(text: &mut String, part: &str) {
     text.push_str(part);
 }
 
-fn count(number: u64, noun: &str) -> String {
+pub(crate) fn count(number: u64, noun: &str) -> String {
     match number {
         1 => format!("1 {noun}"),
         _ => format!("{number} {noun}s"),

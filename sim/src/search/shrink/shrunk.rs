@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::plan::Plan;
+use crate::report::count;
 use crate::sweep::PlannedRun;
 
 /// The smallest plan found that fails in the same way, with statistics of the search.
@@ -77,13 +78,6 @@ impl fmt::Display for Shrunk {
             }
         }
         write!(f, " after {}", count(self.runs, "run"))
-    }
-}
-
-fn count(number: u64, noun: &str) -> String {
-    match number {
-        1 => format!("1 {noun}"),
-        _ => format!("{number} {noun}s"),
     }
 }
 

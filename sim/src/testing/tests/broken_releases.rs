@@ -111,7 +111,7 @@ fn start_that_exceeds_the_limit_of_the_check_names_it() {
 }
 
 /// A database for one actor, without `list`.
-struct OneRow;
+pub(super) struct OneRow;
 
 static ROW: Mutex<Option<Vec<u8>>> = Mutex::new(None);
 

@@ -12,6 +12,7 @@ use steadfast::actor::{
 use steadfast::coordination::FencingToken;
 use steadfast::runtime::NodeId;
 
+use super::broken_releases::OneRow;
 use super::{assert_contains, assert_fails, failure, quick};
 use crate::fault::{Episode, Fault, Target};
 use crate::testing::Test;
@@ -124,23 +125,10 @@ fn release_that_cannot_reach_its_states_fails() {
     assert_fails(&["could serve the actors"], || test.run_programs());
 }
 
-/// A database without rows or `list`.
-struct Empty;
-
-impl CheckpointStore for Empty {
-    async fn load(&self, _: &str, _: FencingToken) -> ActorResult<Option<Vec<u8>>> {
-        Ok(None)
-    }
-
-    async fn save(&self, _: &[Checkpoint]) -> ActorResult {
-        Ok(())
-    }
-}
-
 #[test]
 fn release_that_forgets_its_database_fails() {
     let with_database = |builder: SystemBuilder| {
-        builder.actors_with(ActorType::<Counter<2>>::new().checkpoints(Empty))
+        builder.actors_with(ActorType::<Counter<2>>::new().checkpoints(OneRow))
     };
     let upgrade_to = |new: Release| upgrade_between(with_database, new);
     upgrade_to(with_database).run(store_a_state);
