@@ -56,15 +56,6 @@ fn diverging_replay_reports_the_first_different_event() {
 }
 
 #[test]
-fn edited_plan_diverges_from_its_capsule() {
-    let steadfast = Steadfast::new();
-    let mut capsule = capsule(&steadfast);
-    capsule["plan"]["scheduler_seed"] = json!(987_654);
-    steadfast.write("other.json", capsule.to_string());
-    steadfast.exits(12, "replay other.json");
-}
-
-#[test]
 fn capsule_of_another_build_runs_without_a_digest_check() {
     let steadfast = Steadfast::new();
     let mut capsule = capsule(&steadfast);

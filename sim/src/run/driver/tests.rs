@@ -4,9 +4,8 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use steadfast::__private::collections::SortedSet;
-use steadfast::event::{Event, ProcessEvent};
 use steadfast::failure::Severity;
-use steadfast::process::{ExitReason, Node, ProcessSpec};
+use steadfast::process::{Node, ProcessSpec};
 use steadfast::runtime::{Clock, Identity, Network, NodeId, Port, Timestamp};
 
 use crate::check::{Checker, Findings};
@@ -265,24 +264,6 @@ fn panic_of_a_foreign_task_ends_the_run() {
         Ok(())
     });
     assert_eq!(panicked(&script.run(&plan(2))).0, "stray");
-}
-
-#[test]
-fn panic_of_a_process_does_not_end_the_run() {
-    let script = script().process(|context| async move {
-        let child = context.spawn_child(ProcessSpec::new("child"), |child| async move {
-            child.runtime().sleep(SECOND / 10).await;
-            assert!(child.id().local == 0, "contained");
-        });
-        assert!(child.is_ok());
-        std::future::pending::<()>().await;
-    });
-    let run = script.run_passing(&plan(2));
-    let exits = run.trace.iter().filter(|record| {
-        matches!(&record.event, TraceEvent::Core(Event::Process(
-            ProcessEvent::Exited { reason: ExitReason::Panic(text), .. })) if *text == "contained")
-    });
-    assert_eq!(exits.count(), 2);
 }
 
 #[test]

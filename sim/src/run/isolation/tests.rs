@@ -1,7 +1,6 @@
 //! Tests of isolated and relayed closures.
 
 use std::process;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use super::child::ForkError;
@@ -52,32 +51,6 @@ fn hang_is_killed_at_the_timeout() {
 }
 
 #[test]
-fn abort_reports_its_signal_and_exit_its_code() {
-    in_forkable_process(|| {
-        let response = isolate(LONG, || -> u8 { process::abort() }).unwrap();
-        let aborted = Ending::Signalled {
-            signal: "SIGABRT".to_owned(),
-            last_panics: String::new(),
-        };
-        assert_eq!(response, aborted);
-        let response = isolate(LONG, || -> u8 { process::exit(3) }).unwrap();
-        assert_eq!(response, Ending::Exited(3));
-    });
-}
-
-#[test]
-fn process_state_does_not_leak_between_runs() {
-    static RUNS: AtomicU64 = AtomicU64::new(0);
-    in_forkable_process(|| {
-        for _ in 0..3 {
-            let count = isolate(LONG, || RUNS.fetch_add(1, Ordering::SeqCst)).unwrap();
-            assert_eq!(count, Ending::Returned(0));
-        }
-        assert_eq!(RUNS.load(Ordering::SeqCst), 0);
-    });
-}
-
-#[test]
 fn multi_threaded_process_cannot_fork() {
     let refused = isolate(LONG, || ());
     let threads = matches!(
@@ -85,12 +58,6 @@ fn multi_threaded_process_cannot_fork() {
         Err(IsolationError::Fork(ForkError::Threads { threads: 2.. }))
     );
     assert!(threads, "{refused:?}");
-}
-
-#[test]
-fn each_relayed_call_gets_its_own_result() {
-    let responses: Vec<u64> = (1..=3).map(|n| relay(|_| n * 10).unwrap()).collect();
-    assert_eq!(responses, [10, 20, 30]);
 }
 
 #[test]

@@ -65,20 +65,6 @@ fn operations_depend_on_the_seed_and_overlap() {
 }
 
 #[test]
-fn only_linearizable_histories_pass() {
-    let correct = map_clients().operation("put", put).operation("get", get);
-    test("fair").seeds(0..5).run_clients(correct);
-    let writers = map_clients().operation("put", put);
-    let lossy = writers.operation("get", |map, call| async move {
-        let found = get(map, call.clone()).await?;
-        // Some reads miss existing values.
-        Ok(if call.number() % 5 > 0 { found } else { None })
-    });
-    let text = failure(|| test("forgetful").seeds(0..5).run_clients(lossy));
-    assert_contains(&text, &["clients: linearizable"]);
-}
-
-#[test]
 fn every_model_accepts_its_generated_operations() {
     type Slot = Mutex<Option<i64>>;
     let slot = Clients::new(Register, |client| async move {

@@ -13,7 +13,7 @@ use std::{env, fs, process, thread};
 
 use steadfast::process::Node;
 
-use super::{SECOND, assert_contains, failure_if_any};
+use super::{SECOND, assert_starts_with, failure_if_any};
 use crate::run::runtime::SimRuntime;
 use crate::testing::test;
 
@@ -67,8 +67,10 @@ fn nondeterminism_is_detected_and_located() {
 #[test]
 fn thread_spawn_is_rejected_with_the_reason() {
     let text = divergence(|| thread::spawn(|| "x".to_owned()).join().unwrap()).unwrap();
-    let expected = "the code spawns a thread, which the simulator does not support";
-    assert_contains(&text, &[expected]);
+    let start = "twice seed 0: panicked\n  the code spawns a thread, which the simulator does not \
+                 support";
+    assert_starts_with(&text, start);
+    assert!(!text.contains("left: -1"), "{text}");
 }
 
 #[test]

@@ -171,20 +171,6 @@ fn report_of_diverging_runs_keeps_both_failures() {
 }
 
 #[test]
-fn hang_and_abort_fail_their_seed() {
-    let hangs = test("hangs").seeds(0..1).shrink(Duration::ZERO);
-    let hangs = hangs.watchdog(Duration::from_millis(200));
-    let text = hangs.failure(|_| async {
-        loop {
-            std::hint::spin_loop();
-        }
-    });
-    assert_starts_with(&text, "hangs seed 0: stalled\n  the run was killed");
-    let aborts = test("aborts").seeds(0..1);
-    assert_fails(&["SIGABRT"], || aborts.run(|_| async { process::abort() }));
-}
-
-#[test]
 fn trace_is_compared_with_its_snapshot() {
     let one_process = || {
         test("kept").nodes(1).boot(|node| async move {

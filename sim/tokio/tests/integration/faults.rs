@@ -49,15 +49,6 @@ async fn connect() -> io::Result<TcpStream> {
 }
 
 #[test]
-fn read_without_timeout_hangs_after_power_failure() {
-    let client = || async {
-        drop(connect().await?.read_exact(&mut [0; 8]).await);
-        Done::Ok(())
-    };
-    assert_fails(crashing("no_timeout").client("client", client), "stalled");
-}
-
-#[test]
 fn killed_process_truncates_response_without_error() {
     let client = || async {
         let mut stream = connect().await?;

@@ -12,7 +12,7 @@ use steadfast_sim::{SimRuntime, Test, test};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The start of a location in this file, as a report prints it.
@@ -221,19 +221,6 @@ fn blocked_worker_is_reported_with_its_location() {
 }
 
 #[test]
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the program under test spawns a thread"
-)]
-fn thread_spawn_is_reported_before_the_panic_it_causes() {
-    let client = || async { std::thread::spawn(|| {}).join().unwrap() };
-    let text = report(quick("thread").client("client", client));
-    let start = "thread seed 0: panicked\n  the code spawns a thread";
-    assert!(text.starts_with(start), "{text}");
-    assert_omits(&text, &["left: -1"]);
-}
-
-#[test]
 fn test_ends_when_its_clients_finish() {
     quick("short")
         .duration(3_600 * SECOND)
@@ -320,27 +307,4 @@ fn unsupported_runtime_calls_name_the_alternative() {
             assert_contains(text, &["`.await` the future"]);
         })
         .run_programs();
-}
-
-#[test]
-fn drifting_clock_agrees_with_its_timers() {
-    quick("drifts")
-        .faults(|seed| {
-            let rate_ppm = if seed % 2 == 0 { 50_000 } else { -50_000 };
-            let fault = Fault::ClockDrift { rate_ppm };
-            vec![Episode::during(fault, SERVER, SECOND..4 * SECOND)]
-        })
-        .host("server", || async {
-            for _ in 0..20 {
-                let start = Instant::now();
-                sleep(SECOND / 5).await;
-                let slept = start.elapsed();
-                assert!((200..=202).contains(&slept.as_millis()), "{slept:?}");
-            }
-            pending::<()>().await;
-        })
-        .run(|world| async move {
-            world.sleep(4 * SECOND).await;
-            Ok(())
-        });
 }

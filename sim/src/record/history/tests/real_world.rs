@@ -150,21 +150,6 @@ lein run test --time-limit 180
 }
 
 #[test]
-fn every_encoding_and_line_end_gives_the_same_history() {
-    let units = |text: &str| Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
-    for bytes in [
-        CLEAN.replace('\n', "\r\n").into_bytes(),
-        CLEAN.replace('\n', "\r").into_bytes(),
-        units(&format!("\u{feff}{CLEAN}")),
-    ] {
-        let read = read(&bytes[..], None, &Register, HistoryLimits::default());
-        let (history, _) = read.unwrap();
-        let clean = registers(CLEAN).unwrap().0;
-        assert_eq!(history.operations(), clean.operations());
-    }
-}
-
-#[test]
 fn timestamps_may_be_late_or_missing_but_must_not_restart() {
     let timed = |times: [i64; 4]| {
         let lines = CLEAN

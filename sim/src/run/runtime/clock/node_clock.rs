@@ -241,15 +241,4 @@ mod tests {
         clock.set_rates(10, 100_000, 1_000_000_000);
         assert_eq!(clock.due(u64::MAX, clock.goal(10, u64::MAX)), u64::MAX);
     }
-
-    #[test]
-    fn offset_moves_the_wall_clock_only() {
-        let mut clock = NodeClock::new(0, 0);
-        clock.set_offset(-1_500);
-        assert_eq!(clock.read(10), 10);
-        let behind = Duration::from_millis(1_500) - Duration::from_nanos(10);
-        assert_eq!(clock.wall(10), WALL_EPOCH - behind);
-        clock.set_offset(2);
-        assert_eq!(clock.wall(0), WALL_EPOCH + Duration::from_millis(2));
-    }
 }

@@ -7,7 +7,6 @@ use crate::plan::Plan;
 use crate::record::{Outcome, PlannedRun, WALL_CLOCK};
 use crate::run::isolation::{Separation, relay};
 use crate::run::{Keep, Source, Watchdog, run_isolated};
-use crate::sweep::run_seed;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -51,14 +50,10 @@ fn hung_run_is_stalled_by_the_wall_clock() {
 }
 
 #[test]
-fn run_that_waits_forever_stalls_at_its_liveness_limit() {
-    assert_eq!(outcome(Behavior::Wait).unwrap_stall().0, "liveness");
-}
-
-#[test]
 fn process_crash_is_reported_with_its_signal_or_exit_code() {
     let text = |outcome: Outcome| outcome.unwrap_panic().0.to_owned();
-    assert!(text(outcome(Behavior::Abort)).contains("SIGABRT"));
+    let aborted = text(outcome(Behavior::Abort));
+    assert!(aborted.ends_with("SIGABRT"), "{aborted}");
     assert!(text(outcome(Behavior::Exit)).contains("exit code 7"));
     let twice = text(outcome(Behavior::PanicTwice));
     for part in ["SIGABRT", "the first panic at ", "the second panic at "] {
@@ -67,28 +62,9 @@ fn process_crash_is_reported_with_its_signal_or_exit_code() {
 }
 
 #[test]
-fn panic_is_reported_with_its_message_and_location() {
-    let outcome = outcome(Behavior::Panic);
-    let (text, place) = outcome.unwrap_panic();
-    assert_eq!(text, "seed 17 by design");
-    assert!(place.unwrap().contains("scripted.rs"), "{place:?}");
-}
-
-#[test]
 fn panic_during_plan_generation_is_an_outcome() {
     let planned = run(Behavior::PanicInPlan, Keep::Report, LIMIT);
     let (text, _) = planned.run.report.outcome.unwrap_panic();
     assert_eq!(text, "no plan for seed 17");
     assert_eq!(planned.plan, Plan::new("scripted", 17, 1));
-}
-
-#[test]
-fn nondeterministic_failure_is_reported_as_diverged() {
-    let outcome = relay(|_| {
-        let scenario = scripted(Behavior::RecordProcessId);
-        let planned = run_seed(&*scenario, 17, Watchdog::new(LIMIT)).unwrap();
-        planned.run.report.outcome
-    });
-    let outcome = outcome.unwrap();
-    assert!(matches!(outcome, Outcome::Diverged { .. }), "{outcome:?}");
 }

@@ -23,12 +23,8 @@ pub(super) enum Behavior {
     FailSometimes,
     /// Records process-global random values and counters.
     RecordGlobalState,
-    /// Records its OS process ID, then fails.
-    RecordProcessId,
     /// Blocks the thread forever.
     Hang,
-    /// Waits for ever in simulated time.
-    Wait,
     /// Terminates the process with a signal.
     Abort,
     /// Panics in a destructor while it panics.
@@ -54,12 +50,6 @@ pub(super) fn scripted(behavior: Behavior) -> Arc<dyn Scenario> {
             plan.limits.safety = Duration::from_millis(100);
         })
         .drive(move |world| drive(behavior, world))
-        .settle(move |_| async move {
-            if behavior == Behavior::Wait {
-                std::future::pending::<()>().await;
-            }
-            Ok(())
-        })
         .build()
 }
 
@@ -73,14 +63,9 @@ async fn drive(behavior: Behavior, world: World) -> Result<(), TestError> {
             record_global_state(&world);
             Ok(())
         }
-        Behavior::RecordProcessId => {
-            world.note(format!("process {}", process::id()));
-            Err("by design".into())
-        }
         Behavior::Hang => loop {
             std::hint::spin_loop();
         },
-        Behavior::Wait => std::future::pending().await,
         Behavior::Abort => process::abort(),
         Behavior::PanicTwice => {
             let _guard = PanicsWhenDropped;

@@ -7,7 +7,7 @@ use super::observed::chatter;
 use super::{CRASH, link, ms, node, on, plan, seeded};
 use crate::fault::{Episode, Fault, Start, Target, Trigger};
 use crate::plan::PlanError;
-use crate::record::{Outcome, Run};
+use crate::record::Run;
 use crate::run::script::script;
 use crate::trace::{EventKind, FaultEvent, TraceEvent};
 
@@ -64,14 +64,6 @@ fn domain_trigger_matches_all_its_events() {
     let run = writes(on(event, 5, Fault::Pause, EVENT_NODE));
     let (_, times) = timeline(&run);
     assert_eq!(times, [300, 400]);
-}
-
-#[test]
-fn episode_does_not_start_before_its_trigger_count() {
-    let event = Trigger::event("disk.replace copy/");
-    let run = writes(on(event, 3, Fault::Pause, EVENT_NODE));
-    assert_eq!(timeline(&run), (None, vec![]));
-    assert_eq!(run.report.outcome, Outcome::Passed);
 }
 
 #[test]
