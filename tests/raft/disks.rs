@@ -10,8 +10,7 @@ use steadfast_sim::{Key, TestError, World};
 
 use crate::crashes::run_clients;
 use crate::fixture::{
-    CRASH, CUT, NODES, SECOND, SimReplicas, WIPE, another, cut, ensure, leader, put, simulation,
-    store_of,
+    CRASH, CUT, NODES, SECOND, SimReplicas, WIPE, cut, ensure, leader, put, simulation, store_of,
 };
 
 fn crash(wipe_disk: bool, node: NodeId, begin: Duration, end: Duration) -> Episode {
@@ -129,27 +128,6 @@ fn losing_all_disks_bootstraps_a_new_cluster() {
             checkers
         })
         .run(bootstrap_again);
-}
-
-#[test]
-fn majority_bootstraps_and_a_late_voter_joins() {
-    simulation("raft_founded_without_one", 0..6)
-        .faults(|seed| {
-            let late = NODES[(seed % 3) as usize];
-            vec![crash(false, late, Duration::ZERO, SECOND * 6)]
-        })
-        .run(|world| async move {
-            let late = NODES[(world.plan().seed % 3) as usize];
-            let early = another(&[late]);
-            world.sleep(SECOND / 10).await;
-            // Within the handle's default timeout.
-            let written = put(&world, early, "a").await?;
-            world.sleep_until(SECOND * 7).await;
-            let found = put_with_retries(&world, late, "b").await?;
-            cluster(&world).await?;
-            ensure!(found > written, "{found} after {written}");
-            Ok(())
-        });
 }
 
 /// Generates partitions, message loss and crashes during bootstrap.

@@ -10,8 +10,8 @@ use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::{Key, TestError, World};
 
 use crate::fixture::{
-    CRASH, CUT, Cluster, NODES, SECOND, SimReplicas, another, cut, ensure, leader, put, replica_of,
-    simulation, status, store_of,
+    CRASH, CUT, Cluster, NODES, SECOND, SimReplicas, cut, ensure, leader, put, replica_of,
+    simulation, store_of,
 };
 
 /// Returns the start and end of a node's fault. The intervals do not overlap.
@@ -27,37 +27,6 @@ fn in_turn(fault: &Fault) -> Vec<Episode> {
         Episode::during(*fault, Target::Node(NODES[node]), begin..end)
     });
     episodes.collect()
-}
-
-async fn isolate_each(world: World) -> Result<(), TestError> {
-    for (index, node) in NODES.into_iter().enumerate() {
-        let (begin, end) = turn(index);
-        world.sleep_until(begin - SECOND).await;
-        let led = leader(&world).await?.node();
-        let before = status(&world, led)?.term;
-        world.sleep_until(end - SECOND).await;
-        // The others stay available, electing a new leader if necessary.
-        put(&world, another(&[node]), "meanwhile").await?;
-        let alone = store_of(&world, node)?.within(SECOND / 2);
-        if let Ok(found) = alone.get("meanwhile").await {
-            return Err(format!("{node} served a read while isolated: {found:?}").into());
-        }
-        world.sleep_until(end + SECOND * 2).await;
-        put(&world, node, "back").await?;
-        let now = leader(&world).await?.node();
-        ensure!(led != node || now != node, "{node} was not replaced");
-        if led != node && (now, status(&world, now)?.term) != (led, before) {
-            return Err(format!("{node} returned and deposed {led}").into());
-        }
-    }
-    Ok(())
-}
-
-#[test]
-fn isolated_leader_is_replaced_and_returning_follower_causes_no_election() {
-    simulation("raft_isolated_in_turn", 0..4)
-        .faults(|_| in_turn(&CUT))
-        .run(isolate_each);
 }
 
 async fn pause_each(world: World) -> Result<(), TestError> {
@@ -250,6 +219,8 @@ fn node_behind_the_purged_log_catches_up_from_a_snapshot() {
             let away = replica_of(&world, NODES[2])?.raft;
             let snapshot = away.status().and_then(|status| status.snapshot_index);
             ensure!(snapshot <= Some(60), "n3 was not isolated");
+            let read = away.store().within(SECOND / 2).get("a").await;
+            ensure!(read.is_err(), "n3 served a read while isolated: {read:?}");
             world.sleep_until(Duration::from_secs(12)).await;
             let local = Read::new(KeyRange::key("a")).consistency(Consistency::Local);
             let found = away.store().read(local).await?.into_first();

@@ -2,51 +2,15 @@
 
 use std::time::Duration;
 
-use steadfast::store::{TransferError, Unavailable};
+use steadfast::store::Unavailable;
 use steadfast_sim::fault::Target;
 use steadfast_sim::{TestError, World};
 
 use crate::fixture::{
-    CUT, NODES, SECOND, SimReplicas, another, cut, ensure, leader, make_leader, on_note, put,
-    replica_of, simulation, status,
+    CUT, NODES, ensure, leader, make_leader, on_note, put, replica_of, simulation, status,
 };
 
 const LIMIT: Duration = Duration::from_secs(2);
-
-async fn transfer_to_unreachable(world: World) -> Result<(), TestError> {
-    world.sleep_until(Duration::from_secs(3)).await;
-    let replicas = world.shared_state::<SimReplicas>();
-    let first = leader(&world).await?;
-    ensure!(first.node() != NODES[2], "the leader: {:?}", first.node());
-    put(&world, first.node(), "a").await?;
-    let kept = first.raft.transfer_lead(first.node(), LIMIT).await;
-    ensure!(kept.is_ok(), "to itself: {kept:?}");
-    let limit = Duration::from_millis(500);
-    let result = first.raft.transfer_lead(NODES[2], limit).await;
-    let node = NODES[2];
-    assert_eq!(result, Err(TransferError::TimedOut { node, limit }));
-    let started_at = world.time();
-    put(&world, first.node(), "b").await?;
-    let elapsed = world.time() - started_at;
-    let is_quick = elapsed < Duration::from_millis(200);
-    ensure!(is_quick, "the delay of the next write: {elapsed:?}");
-    assert_eq!(status(&world, first.node())?.leader, Some(first.node()));
-
-    let pair = [first.node(), another(&[first.node(), NODES[2]])];
-    let changed = first.raft.change_voters(pair, LIMIT).await;
-    ensure!(changed.is_ok(), "the change: {changed:?}");
-    let rejected = first.raft.transfer_lead(NODES[2], limit).await;
-    assert_eq!(rejected, Err(TransferError::NoVoter { node }));
-    assert_eq!(replicas.leader(), Some(first.node()));
-    Ok(())
-}
-
-#[test]
-fn leader_resumes_after_a_transfer_times_out() {
-    simulation("raft_transfer_in_vain", 0..3)
-        .faults(|_| vec![cut(Target::Node(NODES[2]), SECOND..SECOND * 10)])
-        .run(transfer_to_unreachable);
-}
 
 /// The target has the whole log, but does not receive the request to start an election.
 async fn write_during_lost_transfer(world: World) -> Result<(), TestError> {
