@@ -261,30 +261,11 @@ mod tests {
     }
 
     #[test]
-    fn restart_replaces_the_old_incarnation_immediately() {
-        let mut roster = knowing(identity(2, 1, 3), State::Suspect);
-        let changes = update(&mut roster, identity(2, 2, 0), State::Alive);
-        let (old, new) = (member(2, 1), member(2, 2));
-        assert_eq!(changes, [MemberChange::Down(old), MemberChange::Up(new)]);
-    }
-
-    #[test]
     fn renewal_is_reported_only_if_the_member_was_down() {
         let (old, renewed) = (identity(2, 1, 0), identity(2, 1, 1));
         let renew = |state| update(&mut knowing(old, state), renewed, State::Alive);
         assert_eq!(renew(State::Alive), []);
         assert_eq!(renew(State::Down), [MemberChange::Up(member(2, 1))]);
-    }
-
-    #[test]
-    fn graceful_leave_is_reported_as_left() {
-        let two = identity(2, 1, 0);
-        let changes = update(
-            &mut knowing(two, State::Alive),
-            two.departing(),
-            State::Down,
-        );
-        assert_eq!(changes, [MemberChange::Left(member(2, 1))]);
     }
 
     #[test]

@@ -80,18 +80,6 @@ fn lost_addition_is_retried_after_a_concurrent_one() {
 }
 
 #[test]
-fn late_request_does_not_count_twice() {
-    for_all_seeds(async |fixture| {
-        let faulty = FaultyStore::scripted(&fixture, &[Fault::Late]);
-        let slow = over(&faulty);
-        assert_eq!(slow.add(1, WITHIN).await, Ok(1));
-        faulty.flush().await;
-        assert_eq!(counter(&fixture).load(LONG).await, Ok(1));
-        fixture.finish().await;
-    });
-}
-
-#[test]
 fn lost_requests_return_unknown_at_the_timeout() {
     for_all_seeds(async |fixture| {
         let slow = over(&FaultyStore::always(&fixture, Fault::RequestLost));

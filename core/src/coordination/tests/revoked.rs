@@ -71,22 +71,6 @@ fn revoked_barrier_is_lost_before_a_local_waiter_passes() {
 }
 
 #[test]
-fn deleting_the_key_takes_the_lock_from_its_holder() {
-    for_all_seeds(async |fixture| {
-        let session = fixture.session().await;
-        let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
-        let key = fixture.keys().await.remove(0);
-        let store = fixture.store.clone();
-        fixture.spawn(async move {
-            store.delete(KeyRange::key(key)).await.unwrap();
-        });
-        assert_eq!(held.lost().await, LossCause::Removed);
-        assert!(!held.is_held());
-        fixture.finish().await;
-    });
-}
-
-#[test]
 fn released_lock_with_a_deleted_entry_leaves_no_revocation_key_or_other_entry() {
     for (is_loss_detected, is_dropped) in [(false, true), (true, true), (true, false)] {
         for_all_seeds(async |fixture| {

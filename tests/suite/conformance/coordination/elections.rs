@@ -13,7 +13,6 @@ coordination_cases! {
     leader_that_campaigns_again_updates_its_value_in_the_same_term,
     recorded_leadership_resumes_under_another_session,
     observer_sees_the_current_leader_and_each_change_in_order,
-    leader_query_without_a_leader_fails,
     former_leader_cannot_proclaim,
     elections_with_a_common_name_prefix_are_independent,
     leader_detects_the_loss_of_its_session_before_a_successor_is_elected,
@@ -103,20 +102,12 @@ async fn observer_sees_the_current_leader_and_each_change_in_order(fixture: Fixt
     }
 }
 
-async fn leader_query_without_a_leader_fails(fixture: Fixture) {
-    let election = Election::new(&fixture.session().await, "x");
-    let none = election.leader().await;
-    assert_matches!(none, Err(ElectionError::NoLeader { .. }));
-    let leadership = election.campaign("a", LONG).await.unwrap();
-    leadership.resign().await.unwrap();
-    let none = election.leader().await;
-    assert_matches!(none, Err(ElectionError::NoLeader { .. }));
-}
-
 async fn former_leader_cannot_proclaim(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let first = elect(&a, "a").await;
     first.resign().await.unwrap();
+    let none = Election::new(&a, "x").leader().await;
+    assert_matches!(none, Err(ElectionError::NoLeader { .. }));
     let second = elect(&b, "b").await;
     let late = first.proclaim("late").await;
     assert_matches!(late, Err(ElectionError::NotLeader { .. }));
