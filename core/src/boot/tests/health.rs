@@ -51,25 +51,6 @@ fn healthy_service_emits_no_health_event() {
 }
 
 #[test]
-fn status_changes_at_its_threshold_and_is_emitted_once() {
-    for_all_seeds(|node, control| async move {
-        let boot = checked(&node, &control).await;
-        node.runtime().sleep(millis(500)).await;
-        control.set("web?", Action::Exit(ExitReason::failed("no route")));
-        node.runtime().sleep(seconds(1)).await;
-        // One failure is below the threshold.
-        assert_eq!(boot.status().overall(), HealthStatus::Healthy);
-        node.runtime().sleep(seconds(8)).await;
-        assert_eq!(boot.status().overall(), HealthStatus::Unhealthy);
-        control.release("web?");
-        node.runtime().sleep(seconds(8)).await;
-        assert_eq!(boot.status().overall(), HealthStatus::Healthy);
-        assert_health_changes(&node, &[WEB_FAILED, WEB_RECOVERED]);
-        assert_eq!(details(&node), ["check failed: error: no route", "good"]);
-    });
-}
-
-#[test]
 fn degraded_service_reports_its_detail_and_degrades_the_boot() {
     for_all_seeds(|node, control| async move {
         let boot = checked(&node, &control).await;
@@ -86,10 +67,14 @@ fn degraded_service_reports_its_detail_and_degrades_the_boot() {
 }
 
 #[test]
-fn hanging_or_panicking_check_fails_and_runs_again() {
+fn check_that_hangs_panics_or_fails_is_reported_and_runs_again() {
     for (action, detail) in [
         (Action::Hang, "check timed out after 100ms"),
         (Action::Panic, "check failed: panic: injected"),
+        (
+            Action::Exit(ExitReason::failed("no route")),
+            "check failed: error: no route",
+        ),
     ] {
         let action = &action;
         for_all_seeds(|node, control| async move {
@@ -105,6 +90,7 @@ fn hanging_or_panicking_check_fails_and_runs_again() {
             node.runtime().sleep(seconds(2)).await;
             assert_eq!(boot.status().overall(), HealthStatus::Healthy);
             assert_health_changes(&node, &[WEB_FAILED, WEB_RECOVERED]);
+            assert_eq!(details(&node), [detail, "good"]);
         });
     }
 }

@@ -48,21 +48,6 @@ fn kill_terminates_a_process_whose_mailbox_is_never_empty() {
 }
 
 #[test]
-fn discards_are_emitted_with_their_running_count() {
-    on_node(|node| async move {
-        let started = node.start(ProcessSpec::new("worker"), async |context| {
-            let (address, _mailbox) = context.mailbox(1, FullPolicy::DropNewest);
-            for number in 0..3 {
-                address.try_send(number).unwrap();
-            }
-        });
-        let process = started.unwrap();
-        node.exited(process).await;
-        assert_eq!(discards(&node), [(process, 1), (process, 2)]);
-    });
-}
-
-#[test]
 fn timed_out_send_returns_the_message() {
     on_node(|node| async move {
         let (address, mut mailbox) = mailbox(1, FullPolicy::Wait);

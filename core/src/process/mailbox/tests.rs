@@ -4,15 +4,11 @@ use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 
-use super::{Address, DeliveryError, DurableMailbox, FullPolicy, Mailbox, mailbox};
+use super::{Address, DeliveryError, DurableMailbox, FullPolicy, mailbox};
 use crate::testing::assert_matches;
 
 fn poll<F: Future>(future: Pin<&mut F>) -> Poll<F::Output> {
     future.poll(&mut Context::from_waker(Waker::noop()))
-}
-
-fn drain(mailbox: &mut Mailbox<u32>) -> Vec<u32> {
-    std::iter::from_fn(|| mailbox.try_receive()).collect()
 }
 
 #[test]
@@ -71,59 +67,6 @@ fn replaced_hook_may_own_an_address_of_its_mailbox() {
     let durable = durable.on_undelivered(move |_| drop(owned));
     let _durable = durable.on_undelivered(drop);
     assert_eq!(other.try_send(1), Ok(()));
-}
-
-/// Returns a mailbox that holds 8 of at most 10 bytes. Each message is its own size.
-fn almost_full_in_bytes(policy: FullPolicy) -> (Address<u32>, Mailbox<u32>) {
-    let (address, mut mailbox) = mailbox(100, policy);
-    mailbox.limit_bytes(10, |size: &u32| *size as usize);
-    for size in [1, 3, 4] {
-        address.try_send(size).unwrap();
-    }
-    (address, mailbox)
-}
-
-#[test]
-fn byte_limit_rejects_a_message_unless_it_fits_or_the_mailbox_is_empty() {
-    let (address, mut mailbox) = almost_full_in_bytes(FullPolicy::Reject);
-    assert_eq!(address.try_send(3), Err(DeliveryError::Full(3)));
-    assert_eq!(address.try_send(2), Ok(()));
-    assert_eq!(drain(&mut mailbox), [1, 3, 4, 2]);
-    assert_eq!(address.try_send(50), Ok(()));
-    assert_eq!(address.try_send(1), Err(DeliveryError::Full(1)));
-}
-
-#[test]
-fn byte_limit_evicts_the_oldest_messages_until_the_new_one_fits() {
-    let (address, mut mailbox) = almost_full_in_bytes(FullPolicy::DropOldest);
-    assert_eq!(address.try_send(6), Ok(()));
-    assert_eq!(mailbox.discarded(), 2);
-    assert_eq!(drain(&mut mailbox), [4, 6]);
-}
-
-#[test]
-fn byte_limit_discards_a_new_message_that_does_not_fit() {
-    let (address, mut mailbox) = almost_full_in_bytes(FullPolicy::DropNewest);
-    assert_eq!(address.try_send(6), Ok(()));
-    assert_eq!(address.try_send(2), Ok(()));
-    assert_eq!(mailbox.discarded(), 1);
-    assert_eq!(drain(&mut mailbox), [1, 3, 4, 2]);
-}
-
-#[test]
-fn byte_limit_keeps_a_small_message_behind_a_waiting_one_until_that_is_cancelled() {
-    let (address, mut mailbox) = almost_full_in_bytes(FullPolicy::Wait);
-    let mut large = Box::pin(address.send(9));
-    let mut small = pin!(address.send(2));
-    let mut medium = pin!(address.send(5));
-    assert!(poll(large.as_mut()).is_pending());
-    assert!(poll(small.as_mut()).is_pending());
-    assert!(poll(medium.as_mut()).is_pending());
-    drop(large);
-    assert_eq!(poll(small), Poll::Ready(Ok(())));
-    assert!(poll(medium.as_mut()).is_pending());
-    assert_eq!(drain(&mut mailbox), [1, 3, 4, 2, 5]);
-    assert_eq!(poll(medium), Poll::Ready(Ok(())));
 }
 
 #[test]

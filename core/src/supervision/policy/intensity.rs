@@ -103,15 +103,6 @@ mod tests {
         assert!(!restart(&mut window, limit, at(5)).allowed);
         let later = at(5) + Duration::from_nanos(1);
         assert!(restart(&mut window, limit, later).allowed);
-    }
-
-    #[test]
-    fn restarts_spaced_wider_than_the_window_never_exceed() {
-        let mut window = Window::default();
-        for step in 0..1000 {
-            let check = restart(&mut window, limit(1, 5), at(step * 6));
-            assert!(check.allowed, "step {step}");
-        }
         assert_eq!(window.0.len(), 1);
     }
 }

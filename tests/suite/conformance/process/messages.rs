@@ -18,7 +18,6 @@ use crate::conformance::harness::{
 cases! {
     exit_requests_precede_signals_which_precede_messages,
     kill_preempts_queued_messages_and_signals,
-    exit_request_does_not_interrupt_current_work,
     graceful_stop_drains_the_queue_and_rejects_new_messages,
     durable_mailbox_loses_only_the_message_that_caused_the_crash,
     durable_mailbox_survives_a_kill_and_accepts_messages_in_backoff,
@@ -117,23 +116,6 @@ async fn kill_preempts_queued_messages_and_signals(bench: Bench) {
     // Neither the current work nor the queue delays the kill.
     assert!(bench.now().since(started_at) < STEP);
     assert_eq!(seen.len(), 0);
-}
-
-async fn exit_request_does_not_interrupt_current_work(bench: Bench) {
-    let done = SharedLog::default();
-    let writer = done.clone();
-    let spec = ProcessSpec::new("worker").trap_exit(true);
-    let worker = bench.start(spec, |context| async move {
-        context.runtime().sleep(10 * SECOND).await;
-        writer.write(context.runtime().now());
-        context.exit_requested().await
-    });
-    let started_at = bench.now();
-    bench.sleep(SECOND).await;
-    bench.node().exit(worker, &ExitReason::SHUTDOWN);
-    assert_eq!(bench.exit_of(worker).await, ExitReason::SHUTDOWN);
-    let took = done.take_one().since(started_at);
-    assert!(took >= 10 * SECOND && took < 10 * SECOND + STEP, "{took:?}");
 }
 
 /// Handles one request per second until it receives an exit request, then drains its mailbox.

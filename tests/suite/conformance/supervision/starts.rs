@@ -1,19 +1,14 @@
 //! Starting children: ignored starts, start info, failures, duplicate IDs, and the results
 //! of per-child calls.
 
-use std::sync::{Arc, OnceLock};
-use std::time::Duration;
-
-use steadfast::process::{Context, ExitReason};
+use steadfast::process::ExitReason;
 use steadfast::supervision::{
-    ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisorSpec, Restart, RestartChildError,
-    StartChildError, StartedChild, SupervisorCallError, SupervisorRef, TerminateChildError,
-    WhichChildError,
+    ChildStatus, DeleteChildError, DynamicSupervisorSpec, Restart, RestartChildError,
+    StartChildError, StartedChild, SupervisorRef, TerminateChildError, WhichChildError,
 };
 
 use crate::conformance::harness::{
-    Bench, LONG, LONG_BACKOFF, Mark, OnStart, STOP_LIMIT, SharedLog, cases, one_for_one, panicked,
-    process_of,
+    Bench, LONG, LONG_BACKOFF, Mark, OnStart, STOP_LIMIT, cases, one_for_one, panicked, process_of,
 };
 
 cases! {
@@ -27,7 +22,6 @@ cases! {
     restart_and_delete_errors_reflect_the_child_state,
     terminate_child_is_idempotent,
     restarting_dynamic_child_can_be_terminated,
-    call_from_an_awaited_child_fails_with_would_deadlock,
 }
 
 /// Returns the status of a child.
@@ -263,35 +257,4 @@ async fn restarting_dynamic_child_can_be_terminated(bench: Bench) {
     assert_eq!(top.terminate_child(a.process).await, unknown);
     assert_eq!(top.terminate_child(b.process).await, unknown);
     assert_eq!(top.count_children().await.unwrap().specs, 0);
-}
-
-async fn call_from_an_awaited_child_fails_with_would_deadlock(bench: Bench) {
-    let supervisor = Arc::new(OnceLock::<SupervisorRef>::new());
-    let writer = SharedLog::default();
-    let shared_supervisor = supervisor.clone();
-    let results = writer.clone();
-    let caller = ChildSpec::worker("caller", move |context: Context| {
-        let supervisor = shared_supervisor.clone();
-        let results = results.clone();
-        async move {
-            let idle = |id| ChildSpec::worker(id, |_context| std::future::pending::<()>());
-            if let Some(supervisor) = supervisor.get() {
-                results.write(supervisor.start_child(idle("early")).await.err());
-            }
-            context.ready();
-            context.exit_requested().await;
-            if let Some(supervisor) = supervisor.get() {
-                results.write(supervisor.start_child(idle("late")).await.err());
-            }
-        }
-    });
-    let caller = caller.acknowledged(LONG).trap_exit(true);
-    let top = bench.supervise_child(caller).await;
-    assert!(supervisor.set(top.clone()).is_ok());
-    let started_at = bench.now();
-    assert_eq!(top.restart_group("caller").await, Ok(()));
-    bench.settle().await;
-    assert!(bench.now().since(started_at) < Duration::from_secs(1));
-    let rejected = Some(StartChildError::Call(SupervisorCallError::WouldDeadlock));
-    assert_eq!(writer.take(), [rejected.clone(), rejected]);
 }

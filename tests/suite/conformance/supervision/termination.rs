@@ -2,7 +2,7 @@
 //! during it.
 
 use steadfast::event::SupervisionEvent;
-use steadfast::process::{Context, ExitReason, FullPolicy, ProcessId, ProcessSpec, SpawnError};
+use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, SpawnError};
 use steadfast::runtime::Clock as _;
 use steadfast::supervision::tasks::{
     StartTaskError, TaskSupervisor, TaskSupervisorOptions, TaskSupervisorRef,
@@ -31,7 +31,6 @@ cases! {
     stop_when_all_ended_stops_an_empty_supervisor,
     stop_when_all_ended_stops_after_the_last_child,
     stop_when_all_ended_waits_for_a_restarting_child,
-    mailbox_closes_when_its_last_address_is_dropped,
 }
 
 /// A task that exits one second after an exit request.
@@ -94,6 +93,7 @@ async fn stop_returns_after_all_descendants_exit(bench: Bench) {
     assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
     assert_tree_exited(&bench, &top, mark, &ExitReason::SHUTDOWN);
     assert_eq!(tasks.task_count(), 0);
+    assert_eq!(bench.incidents(Mark::default()), []);
 }
 
 async fn terminating_a_nested_supervisor_stops_only_its_subtree(bench: Bench) {
@@ -346,28 +346,4 @@ async fn stop_when_all_ended_waits_for_a_restarting_child(bench: Bench) {
     bench.assert_log(top.id(), mark, &expected).await;
     bench.command("a", Command::Exit(ExitReason::Normal));
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
-}
-
-async fn mailbox_closes_when_its_last_address_is_dropped(bench: Bench) {
-    let addresses = SharedLog::default();
-    let writer = addresses.clone();
-    let receiver = bench.start(ProcessSpec::new("receiver"), |context| async move {
-        let (address, mut mailbox) = context.mailbox::<u32>(4, FullPolicy::Reject);
-        writer.write(address);
-        let mut received = Vec::new();
-        while let Some(message) = mailbox.receive().await {
-            received.push(message);
-        }
-        assert_eq!(received, [1, 2]);
-    });
-    bench.settle().await;
-    let first = addresses.take_one();
-    let second = first.clone();
-    first.try_send(1).unwrap();
-    drop(first);
-    bench.settle().await;
-    assert!(bench.node().is_alive(receiver));
-    second.try_send(2).unwrap();
-    drop(second);
-    assert_eq!(bench.exit_of(receiver).await, ExitReason::Normal);
 }

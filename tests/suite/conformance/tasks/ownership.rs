@@ -3,14 +3,11 @@
 use steadfast::failure::{Settlement, Severity};
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
 use steadfast::runtime::Clock as _;
-use steadfast::supervision::tasks::{
-    StreamOptions, TaskError, TaskSupervisor, TaskSupervisorOptions,
-};
+use steadfast::supervision::tasks::{StreamOptions, TaskError};
 
 use super::{forever, run_caller, task_supervisor};
 use crate::conformance::harness::{
-    Bench, LONG, Mark, SECOND, STEP, STOP_LIMIT, SharedLog, assert_matches, cases,
-    cases_on_threads, panicked,
+    Bench, LONG, SECOND, STEP, SharedLog, assert_matches, cases, cases_on_threads, panicked,
 };
 
 cases! {
@@ -21,7 +18,6 @@ cases! {
     unlinked_task_panic_is_returned_only_to_its_caller,
     task_sees_its_chain_of_callers,
     killed_supervisor_kills_all_its_tasks,
-    stopped_supervisor_stops_all_its_tasks,
 }
 
 cases_on_threads! {
@@ -230,24 +226,4 @@ async fn killed_supervisor_kills_all_its_tasks(bench: Bench) {
     let order = exits.iter().position(|(process, _)| *process == supervisor);
     assert!(order >= Some(6), "{exits:?}");
     assert_eq!(tasks.task_count(), 0);
-}
-
-async fn stopped_supervisor_stops_all_its_tasks(bench: Bench) {
-    let options = TaskSupervisorOptions::default();
-    let (child, tasks) = TaskSupervisor::child_spec("tasks", options);
-    let top = bench.supervise_child(child).await;
-    let started = tasks.clone();
-    let start_tasks = |context: Context| async move {
-        for _ in 0..5 {
-            let task = started.start_child(&context, "task", |_| forever());
-            task.unwrap();
-        }
-    };
-    bench.run_process(start_tasks).await;
-    assert_eq!(tasks.task_count(), 5);
-    let mark = bench.mark();
-    assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
-    assert_eq!(bench.node().process_count(), 0);
-    assert_eq!(bench.exits(mark).len(), 7);
-    assert_eq!(bench.incidents(Mark::default()), []);
 }

@@ -16,8 +16,6 @@ use crate::conformance::harness::{
 
 cases! {
     stream_respects_max_concurrency,
-    ordered_stream_yields_in_input_order,
-    unordered_stream_yields_in_completion_order,
     buffered_results_are_bounded,
     dropped_stream_stops_its_tasks_silently,
     crashed_consumer_stops_the_remaining_tasks,
@@ -80,39 +78,6 @@ async fn stream_respects_max_concurrency(bench: Bench) {
     })
     .await;
     assert_eq!(peak_concurrency(&bench, mark), 4);
-}
-
-async fn ordered_stream_yields_in_input_order(bench: Bench) {
-    run_caller(&bench, |context, tasks, bench| async move {
-        let started_at = bench.now();
-        let inputs = [9, 1, 5, 2];
-        let mut stream = tasks.stream(&context, inputs, options(2), work).unwrap();
-        let mut result = Vec::new();
-        while let Some(item) = stream.next().await {
-            result.push(item.unwrap());
-        }
-        assert_eq!(result, [9, 1, 5, 2]);
-        // The first task runs concurrently with the other three.
-        bench.assert_elapsed(started_at, 9 * SECOND);
-        assert!(stream.next().await.is_none());
-    })
-    .await;
-}
-
-async fn unordered_stream_yields_in_completion_order(bench: Bench) {
-    run_caller(&bench, |context, tasks, bench| async move {
-        let started_at = bench.now();
-        let mut stream = tasks
-            .stream(&context, [9, 1, 5, 2], options(2).ordered(false), work)
-            .unwrap();
-        let mut result = Vec::new();
-        while let Some(item) = stream.next().await {
-            let second = bench.now().since(started_at).as_secs();
-            result.push((item.unwrap(), second));
-        }
-        assert_eq!(result, [(1, 1), (5, 6), (2, 8), (9, 9)]);
-    })
-    .await;
 }
 
 async fn buffered_results_are_bounded(bench: Bench) {

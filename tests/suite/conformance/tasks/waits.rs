@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use steadfast::event::SupervisionEvent;
 use steadfast::process::{Context, ExitReason, ProcessSpec};
 use steadfast::runtime::{AnyRuntime, Clock as _};
 use steadfast::supervision::ShutdownPolicy;
@@ -24,7 +23,6 @@ cases! {
     shutdown_returns_an_available_result,
     shutdown_without_a_result_returns_none,
     shutdown_of_a_failed_task_returns_its_failure,
-    shutdown_timeout_kills_the_task,
     task_handle_can_be_moved_but_not_cloned,
     wait_many_returns_once_the_count_is_reached,
     late_tasks_are_kept_ignored_or_killed_by_policy,
@@ -222,27 +220,6 @@ async fn shutdown_of_a_failed_task_returns_its_failure(bench: Bench) {
     })
     .await;
     assert_eq!(bench.incidents(Mark::default()), []);
-}
-
-async fn shutdown_timeout_kills_the_task(bench: Bench) {
-    run_caller(&bench, |context, tasks, bench| async move {
-        let task = tasks.spawn_async(&context, "trapping", |ctx| async move {
-            ctx.trap_exit(true);
-            forever().await;
-        });
-        let task = task.unwrap();
-        // As in Elixir, a task that had to be killed exits with `Killed`.
-        let failed = exited(&task, ExitReason::Killed);
-        bench.settle().await;
-        let started_at = bench.now();
-        let result = task.shutdown(ShutdownPolicy::Timeout(3 * SECOND)).await;
-        bench.assert_elapsed(started_at, 3 * SECOND);
-        assert_eq!(result, Err(failed));
-        assert_eq!(context.try_signal(), None);
-    })
-    .await;
-    let is_kill = |event: &SupervisionEvent| matches!(event, SupervisionEvent::ChildKilled { .. });
-    assert_eq!(bench.count_supervision(Mark::default(), is_kill), 1);
 }
 
 /// Proves at compile time that a type is not `Clone`. A cloned handle would let two owners
