@@ -14,7 +14,6 @@ cluster_cases! {
     late_joiner_receives_all_entries: nodes(3).lossy().crash(3, 10),
     survivor_drops_the_entries_of_all_crashed_nodes: nodes(4).crash(2, 0).crash(3, 0).crash(4, 0),
     flapping_links_lose_no_entries: flapping(),
-    entries_of_an_unreachable_peer_are_dropped: nodes(3).crash(3, 0),
     rolling_restart_never_hides_the_names_of_live_nodes: rolling(),
     partial_partition_converges_on_one_holder: overlapping(),
     name_removed_during_a_partial_partition_stays_removed: overlapping(),
@@ -72,6 +71,10 @@ async fn survivor_drops_the_entries_of_all_crashed_nodes(fixture: Fixture) {
     let holds = || (2..=4).all(|node| fixture.holder(1, &format!("k{node}")).is_none());
     assert!(fixture.world.until(SECOND * 30, holds).await);
     assert!(fixture.holder(1, "k1").is_some());
+    let peers = fixture.handles(1).backend.peers();
+    let gone = peers.iter().find(|peer| peer.member.node.0 == 3);
+    let is_dropped = gone.is_some_and(|peer| !peer.up && peer.entries == 0);
+    assert!(is_dropped, "{peers:?}");
     fixture.audit();
 }
 
@@ -89,16 +92,6 @@ async fn flapping_links_lose_no_entries(fixture: Fixture) {
     for round in 0..100_u32 {
         fixture.converge_on(&format!("extra{round}"), None).await;
     }
-}
-
-async fn entries_of_an_unreachable_peer_are_dropped(fixture: Fixture) {
-    fixture.replicate(3, "k").await;
-    fixture.world.note("crash 3");
-    fixture.converge_on("k", None).await;
-    let peers = fixture.handles(1).backend.peers();
-    let gone = peers.iter().find(|peer| peer.member.node.0 == 3);
-    let is_dropped = gone.is_some_and(|peer| !peer.up && peer.entries == 0);
-    assert!(is_dropped, "{peers:?}");
 }
 
 async fn rolling_restart_never_hides_the_names_of_live_nodes(fixture: Fixture) {

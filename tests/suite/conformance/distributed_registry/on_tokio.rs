@@ -95,6 +95,8 @@ fn registration_is_replicated_once_with_its_metadata() {
             panic!("nothing was delivered");
         };
         assert_eq!(changes, [RegistryChange::Registered(entry.clone())]);
+        other.node.runtime().sleep(Duration::from_secs(5)).await;
+        assert_eq!(watch.try_next(), None, "nothing is delivered twice");
         let key = entry.key.clone();
         let holder = process;
         let error = other.register("k").await.unwrap_err();

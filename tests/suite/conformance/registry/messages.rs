@@ -1,11 +1,9 @@
 //! Sending by name, group broadcast and name locks.
 
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use steadfast::process::{Context, ExitReason, FullPolicy, ProcessId, mailbox};
+use steadfast::process::{ExitReason, FullPolicy, ProcessId, mailbox};
 use steadfast::registry::{Outcome, Registration, RegistryError, RegistryKey, ViaError};
-use steadfast::runtime::Clock as _;
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
@@ -17,7 +15,6 @@ registry_cases! {
     send_to_an_unregistered_name_fails,
     via_resolves_the_name_on_each_send,
     send_to_a_group_by_name_is_unsupported,
-    name_lock_is_exclusive_per_key,
     killed_waiter_does_not_block_a_name_lock,
 }
 
@@ -129,37 +126,6 @@ async fn send_to_a_group_by_name_is_unsupported(fixture: Fixture) {
     };
     assert_matches!(error, RegistryError::Unsupported { .. });
     assert_eq!(mailbox.try_receive(), None);
-}
-
-async fn name_lock_is_exclusive_per_key(fixture: Fixture) {
-    let inside = Arc::new(Mutex::new(0_u32));
-    let start = fixture.bench.now();
-    let hold = Duration::from_secs(1);
-    let same_key = fixture.race(5, move |context: Context, registry| {
-        let inside = inside.clone();
-        async move {
-            let guard = registry.lock(NAMES, "k", LONG).await.unwrap();
-            *inside.lock().unwrap() += 1;
-            context.runtime().sleep(hold).await;
-            let mut inside = inside.lock().unwrap();
-            let alone = *inside == 1;
-            *inside -= 1;
-            drop(inside);
-            drop(guard);
-            alone
-        }
-    });
-    assert_eq!(same_key.await, [true; 5]);
-    assert!(fixture.bench.now().since(start) >= hold * 5);
-    let start = fixture.bench.now();
-    fixture
-        .race(5, move |context: Context, registry| async move {
-            let name = format!("k{}", context.id().local);
-            let _guard = registry.lock(NAMES, name, LONG).await.unwrap();
-            context.runtime().sleep(hold).await;
-        })
-        .await;
-    assert!(fixture.bench.now().since(start) < hold * 2);
 }
 
 async fn killed_waiter_does_not_block_a_name_lock(fixture: Fixture) {

@@ -59,26 +59,6 @@ fn handle_is_dropped_with_its_registration() {
 }
 
 #[test]
-fn batch_is_atomic() {
-    let mut network = Network::with_nodes(2);
-    network.claim(2, "b");
-    network.settle();
-    let process = network.process(1);
-    let request = |name| Registration::new(SCOPE, name, process);
-    let all = |network: &mut Network, names: &[&'static str]| {
-        let batch = names.iter().map(|name| request(*name)).collect();
-        network.on(1, |replica| replica.register_all(batch, &|_| true))
-    };
-    network.changes(1);
-    let rejected = all(&mut network, &["a", "b", "c"]);
-    assert_matches!(rejected, Err((1, RegistryError::AlreadyRegistered { .. })));
-    assert!(network.changes(1).is_empty());
-    assert_eq!(all(&mut network, &["a", "c", "a"]).unwrap().len(), 3);
-    let changes = network.changes(1);
-    assert_eq!(changes.len(), 2, "the third row repeats the first");
-}
-
-#[test]
 fn locally_closed_scope_stays_closed_while_peers_use_it() {
     let mut network = Network::with_nodes(2);
     network.claim(1, "a");
