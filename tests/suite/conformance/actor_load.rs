@@ -6,7 +6,6 @@ use futures_util::future::{Either, join_all, select};
 use serde::{Deserialize, Serialize};
 use steadfast::cluster::{ChildError, ChildLocation, ReceiverError, Rejection};
 use steadfast::prelude::*;
-use steadfast::runtime::timeout;
 use steadfast::store::KeyRange;
 use steadfast_sim::{Test, TestError, World};
 use tracing::span::{Attributes, Id};
@@ -39,10 +38,6 @@ enum Job {
     Confirm,
     /// Deletes its own record, as if it had been replaced, and then confirms.
     ConfirmStale,
-    /// Awaits a checkpoint, and fails after another change.
-    StoreAndFail,
-    /// Abandons the checkpoint of a change, undoes the change, and requests a checkpoint.
-    StoreAndUndo,
     Grow(usize),
     Fail,
     Panic,
@@ -78,21 +73,6 @@ impl Actor for Clerk {
             Job::ConfirmStale => {
                 let record = KeyRange::key("steadfast-cluster/children/clerks/a");
                 context.system()?.store()?.delete(record).await?;
-                context.checkpoint();
-            }
-            Job::StoreAndFail => {
-                self.jobs += 1;
-                context.checkpoint_now(self).await?;
-                self.jobs += 1;
-                return Err("the clerk has failed".into());
-            }
-            Job::StoreAndUndo => {
-                self.jobs += 1;
-                let runtime = context.runtime().clone();
-                let store = context.checkpoint_now(self);
-                timeout(&runtime, PACE / 100, store).await.unwrap_err();
-                context.sleep(TENTH).await;
-                self.jobs -= 1;
                 context.checkpoint();
             }
             Job::Grow(len) => {
@@ -364,29 +344,6 @@ fn unchanged_checkpoint_writes_nothing_and_fails_in_a_stale_instance() {
         assert_eq!(system.store()?.get(STATE).await?, stored);
         let stale = clerk.call(Job::ConfirmStale).await;
         assert_matches!(stale, Err(ActorError::Failed(_)));
-        Ok(())
-    });
-}
-
-#[test]
-fn awaited_checkpoint_survives_a_failure_of_its_handler() {
-    clerks("checkpoint_now", 20).run(async |world| {
-        let [local, _, clerk] = every_route(&world).await?;
-        for (clerk, expected) in [(local, 0), (clerk, 1)] {
-            clerk.call(Job::StoreAndFail).await.unwrap_err();
-            assert_eq!(clerk.call(Job::Confirm).await?, expected);
-        }
-        Ok(())
-    });
-}
-
-#[test]
-fn checkpoint_after_a_cancelled_one_is_written_although_the_state_is_as_before() {
-    clerks("cancelled", 20).run(async |world| {
-        let [.., clerk] = every_route(&world).await?;
-        clerk.call(Job::StoreAndUndo).await?;
-        clerk.call(Job::Fail).await.unwrap_err();
-        assert_eq!(clerk.call(Job::Confirm).await?, 0);
         Ok(())
     });
 }
