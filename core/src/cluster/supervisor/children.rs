@@ -225,6 +225,7 @@ impl<'a> Children<'a> {
         };
         let hub = settings.hub();
         let parent = &self.parent;
+        let store = settings.directory.store();
         let env = Env {
             now,
             key,
@@ -243,12 +244,7 @@ impl<'a> Children<'a> {
             has_sender: snapshot.is_wanted
                 && (settings.directory.is_stopping() || Outbox::has_dependents(hub, key)),
             may_write: self.writes.has_room(),
-            lacks_reserve: &|| {
-                settings
-                    .directory
-                    .store()
-                    .lacks_reserve(STOPPING_MAX * STATE_LEN_MAX)
-            },
+            lacks_reserve: &|| store.lacks_reserve(STOPPING_MAX * STATE_LEN_MAX),
             instance: instance.map(Instance::observe),
             place: &|record, nodes| place(parent, child_type, key, record, nodes),
             blocked_on: &|| hub.outbox.blocked_on(instance?.process()),

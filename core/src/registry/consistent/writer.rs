@@ -239,7 +239,7 @@ impl Writer {
             }
             Input::Send(room) => out.extend(self.send(room).map(Output::Send)),
             Input::Response(Ok(done)) => self.on_response(&done, &mut out),
-            Input::Response(Err(error)) => self.on_error(error, &mut out),
+            Input::Response(Err(error)) => self.on_error(&error, &mut out),
             Input::Watched(Changes { revision, changes }) => {
                 let states = changes.into_iter().map(|change| match change {
                     Change::Put { entry, .. } => (entry.key.clone(), Some(Stored::from(&entry))),
@@ -576,7 +576,7 @@ impl Writer {
 
 /// Handling their results.
 impl Writer {
-    fn on_error(&mut self, error: TransactError, out: &mut Vec<Output>) {
+    fn on_error(&mut self, error: &TransactError, out: &mut Vec<Output>) {
         let is_gone = matches!(error, TransactError::LeaseNotFound { .. });
         // The error of a fence reveals nothing about the transaction before it.
         if let Some(mut flight) = self.flight.take_if(|it| it.awaits == Awaited::Response) {
