@@ -45,7 +45,7 @@ pub(crate) async fn run(replica: Arc<Replica>, port: Port) -> ExitReason {
     };
     let mut peers = SortedMap::<NodeId, Permits>::new();
     while let Some(request) = responder.receive().await {
-        let permits = peers.entry(request.from).or_insert_with(Permits::default);
+        let permits = peers.entry(request.from).or_default();
         let permit = permits.try_acquire(CLIENT_WORK_MAX);
         let is_busy = permit.is_none();
         match permit.or_else(|| permits.try_acquire(WORK_MAX)) {
