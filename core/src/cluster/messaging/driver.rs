@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use super::caller::Caller;
 use super::frame::{CALLER, Frame, Lane, Malformed, VARIANTS};
-use super::hub::Hub;
 use super::incoming::Incoming;
 use super::link::{self, Packet};
 use super::peer::{Effects, Peer};
 use super::task::{TaskType, Tasks};
+use super::transport::Hub;
 use crate::cluster::deadline::Timer;
 use crate::cluster::error::{ReceiverError, RemoteError};
 use crate::cluster::wire::Payload;

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker, ready};
 use super::caller::Caller;
 use super::endpoint::{Endpoint, rejection};
 use super::frame::{Envelope, Lane, Mode};
-use super::hub::{Hub, PendingRequest};
+use super::transport::{Hub, PendingRequest};
 use crate::cluster::error::Rejection;
 use crate::cluster::message::{Encoding, Message};
 use crate::cluster::wire;

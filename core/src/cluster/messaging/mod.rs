@@ -6,7 +6,7 @@
 //! | `frame.rs` | the frames of that stream |
 //! | `caller.rs` | the deadline and the trace of a call |
 //! | `outbox.rs`, `letter.rs` | the messages that wait for a receiver, in order |
-//! | `hub.rs`, `peer.rs` | requests to other nodes, and their flow control |
+//! | `transport.rs`, `peer.rs` | requests to other nodes, and their flow control |
 //! | `incoming.rs`, `open_calls.rs`, `endpoint.rs`, `task.rs` | requests from other nodes, and their receivers |
 //! | `driver.rs` | the process that connects the links to the network |
 //!
@@ -22,7 +22,6 @@ mod caller;
 mod driver;
 mod endpoint;
 mod frame;
-mod hub;
 mod incoming;
 mod letter;
 mod link;
@@ -30,15 +29,16 @@ mod open_calls;
 mod outbox;
 mod peer;
 mod task;
+mod transport;
 
 pub(crate) use caller::Caller;
 pub(super) use driver::run_driver;
 pub(super) use endpoint::{Endpoint, Inlet, inlet};
 pub(super) use frame::{Envelope, Lane, Mode, hash};
-pub(super) use hub::{Counts, Hub, LinkLimit};
 pub(super) use letter::{Delivered, Destination, Holder, Letter, Parcel};
 pub(super) use outbox::{Outbox, QueueId, Urgency};
 pub use task::Task;
 pub(super) use task::TaskType;
+pub(super) use transport::{Counts, Hub, LinkLimit};
 #[cfg(fuzzing)]
 pub(crate) use {frame::Frame, link::Packet};

@@ -15,9 +15,9 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use super::frame::{Envelope, Lane, Mode, hash};
-use super::hub::{Hub, PendingRequest, Queued, Request, Waiter};
 use super::letter::{Delivered, Holder, Letter};
 use super::peer::{Effects, Settled};
+use super::transport::{Hub, PendingRequest, Queued, Request, Waiter};
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{Interruption, Rejection, RemoteError};
 use crate::cluster::jobs::WakeList;
