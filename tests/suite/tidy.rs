@@ -231,6 +231,7 @@ const SUPERVISOR_LAYERS: &[&str] = &[
     "slot",
     "alarms",
     "view",
+    "senders",
     "directory",
     "activation",
     "waking",
@@ -248,6 +249,24 @@ const SUPERVISOR_LAYERS: &[&str] = &[
     "children",
     "host",
     "tenure",
+];
+
+/// The layers of messaging between nodes, the lowest first.
+const MESSAGING_LAYERS: &[&str] = &[
+    "link frame",
+    "queue",
+    "open_calls",
+    "caller",
+    "endpoint",
+    "peer",
+    "transport",
+    "letter",
+    "courier",
+    "outbox",
+    "hub",
+    "task",
+    "incoming",
+    "driver",
 ];
 
 /// The layers of actors, the lowest first.
@@ -284,9 +303,10 @@ const ACTOR_LAYERS: &[&str] = &[
     "model",
 ];
 
-const LAYERED_DIRECTORIES: [(&str, &[&str]); 4] = [
+const LAYERED_DIRECTORIES: [(&str, &[&str]); 5] = [
     ("core/src/actor/", ACTOR_LAYERS),
     ("core/src/", CORE_LAYERS),
+    ("core/src/cluster/messaging/", MESSAGING_LAYERS),
     ("core/src/cluster/supervisor/", SUPERVISOR_LAYERS),
     ("sim/src/", SIM_LAYERS),
 ];

@@ -15,7 +15,7 @@ use super::handle::Cluster;
 use super::jobs::Jobs;
 use super::message::{Encoding, Message};
 use super::messaging::{
-    Caller, Delivered, Destination, Envelope, Holder, Lane, Letter, Mode, Outbox, Parcel, QueueId,
+    Caller, Delivered, Destination, Envelope, Holder, Lane, Letter, Mode, Parcel, Policy, QueueId,
 };
 use super::wire;
 use crate::collections::CompactSort;
@@ -76,7 +76,8 @@ impl Destination for Name {
 
     fn awaits_activation(&self) -> bool {
         let directory = self.cluster.0.directory.as_ref();
-        self.is_on_demand && directory.is_some_and(|it| it.awaits_activation(&self.key))
+        self.is_on_demand
+            && directory.is_some_and(|directory| directory.awaits_activation(&self.key))
     }
 
     fn resolve(&self, task: Option<&Waker>) -> Result<Holder, Rejection> {
@@ -95,6 +96,10 @@ impl Destination for Name {
         let directory = directory.ok_or_else(|| invalid_name(problem))?;
         let node = directory.locate(key, task.filter(|_| self.is_on_demand))?;
         Ok(Holder::Child(node))
+    }
+
+    fn policy(&self, sender: ProcessId) -> Policy {
+        self.cluster.0.senders.policy(sender)
     }
 }
 
@@ -284,11 +289,11 @@ impl<M: Message> ClusterAddress<M> {
     {
         let registry = self.name.cluster.0.registry.as_ref();
         let key = &self.name.key;
-        let members = registry.ok_or(None).and_then(|registry| {
-            let members = registry.members(&key.scope, &key.name);
-            members.map_err(Some)
-        });
-        let members = members.map_err(|error| RemoteError::NotDelivered(invalid_name(error)))?;
+        let invalid = |error| RemoteError::NotDelivered(invalid_name(error));
+        let members = registry
+            .ok_or_else(|| invalid(None))?
+            .members(&key.scope, &key.name);
+        let members = members.map_err(|error| invalid(Some(error)))?;
         let mut jobs = Jobs::new();
         let mut results = Vec::new();
         for (id, member) in (0..).zip(members) {
@@ -395,10 +400,10 @@ impl<M: Message> ClusterAddress<M> {
         letter.caller = caller;
         if let Some(holder) = holder.filter(|_| is_remote) {
             // Encoding it here keeps the outbox unlocked.
-            let encoded = letter.encode(hub, holder.node());
+            let encoded = letter.encode(&hub.transport, holder.node());
             encoded.map_err(RemoteError::NotDelivered)?;
         }
-        Outbox::deliver(hub, queue, letter, deadline).await
+        hub.outbox.deliver(queue, letter, deadline).await
     }
 
     /// Takes the message if a mailbox of this node accepts it at once, and returns the receiver.

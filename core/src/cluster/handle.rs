@@ -13,7 +13,9 @@ use super::deadline::Deadline;
 use super::error::{ChildError, Rejection, RemoteError};
 use super::liveness::Probe;
 use super::message::Message;
-use super::messaging::{Counts, Endpoint, Hub, Lane, LinkLimit, Task, TaskType, inlet, run_driver};
+use super::messaging::{
+    Counts, Endpoint, Hub, Lane, LinkLimit, Task, TaskType, inlet, request_task, run_driver,
+};
 use super::monitor::Monitor;
 use super::supervisor::{
     self, ChildType, ClusterChild, Directory, HostSettings, Requests, Restarted, SharedVoter,
@@ -86,6 +88,7 @@ pub(crate) struct LinkState {
 
 pub(super) struct Shared {
     pub(super) hub: Arc<Hub>,
+    pub(super) senders: Arc<supervisor::Senders>,
     pub(super) registry: Option<Registry>,
     /// The cluster children, if the node has a store.
     pub(super) directory: Option<Arc<Directory>>,
@@ -155,10 +158,13 @@ impl Cluster {
         let names = child_types.keys().cloned().collect();
         let directory = |coordinator| Directory::new(coordinator, names, limits);
         let hub = Hub::new(node.clone());
-        let liveness = Arc::new(ClusterLiveness(Box::new(Probe(hub.clone()))));
+        let senders = Arc::new(supervisor::Senders::new(node.clone()));
+        let probe = Probe(hub.clone(), senders.clone());
+        let liveness = Arc::new(ClusterLiveness(Box::new(probe)));
         node.set_extension(Arc::<ClusterLiveness>::downgrade(&liveness));
         Self(Arc::new(Shared {
             hub,
+            senders,
             registry,
             directory: coordinator.map(directory),
             child_types,
@@ -284,7 +290,7 @@ impl Cluster {
         let hub = &self.0.hub;
         let mut deadline = Deadline::new(hub.runtime(), limit);
         loop {
-            let result = match hub.request_task(node, &mut task, &deadline).await {
+            let result = match request_task(&hub.transport, node, &mut task, &deadline).await {
                 Ok(pending) => pending.result::<T, _>(&deadline, wire::decode_reply).await,
                 Err(cause) => Err(RemoteError::NotDelivered(cause)),
             };
@@ -627,7 +633,7 @@ impl Cluster {
     /// Hands over the children of this stopping node.
     pub(crate) async fn close(&self) {
         if let Some(directory) = &self.0.directory {
-            if let Some(host) = self.0.hub.outbox.host() {
+            if let Some(host) = self.0.senders.host() {
                 directory
                     .runtime()
                     .attest_extended(|| ExtendedEvidence::HostStops(host));
@@ -653,7 +659,7 @@ impl Cluster {
 
     /// Returns the message counts and the established links.
     pub(crate) fn traffic(&self) -> (Counts, Vec<LinkState>) {
-        let state = self.0.hub.lock();
+        let state = self.0.hub.transport.lock();
         let peers = state.peers.iter();
         let established = peers.filter(|(_, peer)| peer.link.established().is_some());
         let links = established.map(|(node, peer)| LinkState {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::error::RemoteError;
 use super::messaging::Hub;
+use super::supervisor::Senders;
 use crate::process::ProcessId;
 use crate::registry::Liveness;
 use crate::runtime::{BoxFuture, Identity as _, timeout};
@@ -13,12 +14,11 @@ use crate::runtime::{BoxFuture, Identity as _, timeout};
 /// pause can respond before it has killed the children whose lease has expired.
 const EXIT_GRACE: Duration = Duration::from_millis(100);
 
-pub(super) struct Probe(pub(super) Arc<Hub>);
+pub(super) struct Probe(pub(super) Arc<Hub>, pub(super) Arc<Senders>);
 
 impl Liveness for Probe {
     fn is_cluster_child(&self, process: ProcessId) -> bool {
-        let host = self.0.outbox.host();
-        host.is_some_and(|host| self.0.node.is_descendant(process, host))
+        self.1.is_child(process)
     }
 
     fn is_running(&self, process: ProcessId) -> BoxFuture<'_, bool> {
@@ -33,7 +33,8 @@ impl Liveness for Probe {
                 local: 0,
                 ..process
             };
-            let (Some(exit), Some(response)) = (hub.probe(process), hub.probe(absent)) else {
+            let probe = |process| hub.transport.probe(process);
+            let (Some(exit), Some(response)) = (probe(process), probe(absent)) else {
                 return false;
             };
             let has_responded = matches!(response.await, Err(RemoteError::Failed(_)));

@@ -40,7 +40,7 @@ impl Monitor {
         let down: BoxFuture<'static, Down> = if process.node == hub.runtime().node() {
             let exit = hub.node.monitor_exit(process);
             Box::pin(async { Down::Exited(exit.await) })
-        } else if let Some(pending) = hub.monitor(process)? {
+        } else if let Some(pending) = hub.transport.monitor(process)? {
             Box::pin(async {
                 match pending.await {
                     Err(RemoteError::Failed(ReceiverError::Exited(reason))) => Down::Exited(reason),

@@ -7,12 +7,13 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use super::caller::Caller;
+use super::courier::Wakeups;
 use super::frame::{CALLER, Frame, Lane, Malformed, VARIANTS};
+use super::hub::Hub;
 use super::incoming::Incoming;
 use super::link::{self, Packet};
 use super::peer::{Effects, Peer};
 use super::task::{TaskType, Tasks};
-use super::transport::Hub;
 use crate::cluster::deadline::Timer;
 use crate::cluster::error::{ReceiverError, RemoteError};
 use crate::cluster::wire::Payload;
@@ -70,6 +71,9 @@ struct Driver {
     /// The incomplete frame at the end of each incoming stream.
     streams: SortedMap<NodeId, Vec<u8>>,
     effects: Effects,
+    wakeups: Wakeups,
+    /// The packets of one turn.
+    packets: Vec<(NodeId, Vec<u8>)>,
     report_at: Timestamp,
     timer: Timer,
     /// The exit reason, and the time until which the outbox may still deliver casts.
@@ -96,13 +100,15 @@ pub(crate) async fn run_driver(
         incoming: SortedMap::new(),
         streams: SortedMap::new(),
         effects: Effects::default(),
+        wakeups: Wakeups::default(),
+        packets: Vec::new(),
         report_at: Timestamp::ZERO,
         timer: Timer::default(),
         extension: None,
         flushing: None,
         stopping: None,
     };
-    driver.hub.lock().is_open = true;
+    driver.hub.transport.lock().is_open = true;
     driver.hub.outbox.open();
     driver.context.ready();
     Ok(poll_fn(|task| driver.poll(task)).await)
@@ -130,7 +136,7 @@ impl Driver {
         }
         let mut deadline = self.advance_outbox(now, task.waker());
         if let Some((reason, until)) = self.flushing.take() {
-            if now < until && self.hub.outbox.holds_casts() {
+            if now < until && self.hub.outbox.has_casts() {
                 deadline = deadline.min(until);
                 self.extension
                     .get_or_insert_with(|| self.hub.node.stopping().extend());
@@ -154,7 +160,7 @@ impl Driver {
         }
         if let Some((reason, until)) = &self.stopping {
             let is_flushed = |peer: &Peer| peer.link.queued() == 0;
-            if now >= *until || self.hub.lock().peers.values().all(is_flushed) {
+            if now >= *until || self.hub.transport.lock().peers.values().all(is_flushed) {
                 return Poll::Ready(reason.clone());
             }
             deadline = deadline.min(*until);
@@ -189,17 +195,21 @@ impl Driver {
     /// Sends the messages that can be sent, and returns the time of the next retry.
     fn advance_outbox(&mut self, now: Timestamp, task: &Waker) -> Timestamp {
         // A sender may add a timer as soon as the outbox has been read.
-        self.hub.lock().driver.get_or_insert_with(|| task.clone());
+        self.hub
+            .transport
+            .lock()
+            .driver
+            .get_or_insert_with(|| task.clone());
         // A caller takes over its response as soon as its message is settled.
         self.effects.notify();
         self.hub
             .outbox
-            .poll(&self.hub, now, &mut self.effects, task)
+            .poll(now, &mut self.effects, &mut self.wakeups, task)
     }
 
     fn begin_shutdown(&mut self, now: Timestamp, reason: ExitReason) {
         self.stopping = Some((reason, now + LINGER));
-        self.hub.lock().is_open = false;
+        self.hub.transport.lock().is_open = false;
         for (node, incoming) in std::mem::take(&mut self.incoming) {
             let frames = incoming.finish(&self.hub, now);
             self.with_peer(node, |peer, _| peer.link.queue().extend(frames));
@@ -211,7 +221,7 @@ impl Driver {
         node: NodeId,
         f: impl FnOnce(&mut Peer, &mut Effects) -> T,
     ) -> Option<T> {
-        let mut state = self.hub.lock();
+        let mut state = self.hub.transport.lock();
         Some(f(state.peers.get_mut(&node)?, &mut self.effects))
     }
 
@@ -227,7 +237,7 @@ impl Driver {
         }
         let mut stream = self.streams.remove(&node).unwrap_or_default();
         let established = {
-            let mut state = self.hub.lock();
+            let mut state = self.hub.transport.lock();
             let link = &mut state.peer(self.hub.runtime(), node).link;
             link.receive(now, &packet, &mut stream);
             link.established()
@@ -303,7 +313,9 @@ impl Driver {
                 }
             }
         }
-        self.hub.lock().counts.received += messages;
+        if messages > 0 {
+            self.hub.transport.lock().counts.received += messages;
+        }
         Ok(stream.len() - rest.len())
     }
 
@@ -326,8 +338,11 @@ impl Driver {
                     .start(&self.context, from, (name, version), encoding, body)
                 {
                     Ok((process, response)) => {
-                        self.hub
-                            .attest(|_| ClusterEvidence::TaskStarted { from, id, process });
+                        self.hub.transport.attest(|_| ClusterEvidence::TaskStarted {
+                            from,
+                            id,
+                            process,
+                        });
                         incoming.respond(id, response);
                     }
                     Err(cause) => incoming.refuse(&self.hub, id, Lane::NONE, name, cause),
@@ -358,15 +373,16 @@ impl Driver {
         for (node, incoming) in &mut self.incoming {
             let queued = self
                 .hub
+                .transport
                 .lock()
                 .peers
                 .get(node)
                 .map(|peer| peer.link.queued());
-            let frames = incoming.poll(&self.hub, now, queued.unwrap_or(0), task);
-            if !frames.is_empty()
-                && let Some(peer) = self.hub.lock().peers.get_mut(node)
+            incoming.poll(&self.hub, now, queued.unwrap_or(0), task);
+            if !incoming.output.is_empty()
+                && let Some(peer) = self.hub.transport.lock().peers.get_mut(node)
             {
-                peer.link.queue().extend(frames);
+                peer.link.queue().append(&mut incoming.output);
             }
             deadline = deadline.min(incoming.credit_at);
         }
@@ -375,10 +391,9 @@ impl Driver {
 
     /// Sends the packets that are due, and returns the time at which more are.
     fn transmit(&mut self, now: Timestamp, task: &Waker) -> Timestamp {
-        let mut packets = Vec::new();
         let mut ended = Vec::new();
         let mut deadline = Timestamp::MAX;
-        let mut state = self.hub.lock();
+        let mut state = self.hub.transport.lock();
         state.driver.get_or_insert_with(|| task.clone());
         for (node, peer) in &mut state.peers {
             if now >= peer.link.expiry() {
@@ -395,12 +410,12 @@ impl Driver {
                 );
             }
             peer.link
-                .transmit(now, |packet| packets.push((*node, packet)));
+                .transmit(now, |packet| self.packets.push((*node, packet)));
             peer.wake_if_room(&mut self.effects);
             deadline = deadline.min(peer.link.deadline());
         }
         drop(state);
-        for (node, packet) in packets {
+        for (node, packet) in self.packets.drain(..) {
             match self.hub.runtime().send(node, PORT, packet) {
                 // The link retransmits a packet that the network had no room for.
                 Ok(()) | Err(SendError::QueueFull { .. }) => {}
@@ -417,14 +432,16 @@ impl Driver {
     fn close(&mut self, node: NodeId, reason: CloseReason) {
         self.incoming.remove(&node);
         self.streams.remove(&node);
-        let Some(mut peer) = self.hub.lock().peers.remove(&node) else {
+        let Some(mut peer) = self.hub.transport.lock().peers.remove(&node) else {
             return;
         };
-        self.hub.attest(|from| ClusterEvidence::LinkClosed {
-            from,
-            peer: node,
-            reason: reason.to_string().into(),
-        });
+        self.hub
+            .transport
+            .attest(|from| ClusterEvidence::LinkClosed {
+                from,
+                peer: node,
+                reason: reason.to_string().into(),
+            });
         let runtime = self.hub.runtime();
         let is_superseded = matches!(reason, CloseReason::Superseded);
         runtime.sometimes("steadfast.cluster.link_is_superseded", is_superseded);
@@ -444,7 +461,7 @@ impl Driver {
         }
         peer.close(u64::MAX, &mut self.effects);
         if self.stopping.is_none() {
-            self.hub.lock().counts.links_lost += 1;
+            self.hub.transport.lock().counts.links_lost += 1;
             let lost = LinkLost {
                 node,
                 source: reason,
@@ -459,7 +476,7 @@ impl Driver {
 
     fn report_lost_casts(&mut self) {
         while let Some((_, lost)) = self.effects.lost.pop_first() {
-            self.hub.lock().counts.casts_lost += lost.count;
+            self.hub.transport.lock().counts.casts_lost += lost.count;
             let concerns = lost.concerns();
             self.hub
                 .node
@@ -473,7 +490,7 @@ impl Driver {
 impl Drop for Driver {
     fn drop(&mut self) {
         let peers = {
-            let mut state = self.hub.lock();
+            let mut state = self.hub.transport.lock();
             state.is_open = false;
             state.driver = None;
             std::mem::take(&mut state.peers)
@@ -482,7 +499,7 @@ impl Drop for Driver {
             peer.close(u64::MAX, &mut self.effects);
         }
         self.effects.notify();
-        self.hub.outbox.close(&self.hub, &mut self.effects);
+        self.hub.outbox.close(&mut self.effects);
         self.report_lost_casts();
     }
 }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::error::{ReceiverError, Rejection};
 use crate::cluster::message::{self, Encoding};
+use crate::cluster::wire::Payload;
 use crate::process::ProcessId;
 use crate::types::Key;
 
@@ -94,7 +95,10 @@ pub(crate) enum Frame<'a> {
     Goodbye(u64),
 }
 
-/// The number in a [`Frame::Cancel`] whose body is the [`Caller`](super::Caller) of the next
+/// The encoded result of a call or task, or the exit reason of a monitored process.
+pub(super) type Response = Result<Payload, ReceiverError>;
+
+/// The number in a [`Frame::Cancel`] whose body is the `Caller` of the next
 /// message. No request has it, so a release that does not know it ignores the frame.
 pub(super) const CALLER: u64 = 0;
 

@@ -8,10 +8,10 @@ use std::task::{Poll, Waker};
 
 use super::caller::Caller;
 use super::endpoint::Endpoint;
-use super::frame::{Envelope, Frame, Lane, Malformed, Mode, VARIANTS};
+use super::frame::{Envelope, Frame, Lane, Malformed, Mode, Response, VARIANTS};
+use super::hub::Hub;
 use super::link::ACK_DELAY;
 use super::open_calls::OpenCalls;
-use super::transport::Hub;
 use crate::cluster::error::{ReceiverError, Rejection};
 use crate::cluster::jobs::Jobs;
 use crate::cluster::message::{self, truncated};
@@ -22,9 +22,6 @@ use crate::process::{ExitReason, ProcessId};
 use crate::runtime::audit::ClusterEvidence;
 use crate::runtime::{BoxFuture, Observer as _, Timestamp};
 use crate::types::{Key, Member};
-
-/// The encoded result of a call or task, or the exit reason of a monitored process.
-pub(super) type Response = Result<Payload, ReceiverError>;
 
 /// The number of bytes queued for the peer at which results stay unencoded.
 const RESPONSES_LEN_MAX: usize = 2 << 20;
@@ -75,7 +72,7 @@ pub(super) struct Incoming {
     /// The time by which they are sent.
     pub(super) credit_at: Timestamp,
     /// Frames for the peer.
-    output: Vec<u8>,
+    pub(super) output: Vec<u8>,
 }
 
 impl Incoming {
@@ -173,7 +170,7 @@ impl Incoming {
     }
 
     fn accept(&mut self, hub: &Hub, id: u64, delivery: &Delivery, reply: Option<EncodedReply>) {
-        hub.attest(|_| ClusterEvidence::Delivered {
+        hub.transport.attest(|_| ClusterEvidence::Delivered {
             from: self.from,
             id,
             addressee: delivery.addressee,
@@ -202,7 +199,7 @@ impl Incoming {
             Some(Poll::Ready(response)) => self.write_response(id, response),
             Some(Poll::Pending) => {
                 let cause = ReceiverError::TooManyWaiters;
-                hub.report(self.from.node, "waiters", || {
+                hub.transport.report(self.from.node, "waiters", || {
                     format!("a call to {receiver} is refused: {cause}").into()
                 });
                 self.write_response(id, Err(cause));
@@ -223,12 +220,14 @@ impl Incoming {
         if let Rejection::Undecodable(_) | Rejection::UnknownType(_) | Rejection::Version { .. } =
             cause
         {
-            hub.attest_incompatible(self.from.node, type_name, &cause);
+            hub.transport
+                .attest_incompatible(self.from.node, type_name, &cause);
         }
         if let Rejection::Undecodable(problem) = &cause {
-            hub.report(self.from.node, &format!("message {type_name}"), || {
-                format!("cannot decode the message {problem}").into()
-            });
+            hub.transport
+                .report(self.from.node, &format!("message {type_name}"), || {
+                    format!("cannot decode the message {problem}").into()
+                });
         }
         self.reject(id, lane, cause);
     }
@@ -286,15 +285,9 @@ impl Incoming {
         }
     }
 
-    /// Advances the requests, and returns the frames for the peer. `queued` is the number
+    /// Advances the requests, and adds their frames to `output`. `queued` is the number
     /// of bytes that the link already holds.
-    pub(super) fn poll(
-        &mut self,
-        hub: &Hub,
-        now: Timestamp,
-        queued: usize,
-        task: &Waker,
-    ) -> Vec<u8> {
+    pub(super) fn poll(&mut self, hub: &Hub, now: Timestamp, queued: usize, task: &Waker) {
         while let Some((id, (delivery, sent))) = self.waiting.next(task) {
             let lane = delivery.lane;
             hub.runtime()
@@ -322,7 +315,6 @@ impl Incoming {
             let delay = runtime.interval("cluster.messaging.credit.delay", ACK_DELAY);
             self.credit_at = self.credit_at.min(now + delay);
         }
-        std::mem::take(&mut self.output)
     }
 
     fn return_credit(&mut self) {
@@ -335,7 +327,7 @@ impl Incoming {
 
     /// Returns the last frames for the peer.
     pub(super) fn finish(mut self, hub: &Hub, now: Timestamp) -> Vec<u8> {
-        self.output = self.poll(hub, now, 0, Waker::noop());
+        self.poll(hub, now, 0, Waker::noop());
         self.return_credit();
         Frame::Goodbye(self.last_seen).write(&[], &mut self.output);
         self.output

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
 use super::caller::Caller;
-use super::endpoint::{Endpoint, rejection};
+use super::endpoint::{Endpoint, Endpoints, rejection};
 use super::frame::{Envelope, Lane, Mode};
-use super::transport::{Hub, PendingRequest};
+use super::queue::{Holder, Policy};
+use super::transport::{PendingRequest, Transport};
 use crate::cluster::error::Rejection;
 use crate::cluster::message::{Encoding, Message};
 use crate::cluster::wire;
@@ -15,31 +16,7 @@ use crate::process::{DeliveryError, ProcessId, Waiting};
 use crate::runtime::NodeId;
 use crate::types::Key;
 
-/// The result of resolving a name.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Holder {
-    Process(ProcessId),
-    /// The node of a cluster child.
-    Child(NodeId),
-}
-
-impl Holder {
-    pub(crate) const fn node(self) -> NodeId {
-        match self {
-            Self::Process(process) => process.node,
-            Self::Child(node) => node,
-        }
-    }
-
-    /// Returns `true` if a message that was rejected for this cause may be accepted later.
-    pub(crate) fn may_recover(holder: Option<Self>, cause: &Rejection) -> bool {
-        // A child that rejects a message is moving or restarting.
-        matches!(cause, Rejection::NotFound(_) | Rejection::Unreachable(_))
-            || matches!(holder, Some(Self::Child(_))) && *cause == Rejection::NoReceiver
-    }
-}
-
-/// A name that messages are sent to.
+/// The sender's address of a name.
 pub(crate) trait Destination: Send + Sync {
     fn key(&self) -> &Key;
 
@@ -51,6 +28,9 @@ pub(crate) trait Destination: Send + Sync {
 
     /// Returns the holder. Given a task, it requests the activation of an actor that has none.
     fn resolve(&self, task: Option<&Waker>) -> Result<Holder, Rejection>;
+
+    /// Returns the current policy of a process for its blocked messages.
+    fn policy(&self, sender: ProcessId) -> Policy;
 }
 
 /// The result of a successful delivery.
@@ -166,7 +146,7 @@ impl Body {
 
 /// A message and its address.
 pub(crate) struct Letter {
-    to: Arc<dyn Destination>,
+    pub(super) to: Arc<dyn Destination>,
     /// The receiver, if the name is that of a group.
     member: Option<ProcessId>,
     pub(super) mode: Mode,
@@ -175,14 +155,10 @@ pub(crate) struct Letter {
     payload: Box<dyn Payload>,
     pub(super) body: Body,
     /// The full mailbox of this node in which the message waits for room.
-    pub(super) waits_at: Option<(Holder, Arc<Endpoint>)>,
+    waits_at: Option<(Holder, Arc<Endpoint>)>,
 }
 
 impl Letter {
-    pub(super) fn key(&self) -> Key {
-        self.to.key().clone()
-    }
-
     pub(crate) fn new(
         to: Arc<dyn Destination>,
         member: Option<ProcessId>,
@@ -200,10 +176,6 @@ impl Letter {
         }
     }
 
-    pub(super) fn awaits_activation(&self) -> bool {
-        self.to.awaits_activation()
-    }
-
     pub(super) fn resolve(&self, task: &Waker) -> Result<Holder, Rejection> {
         match (&self.waits_at, self.member) {
             (Some((holder, _)), _) => Ok(*holder),
@@ -213,8 +185,12 @@ impl Letter {
     }
 
     /// Encodes the message for a node, unless that has been done, and returns the encoding.
-    pub(crate) fn encode(&mut self, hub: &Hub, node: NodeId) -> Result<Encoding, Rejection> {
-        let encoding = hub.encoding_for(node, self.payload.encoding());
+    pub(crate) fn encode(
+        &mut self,
+        transport: &Transport,
+        node: NodeId,
+    ) -> Result<Encoding, Rejection> {
+        let encoding = transport.encoding_for(node, self.payload.encoding());
         let replies = usize::from(self.mode == Mode::Call);
         self.body
             .update(encoding, || self.payload.encode(replies, encoding))?;
@@ -228,13 +204,13 @@ impl Letter {
     /// Offers the message to a mailbox of this node, and returns the receiver.
     pub(super) fn poll_offer(
         &mut self,
-        hub: &Hub,
+        endpoints: &Endpoints,
         holder: Holder,
         task: &Waker,
     ) -> Poll<Result<ProcessId, Rejection>> {
         let endpoint = match self.waits_at.take() {
             Some((_, endpoint)) => endpoint,
-            None => hub.endpoints.find(&self.envelope(holder))?,
+            None => endpoints.find(&self.envelope(holder))?,
         };
         let offered = self.payload.poll_offer(&endpoint, task);
         let receiver = endpoint.process;

@@ -3,12 +3,12 @@
 use std::collections::VecDeque;
 use std::task::Waker;
 
-use super::frame::{Frame, Lane, Mode};
+use super::frame::{Frame, Lane, Mode, hash};
 use super::link::Link;
-use super::outbox::QueueId;
 use crate::cluster::error::{Interruption, Rejection, RemoteError, WAITS_MAX};
 use crate::cluster::wire::Payload;
 use crate::collections::SortedMap;
+use crate::process::ProcessId;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
 use crate::runtime::NodeId;
 use crate::runtime::audit::Concern;
@@ -19,6 +19,18 @@ pub(crate) const QUEUED_MAX: usize = 256 << 10;
 
 /// The encoded result of a request.
 pub(crate) type Outcome = Result<Payload, RemoteError>;
+
+/// Identifies a queue of the outbox. Names whose hashes collide share one, which is harmless.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct QueueId(pub(super) u64);
+
+impl QueueId {
+    /// Returns the queue of a name, or of one member of a group.
+    pub(crate) fn new(key: &Key, member: Option<ProcessId>) -> Self {
+        let seed = member.map(|member| member.local ^ (u64::from(member.node.0) << 32));
+        Self(hash(key, seed.unwrap_or(0)))
+    }
+}
 
 /// The kind of a request, which determines its limit and the evidence about its end.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -77,7 +89,7 @@ fn describe_last(name: Option<&Key>) -> String {
     name.map(describe).unwrap_or_default()
 }
 
-/// Work that is deferred until the hub's lock is released.
+/// Work that is deferred until the transport's lock is released.
 #[derive(Default)]
 pub(crate) struct Effects {
     wakers: Vec<Waker>,

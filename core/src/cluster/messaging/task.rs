@@ -1,11 +1,15 @@
 //! Tasks that run on behalf of another node.
 
+use std::future::poll_fn;
 use std::sync::Arc;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::incoming::Response;
+use super::frame::Response;
+use super::letter;
+use super::transport::{PendingRequest, Request, Transport, Waiter};
+use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{ReceiverError, Rejection};
 use crate::cluster::message::{self, Encoding, Message, truncated};
 use crate::cluster::wire::{self, invalid_result};
@@ -13,8 +17,8 @@ use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::reply::{ReplySender, reply};
 use crate::process::{Context, ExitReason, Node, ProcessId, ProcessSpec};
-use crate::runtime::BoxFuture;
 use crate::runtime::audit::Concern;
+use crate::runtime::{BoxFuture, NodeId};
 use crate::types::Member;
 
 /// The input of a task that any node can [run](crate::cluster::Cluster::run) on a node that has
@@ -22,6 +26,30 @@ use crate::types::Member;
 pub trait Task: Message {
     /// The result of the task.
     type Output: Serialize + DeserializeOwned + Send + 'static;
+}
+
+/// Requests a task once the link has room for it.
+pub(crate) async fn request_task<T: Task>(
+    transport: &Arc<Transport>,
+    to: NodeId,
+    input: &mut T,
+    deadline: &Deadline<'_>,
+) -> Result<PendingRequest, Rejection> {
+    let mut waiter = Waiter::new(transport, to);
+    let mut body = letter::Body::default();
+    let queued = poll_fn(|task| {
+        // An exclusive borrow spares the type of the input `Sync`.
+        let input = &mut *input;
+        let encoding = transport.encoding_for(to, T::ENCODING);
+        body.update(encoding, || wire::encode_message(input, 0, encoding))?;
+        let request = Request::Task(T::NAME, T::VERSION, encoding);
+        waiter.poll(request, body.bytes(), task.waker())
+    });
+    let queued = deadline.run(queued).await;
+    let queued = queued.unwrap_or_else(|| Err(waiter.cause.clone()))?;
+    Ok(queued
+        .pending
+        .unwrap_or_else(|| unreachable!("only a cast has no response")))
 }
 
 type Body = BoxFuture<'static, Result<Response, ExitReason>>;

@@ -1,20 +1,15 @@
-//! The state that senders share with the driver, and the sending half of a request.
+//! The links of a node, and the sending half of a request.
 
 use std::fmt::Display;
-use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use super::caller::Caller;
-use super::endpoint::Endpoints;
 use super::frame::{CALLER, Envelope, Frame, Lane, Mode};
-use super::letter::Body;
 use super::link::{ACK_DELAY, Epoch, Link, RETRY_MIN};
-use super::outbox::{Outbox, QueueId};
-use super::peer::{Outcome, Peer, QUEUED_MAX, RequestKind};
-use super::task::Task;
+use super::peer::{Outcome, Peer, QUEUED_MAX, QueueId, RequestKind};
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{Interruption, ReceiverError, Rejection, RemoteError, WAITS_MAX};
 use crate::cluster::message::{Encoding, Message};
@@ -167,30 +162,20 @@ impl State {
     }
 }
 
-/// The messaging state of a node.
-pub(crate) struct Hub {
-    pub(crate) node: Node,
-    pub(crate) endpoints: Arc<Endpoints>,
-    /// Locked before `state`.
-    pub(crate) outbox: Outbox,
+/// The links of a node.
+pub(crate) struct Transport {
+    pub(super) node: Node,
     state: Mutex<State>,
 }
 
-impl Hub {
-    pub(crate) fn new(node: Node) -> Arc<Self> {
-        let endpoints = Arc::new(Endpoints::default());
-        node.on_exit(Arc::<Endpoints>::downgrade(&endpoints));
+impl Transport {
+    pub(super) fn new(node: Node) -> Arc<Self> {
         // A system that starts again within one incarnation must not reuse epochs.
-        let state = State {
+        let state = Mutex::new(State {
             last_number: node.next_hub_number() << 44,
             ..State::default()
-        };
-        Arc::new(Self {
-            node,
-            endpoints,
-            outbox: Outbox::default(),
-            state: Mutex::new(state),
-        })
+        });
+        Arc::new(Self { node, state })
     }
 
     pub(crate) fn runtime(&self) -> &AnyRuntime {
@@ -264,30 +249,6 @@ impl Hub {
             return Encoding::Positional;
         }
         preferred
-    }
-
-    /// Requests a task once the link has room for it.
-    pub(crate) async fn request_task<T: Task>(
-        self: &Arc<Self>,
-        to: NodeId,
-        input: &mut T,
-        deadline: &Deadline<'_>,
-    ) -> Result<PendingRequest, Rejection> {
-        let mut waiter = Waiter::new(self, to);
-        let mut body = Body::default();
-        let queued = poll_fn(|task| {
-            // An exclusive borrow spares the type of the input `Sync`.
-            let input = &mut *input;
-            let encoding = self.encoding_for(to, T::ENCODING);
-            body.update(encoding, || wire::encode_message(input, 0, encoding))?;
-            let request = Request::Task(T::NAME, T::VERSION, encoding);
-            waiter.poll(request, body.bytes(), task.waker())
-        });
-        let queued = deadline.run(queued).await;
-        let queued = queued.unwrap_or_else(|| Err(waiter.cause.clone()))?;
-        Ok(queued
-            .pending
-            .unwrap_or_else(|| unreachable!("only a cast has no response")))
     }
 
     /// Returns `true` if a link to the node is established, and otherwise starts one.
@@ -374,7 +335,7 @@ impl Hub {
             is_cast,
         });
         let pending = (!is_cast).then(|| PendingRequest {
-            hub: self.clone(),
+            transport: self.clone(),
             to,
             id,
             encoding: frame.encoding(),
@@ -382,15 +343,32 @@ impl Hub {
             is_settled: false,
             kind: request.kind(),
         });
-        wake_driver(state);
-        Queued { id, pending }
+        let wake = DriverWake(state.driver.take());
+        drop(state);
+        Queued { id, pending, wake }
     }
 }
 
 fn wake_driver(mut state: MutexGuard<'_, State>) {
-    let driver = state.driver.take();
+    let wake = DriverWake(state.driver.take());
     drop(state);
-    driver.into_iter().for_each(Waker::wake);
+    drop(wake);
+}
+
+/// A guard that wakes the driver, so that a sender can release its own locks first.
+#[derive(Default)]
+pub(super) struct DriverWake(Option<Waker>);
+
+impl DriverWake {
+    pub(super) fn merge(&mut self, mut other: Self) {
+        self.0 = self.0.take().or(other.0.take());
+    }
+}
+
+impl Drop for DriverWake {
+    fn drop(&mut self) {
+        self.0.take().into_iter().for_each(Waker::wake);
+    }
 }
 
 /// A request in the stream of a link.
@@ -398,6 +376,7 @@ pub(super) struct Queued {
     pub(super) id: u64,
     /// The future of its response, unless it is a cast.
     pub(super) pending: Option<PendingRequest>,
+    pub(super) wake: DriverWake,
 }
 
 /// The registration of a [`Waiter`] with a link.
@@ -409,7 +388,7 @@ struct WaitEntry {
 
 /// A request that may have to wait for a link or for credit.
 pub(super) struct Waiter {
-    hub: Arc<Hub>,
+    transport: Arc<Transport>,
     pub(super) to: NodeId,
     waiting: Option<WaitEntry>,
     /// The error to return if the wait times out.
@@ -417,9 +396,9 @@ pub(super) struct Waiter {
 }
 
 impl Waiter {
-    pub(super) fn new(hub: &Arc<Hub>, to: NodeId) -> Self {
+    pub(super) fn new(transport: &Arc<Transport>, to: NodeId) -> Self {
         Self {
-            hub: hub.clone(),
+            transport: transport.clone(),
             to,
             waiting: None,
             cause: Rejection::Unreachable(to),
@@ -432,7 +411,7 @@ impl Waiter {
         body: &[u8],
         waker: &Waker,
     ) -> Poll<Result<Queued, Rejection>> {
-        let mut state = self.hub.lock();
+        let mut state = self.transport.lock();
         if !state.is_open {
             return Poll::Ready(Err(Rejection::Stopped));
         }
@@ -444,11 +423,11 @@ impl Waiter {
             }
         }
         let number = state.next_number();
-        let runtime = self.hub.runtime();
+        let runtime = self.transport.runtime();
         let peer = state.peer(runtime, self.to);
         if request.kind() == RequestKind::Task && peer.is_at_limit(RequestKind::Task) {
             drop(state);
-            let limit = self.hub.report_limit(LinkLimit::Tasks(self.to));
+            let limit = self.transport.report_limit(LinkLimit::Tasks(self.to));
             return Poll::Ready(Err(Rejection::NotStarted(limit.to_string().into())));
         }
         let credit = runtime.threshold("cluster.messaging.credit", Lane::MESSAGES_MAX);
@@ -458,7 +437,7 @@ impl Waiter {
                 waker.wake_by_ref();
                 return Poll::Pending;
             }
-            return Poll::Ready(Ok(self.hub.queue(state, self.to, request, body)));
+            return Poll::Ready(Ok(self.transport.queue(state, self.to, request, body)));
         };
         runtime.sometimes("steadfast.cluster.sender_lacks_credit", lane != Lane::NONE);
         peer.waiters.insert((lane, number), waker.clone());
@@ -477,7 +456,7 @@ impl Waiter {
 impl Drop for Waiter {
     fn drop(&mut self) {
         if let Some(WaitEntry { key, .. }) = &self.waiting
-            && let Some(peer) = self.hub.lock().peers.get_mut(&self.to)
+            && let Some(peer) = self.transport.lock().peers.get_mut(&self.to)
         {
             peer.waiters.remove(key);
         }
@@ -486,7 +465,7 @@ impl Drop for Waiter {
 
 /// A request that awaits its response. Dropping it cancels the request on the other node.
 pub(crate) struct PendingRequest {
-    hub: Arc<Hub>,
+    transport: Arc<Transport>,
     to: NodeId,
     id: u64,
     /// The encoding of the request, and so of its result.
@@ -509,13 +488,13 @@ impl PendingRequest {
         deadline: &Deadline<'_>,
         decode: impl FnOnce(&wire::Payload, Encoding) -> Result<T, Label>,
     ) -> Result<T, RemoteError> {
-        let hub = self.hub.clone();
+        let transport = self.transport.clone();
         let node = self.to;
         let encoding = self.encoding;
         decode(&self.until(deadline).await?, encoding).map_err(|problem| {
             let problem = wire::undecodable_reply::<M>(&problem, encoding);
-            hub.attest_incompatible(node, M::NAME, &problem);
-            hub.report(node, &format!("reply to {}", M::NAME), || problem.clone());
+            transport.attest_incompatible(node, M::NAME, &problem);
+            transport.report(node, &format!("reply to {}", M::NAME), || problem.clone());
             RemoteError::Failed(ReceiverError::InvalidResult(problem))
         })
     }
@@ -530,11 +509,11 @@ impl Future for PendingRequest {
         let id = self.id;
         match &outcome {
             Some(Err(RemoteError::NotDelivered(_))) => {
-                self.hub
+                self.transport
                     .attest(|from| ClusterEvidence::NotDelivered { from, id });
             }
             Some(Ok(_)) if self.kind == RequestKind::Delivery => {
-                self.hub
+                self.transport
                     .attest(|from| ClusterEvidence::Confirmed { from, id });
             }
             Some(_) | None => {}
@@ -548,13 +527,13 @@ impl Drop for PendingRequest {
     fn drop(&mut self) {
         let id = self.id;
         if self.kind == RequestKind::Task {
-            self.hub
+            self.transport
                 .attest(|from| ClusterEvidence::TaskReleased { from, id });
         }
         if self.is_settled {
             return;
         }
-        let mut state = self.hub.lock();
+        let mut state = self.transport.lock();
         if let Some(peer) = state.peers.get_mut(&self.to)
             && let Some(requester) = peer.remove_pending(id)
         {

@@ -17,7 +17,7 @@ use super::slot::{Effect, Env, Input, Slot};
 use super::states::STATE_LEN_MAX;
 use super::view::Snapshot;
 use super::writes::Writes;
-use crate::cluster::messaging::{Outbox, Urgency};
+use crate::cluster::messaging::Policy;
 use crate::collections::{SortedMap, SortedSet};
 use crate::failure::Severity;
 use crate::process::{ExitReason, Loss, ProcessId};
@@ -242,12 +242,17 @@ impl<'a> Children<'a> {
             stop_limit: settings.directory.limits.stop_limit,
             // During a suspension, only children keep each other running.
             has_sender: snapshot.is_wanted
-                && (settings.directory.is_stopping() || Outbox::has_dependents(hub, key)),
+                && (settings.directory.is_stopping()
+                    || settings
+                        .cluster
+                        .0
+                        .senders
+                        .depend_on(&hub.outbox.backlog(Some(key)))),
             may_write: self.writes.has_room(),
             lacks_reserve: &|| store.lacks_reserve(STOPPING_MAX * STATE_LEN_MAX),
             instance: instance.map(Instance::observe),
             place: &|record, nodes| place(parent, child_type, key, record, nodes),
-            blocked_on: &|| hub.outbox.blocked_on(instance?.process()),
+            blocked_on: &|| hub.outbox.backlog(None).blocked_on(instance?.process()),
         };
         let mut effects = Vec::new();
         self.stopping -= usize::from(slot.is_handing_over());
@@ -349,16 +354,16 @@ impl<'a> Children<'a> {
             (Effect::Insist, Some(instance)) => instance.insist(),
             (Effect::Withdraw, Some(instance)) => instance.withdraw(),
             (Effect::Declined, Some(instance)) => {
-                instance.set_urgency(hub, None);
+                instance.set_policy(None);
                 self.rebalance_at = self.rebalance_at.min(now + REBALANCE_RETRY);
             }
             (Effect::Close, Some(instance)) => {
                 let is_busy = instance.observe().queued > 0;
                 let runtime = hub.runtime();
                 runtime.sometimes("steadfast.cluster.busy_child_is_closed", is_busy);
-                instance.close(hub, Urgency::Continue);
+                instance.close(Policy::DetachUnlessFull);
             }
-            (Effect::Abort, Some(instance)) => instance.close(hub, Urgency::Fail),
+            (Effect::Abort, Some(instance)) => instance.close(Policy::Fail),
             (Effect::Kill, Some(instance)) => instance.kill(hub),
             (Effect::QueueMove, _) => self.moves.require(key.clone()),
             (Effect::Write(write), _) => self.writes.write(key.clone(), *write),

@@ -437,7 +437,7 @@ impl<'a> Host<'a> {
         self.contacts.check_at = now + runtime.interval("cluster.host.contacts", CHECK_INTERVAL);
         let hosts = self.settings.directory.view.lock().newest_hosts().1.clone();
         let others = hosts.nodes().filter(|node| *node != self.record.node);
-        let links = others.map(|node| (node, self.settings.hub().contact(node)));
+        let links = others.map(|node| (node, self.settings.hub().transport.contact(node)));
         let unreachable = &mut self.record.extension.unreachable;
         let session_ttl = self.settings.session_ttl;
         self.contacts.check(now, session_ttl, links, unreachable);

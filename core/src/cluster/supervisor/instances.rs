@@ -12,10 +12,11 @@ use super::directory::Directory;
 use super::exit::{Ending, Exit};
 use super::mail::Mail;
 use super::record::StoredRecord;
+use super::senders::Senders;
 use super::slot::Observation;
 use super::states::Fence;
 use crate::cluster::handle::Cluster;
-use crate::cluster::messaging::{Endpoint, Hub, Lane, Urgency};
+use crate::cluster::messaging::{Endpoint, Hub, Lane, Policy};
 use crate::coordination::Session;
 use crate::process::reply::{ReplyReceiver, reply};
 use crate::process::{Context, ExitReason, ProcessId, ProcessSpec};
@@ -65,6 +66,7 @@ pub(super) struct Instance {
     endpoint: Arc<Endpoint>,
     returned: ReplyReceiver<Ending>,
     activity: Arc<Activity>,
+    senders: Arc<Senders>,
 }
 
 impl Instance {
@@ -139,6 +141,7 @@ impl Instance {
             endpoint,
             returned,
             activity,
+            senders: settings.cluster.0.senders.clone(),
         })
     }
 
@@ -160,7 +163,7 @@ impl Instance {
     pub(super) fn request_handover(&self, hub: &Hub, terms: Terms, is_passive: bool) {
         self.activity.set_terms(terms);
         self.endpoint.inlet.hand_over_when_idle(true);
-        self.set_urgency(hub, Some(Urgency::Continue));
+        self.set_policy(Some(Policy::DetachUnlessFull));
         if is_passive {
             self.endpoint.inlet.hand_over();
             hub.node.exit(self.process(), &ExitReason::SHUTDOWN);
@@ -176,13 +179,13 @@ impl Instance {
         self.activity.set_terms(Terms::Mandatory);
     }
 
-    pub(super) fn set_urgency(&self, hub: &Hub, urgency: Option<Urgency>) {
-        hub.outbox.set_urgency(self.process(), urgency);
+    pub(super) fn set_policy(&self, policy: Option<Policy>) {
+        self.senders.set_policy(self.process(), policy);
     }
 
-    pub(super) fn close(&self, hub: &Hub, urgency: Urgency) {
+    pub(super) fn close(&self, policy: Policy) {
         self.endpoint.inlet.hand_over();
-        self.set_urgency(hub, Some(urgency));
+        self.set_policy(Some(policy));
     }
 
     pub(super) fn kill(&self, hub: &Hub) {
@@ -194,7 +197,7 @@ impl Instance {
     pub(super) fn unpublish(&self, hub: &Hub) {
         let key = &self.endpoint.key;
         hub.endpoints.remove(Lane::of_child(key), key);
-        self.set_urgency(hub, None);
+        self.set_policy(None);
     }
 
     /// Returns the facts about an instance that has exited, and the messages that it has left.

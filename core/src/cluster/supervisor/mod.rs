@@ -19,6 +19,7 @@
 //! | `mode.rs`, `slot/` | the state machines of a host, and of one child on it |
 //! | `alarms.rs`, `view.rs` | the times of actors' reminders, and a node's knowledge of the store |
 //! | | |
+//! | `senders.rs` | the policy for the blocked messages of children |
 //! | `directory.rs` | that view, as the node's processes share it |
 //! | `activation.rs`, `waking.rs`, `refresh.rs` | the creation of actors for messages and for reminders, and the reads that replace a lagging watch |
 //! | `shutdown.rs`, `suspension.rs` | the drivers of `closing.rs` and `last_voter.rs` |
@@ -60,6 +61,7 @@ mod refresh;
 mod repair;
 mod requests;
 mod rounds;
+mod senders;
 mod shutdown;
 mod slot;
 mod states;
@@ -86,6 +88,7 @@ pub(crate) use record::{HostRecord, Record};
 pub(crate) use repair::{Hold, RetireError};
 pub(crate) use requests::Restarted;
 pub(super) use requests::{Requests, initial_state};
+pub(super) use senders::Senders;
 pub use states::StateReport;
 #[cfg(test)]
 pub(crate) use states::encode_loadable;

@@ -24,9 +24,10 @@ impl Directory {
         for pauses in 0..u32::MAX {
             self.close().await;
             let now = runtime.now();
-            let casts = if !hub.outbox.holds_casts() {
+            let backlog = hub.outbox.backlog(None);
+            let casts = if !backlog.has_casts {
                 Casts::None
-            } else if hub.outbox.awaits_handover(runtime.node(), now) {
+            } else if backlog.awaits_handover {
                 Casts::AwaitHandover
             } else {
                 Casts::Queued
@@ -67,7 +68,8 @@ impl Directory {
     /// Returns `true` if the outbox has dropped a message since the first round began, or may yet.
     pub(super) fn loses_casts(&self, hub: &Hub) -> bool {
         let began_at = self.view.lock().closing.began_at();
-        hub.outbox.holds_casts() || began_at.is_some_and(|time| hub.outbox.has_lost_since(time))
+        let backlog = hub.outbox.backlog(None);
+        backlog.has_casts || began_at.is_some() && backlog.lost_at >= began_at
     }
 
     /// Marks the loss of queued messages, for the voter that waits for this suspended host.

@@ -32,7 +32,7 @@ pub(crate) async fn run_host(context: Context, settings: Arc<HostSettings>) -> E
     let directory = &settings.directory;
     let reports = FailureEvidence::ReportsChildren(context.id());
     context.runtime().attest_failure(reports);
-    settings.hub().outbox.set_host(context.id());
+    settings.cluster.0.senders.set_host(context.id());
     let types = &settings.cluster.0.child_types;
     let child_types = types.values().map(ChildType::name);
     let without_database = types
@@ -49,7 +49,8 @@ pub(crate) async fn run_host(context: Context, settings: Arc<HostSettings>) -> E
         },
     };
     for child_type in &record.child_types {
-        settings.hub().attest(|_| ClusterEvidence::Hosts {
+        let transport = &settings.hub().transport;
+        transport.attest(|_| ClusterEvidence::Hosts {
             process: context.id(),
             child_type: child_type.clone(),
             session_ttl: settings.session_ttl,
