@@ -24,7 +24,7 @@ pub(crate) use processes::{
     LONG, LONG_BACKOFF, SECOND, STOP_LIMIT, STRATEGIES, lenient, one_for_one, panicked, process_of,
 };
 pub(crate) use runners::{
-    Case, boxed, cases, cases_on, cases_on_threads, in_simulation, in_simulation_under,
+    Case, boxed, cases, cases_in, cases_on, cases_on_threads, in_simulation, in_simulation_under,
     on_local_network, on_threads, on_tokio, on_tokio_counting,
 };
 pub(crate) use shared_log::SharedLog;

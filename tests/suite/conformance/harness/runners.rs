@@ -16,28 +16,27 @@ use super::cluster::{Cluster, SCHEDULES};
 use super::journal::{Journal, last_lines};
 use super::recording_runtime::RecordingRuntime;
 
+/// Generates a module with a test of each named case, which `$runner` runs.
+macro_rules! cases_in {
+    ($module:ident, $runner:ident; $($case:ident),+) => {
+        mod $module {
+            $(
+                #[test]
+                fn $case() {
+                    let case = $crate::conformance::harness::boxed(super::$case);
+                    $crate::conformance::harness::$runner(&case);
+                }
+            )+
+        }
+    };
+}
+pub(crate) use cases_in;
+
 /// Generates a test of each named case on each runtime.
 macro_rules! cases {
     ($($case:ident),+ $(,)?) => {
-        mod tokio {
-            $(
-                #[test]
-                fn $case() {
-                    let case = $crate::conformance::harness::boxed(super::$case);
-                    $crate::conformance::harness::on_tokio(&case);
-                }
-            )+
-        }
-
-        mod simulation {
-            $(
-                #[test]
-                fn $case() {
-                    let case = $crate::conformance::harness::boxed(super::$case);
-                    $crate::conformance::harness::in_simulation(&case);
-                }
-            )+
-        }
+        $crate::conformance::harness::cases_in! { tokio, on_tokio; $($case),+ }
+        $crate::conformance::harness::cases_in! { simulation, in_simulation; $($case),+ }
     };
 }
 pub(crate) use cases;
@@ -78,15 +77,7 @@ pub(crate) use cases_on;
 /// measure time nor wait for quiescence.
 macro_rules! cases_on_threads {
     ($($case:ident),+ $(,)?) => {
-        mod threads {
-            $(
-                #[test]
-                fn $case() {
-                    let case = $crate::conformance::harness::boxed(super::$case);
-                    $crate::conformance::harness::on_threads(&case);
-                }
-            )+
-        }
+        $crate::conformance::harness::cases_in! { threads, on_threads; $($case),+ }
     };
 }
 pub(crate) use cases_on_threads;
