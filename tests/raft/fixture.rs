@@ -32,20 +32,11 @@ pub(crate) const CUT: Fault = Fault::Cut { in_flight: true };
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// One node's replica, in its current incarnation.
+#[derive(Clone)]
 pub(crate) struct Replica<R: Runtime> {
     pub(crate) node: Node<R>,
     pub(crate) supervisor: SupervisorRef<R>,
     pub(crate) raft: RaftStore<R>,
-}
-
-impl<R: Runtime> Clone for Replica<R> {
-    fn clone(&self) -> Self {
-        Self {
-            node: self.node.clone(),
-            supervisor: self.supervisor.clone(),
-            raft: self.raft.clone(),
-        }
-    }
 }
 
 impl<R: Runtime> Replica<R> {

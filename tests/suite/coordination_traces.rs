@@ -12,7 +12,7 @@ use steadfast::process::{Context, ExitReason, Node};
 use steadfast::runtime::{Clock as _, NodeId};
 use steadfast::store::{RaftOptions, RaftStore};
 use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
-use steadfast_sim::fault::{Episode, Fault, Start, Target};
+use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::trace::render::Domain;
 use steadfast_sim::{SimRuntime, TestError, assert_trace_snapshot};
 
@@ -112,12 +112,9 @@ async fn campaign_or_observe(participant: Participant) -> Result<Participant, Te
 fn leader_crash_elects_the_next_candidate() {
     let trace = traced("election", SECOND * 4)
         .faults(|_| {
-            vec![Episode {
-                fault: Fault::Crash { wipe_disk: false },
-                target: Target::Node(NodeId(1)),
-                start: Start::At(SECOND * 3 / 2),
-                duration: Some(SECOND * 4),
-            }]
+            let crash = Fault::Crash { wipe_disk: false };
+            let time = SECOND * 3 / 2..SECOND * 11 / 2;
+            vec![Episode::during(crash, Target::Node(NodeId(1)), time)]
         })
         .boot(|node| boot(node, campaign_or_observe))
         .event_log(1);

@@ -11,7 +11,7 @@ use steadfast::registry::{
 };
 use steadfast::runtime::{Clock as _, Identity as _, NodeId};
 use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
-use steadfast_sim::fault::{Episode, Fault, Start, Target};
+use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::trace::render::Domain;
 use steadfast_sim::{SimRuntime, TestError, assert_trace_snapshot};
 
@@ -166,15 +166,12 @@ fn healed_partition_leaves_one_holder() {
         .plan(|plan| plan.limits.safety = SECOND * 12)
         .shows([Domain::Registry, Domain::Fault, Domain::Membership])
         .faults(|_| {
-            vec![Episode {
-                fault: Fault::Cut { in_flight: false },
-                target: Target::Between {
-                    left: vec![NodeId(1)],
-                    right: vec![NodeId(2)],
-                },
-                start: Start::At(SECOND),
-                duration: Some(SECOND * 5),
-            }]
+            let cut = Fault::Cut { in_flight: false };
+            let link = Target::Between {
+                left: vec![NodeId(1)],
+                right: vec![NodeId(2)],
+            };
+            vec![Episode::during(cut, link, SECOND..SECOND * 6)]
         })
         .boot(boot_replicated)
         .event_log(1);

@@ -6,7 +6,7 @@ use steadfast::failure::Severity;
 use steadfast::process::{Context, Node};
 use steadfast::runtime::{Clock as _, Identity as _, NodeId, Port};
 use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
-use steadfast_sim::fault::{Episode, Fault, Start, Target};
+use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{SimRuntime, TestError, assert_trace_snapshot};
 
 async fn start(node: Node<SimRuntime>, spec: SupervisorSpec<SimRuntime>) -> Result<(), TestError> {
@@ -60,12 +60,9 @@ fn send_to_a_crashed_node_is_reported() {
         .nodes(2)
         .plan(|plan| plan.limits.safety = Duration::from_secs(4))
         .faults(|_| {
-            vec![Episode {
-                fault: Fault::Crash { wipe_disk: false },
-                target: Target::Node(NodeId(2)),
-                start: Start::At(Duration::from_millis(1_500)),
-                duration: Some(Duration::from_secs(1)),
-            }]
+            let crash = Fault::Crash { wipe_disk: false };
+            let time = Duration::from_millis(1_500)..Duration::from_millis(2_500);
+            vec![Episode::during(crash, Target::Node(NodeId(2)), time)]
         })
         .boot(|node| {
             let spec = SupervisorSpec::new(Strategy::OneForOne);
