@@ -118,23 +118,15 @@ impl fmt::Display for ServiceState {
 
 impl fmt::Display for BootStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "boot {}, {}", self.state, health_name(self.overall()))?;
+        write!(f, "boot {}, {}", self.state, self.overall().name())?;
         for service in &self.services {
             let phase = &service.phase;
             let name = &service.name;
             let state = service.state;
-            let health = health_name(service.health);
+            let health = service.health.name();
             let detail = &service.detail;
             write!(f, "\n{phase}/{name} {state}, {health}: {detail}")?;
         }
         Ok(())
-    }
-}
-
-const fn health_name(health: HealthStatus) -> &'static str {
-    match health {
-        HealthStatus::Healthy => "healthy",
-        HealthStatus::Degraded => "degraded",
-        HealthStatus::Unhealthy => "unhealthy",
     }
 }

@@ -119,9 +119,9 @@ fn boot(source: Source, event: &BootEvent) {
             (%service, %dependency);
         B::HealthChanged { service, from, to: HealthStatus::Healthy, detail } =>
             info "boot.health_changed"
-            (%service, from = health_name(*from), to = health_name(HealthStatus::Healthy), %detail);
+            (%service, from = from.name(), to = HealthStatus::Healthy.name(), %detail);
         B::HealthChanged { service, from, to, detail } => warn "boot.health_changed"
-            (%service, from = health_name(*from), to = health_name(*to), %detail);
+            (%service, from = from.name(), to = to.name(), %detail);
         B::Completed => info "boot.completed" ();
         B::Failed { service, reason } => error "boot.failed" (%service, %reason);
     }
@@ -178,11 +178,11 @@ fn registry(source: Source, event: &RegistryEvent) {
             (%registry, %from, %to, %why);
         R::BackendHealthChanged { registry, backend, from, to: HealthStatus::Healthy, detail } =>
             info "registry.health_changed"
-            (%registry, %backend, from = health_name(*from),
-             to = health_name(HealthStatus::Healthy), %detail);
+            (%registry, %backend, from = from.name(),
+             to = HealthStatus::Healthy.name(), %detail);
         R::BackendHealthChanged { registry, backend, from, to, detail } =>
             warn "registry.health_changed"
-            (%registry, %backend, from = health_name(*from), to = health_name(*to), %detail);
+            (%registry, %backend, from = from.name(), to = to.name(), %detail);
     }
 }
 
@@ -382,14 +382,6 @@ fn shutdown_name(shutdown: ShutdownPolicy) -> String {
         ShutdownPolicy::Brutal => "brutal".to_owned(),
         ShutdownPolicy::Timeout(limit) => format!("timeout {} ms", milliseconds(limit)),
         ShutdownPolicy::Infinite => "infinite".to_owned(),
-    }
-}
-
-const fn health_name(status: HealthStatus) -> &'static str {
-    match status {
-        HealthStatus::Healthy => "healthy",
-        HealthStatus::Degraded => "degraded",
-        HealthStatus::Unhealthy => "unhealthy",
     }
 }
 
