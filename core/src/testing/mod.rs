@@ -186,6 +186,15 @@ pub(crate) fn assert_contains(value: impl std::fmt::Display, part: &str) {
     assert!(text.contains(part), "{part:?} is not in: {text}");
 }
 
+/// A value whose destructor panics with the message `injected`.
+pub(crate) struct PanicOnDrop;
+
+impl Drop for PanicOnDrop {
+    fn drop(&mut self) {
+        panic!("injected");
+    }
+}
+
 /// Returns the ID of a process in the first incarnation of node 1.
 pub(crate) const fn process(local: u64) -> ProcessId {
     ProcessId {

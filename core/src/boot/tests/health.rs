@@ -5,6 +5,7 @@ use crate::boot::*;
 use crate::event::{BootEvent, Event, HealthStatus};
 use crate::process::{ExitReason, Node};
 use crate::runtime::Clock;
+use crate::testing::PanicOnDrop;
 
 const WEB_FAILED: Step<'_> =
     Step::HealthChanged("web", HealthStatus::Healthy, HealthStatus::Unhealthy);
@@ -144,14 +145,6 @@ fn status_reports_the_uptime_of_the_current_process() {
 
 #[test]
 fn panic_of_a_check_that_is_killed_for_its_timeout_is_the_detail() {
-    struct PanicOnDrop;
-
-    impl Drop for PanicOnDrop {
-        fn drop(&mut self) {
-            panic!("injected");
-        }
-    }
-
     for_all_seeds(|node, control| async move {
         let check = HealthCheck::new(seconds(1), |_context, _process| async {
             let _destructor = PanicOnDrop;

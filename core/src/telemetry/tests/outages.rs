@@ -10,6 +10,7 @@ use crate::membership::MembershipConfig;
 use crate::process::Node;
 use crate::registry::replicated::ReplicatedConfig;
 use crate::registry::{BackendConfig, Keys, Registry, RegistryConfig};
+use crate::runtime::tokio::tests::on_current_thread;
 use crate::runtime::tokio::{TcpNetwork, TokioRuntime};
 use crate::runtime::{Clock as _, NodeId};
 use crate::store::{RaftOptions, RaftStore, Store};
@@ -22,11 +23,9 @@ const STOP: Duration = Duration::from_secs(10);
 /// Runs a program on one thread, logging at this level; `take` returns the lines since its
 /// last call.
 fn logged(level: Level, program: impl AsyncFnOnce(&dyn Fn() -> Vec<String>)) {
-    let mut builder = tokio::runtime::Builder::new_current_thread();
-    let executor = builder.enable_all().build().unwrap();
     Log::capture(level, "", |log| {
         let take = || log.lines().drain(..).map(|line| line.to_string()).collect();
-        executor.block_on(program(&take));
+        on_current_thread(program(&take));
     });
 }
 

@@ -18,7 +18,7 @@ use crate::runtime::{
     StorageError, TaskEnd, Timestamp,
 };
 
-pub(super) fn on_current_thread<T>(body: impl Future<Output = T>) -> T {
+pub(crate) fn on_current_thread<T>(body: impl Future<Output = T>) -> T {
     let executor = Builder::new_current_thread().enable_all().build();
     executor.unwrap().block_on(body)
 }

@@ -6,7 +6,7 @@ use crate::process::{ExitReason, ProcessSpec};
 use crate::runtime::Clock;
 use crate::supervision::tasks::*;
 use crate::supervision::{Strategy, Supervisor, SupervisorSpec};
-use crate::testing;
+use crate::testing::{self, PanicOnDrop};
 
 #[test]
 fn killed_caller_stops_its_owned_tasks_but_not_detached_ones() {
@@ -31,20 +31,12 @@ fn killed_caller_stops_its_owned_tasks_but_not_detached_ones() {
     });
 }
 
-struct PanicsWhenDropped;
-
-impl Drop for PanicsWhenDropped {
-    fn drop(&mut self) {
-        panic!("a destructor failed");
-    }
-}
-
 #[test]
 fn panic_in_the_destructor_of_a_value_does_not_crash_the_supervisor() {
     settles(&[Settlement::Reported], |context, tasks| async move {
         let task = tasks.spawn_async(&context, "trap", |own| async move {
             own.runtime().sleep(SHORT).await;
-            PanicsWhenDropped
+            PanicOnDrop
         });
         task.unwrap().ignore();
         context.runtime().sleep(SHORT * 2).await;
