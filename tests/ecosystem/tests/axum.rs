@@ -3,6 +3,7 @@
 
 mod common;
 mod echo;
+mod http_client;
 
 use std::time::Duration;
 
@@ -16,21 +17,11 @@ async fn server() -> std::io::Result<()> {
         .await
 }
 
-async fn client() {
-    let client = reqwest::Client::builder().tls_certs_only([]);
-    let client = client.timeout(Duration::from_secs(2)).build().unwrap();
-    echo::check(async |message| {
-        let response = client.post("http://server/echo").body(message).send();
-        Ok(response.await?.error_for_status()?.text().await?)
-    })
-    .await;
-}
-
 #[test]
 fn responses_match_requests_under_faults() {
     common::test(20)
         .host("server", server)
-        .client("client", client)
+        .client("client", http_client::run)
         .restart("server", Duration::from_secs(3)..Duration::from_secs(4))
         .run_programs();
 }
