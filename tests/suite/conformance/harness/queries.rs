@@ -91,6 +91,16 @@ impl Bench {
         })
     }
 
+    /// Returns the supervisors that shut down automatically since `mark`, in order.
+    pub(crate) fn auto_shutdowns(&self, mark: Mark) -> Vec<ProcessId> {
+        self.supervision_events(mark, |event| {
+            let SupervisionEvent::AutoShutdown { supervisor, .. } = event else {
+                return None;
+            };
+            Some(*supervisor)
+        })
+    }
+
     /// Returns the supervisors that observed a process's exit, with the reasons they saw.
     pub(crate) fn observed_exits(&self, exited: ProcessId) -> Vec<(ProcessId, ExitReason)> {
         self.supervision_events(Mark::default(), |event| {

@@ -1,7 +1,5 @@
 //! Name ownership, and release when the holder exits.
 
-use std::sync::{Arc, Mutex};
-
 use futures_util::FutureExt as _;
 use steadfast::event::RegistryEvent;
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
@@ -64,7 +62,7 @@ async fn one_concurrent_registration_wins_and_the_rest_see_the_holder(fixture: F
 async fn name_is_free_once_the_exit_of_its_holder_is_observable(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.register("k", p).await;
-    let result = Arc::new(Mutex::new(None));
+    let result = SharedLog::default();
     let seen = result.clone();
     let q = fixture.spawn("q", move |context, registry| async move {
         context.monitor(p);
@@ -72,13 +70,13 @@ async fn name_is_free_once_the_exit_of_its_holder_is_observable(fixture: Fixture
         // Register as soon as the exit is observable.
         let registration = Registration::new(NAMES, "k", context.id());
         let response = registry.register(registration).await;
-        *seen.lock().unwrap() = Some(response.map(|returned| returned.fresh));
+        seen.write(response.map(|returned| returned.fresh));
         std::future::pending::<()>().await;
     });
     fixture.bench.settle().await;
     fixture.exit("p", p, ExitReason::failed("gone")).await;
     fixture.bench.settle().await;
-    assert_eq!(*result.lock().unwrap(), Some(Ok(true)));
+    assert_eq!(result.take_one(), Ok(true));
     assert_eq!(fixture.holder("k"), Some(q));
     fixture.assert_no_entries(p);
 }
@@ -153,20 +151,19 @@ async fn kill_right_after_registration_leaves_no_entry(fixture: Fixture) {
 struct RegisterOnDrop {
     registry: Registry,
     parent: ProcessId,
-    result: Arc<Mutex<Option<RegistryError>>>,
+    result: SharedLog<Option<RegistryError>>,
 }
 
 impl Drop for RegisterOnDrop {
     fn drop(&mut self) {
         let registration = Registration::new(NAMES, "late", self.parent);
         let result = self.registry.register(registration).now_or_never();
-        let rejected = result.and_then(Result::err);
-        *self.result.lock().unwrap() = rejected;
+        self.result.write(result.and_then(Result::err));
     }
 }
 
 async fn exiting_process_cannot_register(fixture: Fixture) {
-    let result = Arc::new(Mutex::new(None));
+    let result = SharedLog::default();
     let guard = (fixture.registry.clone(), result.clone());
     let spec = ProcessSpec::new("p");
     let p = fixture.bench.start(spec, |context: Context| async move {
@@ -187,7 +184,7 @@ async fn exiting_process_cannot_register(fixture: Fixture) {
     fixture.bench.node().kill(p);
     fixture.bench.exit_of(p).await;
     let expected = Some(RegistryError::NoProcess { process: p });
-    assert_eq!(*result.lock().unwrap(), expected);
+    assert_eq!(result.take_one(), expected);
     assert_eq!(fixture.holder("late"), None);
 }
 

@@ -1,7 +1,6 @@
 //! Nested supervisors, and supervisors that fail to start.
 
-use steadfast::event::SupervisionEvent;
-use steadfast::process::{ExitReason, ProcessId, ProcessSpec};
+use steadfast::process::{ExitReason, ProcessSpec};
 use steadfast::supervision::{
     AutoShutdown, ChildSpec, ChildStatus, Restart, SpecError, StartChildError, StartError,
     Strategy, Supervisor, SupervisorInit, SupervisorRef, SupervisorSpec,
@@ -61,16 +60,6 @@ async fn two_levels(
     bench.supervise(spec).await
 }
 
-/// Returns the supervisors that shut down automatically since `mark`, in order.
-fn auto_shutdowns(bench: &Bench, mark: Mark) -> Vec<ProcessId> {
-    bench.supervision_events(mark, |event| {
-        let SupervisionEvent::AutoShutdown { supervisor, .. } = event else {
-            return None;
-        };
-        Some(*supervisor)
-    })
-}
-
 async fn significant_inner_supervisor_shuts_down_the_outer_one(bench: Bench) {
     for restart in [Restart::Transient, Restart::Temporary] {
         for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
@@ -84,7 +73,7 @@ async fn significant_inner_supervisor_shuts_down_the_outer_one(bench: Bench) {
             bench.assert_log(top.id(), mark, &expected).await;
             let expected = ["exit a: normal", "exit a2: shutdown"];
             bench.assert_log(inner.id(), mark, &expected).await;
-            assert_eq!(auto_shutdowns(&bench, mark), [inner.id(), top.id()]);
+            assert_eq!(bench.auto_shutdowns(mark), [inner.id(), top.id()]);
         }
     }
 }
@@ -102,7 +91,7 @@ async fn insignificant_inner_supervisor_leaves_the_outer_one_running(bench: Benc
         bench.command("a", Command::Exit(ExitReason::Normal));
         let expected = ["exit inner: shutdown"];
         bench.assert_log(top.id(), mark, &expected).await;
-        assert_eq!(auto_shutdowns(&bench, mark), [inner.id()]);
+        assert_eq!(bench.auto_shutdowns(mark), [inner.id()]);
         let status = top.which_child("inner").await.map(|child| child.status);
         assert_eq!(status, Ok(ChildStatus::Stopped));
         assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));

@@ -1,6 +1,5 @@
 //! Significant children, and supervisors that shut down with them.
 
-use steadfast::event::SupervisionEvent;
 use steadfast::process::ExitReason;
 use steadfast::supervision::AutoShutdown::{AllSignificant, AnySignificant};
 use steadfast::supervision::Restart::{Temporary, Transient};
@@ -57,18 +56,11 @@ async fn assert_auto_shutdown(
     let expected = Vec::from_iter([exit].into_iter().chain(stops.iter().map(String::as_str)));
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
     bench.assert_log(top.id(), mark, &expected).await;
-    assert_eq!(auto_shutdowns(bench, mark), 1);
+    assert_eq!(bench.auto_shutdowns(mark).len(), 1);
     let summary = bench.summary(mark);
     assert_contains(&summary, "auto:s1 stopping .last -last");
     assert!(summary.ends_with(".first -first stopped"), "{summary}");
     assert_eq!(bench.node().process_count(), 0);
-}
-
-/// Counts the automatic shutdowns since `mark`.
-fn auto_shutdowns(bench: &Bench, mark: Mark) -> usize {
-    bench.count_supervision(mark, |event| {
-        matches!(event, SupervisionEvent::AutoShutdown { .. })
-    })
 }
 
 const NORMAL_EXIT: (Command, &str) = (Command::Exit(ExitReason::Normal), "exit s1: normal");
@@ -111,7 +103,7 @@ async fn any_significant_restarts_a_crashed_transient_child(bench: Bench) {
     bench.node().kill(process_of(&top, "s1").await);
     let expected = ["exit s1: killed", "start s1"];
     bench.assert_log(top.id(), mark, &expected).await;
-    assert_eq!(auto_shutdowns(&bench, Mark::default()), 0);
+    assert_eq!(bench.auto_shutdowns(Mark::default()).len(), 0);
 }
 
 async fn any_significant_shuts_down_on_every_temporary_exit(bench: Bench) {
@@ -132,7 +124,7 @@ async fn any_significant_ignores_insignificant_children(bench: Bench) {
     bench.crash("y");
     let expected = ["exit x: normal", "exit y: panic: boom"];
     bench.assert_log(top.id(), mark, &expected).await;
-    assert_eq!(auto_shutdowns(&bench, mark), 0);
+    assert_eq!(bench.auto_shutdowns(mark).len(), 0);
 }
 
 async fn all_significant_shuts_down_on_the_last_exit(bench: Bench) {
@@ -142,7 +134,7 @@ async fn all_significant_shuts_down_on_the_last_exit(bench: Bench) {
             let mark = bench.mark();
             bench.command("s2", Command::Exit(ExitReason::Normal));
             bench.assert_log(top.id(), mark, &["exit s2: normal"]).await;
-            assert_eq!(auto_shutdowns(&bench, mark), 0);
+            assert_eq!(bench.auto_shutdowns(mark).len(), 0);
             assert_auto_shutdown(&bench, &top, NORMAL_EXIT, &["last", "first"]).await;
         }
     }
@@ -169,7 +161,7 @@ async fn terminating_a_significant_child_causes_no_shutdown(bench: Bench) {
                 assert_eq!(top.terminate_child("s2").await, Ok(()));
                 let expected = ["exit s1: shutdown", "exit s2: shutdown"];
                 bench.assert_log(top.id(), mark, &expected).await;
-                assert_eq!(auto_shutdowns(&bench, mark), 0);
+                assert_eq!(bench.auto_shutdowns(mark).len(), 0);
                 assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
             }
         }
@@ -196,7 +188,7 @@ async fn group_restart_of_a_significant_child_causes_no_shutdown(bench: Bench) {
                 }
                 expected.push("start last");
                 bench.assert_log(top.id(), mark, &expected).await;
-                assert_eq!(auto_shutdowns(&bench, mark), 0);
+                assert_eq!(bench.auto_shutdowns(mark).len(), 0);
                 assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
             }
         }
