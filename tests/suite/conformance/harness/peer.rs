@@ -19,26 +19,9 @@ use super::runners::{
 /// Generates tests, on both runtimes, of the named cases that need a second node.
 macro_rules! cases_with_a_peer {
     ($($case:ident),+ $(,)?) => {
-        mod tokio {
-            $(
-                #[test]
-                fn $case() {
-                    let case = |(bench, peer)| super::$case(bench, peer);
-                    let case = $crate::conformance::harness::boxed(case);
-                    $crate::conformance::harness::on_tokio_with_a_peer(&case);
-                }
-            )+
-        }
-
-        mod simulation {
-            $(
-                #[test]
-                fn $case() {
-                    let case = |(bench, peer)| super::$case(bench, peer);
-                    let case = $crate::conformance::harness::boxed(case);
-                    $crate::conformance::harness::in_simulation_with_a_peer(&case);
-                }
-            )+
+        $crate::conformance::harness::cases_in! { tokio, on_tokio_with_a_peer; $($case),+ }
+        $crate::conformance::harness::cases_in! {
+            simulation, in_simulation_with_a_peer; $($case),+
         }
     };
 }

@@ -50,7 +50,7 @@ fn assert_detected(response: &Response, expected: RequestError, lost: Timestamp)
     assert!(*completed_at >= lost && took <= SECOND + STEP, "{took:?}");
 }
 
-async fn request_to_a_lost_peer_fails_with_no_connection(bench: Bench, peer: Peer) {
+async fn request_to_a_lost_peer_fails_with_no_connection((bench, peer): (Bench, Peer)) {
     let requests = start_silent_responder(&peer);
     let results = SharedLog::<Response>::default();
     let id = peer.id();
@@ -74,7 +74,7 @@ async fn request_to_a_lost_peer_fails_with_no_connection(bench: Bench, peer: Pee
     assert_detected(&results.take_one(), expected, lost);
 }
 
-async fn request_to_a_dead_peer_fails_immediately(bench: Bench, peer: Peer) {
+async fn request_to_a_dead_peer_fails_immediately((bench, peer): (Bench, Peer)) {
     let id = peer.id();
     peer.crash().await;
     bench.settle().await;
