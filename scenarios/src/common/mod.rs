@@ -105,6 +105,20 @@ macro_rules! forward {
 }
 pub(crate) use forward;
 
+/// Implements `Checker::name` and `Checker::reads_traffic` with constants.
+macro_rules! checker_metadata {
+    (name: $name:expr, reads_traffic: $reads_traffic:literal) => {
+        fn name(&self) -> &'static str {
+            $name
+        }
+
+        fn reads_traffic(&self) -> bool {
+            $reads_traffic
+        }
+    };
+}
+pub(crate) use checker_metadata;
+
 /// Declares the invariants of a file, each as `CONSTANT = "stored key": "standard name";`.
 /// The name can be omitted if it equals the key.
 ///

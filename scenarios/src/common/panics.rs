@@ -6,7 +6,7 @@ use steadfast_sim::ScenarioBuilder;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{Record, TraceEvent};
 
-use crate::common::invariants;
+use crate::common::{checker_metadata, invariants};
 
 invariants! {
     NO_UNINTENDED_PANIC = "no_unintended_panic": "no process panics unintentionally";
@@ -46,13 +46,7 @@ impl Drop for PanicOnDrop {
 struct UnintendedPanics;
 
 impl Checker for UnintendedPanics {
-    fn name(&self) -> &'static str {
-        "panics"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "panics", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let TraceEvent::Core(Event::Process(event)) = &record.event

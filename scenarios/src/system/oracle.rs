@@ -28,7 +28,7 @@ use super::misbehaviour::{CHILDREN, Misbehaviour};
 use super::notes::{Note, Scope, Topic};
 use super::operations::{self, Needs};
 use super::stops::Stops;
-use crate::common::Mutex;
+use crate::common::{Mutex, checker_metadata};
 
 /// For each rule, the number of cases in which it could have failed, and of all its cases.
 pub(crate) type Shares = SortedMap<&'static str, (u64, u64)>;
@@ -244,13 +244,7 @@ impl Oracle {
 }
 
 impl Checker for Oracle {
-    fn name(&self) -> &'static str {
-        "whole_system"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "whole_system", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let (rules, mut case) = self.split();

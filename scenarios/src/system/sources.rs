@@ -8,6 +8,7 @@ use steadfast_sim::check::{Checker, Findings, Subject};
 use steadfast_sim::trace::{NodeEvent, Record, TraceEvent};
 
 use super::notes::Note;
+use crate::common::checker_metadata;
 
 crate::common::invariants! {
     ERROR_IS_EXIT_REASON = "a_returned_error_is_the_exit_reason":
@@ -52,13 +53,7 @@ impl Sources {
 }
 
 impl Checker for Sources {
-    fn name(&self) -> &'static str {
-        "whole_system"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "whole_system", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let is_local = |task: &ProcessId, _: &mut String| Some(task.node) == record.node;

@@ -12,7 +12,7 @@ use steadfast::membership::Member;
 use steadfast_sim::check::{Checker, Findings, Subject};
 use steadfast_sim::trace::Record;
 
-use crate::common::invariants;
+use crate::common::{checker_metadata, invariants};
 
 invariants! {
     VIEWS_AGREE = "views_agree_at_each_revision": "views agree at each revision";
@@ -65,13 +65,7 @@ impl Views {
 }
 
 impl Checker for Views {
-    fn name(&self) -> &'static str {
-        "whole_system"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "whole_system", reads_traffic: false);
 
     fn observe(&mut self, _: &Record, findings: &mut Findings) {
         if let Some((detail, nodes)) = self.violation.take() {

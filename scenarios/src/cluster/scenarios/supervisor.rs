@@ -18,8 +18,8 @@ use steadfast_sim::trace::Record;
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::{
-    Checks as _, Handles, Order, Rng, await_safety_end, fault_profiles, generate_latency,
-    invariants, panics, require, tree,
+    Checks as _, Handles, Order, Rng, await_safety_end, checker_metadata, fault_profiles,
+    generate_latency, invariants, panics, require, tree,
 };
 
 invariants! {
@@ -123,13 +123,7 @@ async fn poison(context: Context, child: Child) -> Result<(), TestError> {
 struct Starts(SortedMap<ChildFact, u32>);
 
 impl Checker for Starts {
-    fn name(&self) -> &'static str {
-        "cluster_starts"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "cluster_starts", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let Some(fact) = findings.fact(record) else {

@@ -10,7 +10,7 @@ use steadfast_sim::World;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{EventKind, Record, TraceEvent};
 
-use crate::common::invariants;
+use crate::common::{checker_metadata, invariants};
 
 invariants! {
     EVENTS_EMITTED = "events_are_announced": "an operation emits the events that the model expects";
@@ -73,13 +73,7 @@ impl ExpectedEvents {
 }
 
 impl Checker for ExpectedEvents {
-    fn name(&self) -> &'static str {
-        "expected_events"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "expected_events", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         *self.kinds.entry(EventKind::of(&record.event)).or_default() += 1;

@@ -12,7 +12,7 @@ use steadfast_sim::trace::{FaultEvent, Record, TraceEvent};
 use super::call::{Bounds, Call, Change, Done, Keys, Note, Rejection, Response, Step};
 use super::leases::Leases;
 use super::state::{Rows, apply, bytes, bytes_with_puts, find, holds, is_valid_call};
-use crate::common::invariants;
+use crate::common::{checker_metadata, invariants};
 
 invariants! {
     MATCHES_MODEL = "an_answer_follows_from_the_state":
@@ -675,13 +675,7 @@ impl<'a> Matching<'a> {
 }
 
 impl Checker for StoreResponses {
-    fn name(&self) -> &'static str {
-        Self::NAME
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: Self::NAME, reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let now = record.time;

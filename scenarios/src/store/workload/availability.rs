@@ -10,7 +10,7 @@ use steadfast_sim::SimRuntime;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{Phase, Record, RunEvent, TraceEvent};
 
-use crate::common::{fail, invariants};
+use crate::common::{checker_metadata, fail, invariants};
 use crate::coordination::workload::{FencedResources, millis};
 
 invariants! {
@@ -57,13 +57,7 @@ impl Availability {
 }
 
 impl Checker for Availability {
-    fn name(&self) -> &'static str {
-        "service"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "service", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         // Check at every record, not only at the next write, so that a gap is reported

@@ -11,7 +11,7 @@ use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::trace::{FaultEvent, Record, RunEvent, TraceEvent};
 
-use crate::common::WITHIN_TIMEOUT;
+use crate::common::{WITHIN_TIMEOUT, checker_metadata};
 
 /// A step of the named call. A node has one call at a time.
 #[derive(Clone, Serialize, Deserialize)]
@@ -61,14 +61,8 @@ pub(crate) struct CallTimeouts {
 }
 
 impl Checker for CallTimeouts {
-    fn name(&self) -> &'static str {
-        // Other workloads assert the same invariant.
-        "claims"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    // Other workloads assert the same invariant.
+    checker_metadata!(name: "claims", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         match (&record.event, findings.fact::<TimedCall>(record)) {

@@ -13,7 +13,7 @@ use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::Record;
 
 use super::registers::PREFIX;
-use crate::common::{Order, invariants};
+use crate::common::{Order, checker_metadata, invariants};
 
 invariants! {
     pub(crate) EVERY_CHANGE = "every_change": "a watch delivers every change, in order";
@@ -75,13 +75,7 @@ impl Followers {
 }
 
 impl Checker for Followers {
-    fn name(&self) -> &'static str {
-        Self::NAME
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: Self::NAME, reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let event = findings.fact::<HistoryEvent>(record);

@@ -12,7 +12,7 @@ use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::trace::{FaultEvent, NodeEvent, Record, RunEvent, TraceEvent};
 
-use crate::common::invariants;
+use crate::common::{checker_metadata, invariants};
 
 invariants! {
     QUORUM_COMMITS = "quorum_commits": "a connected quorum keeps committing";
@@ -213,13 +213,7 @@ impl QuorumProgress {
 }
 
 impl Checker for QuorumProgress {
-    fn name(&self) -> &'static str {
-        "raft_progress"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "raft_progress", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if self.is_finished {

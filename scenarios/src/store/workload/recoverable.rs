@@ -14,7 +14,7 @@ use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{Record, TraceEvent};
 
 use super::disk_image::{Copies, Files, Inputs, Recovered, load};
-use crate::common::{Rng, invariants};
+use crate::common::{Rng, checker_metadata, invariants};
 
 invariants! {
     RECOVERS = "a store would recover from a power failure after each change of its files";
@@ -299,13 +299,7 @@ fn describe(files: &[FileVersions<'_>], undone: &[bool], loss: &str) -> String {
 }
 
 impl Checker for Recoverable {
-    fn name(&self) -> &'static str {
-        "raft_recovery"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "raft_recovery", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let (Some(node), TraceEvent::Core(Event::Store(event))) = (record.node, &record.event)

@@ -8,7 +8,7 @@ use steadfast::process::ProcessId;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{Record, TraceEvent};
 
-use crate::common::{Order, invariants};
+use crate::common::{Order, checker_metadata, invariants};
 
 invariants! {
     COUNT_INCREASES = "discards_are_counted": "a mailbox's count of discarded messages increases";
@@ -33,13 +33,7 @@ pub(crate) struct Discards {
 }
 
 impl Checker for Discards {
-    fn name(&self) -> &'static str {
-        "discards"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "discards", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let TraceEvent::Core(Event::Process(event)) = &record.event

@@ -11,6 +11,7 @@ use steadfast::runtime::NodeId;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{Record, TraceEvent};
 
+use crate::common::checker_metadata;
 use crate::registry::workload::exerciser::SCOPES;
 
 crate::common::invariants! {
@@ -122,13 +123,7 @@ impl History {
 }
 
 impl Checker for History {
-    fn name(&self) -> &'static str {
-        "registry_history"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "registry_history", reads_traffic: false);
 
     #[expect(
         clippy::wildcard_enum_match_arm,

@@ -11,6 +11,8 @@ use steadfast::runtime::NodeId;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{NodeEvent, Record, TraceEvent};
 
+use crate::common::checker_metadata;
+
 crate::common::invariants! {
     ONE_HOLDER = "a name has one holder while the cluster's backend is consistent";
     NO_FALSE_REMOVAL = "connected nodes do not remove the name of a running holder";
@@ -119,13 +121,7 @@ impl Holders {
 }
 
 impl Checker for Holders {
-    fn name(&self) -> &'static str {
-        "registry_systems"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "registry_systems", reads_traffic: false);
 
     #[expect(
         clippy::wildcard_enum_match_arm,

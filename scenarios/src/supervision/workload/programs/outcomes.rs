@@ -16,6 +16,8 @@ use steadfast::runtime::NodeId;
 use steadfast_sim::check::{Checker, Findings, Subject};
 use steadfast_sim::trace::{NodeEvent, Record, TraceEvent};
 
+use crate::common::checker_metadata;
+
 crate::common::invariants! {
     FAILURE_IS_READ = "a_raised_failure_is_read":
         "a program's failure is read by the responsible process, escalated or reported";
@@ -197,13 +199,7 @@ impl Incarnation {
 pub(crate) struct Outcomes(SortedMap<NodeId, Incarnation>);
 
 impl Checker for Outcomes {
-    fn name(&self) -> &'static str {
-        "programs"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "programs", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let Some(node) = record.node else { return };
