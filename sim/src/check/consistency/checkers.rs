@@ -3,7 +3,7 @@
 use super::anomaly::Anomaly;
 use super::list_append::{self, Isolation, Transactions};
 use super::queue::{self, Delivery, Messages};
-use crate::check::framework::{Checker, Findings};
+use crate::check::framework::{Checker, Findings, checker_metadata};
 use crate::check::linearizability::Recorded;
 use crate::trace::Record;
 
@@ -43,13 +43,7 @@ impl ListAppend {
 }
 
 impl Checker for ListAppend {
-    fn name(&self) -> &'static str {
-        self.recorded.name
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: self.recorded.name, reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         self.recorded.observe(&Transactions, record, findings);
@@ -96,13 +90,7 @@ impl Queue {
 }
 
 impl Checker for Queue {
-    fn name(&self) -> &'static str {
-        self.recorded.name
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: self.recorded.name, reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         self.recorded.observe(&Messages, record, findings);

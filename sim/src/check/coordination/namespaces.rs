@@ -6,7 +6,7 @@ use steadfast::coordination::{LossCause, SessionEnd};
 use steadfast::event::{CoordinationEvent, ElectionEvent, Event, LockEvent, SessionEvent};
 use steadfast::store::LeaseId;
 
-use crate::check::framework::{Checker, Findings};
+use crate::check::framework::{Checker, Findings, checker_metadata};
 use crate::fault::Fault;
 use crate::record::Violation;
 use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
@@ -227,13 +227,7 @@ impl<C: Checker> PerNamespace<C> {
 }
 
 impl<C: Checker> Checker for PerNamespace<C> {
-    fn name(&self) -> &'static str {
-        self.name
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: self.name, reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         match &record.event {

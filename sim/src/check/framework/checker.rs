@@ -84,9 +84,19 @@ pub trait Checker: Send {
     fn finish(&mut self, _findings: &mut Findings) {}
 }
 
-/// Implements [`Checker::name`] and [`Checker::reads_traffic`] with constants.
+/// Implements [`Checker::name`] and [`Checker::reads_traffic`] with constants. The name can also be
+/// a field, such as `self.name`.
 macro_rules! checker_metadata {
-    (name: $name:literal, reads_traffic: $reads_traffic:literal) => {
+    (name: self $(.$field:ident)+, reads_traffic: $reads_traffic:literal) => {
+        fn name(&self) -> &'static str {
+            self $(.$field)+
+        }
+
+        fn reads_traffic(&self) -> bool {
+            $reads_traffic
+        }
+    };
+    (name: $name:expr, reads_traffic: $reads_traffic:literal) => {
         fn name(&self) -> &'static str {
             $name
         }

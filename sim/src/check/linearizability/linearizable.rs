@@ -5,7 +5,7 @@ use super::check::check;
 use super::model::Model;
 use super::recorded::Recorded;
 use super::verdict::Verdict;
-use crate::check::framework::{Checker, Findings, invariants};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::trace::Record;
 
 invariants! {
@@ -55,13 +55,7 @@ where
     M::Call: Send,
     M::Answer: Send,
 {
-    fn name(&self) -> &'static str {
-        self.recorded.name
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: self.recorded.name, reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         self.recorded.observe(&self.model, record, findings);

@@ -7,7 +7,7 @@ use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 
 use super::recorded::Recorded;
-use crate::check::framework::{Checker, Findings, invariants};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::history::{Invocation, Moment, Operation, Outcome, Value, Vocabulary};
 use crate::trace::Record;
 
@@ -53,13 +53,7 @@ impl FinalRead {
 }
 
 impl Checker for FinalRead {
-    fn name(&self) -> &'static str {
-        self.recorded.name
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: self.recorded.name, reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         self.recorded.observe(&Set, record, findings);

@@ -88,13 +88,7 @@ where
     N: FnMut(&mut S, &str, &mut Findings) + Send,
     F: FnMut(&mut S, &mut Findings) + Send,
 {
-    fn name(&self) -> &'static str {
-        self.name
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: self.name, reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let Some(text) = record.note() {

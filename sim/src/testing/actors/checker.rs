@@ -7,6 +7,7 @@ use steadfast::Label;
 
 use super::handling_order::{Handled, HandlingOrder};
 use super::model::{ActorModel, Call};
+use crate::check::framework::checker_metadata;
 use crate::check::linearizability::{
     Bounds, Recorded, SearchResult, Verdict, check_key, check_key_briefly, objects,
     overall_verdict, report,
@@ -44,13 +45,7 @@ impl ActorChecker {
 }
 
 impl Checker for ActorChecker {
-    fn name(&self) -> &'static str {
-        HISTORY
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: HISTORY, reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         self.recorded.observe(&self.model, record, findings);
