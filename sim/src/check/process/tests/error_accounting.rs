@@ -6,7 +6,7 @@ use crate::check::ErrorAccounting;
 use crate::check::fixture::Trace;
 use crate::trace::Phase;
 
-fn violated(trace: Trace) -> Vec<String> {
+pub(super) fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut ErrorAccounting::new())
 }
 

@@ -4,14 +4,10 @@ use steadfast::__private::audit::FailureEvidence;
 use steadfast::failure::{Settlement, Severity};
 use steadfast::process::ExitReason;
 
-use crate::check::ErrorAccounting;
+use super::error_accounting::violated;
 use crate::check::fixture::{NORMAL, Trace, assert_each_violates};
 
 const UNSETTLED_CHILD: [&str; 1] = ["a_supervisor_settles_each_failed_child"];
-
-fn violated(trace: Trace) -> Vec<String> {
-    trace.violated(&mut ErrorAccounting::new())
-}
 
 /// An exit reason that contains the message of failure 1.
 fn reason() -> ExitReason {

@@ -7,8 +7,8 @@ use steadfast::runtime::NodeId;
 
 use crate::check::fixture::Trace;
 use crate::check::{Asked, Reading, Row};
+use crate::trace::fixture::note;
 pub(super) use crate::trace::fixture::pid;
-use crate::trace::{RunEvent, TraceEvent};
 
 /// The name of the registry in all traces.
 pub(super) const NAMES: &str = "names";
@@ -183,7 +183,6 @@ impl Trace {
     }
 
     pub(super) fn reads(self, node: u32, reading: &Reading) -> Self {
-        let text = reading.to_string().into();
-        self.push(Some(NodeId(node)), TraceEvent::Run(RunEvent::Note { text }))
+        self.push(Some(NodeId(node)), note(&reading.to_string()))
     }
 }

@@ -11,7 +11,7 @@ fn violated(trace: Trace) -> Vec<String> {
 }
 
 /// Children a, b, c, d: processes 2, 3, 4, 5.
-fn tree(strategy: Strategy) -> Trace {
+pub(super) fn tree(strategy: Strategy) -> Trace {
     Trace::tree(strategy, &["a", "b", "c", "d"])
 }
 

@@ -3,24 +3,16 @@
 use steadfast::process::ExitReason;
 use steadfast::supervision::{Restart, ShutdownPolicy, Strategy};
 
-use crate::check::RestartBudget;
+use super::child_order::tree;
+use super::restart_budget::violated;
 use crate::check::fixture::Trace;
 use crate::fault::{Fault, Target};
 
 const LOST: &str = "no_restart_is_lost";
 
-fn violated(trace: Trace) -> Vec<String> {
-    trace.violated(&mut RestartBudget::new())
-}
-
 /// Returns the violated invariants after much more time has passed.
 fn later(trace: Trace) -> Vec<String> {
     violated(trace.idle(20_000).idle(20_000))
-}
-
-/// Children a, b, c, d: processes 2, 3, 4, 5.
-fn tree(strategy: Strategy) -> Trace {
-    Trace::tree(strategy, &["a", "b", "c", "d"])
 }
 
 /// A one_for_one tree whose child b has failed, and is to be restarted in `ms`.

@@ -7,7 +7,7 @@ use crate::check::RestartBudget;
 use crate::check::fixture::Trace;
 use crate::fault::{Fault, Target};
 
-fn violated(trace: Trace) -> Vec<String> {
+pub(super) fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut RestartBudget::new())
 }
 
