@@ -1,26 +1,20 @@
 //! A seed produces the same run alone, in a batch, and with any number of workers.
 
-use std::time::Duration;
-
-use super::collect;
 use super::scripted::{Behavior, scripted};
+use super::{WATCHDOG, collect};
 use crate::record::Outcome;
 use crate::run::isolation::{Separation, relay};
-use crate::run::{Keep, Source, Watchdog, run_isolated};
+use crate::run::{Keep, Source, run_isolated};
 use crate::sweep::{Figures, Hunt, SeedResult, Seeds, Sweep};
 use crate::trace::Digest;
 
 const SEEDS: u64 = 40;
 
-fn watchdog() -> Watchdog {
-    Watchdog::new(Duration::from_secs(60))
-}
-
 /// The results of a sweep in a process of its own.
 fn sweep(behavior: Behavior, workers: usize) -> Vec<SeedResult> {
     relay(|_| {
         let scenarios = vec![scripted(behavior)];
-        let sweep = Sweep::new(scenarios, workers, watchdog());
+        let sweep = Sweep::new(scenarios, workers, WATCHDOG);
         let seeds = Seeds::new(0..SEEDS).unwrap();
         collect(|take| sweep.run(seeds, |_| (), take).unwrap())
     })
@@ -35,7 +29,7 @@ fn digests(results: &[SeedResult]) -> Vec<(u64, Digest)> {
 /// The digest of each seed when it is the only one.
 fn alone(behavior: Behavior, separation: Separation) -> Vec<(u64, Digest)> {
     relay(|_| {
-        let watchdog = watchdog().with_separation(separation);
+        let watchdog = WATCHDOG.with_separation(separation);
         let run = |seed| {
             let source = Source::Seed(seed);
             let planned =
@@ -112,7 +106,7 @@ fn aborting_and_panicking_seeds_do_not_end_the_sweep() {
 fn search_stops_at_the_first_failing_seed() {
     let hunted = relay(|_| {
         let scenarios = vec![scripted(Behavior::FailSometimes), scripted(Behavior::Pass)];
-        let sweep = Sweep::new(scenarios, 2, watchdog());
+        let sweep = Sweep::new(scenarios, 2, WATCHDOG);
         let hunts = [(0, 0), (0, 3), (0, 5), (1, 0)].map(|(scenario, first)| Hunt {
             scenario,
             first,

@@ -1,17 +1,13 @@
 //! The results of a guided sweep do not depend on the number of workers.
 
-use std::time::Duration;
-
-use super::collect;
 use super::scripted::{Behavior, scripted};
+use super::{WATCHDOG, collect};
 use crate::record::Outcome;
-use crate::run::Watchdog;
 use crate::run::isolation::relay;
 use crate::sweep::{CoveredResult, Exploration, Explored, Hunt, Seeds, Sweep};
 
 fn sweep(behavior: Behavior, workers: usize) -> Sweep {
-    let watchdog = Watchdog::new(Duration::from_secs(60));
-    Sweep::new(vec![scripted(behavior); 2], workers, watchdog)
+    Sweep::new(vec![scripted(behavior); 2], workers, WATCHDOG)
 }
 
 fn explore(exploration: Exploration, workers: usize) -> (Vec<CoveredResult>, Vec<Explored>) {

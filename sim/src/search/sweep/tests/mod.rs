@@ -7,6 +7,11 @@ mod pool;
 mod scripted;
 
 use std::ops::ControlFlow;
+use std::time::Duration;
+
+use crate::run::Watchdog;
+
+const WATCHDOG: Watchdog = Watchdog::new(Duration::from_secs(60));
 
 /// Returns all the results that `run` passes to its callback.
 fn collect<T>(run: impl FnOnce(&mut dyn FnMut(T) -> ControlFlow<()>)) -> Vec<T> {
