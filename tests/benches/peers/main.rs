@@ -1,18 +1,13 @@
 //! Compares the simulator with madsim and turmoil on the same workload.
 //!
-//! Prints the throughput of our network, of bare madsim and of turmoil, the cost of
-//! a process per seed, the resident memory over 10,000 seeds, how fast a replicated store is
-//! simulated, and the throughput of streams. A word given to `cargo bench -p
-//! steadfast-benches -F peers --bench peers -- WORD` picks one of `throughput`, `isolation`, `memory`,
-//! `group` and `streams`.
+//! Prints the throughput of messages and of streams, and how fast a replicated store is simulated.
+//! `just bench --bench peers -- WORD` selects one of `throughput`, `streams` and `group`.
 //!
 //! Without `--bench`, as `cargo test --benches` runs it, everything is done once and
 //! quickly, to show that it still works.
 
 mod group;
-mod isolation;
 mod load;
-mod memory;
 mod meter;
 mod on_madsim;
 mod on_steadfast;
@@ -26,13 +21,6 @@ fn main() {
     let words: Vec<&String> = arguments.iter().filter(|a| !a.starts_with('-')).collect();
     let is_selected =
         |part: &str| words.is_empty() || words.iter().any(|word| part.contains(*word));
-    // Run first, while this process has little memory for each fork to copy.
-    if is_selected("isolation") {
-        isolation::compare(if thorough { 11 } else { 1 }, if thorough { 40 } else { 2 });
-    }
-    if is_selected("memory") {
-        memory::measure(if thorough { 10_000 } else { 10 });
-    }
     if is_selected("group") {
         group::measure(if thorough { 7 } else { 1 }, if thorough { 20 } else { 1 });
         group::measure_explanation(if thorough { 41 } else { 1 });

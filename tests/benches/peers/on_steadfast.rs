@@ -38,7 +38,7 @@ impl Mesh {
         run.report.messages
     }
 
-    pub(crate) fn scenario(self) -> Arc<dyn Scenario> {
+    fn scenario(self) -> Arc<dyn Scenario> {
         ScenarioBuilder::new("mesh", "Five nodes send to each other.")
             .plan(|plan| {
                 plan.topology.nodes = load::NODES;

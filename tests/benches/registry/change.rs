@@ -93,7 +93,7 @@ async fn ractor_lifecycle(count: u32, named: bool) {
 }
 
 /// Kills the processes and waits for them to exit.
-pub(crate) async fn kill_all(fixture: &Fixture, processes: Vec<ProcessId>) {
+async fn kill_all(fixture: &Fixture, processes: Vec<ProcessId>) {
     for process in &processes {
         fixture.node.kill(*process);
     }

@@ -14,22 +14,10 @@ pub(crate) fn process_time() -> Duration {
     time(ClockId::CLOCK_PROCESS_CPUTIME_ID)
 }
 
-/// Returns the monotonic clock's reading.
-pub(crate) fn clock_time() -> Duration {
-    time(ClockId::CLOCK_MONOTONIC)
-}
-
 /// Returns the median.
 pub(crate) fn median(mut measurements: Vec<f64>) -> f64 {
     measurements.sort_by(f64::total_cmp);
     measurements[measurements.len() / 2]
-}
-
-/// Returns the resident memory in bytes.
-pub(crate) fn resident() -> usize {
-    let pages = std::fs::read_to_string("/proc/self/statm").expect("/proc is mounted");
-    let resident = pages.split(' ').nth(1).expect("the second field");
-    resident.parse::<usize>().expect("a number of pages") * 4096
 }
 
 fn time(clock: ClockId) -> Duration {
