@@ -206,7 +206,7 @@ impl Outbox {
         self.settle(state, wakeups, now, effects);
         while let Some(id) = state.slots.keys().next().copied() {
             self.change(state, wakeups, now, id, |queue, courier| {
-                queue.close(courier)
+                queue.close(courier);
             });
             state.slots.remove(&id);
         }
@@ -278,7 +278,7 @@ impl Outbox {
             {
                 slot.timer = None;
                 self.change(state, wakeups, now, id, |queue, courier| {
-                    queue.tick(courier)
+                    queue.tick(courier);
                 });
             } else {
                 break;

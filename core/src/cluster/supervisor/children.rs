@@ -226,6 +226,7 @@ impl<'a> Children<'a> {
         let hub = settings.hub();
         let parent = &self.parent;
         let store = settings.directory.store();
+        let senders = &settings.cluster.0.senders;
         let env = Env {
             now,
             key,
@@ -243,11 +244,7 @@ impl<'a> Children<'a> {
             // During a suspension, only children keep each other running.
             has_sender: snapshot.is_wanted
                 && (settings.directory.is_stopping()
-                    || settings
-                        .cluster
-                        .0
-                        .senders
-                        .depend_on(&hub.outbox.backlog(Some(key)))),
+                    || senders.depend_on(&hub.outbox.backlog(Some(key)))),
             may_write: self.writes.has_room(),
             lacks_reserve: &|| store.lacks_reserve(STOPPING_MAX * STATE_LEN_MAX),
             instance: instance.map(Instance::observe),
