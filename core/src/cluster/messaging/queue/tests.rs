@@ -247,6 +247,11 @@ impl State {
             }
             Event::Submit | Event::Move | Event::Tick | Event::Cancel(_) => {}
         }
+        self.check(modes, policy);
+    }
+
+    fn check(&self, modes: [Mode; LETTERS], policy: Policy) {
+        let world = &self.1;
         for (letter, outcome) in world.outcomes.into_iter().enumerate() {
             let is_accepted = world.accepted[letter];
             assert!(

@@ -169,6 +169,16 @@ impl World {
         is_idle.then(|| self.step(Input::Send(ROOM)))?
     }
 
+    fn write_as_rival(&mut self) {
+        let is_taken = self.entries().iter().any(|entry| &*entry.key == b"b");
+        let write = if is_taken {
+            Operation::delete("b")
+        } else {
+            Operation::put_leased("b", "rival", RIVAL)
+        };
+        self.transact(Transaction::of([write])).unwrap();
+    }
+
     /// Makes a move. Returns `None` if it is impossible.
     fn make(&mut self, action: Move) -> Option<()> {
         let unknown = || Input::Response(Err(Unknown::LeaderChanged.into()));
@@ -231,15 +241,7 @@ impl World {
                 let reason = String::new();
                 self.step(Input::Response(Err(Unknown::Full { reason }.into())));
             }
-            Move::Rival => {
-                let is_taken = self.entries().iter().any(|it| &*it.key == b"b");
-                let write = if is_taken {
-                    Operation::delete("b")
-                } else {
-                    Operation::put_leased("b", "rival", RIVAL)
-                };
-                self.transact(Transaction::of([write])).unwrap();
-            }
+            Move::Rival => self.write_as_rival(),
             Move::Expire => drop(self.apply(Command::Revoke(self.lease)).ok()?),
             Move::Reopen => self.reopen(),
         }
