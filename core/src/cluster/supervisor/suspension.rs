@@ -60,7 +60,7 @@ enum SuspensionError {
     TimedOut(Duration),
     #[error("this node stops waiting for other nodes, because its view has stalled for {0:?}")]
     Stalled(Duration),
-    #[error("other nodes have lost at least {0} states or messages: see their incidents")]
+    #[error("at least {0} states or messages were lost on other nodes: see their incidents")]
     Lost(usize),
 }
 
