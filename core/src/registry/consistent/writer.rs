@@ -586,7 +586,7 @@ impl Writer {
                 flight.awaits = reason.map_or(Awaited::Fence, Awaited::Read);
                 self.flight = Some(flight);
             } else if let Some(reason) = reason {
-                self.refuse_for_space(flight.requests, &reason, out);
+                self.refuse_for_space(flight.requests, &Outcome::Full(reason), out);
             } else {
                 for request in flight.requests {
                     self.finish(request, Outcome::Refused(error.clone()), out);
@@ -598,12 +598,12 @@ impl Writer {
         }
     }
 
-    /// Refuses the requests of a transaction that a full store has not applied. It may accept the
+    /// Refuses the requests of a transaction that a full store has failed. It may accept the
     /// deletions without the other requests.
     fn refuse_for_space(
         &mut self,
         mut requests: Vec<Request>,
-        reason: &str,
+        outcome: &Outcome,
         out: &mut Vec<Output>,
     ) {
         if requests.iter().any(Request::needs_space) {
@@ -614,7 +614,7 @@ impl Writer {
             );
         }
         for request in requests {
-            self.finish(request, Outcome::Full(reason.to_owned()), out);
+            self.finish(request, outcome.clone(), out);
         }
     }
 
@@ -647,8 +647,18 @@ impl Writer {
         } else if flight.awaits == Awaited::Fence {
             session.written = done.revision;
             seen.insert(session.key.clone(), Some(session.stored(&session.fence())));
-        } else if let Awaited::Read(reason) = &flight.awaits {
-            return self.refuse_for_space(flight.requests, reason, out);
+        } else if let Awaited::Read(reason) = flight.awaits {
+            // The first record of a lease is also absent if it was written and has expired. Values
+            // and the rows under other leases would have outlasted it.
+            let is_value = |write: &Write| matches!(write.action, Action::Put(_));
+            let may_outlast = flight.writes.iter().any(is_value)
+                || self.spares.iter().any(|spare| spare.staged_after.is_some());
+            let outcome = if session.written == Revision::NONE && may_outlast {
+                Outcome::Unknown
+            } else {
+                Outcome::Full(reason)
+            };
+            return self.refuse_for_space(flight.requests, &outcome, out);
         }
         let conflicts = |write: &Write| {
             let state = seen
