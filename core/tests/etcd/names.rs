@@ -5,6 +5,7 @@ use std::time::Duration;
 use steadfast::System;
 use steadfast::process::{ProcessId, ProcessSpec};
 use steadfast::registry::{ClusterBackend, Registration, Registry};
+use steadfast::runtime::Clock as _;
 
 use super::refusals::{fill, small};
 use super::server::{Server, configured, connect, free_port, node, with_etcd};
@@ -25,9 +26,9 @@ fn idle(system: &System) -> ProcessId {
 }
 
 async fn until(system: &System, condition: impl Fn() -> bool) {
-    let deadline = std::time::Instant::now() + TIMEOUT;
+    let deadline = system.node().runtime().now() + TIMEOUT;
     while !condition() {
-        assert!(std::time::Instant::now() < deadline, "timed out");
+        assert!(system.node().runtime().now() < deadline, "timed out");
         system.sleep(Duration::from_millis(20)).await;
     }
 }

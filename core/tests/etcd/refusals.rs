@@ -64,7 +64,7 @@ async fn free_space(servers: &[Server], store: &Store) {
         let spare = KeyRange::key(format!("spare/{member}"));
         store.delete(spare).await.unwrap();
         let present = store.read(Read::new(KeyRange::key("any"))).await.unwrap();
-        defragment(server, present.revision).await;
+        Box::pin(defragment(server, present.revision)).await;
     }
     let mut client = servers[0].client().await;
     let alarms = client.alarm(AlarmAction::Get, AlarmType::Nospace, None);
