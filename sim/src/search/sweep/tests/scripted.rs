@@ -49,18 +49,18 @@ pub(super) fn scripted(behavior: Behavior) -> Arc<dyn Scenario> {
             plan.topology.nodes = 2;
             plan.limits.safety = Duration::from_millis(100);
         })
-        .drive(move |world| drive(behavior, world))
+        .drive(move |world| async move { drive(behavior, &world) })
         .build()
 }
 
-async fn drive(behavior: Behavior, world: World) -> Result<(), TestError> {
+fn drive(behavior: Behavior, world: &World) -> Result<(), TestError> {
     let seed = world.plan().seed;
     world.note(format!("seed {seed} begins"));
     match behavior {
         Behavior::FailSometimes if seed % 3 == 2 => Err("by design".into()),
         Behavior::Pass | Behavior::FailSometimes | Behavior::PanicInPlan => Ok(()),
         Behavior::RecordGlobalState => {
-            record_global_state(&world);
+            record_global_state(world);
             Ok(())
         }
         Behavior::Hang => loop {
