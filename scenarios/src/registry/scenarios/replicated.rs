@@ -54,12 +54,17 @@ pub(crate) const SHARING: RegistryScenario = RegistryScenario {
 };
 
 fn plan_sharing(plan: &mut Plan) {
-    let mut rng = Rng::new(plan.seed, "sharing");
+    plan_switches(plan, "sharing", 3, &[], Action::ClearScope);
+    plan.episodes = fault_profiles::generate(&fault_profiles::mild_swarm(), plan);
+}
+
+/// Plans switches of the backend, with this weight, among the common actions, `bulk` and `ending`.
+fn plan_switches(plan: &mut Plan, name: &str, weight: usize, bulk: &[Action], ending: Action) {
+    let mut rng = Rng::new(plan.seed, name);
     let count = rng.between(10, 45);
-    let actions = [
-        Action::SwitchBackend,
-        Action::SwitchBackend,
-        Action::SwitchBackend,
+    // The order determines the plan of each seed.
+    let mut actions = vec![Action::SwitchBackend; weight];
+    actions.extend([
         Action::RegisterEverywhere,
         Action::RegisterOnNode,
         Action::Register,
@@ -68,6 +73,9 @@ fn plan_sharing(plan: &mut Plan) {
         Action::Join,
         Action::Leave,
         Action::RegisterAll,
+    ]);
+    actions.extend(bulk);
+    actions.extend([
         Action::UnregisterMatching,
         Action::Send,
         Action::Dispatch,
@@ -78,13 +86,12 @@ fn plan_sharing(plan: &mut Plan) {
         Action::SetMeta,
         Action::SetMeta,
         Action::AwaitName,
-        Action::ClearScope,
-    ];
+        ending,
+    ]);
     plan.limits.safety = Duration::from_secs(8);
     let until = Duration::from_secs(7);
     plan.operations = rng.operations(count, until, plan.topology.nodes, &actions, VALUES);
     cues::add_cues(plan, cues::REGISTRY);
-    plan.episodes = fault_profiles::generate(&fault_profiles::mild_swarm(), plan);
 }
 
 /// Nodes migrate their registries into and out of a shared store while names are being
@@ -100,38 +107,13 @@ pub(crate) const MOVING: RegistryScenario = RegistryScenario {
 };
 
 fn plan_moving(plan: &mut Plan) {
-    let mut rng = Rng::new(plan.seed, "moving");
-    let count = rng.between(10, 45);
-    let actions = [
-        Action::SwitchBackend,
-        Action::SwitchBackend,
-        Action::SwitchBackend,
-        Action::SwitchBackend,
-        Action::RegisterEverywhere,
-        Action::RegisterOnNode,
-        Action::Register,
-        Action::Unregister,
-        Action::Update,
-        Action::Join,
-        Action::Leave,
-        Action::RegisterAll,
-        Action::RegisterMany,
-        Action::UnregisterMatching,
-        Action::Send,
-        Action::Dispatch,
-        Action::Query,
-        Action::Panic,
-        Action::KillClient,
-        Action::InvalidRequests,
-        Action::SetMeta,
-        Action::SetMeta,
-        Action::AwaitName,
+    plan_switches(
+        plan,
+        "moving",
+        4,
+        &[Action::RegisterMany],
         Action::CloseScope,
-    ];
-    plan.limits.safety = Duration::from_secs(8);
-    let until = Duration::from_secs(7);
-    plan.operations = rng.operations(count, until, plan.topology.nodes, &actions, VALUES);
-    cues::add_cues(plan, cues::REGISTRY);
+    );
     plan.episodes = fault_profiles::replicas_until_healed(plan);
 }
 
