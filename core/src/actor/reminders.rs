@@ -151,6 +151,10 @@ impl Reminders {
         self.pending.iter().map(Reminder::size).sum()
     }
 
+    pub(super) const fn is_starting(&self) -> bool {
+        matches!(self.phase, Phase::Starting(_))
+    }
+
     pub(super) fn pending(&self) -> &[Reminder] {
         &self.pending
     }
@@ -204,12 +208,12 @@ impl Reminders {
     }
 
     /// Returns the failures of a reminder that is set now. A message that only brings its retry
-    /// forward must not hide that it keeps failing.
+    /// forward must not hide that it keeps failing, but restarts its backoff.
     pub(super) fn inherited_failures(&self, name: &Label, delay: Duration) -> u32 {
         let is_own = matches!(&self.phase, Phase::Firing { name: firing, .. } if firing == name);
         let replaced = self.pending.iter().find(|known| known.name == *name);
         let retried = replaced.filter(|_| !is_own && delay <= RETRY_DELAY);
-        retried.map_or(0, |reminder| reminder.failures)
+        retried.map_or(0, |reminder| reminder.failures.min(1))
     }
 
     fn insert(&mut self, reminder: Reminder) {
@@ -343,7 +347,7 @@ impl Reminders {
 /// The place of the due reminders among an instance's messages. They follow those that were pending when
 /// it noticed them, any of which may have been sent in time to cancel them.
 ///
-/// The place belongs to their names, so a message that sets one again without postponing it cannot
+/// The place belongs to their names, so a message that sets one again without a delay cannot
 /// put it behind the later messages.
 #[derive(Default)]
 pub(super) struct Place {
@@ -353,7 +357,14 @@ pub(super) struct Place {
 }
 
 impl Place {
-    /// Removes the reminders that the last handler has cancelled or postponed.
+    /// Notes that a reminder was set. With a delay, later messages may be in time to cancel it.
+    pub(super) fn on_set(&mut self, name: &Label, delay: Duration) {
+        if delay >= Duration::from_millis(1) {
+            self.names.remove(name);
+        }
+    }
+
+    /// Removes the reminders that are no longer due.
     pub(super) fn review(&mut self, reminders: &Reminders, now: impl FnOnce() -> Duration) {
         if !self.names.is_empty() {
             // The time of a reminder without a delay is rounded up.

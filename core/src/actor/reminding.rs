@@ -59,8 +59,8 @@ impl<A: ClusterActor> ActorContext<A> {
     /// state, also in a [`CheckpointStore`](super::CheckpointStore).
     ///
     /// In [`start`](super::Actor::start), a stored reminder of that name is kept, because each
-    /// activation would otherwise postpone it. Cancel it first to replace it there. The checkpoint is
-    /// requested in either case.
+    /// activation would otherwise postpone it. No checkpoint is requested then. Cancel it first to
+    /// replace it there.
     ///
     /// # Delivery
     ///
@@ -71,13 +71,13 @@ impl<A: ClusterActor> ActorContext<A> {
     ///   doubles up to 10 minutes. This does not count towards the restart limit, and the actor handles
     ///   other messages and reminders meanwhile. A handler that sets its own reminder again replaces it
     ///   only when it returns `Ok`. If the actor moves with the failure, the first retry is immediate.
-    ///   A message that sets it again with a delay of up to a second keeps its count of failures.
+    ///   A message that sets it again with a delay of up to a second restarts the backoff, but it
+    ///   still counts as failing.
     /// - Otherwise, the reminders of one actor fire in the order of their times, after the messages that
     ///   it had accepted by then. None fires on a node that is starting or stopping. If the actor
     ///   stops while a reminder is due, that can take another second.
-    /// - A due reminder keeps its turn if a message sets it again, unless the new time is still in the
-    ///   future after that message's checkpoint. Each message can thus set a reminder without a delay
-    ///   to flush a buffer, or with a delay to detect inactivity.
+    /// - A due reminder keeps its turn if a message sets it again without a delay. Each message can thus
+    ///   set a reminder without a delay to flush a buffer, or with one to detect inactivity.
     /// - A [`send`](super::ActorRef::send) from an actor can return while the message waits on the
     ///   sender's node, as during a move. A reminder can overtake it then, so use a call to cancel one.
     /// - In a backlog, each node activates 256 actors at a time, divided equally among the types. An
@@ -134,6 +134,7 @@ impl<A: ClusterActor> ActorContext<A> {
         let step = Step::new(self)
             .value(StepPart::SetsReminder, &name)
             .value(StepPart::ReminderDelay, &format_args!("{delay:.0?}"));
+        self.storage().place.on_set(&name, delay);
         let reminder = Reminder {
             failures: self.storage().reminders.inherited_failures(&name, delay),
             name,
@@ -142,18 +143,23 @@ impl<A: ClusterActor> ActorContext<A> {
         };
         if self.storage().reminders.set(reminder)? {
             step.attest(self);
+            self.checkpoint();
         }
-        self.checkpoint();
         Ok(())
     }
 
     /// Cancels the reminder of this name, and requests a [checkpoint](Self::checkpoint), even if the
     /// reminder has fired or was never set. Once that is stored, the reminder does not fire.
+    ///
+    /// In [`start`](super::Actor::start), it requests one only if the reminder exists, so that an
+    /// activation needs no write.
     pub fn cancel_reminder(&mut self, name: &str) {
         if self.has_storage() && self.storage().reminders.remove(name).is_some() {
             Step::new(self)
                 .value(StepPart::CancelsReminder, &name)
                 .attest(self);
+        } else if self.has_storage() && self.storage().reminders.is_starting() {
+            return;
         }
         self.checkpoint();
     }

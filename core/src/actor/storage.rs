@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::reminders::Reminders;
+use super::reminders::{Place, Reminders};
 use super::slot::{Slot, SlotError, Urgency};
 use crate::cluster::Activity;
 use crate::cluster::encoding::{Draft, Layout};
@@ -26,6 +26,7 @@ pub(super) struct Storage {
     pub(super) slot: Slot,
     /// The reminders that the next save stores.
     pub(super) reminders: Reminders,
+    pub(super) place: Place,
     /// The fingerprint of a state that need not be stored, if one is known.
     pub(super) saved: Option<u128>,
     /// The fingerprint of a state in a newer layout, which is not stored before the first message,
@@ -53,6 +54,7 @@ impl Storage {
         Self {
             slot,
             reminders: Reminders::default(),
+            place: Place::default(),
             saved: None,
             converted: None,
             layout: None,

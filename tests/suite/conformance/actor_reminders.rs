@@ -29,6 +29,8 @@ enum Request {
     #[serde(alias = "Peal")]
     Ring(String),
     Sleep(Duration),
+    /// Sets the reminder `due` to a second from now, and returns after two.
+    Renew,
     /// Sets the reminder `bad` again, stores that, and panics.
     Panic,
     /// Fails after two seconds. With `true`, it first stores the cancellation of the reminder `bad`.
@@ -58,6 +60,9 @@ impl Actor for Bell {
             context.remind("start", SECOND * 5, Request::Ring("start".into()))?;
         } else if context.key().starts_with("broken") && context.resumed() != Resumed::New {
             return Err("requested".into());
+        } else if context.key() == "tidy" {
+            self.0 += 1;
+            context.cancel_reminder("missing");
         }
         Ok(())
     }
@@ -92,6 +97,10 @@ impl Actor for Bell {
             Request::AddAndCancel => {
                 self.0 += 1;
                 context.cancel_reminder("missing");
+            }
+            Request::Renew => {
+                context.remind("due", SECOND, Request::Ring("renewed".into()))?;
+                context.sleep(SECOND * 2).await;
             }
             Request::Sleep(time) => context.sleep(time).await,
             Request::Delete => context.delete(),
@@ -225,8 +234,37 @@ fn reminder_does_not_overtake_a_timely_cancellation() {
 }
 
 #[test]
-fn cancellation_of_a_missing_reminder_stores_the_state() {
+fn renewed_reminder_does_not_overtake_a_timely_cancellation() {
+    lone_bell("renewed").run_first(async |world, system| {
+        let bell = system.actor::<Bell>("a")?;
+        for request in [ring("due", 1), Request::Sleep(SECOND * 2), Request::Renew] {
+            bell.send(request).await?;
+        }
+        world.sleep(TENTH * 25).await;
+        assert_eq!(bell.call(Request::Cancel("due".into())).await?, 0);
+        Ok(())
+    });
+}
+
+#[test]
+fn failures_of_replaced_reminders_do_not_add_up_to_a_long_backoff() {
+    lone_bell("flush").run_first(async |world, system| {
+        for _ in 0..6 {
+            let bad = Request::Set("bad".into(), Duration::ZERO, Box::new(Request::Panic));
+            system.actor::<Bell>("a")?.call(bad).await?;
+            assert_eq!(rung_within(&world, TENTH * 5).await, ["panic"]);
+        }
+        assert_eq!(rung_within(&world, SECOND * 2).await, ["panic"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn cancellation_of_a_missing_reminder_stores_the_state_except_in_start() {
     lone_bell("missing").run_first(async |_, system| {
+        system.actor::<Bell>("tidy")?.call(Request::Read).await?;
+        let stored = system.store()?.get("steadfast-actors/bells/tidy").await?;
+        assert_eq!(stored, None);
         let bell = system.actor::<Bell>("a")?;
         bell.call(Request::AddAndCancel).await?;
         bell.call(Request::Fail(false)).await.unwrap_err();

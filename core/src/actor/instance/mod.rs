@@ -23,7 +23,7 @@ use super::format::{self, Draft, Layout};
 use super::idleness::{Idleness, Verdict};
 use super::inheritance::inherit;
 use super::intake::Intake;
-use super::reminders::{Place, Reminders};
+use super::reminders::Reminders;
 use super::reminding::FailedAttempts;
 use super::request::Request;
 use super::runner::{Keeper, Runner};
@@ -203,7 +203,6 @@ struct Instance<A: ClusterActor> {
     /// Whether the last input was a reminder. They take turns with messages, so that neither starves.
     was_reminded: bool,
     reminder_timer: Timer,
-    place: Place,
     activity: Arc<Activity>,
 }
 
@@ -255,7 +254,6 @@ impl<A: ClusterActor> Instance<A> {
             runner,
             was_reminded: false,
             reminder_timer: Timer::default(),
-            place: Place::default(),
             is_ready_to_move: false,
             activity,
         })))
@@ -374,11 +372,9 @@ impl<A: ClusterActor> Instance<A> {
         if may_move && !self.is_ready_to_move && self.runner.mailbox.is_empty() {
             return Poll::Ready(Ok(Input::PrepareMove));
         }
-        let Storage {
-            reminders, slot, ..
-        } = self.runner.context.storage();
-        self.place
-            .review(reminders, || slot.directory().runtime().unix_time());
+        let storage = self.storage();
+        let now = || storage.slot.directory().runtime().unix_time();
+        storage.place.review(&storage.reminders, now);
         if !std::mem::take(&mut self.was_reminded)
             && let Some(name) = self.take_reminder(task)?
         {
@@ -401,8 +397,8 @@ impl<A: ClusterActor> Instance<A> {
             return Ok(None);
         }
         let (now, backlog) = (runner.context.runtime().unix_time(), runner.backlog());
-        let reminders = &runner.context.storage().reminders;
-        let name = self.place.take(reminders, now, &backlog);
+        let storage = runner.context.storage();
+        let name = storage.place.take(&storage.reminders, now, &backlog);
         self.was_reminded = name.is_some() && runner.admit_reminder(task)?;
         Ok(name.filter(|_| self.was_reminded))
     }
