@@ -575,7 +575,7 @@ fn actor_whose_state_does_not_fit_into_the_reserve_stays_callable_and_others_mov
         assert_contains(moved.unwrap_err(), "the store is full");
         assert!(is_reported(&world, "large stays on this node"));
         assert_eq!(large.call(0).await?, 100_000);
-        assert!(cluster.drain(NodeId(1), SECOND * 3).await.is_err());
+        assert!(cluster.drain(NodeId(1), SECOND * 40).await.is_err());
         assert_eq!(large.call(0).await?, 100_000);
         assert_eq!(buffer("small")?.call(0).await?, 2);
         buffer("0")?.call(CLEAR).await?;

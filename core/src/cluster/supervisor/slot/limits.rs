@@ -21,23 +21,29 @@ impl Slot {
         env: &Env<'_>,
         fx: &mut Vec<Effect>,
     ) {
+        let terms = || {
+            if is_optional {
+                Terms::Optional
+            } else if env.may_stay() && (env.lacks_reserve)() {
+                Terms::SaveFirst
+            } else {
+                Terms::Mandatory
+            }
+        };
         match &mut self.state {
             State::Running(instance) => {
                 let handover = Box::new(Handover::new(env.now, is_optional));
                 self.state = State::HandingOver(*instance, handover);
-                let terms = if is_optional {
-                    Terms::Optional
-                } else if env.may_stay() && (env.lacks_reserve)() {
-                    Terms::SaveFirst
-                } else {
-                    Terms::Mandatory
-                };
-                fx.push(Effect::Request { terms });
+                fx.push(Effect::Request { terms: terms() });
             }
             // A later request can only make the first one mandatory.
             State::HandingOver(_, handover) if !is_optional && handover.is_optional() => {
                 handover.stage = Stage::Open { is_optional };
-                fx.push(Effect::Insist);
+                fx.push(match terms() {
+                    // An instance that has just declined must be woken for this save.
+                    terms @ Terms::SaveFirst => Effect::Request { terms },
+                    Terms::Mandatory | Terms::Optional | Terms::Rejected => Effect::Insist,
+                });
             }
             State::Idle(_) | State::HandingOver(..) | State::Killed { .. } | State::Exited(..) => {}
         }
