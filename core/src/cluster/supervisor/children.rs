@@ -194,10 +194,14 @@ impl<'a> Children<'a> {
         let len_max = STATE_LEN_MAX.min(directory.store().limits().value_len_max / 2);
         let share = (directory.store().quota() / MAIL_SHARES).max(STATE_LEN_MAX);
         let room = {
-            let records = &directory.view.lock().records;
+            let view = directory.view.lock();
+            let records = &view.records;
             // Messages that are already stored keep their place.
             let own = records.get(key).map_or(0, |own| own.record.mail_len());
-            own + share.saturating_sub(records.mail_len + self.unwritten_mail_len)
+            let free = share.saturating_sub(records.mail_len);
+            // The other hosts may be about to store mail too.
+            let part = (free / view.hosts.count().max(1)).max(free.min(len_max));
+            own + part.saturating_sub(self.unwritten_mail_len)
         };
         let packed = (packer.pack)(messages, len_max.min(room));
         if room < len_max && packed.as_ref().is_none_or(|packed| !packed.is_complete) {

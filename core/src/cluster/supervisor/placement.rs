@@ -49,6 +49,10 @@ pub(super) struct Hosts {
 }
 
 impl Hosts {
+    pub(super) fn count(&self) -> usize {
+        self.records.len()
+    }
+
     /// Returns `true` unless an actor is known not to be in `interrupted`.
     pub(super) fn may_be_marked(&self, actor: &Key) -> bool {
         self.is_truncated || self.interrupted.contains(actor)
