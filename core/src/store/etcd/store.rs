@@ -30,8 +30,8 @@ pub struct EtcdOptions {
     pub attempt: Duration,
     /// The delay after an endpoint fails. At least one millisecond.
     pub pause: Duration,
-    /// The time for which a watch tries to reconnect before it fails. It also fails if three or
-    /// more new connections in a row break before their first event, over this time.
+    /// The time for which a watch tries to reconnect before it fails. It also fails if, for this
+    /// time, each connection breaks before its first event and within three times `attempt`.
     pub watch_patience: Duration,
     /// The maximum number of concurrent requests. As many lease renewals can run in addition.
     pub in_flight_max: usize,

@@ -2,8 +2,9 @@
 
 use std::collections::VecDeque;
 use std::future::ready;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use self::Reaction::{Fail, Hang, Serve};
@@ -179,9 +180,14 @@ impl Wire for Scripted {
 /// A watch that yields its scripted events and then stays pending.
 struct ScriptedWatch(VecDeque<Result<WireEvent, WireError>>);
 
+/// `Progress(Revision::NONE)` stands for silence until the next poll.
 impl WireWatch for ScriptedWatch {
     fn poll_next(&mut self, _context: &mut Context<'_>) -> Poll<Result<WireEvent, WireError>> {
-        self.0.pop_front().map_or(Poll::Pending, Poll::Ready)
+        let event = self
+            .0
+            .pop_front()
+            .filter(|event| !matches!(event, Ok(WireEvent::Progress(Revision::NONE))));
+        event.map_or(Poll::Pending, Poll::Ready)
     }
 }
 
@@ -556,5 +562,19 @@ fn lease_is_renewed_while_other_requests_are_at_their_limit() {
         let (_, (read, renewed)) = join(store.put("a", ""), others).await;
         assert_eq!(read, Err(Unavailable::TooManyInFlight { limit: 1 }.into()));
         assert_eq!(renewed, Ok(Duration::from_secs(1)));
+    });
+}
+
+#[test]
+fn quiet_watch_survives_connections_that_are_closed_after_some_seconds() {
+    run(1, |node| async move {
+        let quiet = || [Ok(WireEvent::Progress(Revision::NONE)), Err(lost())];
+        let wire = (0..20).fold(Scripted::new([]), |wire, _| wire.with_watch(quiet()));
+        let mut watch = watch_all(&wire.store(&node)).await;
+        for _ in 0..20 {
+            let next = pin!(watch.next()).poll(&mut Context::from_waker(Waker::noop()));
+            assert!(next.is_pending(), "{next:?}");
+            node.runtime().sleep(Duration::from_secs(5)).await;
+        }
     });
 }

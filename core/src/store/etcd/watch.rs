@@ -110,7 +110,8 @@ impl EtcdWatch {
         self.endpoints.fail_over(endpoint, &*self.wire);
         let (now, limit) = (self.clock.now(), self.options.watch_patience);
         // A connection that has lasted this long had nothing to deliver.
-        let breaks = self.breaks.filter(|_| now.since(self.connected_at) < limit);
+        let quiet = limit.min(self.options.attempt.saturating_mul(3));
+        let breaks = self.breaks.filter(|_| now.since(self.connected_at) < quiet);
         let (since, count) =
             breaks.map_or((now, 0), |(since, count)| (since, count.saturating_add(1)));
         if count >= BREAKS_TOLERATED && now.since(since) >= limit {
