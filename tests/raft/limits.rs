@@ -80,13 +80,17 @@ fn lease_query_without_a_response_is_unavailable_and_not_unknown() {
 #[test]
 fn writers_at_all_followers_succeed_or_are_refused_and_a_lease_is_still_renewed() {
     let test = test("raft_writers").seeds(0..1).watchdog(WATCHDOG);
-    let test = test.boot(|node| boot_with(node, RaftOptions::new(NODES)));
+    let test = test.boot(|node| {
+        let mut options = RaftOptions::new(NODES);
+        // The first writes of a node must not evict each other's sessions.
+        options.limits.sessions_max = 32;
+        boot_with(node, options)
+    });
     let test = test.shrink(Duration::ZERO).end_early();
     test.run(|world| async move {
         make_leader(&world, NODES[0]).await?;
         let stores = [store_of(&world, NODES[1])?, store_of(&world, NODES[2])?];
         let lease = stores[0].grant(LIMIT).await?.lease;
-        stores[1].put("session", "").await?;
         let write = async |writer: usize| {
             // Thousands of small writes could overtake the upload of the first one.
             let len = if writer == 0 { 250_000 } else { 1 };
@@ -99,10 +103,12 @@ fn writers_at_all_followers_succeed_or_are_refused_and_a_lease_is_still_renewed(
         };
         let writers = join_all(Vec::from_iter((0..1_100).map(write)));
         let brief = stores[0].within(LIMIT / 100);
-        let (results, renewed) = tokio::join!(writers, brief.keep_alive(lease));
+        let (results, renewed, queried) =
+            tokio::join!(biased; writers, brief.keep_alive(lease), brief.lease(lease));
         let errors = Vec::from_iter(results.into_iter().filter_map(Result::err));
-        let refusal = TransactError::from(Unavailable::TooManyInFlight { limit: 512 });
-        assert_eq!(errors, vec![refusal; 1_100 - 2 * 512]);
+        let refusal = || Unavailable::TooManyInFlight { limit: 512 };
+        assert_eq!(errors, vec![refusal().into(); 1_100 - 2 * 512]);
+        assert_eq!(queried, Err(refusal().into()));
         assert_eq!(renewed, Ok(LIMIT));
         let incidents = world.incidents().into_iter();
         let reports = incidents.filter(|incident| incident.what.contains("512 requests"));

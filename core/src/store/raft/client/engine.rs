@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::dedup::{Dedup, StampGuard};
+use super::dedup::Dedup;
 use crate::failure::Severity;
 use crate::runtime::{AnyRuntime, Clock, Identity, NodeId, Requester, Timestamp, timeout};
 use crate::store::machine::{self, Command, Proposal, Refusal, SessionId};
@@ -28,6 +28,10 @@ const SEARCH_AFTER: u32 = 2;
 
 /// The longest wait for the leader's response to one attempt, in election timeouts.
 const ATTEMPT_ELECTIONS_MAX: u32 = 4;
+
+/// The number of writes that may each open a session while this node has none. One for every write
+/// would evict the sessions in use, and only one could be left unpolled.
+const OPENINGS_MAX: usize = 8;
 
 /// The cause of a failed or indeterminate request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,6 +70,7 @@ pub(crate) struct RaftEngine {
     pub(crate) requester: Mutex<Option<Requester<AnyRuntime>>>,
     dedup: Dedup,
     in_flight: Permits,
+    openings: Permits,
     has_reported_overload: AtomicBool,
 }
 
@@ -82,6 +87,7 @@ impl RaftEngine {
             requester: Mutex::new(None),
             dedup: Dedup::default(),
             in_flight: Permits::default(),
+            openings: Permits::default(),
             has_reported_overload: AtomicBool::new(false),
         }
     }
@@ -117,7 +123,7 @@ impl RaftEngine {
         }
     }
 
-    fn permit(&self) -> Result<Permit, Unavailable> {
+    pub(super) fn permit(&self) -> Result<Permit, Unavailable> {
         let limit = self.options.in_flight_max;
         self.in_flight.try_acquire(limit).ok_or_else(|| {
             let error = Unavailable::TooManyInFlight { limit };
@@ -140,15 +146,22 @@ impl RaftEngine {
         let _permit = self.permit()?;
         let deadline = self.runtime.now() + limit;
         let guard = loop {
-            match self.dedup.next_stamp(self.runtime.now(), deadline) {
-                Some(guard) => break guard,
-                None => self.dedup.open(self.open_session(deadline, limit).await?),
+            if let Some(guard) = self.dedup.next_stamp(self.runtime.now(), deadline) {
+                break guard;
+            } else if let Some(_opening) = self.openings.try_acquire(OPENINGS_MAX) {
+                self.dedup.open(self.open_session(deadline, limit).await?);
+            } else {
+                let may_open = || self.openings.try_acquire(OPENINGS_MAX).is_some();
+                self.await_turn(may_open, deadline, limit).await?;
             }
         };
         let stamp = Some(guard.stamp);
         let proposal = Proposal { stamp, command };
         let mut response = pin!(async {
-            self.await_turn(&guard, deadline, limit).await?;
+            // It must not displace an earlier proposal from the store's cache of responses.
+            let answers_max = self.options.limits.session_answers_max;
+            let may_send = || !guard.must_wait(self.runtime.now(), answers_max);
+            self.await_turn(may_send, deadline, limit).await?;
             self.propose_until(&proposal, deadline, limit).await
         });
         // A wait for the leader wakes this future after each heartbeat interval.
@@ -163,23 +176,21 @@ impl RaftEngine {
         response
     }
 
-    /// Waits until a proposal cannot displace an earlier one from the store's cache of responses.
+    /// Waits for a condition that depends on the other proposals.
     async fn await_turn(
         &self,
-        guard: &StampGuard<'_>,
+        may_send: impl Fn() -> bool,
         deadline: Timestamp,
         limit: Duration,
     ) -> Result<(), Unavailable> {
-        let answers_max = self.options.limits.session_answers_max;
-        let may_send = || !guard.must_wait(self.runtime.now(), answers_max);
         while !may_send() {
             let remaining = deadline.since(self.runtime.now());
             if remaining.is_zero() {
                 return Err(Unavailable::TimedOut { limit });
             }
-            // A hold ends without a notification.
+            // A hold or an opening ends without a notification.
             let slice = remaining.min(self.options.heartbeat);
-            let turn = self.dedup.completed.until(may_send);
+            let turn = self.dedup.completed.until(&may_send);
             timeout(&self.runtime, slice, turn).await.unwrap_or(());
         }
         Ok(())
