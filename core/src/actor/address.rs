@@ -394,6 +394,9 @@ impl<A: Actor> ActorRef<A> {
     /// Sends a message, and waits only until it is accepted. An accepted message is handled or
     /// reported as an incident, unless a node crashes.
     ///
+    /// While the receiver moves, an actor's message can be accepted by that actor's own node. If the
+    /// sender then moves too, its next message can overtake it. Use calls where that order matters.
+    ///
     /// # Errors
     ///
     /// See [`call`](Self::call).
