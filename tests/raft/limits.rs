@@ -103,12 +103,10 @@ fn writers_at_all_followers_succeed_or_are_refused_and_a_lease_is_still_renewed(
         };
         let writers = join_all(Vec::from_iter((0..1_100).map(write)));
         let brief = stores[0].within(LIMIT / 100);
-        let (results, renewed, queried) =
-            tokio::join!(biased; writers, brief.keep_alive(lease), brief.lease(lease));
+        let (results, renewed) = tokio::join!(writers, brief.keep_alive(lease));
         let errors = Vec::from_iter(results.into_iter().filter_map(Result::err));
-        let refusal = || Unavailable::TooManyInFlight { limit: 512 };
-        assert_eq!(errors, vec![refusal().into(); 1_100 - 2 * 512]);
-        assert_eq!(queried, Err(refusal().into()));
+        let refusal = TransactError::from(Unavailable::TooManyInFlight { limit: 512 });
+        assert_eq!(errors, vec![refusal; 1_100 - 2 * 512]);
         assert_eq!(renewed, Ok(LIMIT));
         let incidents = world.incidents().into_iter();
         let reports = incidents.filter(|incident| incident.what.contains("512 requests"));

@@ -30,7 +30,7 @@ const SEARCH_AFTER: u32 = 2;
 const ATTEMPT_ELECTIONS_MAX: u32 = 4;
 
 /// The number of writes that may each open a session while this node has none. One for every write
-/// would evict the sessions in use, and only one could be left unpolled.
+/// would evict the sessions in use, and a single opening would block all writes if it were not polled.
 const OPENINGS_MAX: usize = 8;
 
 /// The cause of a failed or indeterminate request.
@@ -123,7 +123,7 @@ impl RaftEngine {
         }
     }
 
-    pub(super) fn permit(&self) -> Result<Permit, Unavailable> {
+    fn permit(&self) -> Result<Permit, Unavailable> {
         let limit = self.options.in_flight_max;
         self.in_flight.try_acquire(limit).ok_or_else(|| {
             let error = Unavailable::TooManyInFlight { limit };

@@ -170,8 +170,6 @@ impl Engine for RaftEngine {
     fn lease(&self, lease: LeaseId, limit: Duration) -> Pending<'_, LeaseInfo, LeaseError> {
         let read = Response::into_lease;
         Box::pin(async move {
-            // Queries must not crowd out renewals, which take no permit.
-            let _permit = self.permit()?;
             let info = self.lease_request(Request::Lease, read, lease, limit).await;
             // The request has no effect, so its outcome is never in doubt.
             match info {
