@@ -652,9 +652,11 @@ async fn failing_reminder_is_listed_without_its_key_and_retried_at_once() -> Act
     ann.call(Order::AddTomorrow(7)).await?;
     site.check("actor retry-reminder wallet/ann -y", 3, "no such reminder");
     let late = || site.run("actor reminders --format json").json()["actors"][0].clone();
-    // Each replacement keeps the count, which makes the next backoff longer than any wait here.
-    for failures in 1..=9 {
-        ann.call(Order::AddSoon).await?;
+    ann.call(Order::AddSoon).await?;
+    until("it fails", || late()["failures"].as_u64() >= Some(1));
+    // Each retry keeps the count, which makes the next backoff longer than any wait here.
+    for failures in 2..=9 {
+        site.check("actor retry-reminder wallet/ann -y", 0, "scheduled");
         until("it fails", || late()["failures"].as_u64() >= Some(failures));
     }
     site.check("actor reminders", 0, "wallet/ann");
