@@ -231,7 +231,7 @@ impl Reminders {
             *is_removed |= **firing == *name;
         }
         // A `start` hook that replaces a failing reminder must not end its backoff.
-        if !matches!(self.phase, Phase::Starting(_)) {
+        if !self.is_starting() {
             self.retries.retain(|it| *it.name != *name);
         }
         let position = self.pending.iter().position(|it| *it.name == *name)?;
