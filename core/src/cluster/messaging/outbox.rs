@@ -38,16 +38,8 @@ pub(crate) struct Backlog {
     pub(crate) awaits_handover: bool,
     /// The time at which such a message was last lost, for any name.
     pub(crate) lost_at: Option<Timestamp>,
-    /// The processes that wait for the others, with the names that they have addressed.
-    pub(crate) senders: Vec<(ProcessId, Key)>,
-}
-
-impl Backlog {
-    /// Returns the name whose mailbox has yet to accept a message that a process waits for.
-    pub(crate) fn blocked_on(self, process: ProcessId) -> Option<Key> {
-        let mut senders = self.senders.into_iter();
-        senders.find_map(|(sender, key)| (sender == process).then_some(key))
-    }
+    /// The processes that wait for the others.
+    pub(crate) senders: Vec<ProcessId>,
 }
 
 struct Slot {
@@ -59,6 +51,12 @@ struct Slot {
 impl Slot {
     fn has_casts(&self) -> bool {
         self.queue.letters().any(|posted| posted.outcome.is_none())
+    }
+
+    /// Returns the messages whose senders are still waiting.
+    fn awaited(&self) -> impl Iterator<Item = &Posted> {
+        let letters = self.queue.letters();
+        letters.filter(|posted| posted.outcome.is_some())
     }
 
     fn next_timer(&self, runtime: &AnyRuntime, now: Timestamp) -> Option<Timestamp> {
@@ -231,14 +229,18 @@ impl Outbox {
                 backlog.awaits_handover |=
                     rejected_at.is_some_and(|at| runtime.now() < at + LINGER);
             }
-            let waiting = slot
-                .queue
-                .letters()
-                .filter(|posted| posted.outcome.is_some());
-            let sender = |posted: &Posted| Some((posted.sender?, posted.letter.to.key().clone()));
-            backlog.senders.extend(waiting.filter_map(sender));
+            let senders = slot.awaited().filter_map(|posted| posted.sender);
+            backlog.senders.extend(senders);
         }
         backlog
+    }
+
+    /// Returns the name whose mailbox has yet to accept a message that a process waits for.
+    pub(crate) fn blocked_on(&self, process: ProcessId) -> Option<Key> {
+        let state = self.state.lock();
+        let mut awaited = state.slots.values().flat_map(Slot::awaited);
+        let posted = awaited.find(|posted| posted.sender == Some(process))?;
+        Some(posted.letter.to.key().clone())
     }
 
     /// Returns [`Backlog::has_casts`], cheaply enough for each turn of the driver.

@@ -253,7 +253,7 @@ impl<'a> Children<'a> {
             lacks_reserve: &|| store.lacks_reserve(STOPPING_MAX * STATE_LEN_MAX),
             instance: instance.map(Instance::observe),
             place: &|record, nodes| place(parent, child_type, key, record, nodes),
-            blocked_on: &|| hub.outbox.backlog(None).blocked_on(instance?.process()),
+            blocked_on: &|| hub.outbox.blocked_on(instance?.process()),
         };
         let mut effects = Vec::new();
         self.stopping -= usize::from(slot.is_handing_over());

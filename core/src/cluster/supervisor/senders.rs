@@ -58,6 +58,6 @@ impl Senders {
     /// Returns `true` if one of the messages is detached, or is from a cluster child.
     pub(super) fn depend_on(&self, backlog: &Backlog) -> bool {
         let mut senders = backlog.senders.iter();
-        backlog.has_casts || senders.any(|(sender, _)| self.is_child(*sender))
+        backlog.has_casts || senders.any(|sender| self.is_child(*sender))
     }
 }
