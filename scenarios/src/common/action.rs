@@ -4,7 +4,8 @@
 ///
 /// A plan stores each operation as an action name and one integer. A scenario generates its
 /// plan from typed actions, and its driver decodes each operation before it performs it.
-/// Capsules contain plans, so neither a name nor the meaning of the integer may change.
+/// Capsules contain plans, so a released name must remain accepted, and an unknown one must fail
+/// the run.
 pub(crate) trait PlanAction: Copy {
     /// Returns the name under which plans store the action.
     fn name(self) -> &'static str;

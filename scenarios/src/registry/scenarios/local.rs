@@ -9,12 +9,9 @@ use crate::registry::workload::{
     Action, Constructor, ProcessTree, RegistryScenario, VALUES, local, monitored,
 };
 
-/// Returns a tree whose watchers sleep for up to 1.5 seconds after each notice.
-const fn tree(clients: (u64, u64), watchers: (u64, u64)) -> ProcessTree {
+const fn tree(clients: (u64, u64)) -> ProcessTree {
     ProcessTree {
         clients,
-        watchers,
-        sleep_max: Duration::from_millis(1_500),
         late_node: None,
     }
 }
@@ -25,7 +22,7 @@ pub(crate) const RACE: RegistryScenario = RegistryScenario {
     description: "processes race to register a few names; each name has one holder, which is \
         reported to losers",
     nodes: (1, 2),
-    tree: tree((2, 6), (0, 3)),
+    tree: tree((2, 6)),
     plan: plan_race,
     open: Constructor::Bare(local),
     shared: false,
@@ -64,7 +61,7 @@ pub(crate) const GROUPS: RegistryScenario = RegistryScenario {
     description: "processes join groups repeatedly, leave and exit; each join is counted exactly \
         once",
     nodes: (1, 1),
-    tree: tree((2, 8), (1, 3)),
+    tree: tree((2, 8)),
     plan: plan_groups,
     ..RACE
 };
@@ -93,10 +90,7 @@ pub(crate) const HANDOVER: RegistryScenario = RegistryScenario {
     description: "children fail and restart; each finds its name free and no lookup returns its \
         predecessor",
     nodes: (1, 3),
-    tree: ProcessTree {
-        sleep_max: Duration::from_millis(500),
-        ..tree((1, 4), (0, 2))
-    },
+    tree: tree((1, 4)),
     plan: plan_handover,
     ..RACE
 };
@@ -120,7 +114,7 @@ pub(crate) const MASS_DEATH: RegistryScenario = RegistryScenario {
     name: "registry_mass_death",
     description: "processes that hold many names all exit at once; all their entries are removed",
     nodes: (1, 1),
-    tree: tree((8, 8), (0, 2)),
+    tree: tree((8, 8)),
     plan: plan_mass_death,
     ..RACE
 };
@@ -159,7 +153,7 @@ pub(crate) const MIGRATION: RegistryScenario = RegistryScenario {
     description: "the backend is switched under load; no registration is lost and watchers are \
         unaffected",
     nodes: (1, 2),
-    tree: tree((2, 6), (1, 3)),
+    tree: tree((2, 6)),
     plan: plan_migration,
     ..RACE
 };
@@ -194,7 +188,7 @@ pub(crate) const SERVICES: RegistryScenario = RegistryScenario {
     description: "processes send by name, broadcast to groups and lock names; an unhealthy \
         backend is replaced",
     nodes: (1, 1),
-    tree: tree((2, 6), (1, 3)),
+    tree: tree((2, 6)),
     plan: plan_services,
     open: Constructor::Configured(monitored),
     ..RACE

@@ -21,8 +21,6 @@ pub(crate) const SPLIT: RegistryScenario = RegistryScenario {
     nodes: (2, 5),
     tree: ProcessTree {
         clients: (1, 3),
-        watchers: (0, 1),
-        sleep_max: Duration::from_millis(500),
         late_node: None,
     },
     plan: plan_split,
@@ -159,7 +157,6 @@ pub(crate) const LATE_JOIN: RegistryScenario = RegistryScenario {
         registrations",
     nodes: (2, 4),
     tree: ProcessTree {
-        watchers: (0, 2),
         late_node: Some(NodeId(2)),
         ..SPLIT.tree
     },

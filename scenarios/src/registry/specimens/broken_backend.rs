@@ -85,6 +85,7 @@ impl BrokenBackend {
     }
 
     fn remember(&self, wanted: &Registration) {
+        self.host_filter.forget_loss(&wanted.key, wanted.process);
         let mut state = self.state.lock();
         state.first_caller.get_or_insert(wanted.process);
         let names = state.reverse.entry(wanted.process).or_default();
@@ -98,18 +99,23 @@ impl BrokenBackend {
             metadata: wanted.metadata.clone(),
             revision: 0,
             priority: wanted.priority,
-            handle: None,
+            handle: wanted.handle.clone(),
         }));
     }
 
-    /// Returns the cached entry for a name, if its holder is alive.
+    /// Returns the cached entry for a name, if its holder is alive and the cache has another
+    /// holder or other metadata than the table.
     fn cached(&self, scope: &str, name: &str) -> Option<RegistryEntry> {
         if self.bug != RegistryBug::StaleCache {
             return None;
         }
         let key = (scope.to_owned(), name.to_owned());
         let entry = self.state.lock().cache.get(&key).cloned()?;
-        self.host_filter.admits(entry.process).then_some(entry)
+        let stored = self.inner.lookup(scope, name).ok()?;
+        let is_stale = stored.is_none_or(|stored| {
+            (stored.process, &stored.metadata) != (entry.process, &entry.metadata)
+        });
+        (is_stale && self.host_filter.admits(entry.process)).then_some(entry)
     }
 
     fn insert_unchecked(&self, wanted: Registration) -> Outcome<Registered> {
@@ -217,6 +223,10 @@ impl Backend for BrokenBackend {
     }
 
     fn kind(&self) -> &'static str {
+        // The workload allows for the pending snapshots of a replica.
+        if self.inner.sees_other_nodes() {
+            return self.inner.kind();
+        }
         "flawed"
     }
 
@@ -400,7 +410,9 @@ impl Backend for BrokenBackend {
         }
         let mut held = self.inner.held_by(process);
         if self.has_stale_rows() {
-            held.extend(self.host_filter.stale_rows.held_by(process));
+            let stale_rows = &self.host_filter.stale_rows;
+            held.retain(|key| stale_rows.get(&key.scope, &key.name).is_none());
+            held.extend(stale_rows.held_by(process));
             held.compact_sort();
             held.dedup();
         }

@@ -13,8 +13,9 @@ use super::bug::RegistryBug;
 use super::stale_rows::StaleRows;
 use crate::common::{Mutex, forward};
 
-/// One in this many batches of changes is withheld from watchers.
-const GAP: u64 = 5;
+/// One in this many batches of changes is withheld from watchers, unless it has a
+/// registration, which the workload may await.
+const GAP: u64 = 2;
 
 /// A host wrapper that intercepts changes and events.
 pub(super) struct FilteringHost {
@@ -53,6 +54,12 @@ impl FilteringHost {
         self.losers.lock().clone()
     }
 
+    /// Forgets that a process has lost a name, because it requests the name again.
+    pub(super) fn forget_loss(&self, key: &RegistryKey, process: ProcessId) {
+        let losers = &mut self.losers.lock();
+        losers.retain(|lost, loser| (lost, *loser) != (key, process));
+    }
+
     /// Returns the first holder of a name, recording `holder` if there is none yet.
     fn first_holder(&self, key: &RegistryKey, holder: ProcessId) -> ProcessId {
         let mut holders = self.first_holders.lock();
@@ -88,7 +95,9 @@ impl Host for FilteringHost {
             return;
         }
         let count = self.changes.fetch_add(1, Ordering::Relaxed) + 1;
-        if self.bug == RegistryBug::WatchGap && count.is_multiple_of(GAP) {
+        let registers = |change| matches!(change, &RegistryChange::Registered(_));
+        let is_withheld = count.is_multiple_of(GAP) && !changes.iter().any(registers);
+        if self.bug == RegistryBug::WatchGap && is_withheld {
             for change in changes {
                 self.host.announce(change.fact(self.registry()));
             }

@@ -9,11 +9,11 @@ use steadfast::registry::{Query, RegistryEntry, RegistryKey};
 pub(super) struct SecondTable(SortedMap<RegistryKey, RegistryEntry>);
 
 impl SecondTable {
-    /// Mirrors a registration. Re-registration by the same process leaves the row
-    /// unchanged.
+    /// Mirrors a registration. Re-registration by the same process with other metadata
+    /// leaves the row unchanged.
     pub(super) fn registered(&mut self, entry: &RegistryEntry) {
         let row = self.0.entry(entry.key.clone()).or_insert(entry.clone());
-        if row.process != entry.process {
+        if row.process != entry.process || row.metadata == entry.metadata {
             *row = entry.clone();
         }
     }

@@ -1,80 +1,61 @@
-//! A client process that executes registry commands and checks every result.
+//! A supervised process that holds a private name, and makes the exerciser's calls on request.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::Label;
-use steadfast::process::{Address, Context, ExitReason, FullPolicy, Next, ProcessId, Signal};
-use steadfast::registry::{Registration, Registry, RegistryEntry};
-use steadfast::runtime::{Clock as _, NodeId};
+use steadfast::process::{Context, ExitReason, FullPolicy, Next, Signal};
+use steadfast::registry::{MetadataValue, Registration, Registry, RegistryError, RegistryKey};
+use steadfast::runtime::NodeId;
 use steadfast_sim::SimRuntime;
 
-use super::backend_switch::CONSISTENT;
-use super::command::{Command, Request};
-use super::edge_cases::EdgeCases;
+use super::exerciser::{Exerciser, SCOPES, WAITER_FINDS_NAME, Write, options};
 use super::fixture::Fixture;
-use super::reader::Reader;
+use super::operation::{Command, Request};
 use super::setup::SERVICES;
-use crate::common::invariants;
+use crate::common::model::{Checked, expect_eq, ms};
+use crate::common::{EXPECTED_ERRORS, Rng, ensure, fail, invariants};
 
 invariants! {
     KEEPS_NAME = "a holder keeps its name";
     REGISTERS_AFTER_RESTART = "a successor finds its name free":
         "a restarted child can register its name";
+    ONE_LOCK_HOLDER = "a lock has one holder";
+    INVALID_REJECTED = "an invalid registry request is rejected without effect";
 }
 
 /// Delay before a client retries the registration of its private name.
-const RETRY_DELAY: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = ms(100);
+
+/// The timeout of a write.
+const LIMIT: Duration = ms(5_000);
 
 /// Returns the private name of a client, which no other client registers.
-pub(super) fn private_name(node: NodeId, client: u64) -> Label {
-    format!("home/{node}.{client}").into()
+pub(super) fn private_name(node: NodeId, client: u64) -> RegistryKey {
+    RegistryKey::new(SERVICES, format!("home/{node}.{client}"))
 }
 
-/// A registry client.
-pub(super) struct Client {
-    pub(super) context: Context<SimRuntime>,
-    pub(super) reader: Reader,
-    pub(super) owner_only: bool,
-    /// Whether every call completes without waiting, so that its result is still accurate
-    /// when the client receives it. Otherwise concurrent changes may intervene, and a call
-    /// may fail without a result.
-    pub(super) is_synchronous: bool,
-    /// The client's private name.
-    private_name: Label,
-    /// The address on which the client receives commands.
-    pub(super) address: Address<Request>,
+struct Client {
+    context: Context<SimRuntime>,
+    exerciser: Arc<Exerciser>,
+    private_name: RegistryKey,
 }
 
 impl Client {
-    pub(super) const fn id(&self) -> ProcessId {
-        self.context.id()
-    }
-
-    pub(super) const fn registry(&self) -> &Registry<SimRuntime> {
-        self.reader.registry()
-    }
-
-    pub(super) fn entry(&self, scope: &str, name: &str) -> Option<RegistryEntry> {
-        self.reader.entry(scope, name)
-    }
-
     /// Registers the client's private name. Its predecessor has exited, so the name must be
     /// free.
     async fn register_private_name(&self) {
-        let private_name = &self.private_name;
+        let (key, id) = (&self.private_name, self.context.id());
         loop {
-            let before = self.reader.holder(SERVICES, private_name);
-            let registration =
-                Registration::new(SERVICES, private_name, self.id()).address(&self.address);
-            let Err(error) = self.registry().register(registration).await else {
+            let before = self.exerciser.lookup(key);
+            let registration = Registration::new(&key.scope, &key.name, id);
+            let Err(error) = self.exerciser.registry.register(registration).await else {
                 break;
             };
-            let detail = format!(
-                "{} starts, {before:?} holds {private_name}: {error}",
-                self.id()
-            );
-            self.fail_if_synchronous(REGISTERS_AFTER_RESTART, detail);
-            self.context.runtime().sleep(RETRY_DELAY).await;
+            if self.exerciser.domain.is_synchronous {
+                let detail = format!("{id} starts, {before:?} holds {key}: {error}");
+                fail(self.context.runtime(), REGISTERS_AFTER_RESTART, detail);
+            }
+            self.context.sleep(RETRY_DELAY).await;
         }
         self.check_private_name();
     }
@@ -82,107 +63,158 @@ impl Client {
     /// Checks that the client still holds its private name. The name is uncontended, and a
     /// client that loses it is terminated.
     fn check_private_name(&self) {
-        let holder = self.reader.holder(SERVICES, &self.private_name);
-        if holder != Some(self.id()) {
-            let detail = format!(
-                "{} of {} is held by {holder:?}",
-                self.private_name,
-                self.id()
-            );
-            self.reader.fail(KEEPS_NAME, detail);
-        }
+        let (key, id) = (&self.private_name, self.context.id());
+        let entries = self.exerciser.lookup(key);
+        let is_held = matches!(&entries[..], [entry] if entry.process == id);
+        ensure(self.context.runtime(), is_held, KEEPS_NAME, (id, entries));
     }
 
-    /// Fails the run, but only if calls complete without waiting.
-    pub(super) fn fail_if_synchronous(&self, invariant: &str, detail: impl std::fmt::Display) {
-        if self.is_synchronous {
-            self.reader.fail(invariant, detail);
-        }
-    }
-
-    /// Executes a command. Returns an exit reason if the client should exit.
-    async fn execute(&self, request: Request) -> Option<ExitReason> {
-        let edge_cases = EdgeCases { client: self };
-        match request.command {
-            Command::Register(target, metadata) => self.register(target, metadata).await,
-            Command::RegisterAll {
-                scope,
-                names,
-                metadata,
-            } => self.register_all(scope, &names, metadata).await,
-            Command::RegisterMany { count, metadata } => self.register_many(count, metadata).await,
-            Command::Unregister(target) => self.unregister(target).await,
-            Command::UnregisterMatching { scope } => self.unregister_matching(scope).await,
-            Command::UnregisterAny(target) => self.unregister_any(target).await,
-            Command::Update {
-                target,
-                metadata,
-                as_holder,
-            } => self.update(target, metadata, as_holder).await,
-            Command::CompareAndSet {
-                target,
-                metadata,
-                is_stale,
-            } => self.compare_and_set(target, metadata, is_stale).await,
-            Command::Increment(target) => self.increment(target).await,
-            Command::Join(group, metadata) => self.join(group, metadata).await,
-            Command::Leave(group) => self.leave(group).await,
-            Command::CloseScope => self.close_scope().await,
-            // Every command is followed by a query.
-            Command::Query => {}
-            Command::Send(recipient) => self.send(recipient),
-            Command::Dispatch(group) => self.dispatch(&group),
-            Command::Receive { intended_for } => self.receive(intended_for),
-            Command::Lock { name, hold_for } => self.lock(name, hold_for).await,
-            Command::InvalidRequests { input, unused_id } => {
-                edge_cases.invalid_requests(input, unused_id).await;
+    /// Executes a command. Returns an error that only an outage of a store can explain.
+    async fn execute(&self, command: Command, rng: &mut Rng) -> Checked {
+        let (exerciser, id) = (&self.exerciser, self.context.id());
+        match command {
+            Command::Claim => exerciser.write(Some(Write::Claim(id)), LIMIT, rng).await?,
+            Command::Join => exerciser.write(Some(Write::Join(id)), LIMIT, rng).await?,
+            Command::Write(write) => exerciser.write(Some(write), LIMIT, rng).await?,
+            Command::CloseScope => self.reopen_scope(rng).await?,
+            // Every command is followed by reads and messages.
+            Command::Read => {}
+            Command::Lock => {
+                exerciser.lock(rng);
+                self.hold_lock(rng).await?;
             }
-            Command::SetMeta { field, value } => edge_cases.set_meta(field, value).await,
-            Command::AwaitName(target, timeout) => edge_cases.await_name(target, timeout).await,
-            Command::FillSmallRegistry { is_partitioned } => {
-                edge_cases.fill_small_registry(is_partitioned).await;
+            Command::InvalidRequests => {
+                if let Err(error) = exerciser.invalid_requests(SERVICES, id).await {
+                    fail(self.context.runtime(), INVALID_REJECTED, error);
+                }
+                exerciser.audit();
             }
+            Command::SetMeta => self.set_meta(rng).await?,
+            Command::AwaitName => self.await_name(rng).await,
+            Command::FillSmallRegistry => self.fill_small_registry(rng).await?,
             Command::Panic => panic!("injected panic"),
-            Command::Exit => return Some(ExitReason::Normal),
         }
+        Ok(())
+    }
 
+    async fn reopen_scope(&self, rng: &mut Rng) -> Checked {
+        let exerciser = &self.exerciser;
+        let (scope, keys) = rng.one_of(&[SCOPES[0], SCOPES[2]]);
+        let closing = exerciser.close_scope(&exerciser.registry, scope);
+        let closed = exerciser.as_write(closing).await;
+        let opening = exerciser.registry.open_scope(scope, keys);
+        exerciser.as_write(opening).await?;
+        exerciser.audit();
+        match closed {
+            Ok(_) | Err(RegistryError::UnknownScope { .. }) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Holds the lock on the private name until a second request has timed out. The client's
+    /// predecessor may have been killed while it held that lock.
+    async fn hold_lock(&self, rng: &mut Rng) -> Checked {
+        let RegistryKey { scope, name } = &self.private_name;
+        let lock = |limit| self.exerciser.registry.lock(scope, name, limit);
+        let _guard = lock(LIMIT).await?;
+        let second = lock(ms(rng.between(0, 150))).await;
+        let has_timed_out = matches!(second, Err(RegistryError::DeadlineExceeded { .. }));
+        let runtime = self.context.runtime();
+        ensure(runtime, has_timed_out, ONE_LOCK_HOLDER, second);
+        Ok(())
+    }
+
+    /// Sets or deletes a registry-wide metadata value.
+    async fn set_meta(&self, rng: &mut Rng) -> Checked {
+        let registry = &self.exerciser.registry;
+        let field = rng.one_of(&["a", "b", "c"]);
+        let value = MetadataValue::Int(rng.between(0, 1_000) as i64);
+        let value = rng.chance(0.75).then_some(value);
+        let before = registry.meta(field);
+        let previous = match value.clone() {
+            Some(value) => registry.put_meta(field, value).await?,
+            None => registry.delete_meta(field).await?,
+        };
+        expect_eq!(
+            "a field before and after a write",
+            (previous, registry.meta(field)),
+            (before, value),
+        )
+    }
+
+    /// Waits for a name that is registered or may be registered soon.
+    async fn await_name(&self, rng: &mut Rng) {
+        let key = self.exerciser.domain.key(rng);
+        let before = self.exerciser.lookup(&key);
+        let (registry, limit) = (&self.exerciser.registry, ms(rng.between(0, 60)));
+        let found = registry.await_registered(&key.scope, &key.name, limit);
+        let found = found.await;
+        let is_valid = match &found {
+            Ok(entry) => entry.key == key && (before.is_empty() || before.contains(entry)),
+            Err(RegistryError::DeadlineExceeded { .. }) => before.is_empty(),
+            Err(error) => matches!(error, RegistryError::UnknownScope { .. }),
+        };
+        let runtime = self.context.runtime();
+        ensure(runtime, is_valid, WAITER_FINDS_NAME, (before, found));
+    }
+
+    /// Opens a second registry, exercises it at its capacity and drops it.
+    async fn fill_small_registry(&self, rng: &mut Rng) -> Checked {
+        let runtime = self.context.runtime();
+        let name = format!("annex {}", runtime.shared_state::<Fixture>().next_watch());
+        let config = options::common(rng).backend(options::local(rng));
+        let node = self.exerciser.registry.node();
+        let registry = Registry::new(node, name, config.entries_max(3)).await?;
+        let small = Exerciser::new(registry, runtime.clone(), self.exerciser.domain);
+        small.adopt(0, self.context.id());
+        for _ in 0..12 {
+            small.write(None, LIMIT, rng).await?;
+            small.read(rng);
+        }
+        Ok(())
+    }
+
+    async fn handle(&self, command: Command, rng: &mut Rng) {
+        let runtime = self.context.runtime();
+        if let Err(error) = Box::pin(self.execute(command, rng)).await
+            && (self.exerciser.domain.is_synchronous || command == Command::Lock)
+        {
+            fail(runtime, EXPECTED_ERRORS, error);
+        }
         self.check_private_name();
-        self.reader.read_random(request.query_seed, &[self.id()]);
-        None
+        self.exerciser.read(rng);
+        if let Err(error) = self.exerciser.use_subscription(rng) {
+            fail(runtime, EXPECTED_ERRORS, error);
+        }
     }
 }
 
 /// Runs a client.
 pub(super) async fn run_client(
     context: Context<SimRuntime>,
-    registry: Registry<SimRuntime>,
+    exerciser: Arc<Exerciser>,
     index: u64,
-    owner_only: bool,
 ) -> ExitReason {
     let fixture = context.runtime().shared_state::<Fixture>();
     let (address, mut mailbox) = context.mailbox(16, FullPolicy::Reject);
-    let node = context.id().node;
+    let id = context.id();
     let client = Client {
-        reader: Reader::new(registry),
-        owner_only,
-        is_synchronous: fixture.shared_kind(node) != Some(CONSISTENT),
-        private_name: private_name(node, index),
-        address: address.clone(),
         context,
+        exerciser,
+        private_name: private_name(id.node, index),
     };
     client.register_private_name().await;
-    fixture.add_client(index, client.id(), address);
+    client.exerciser.adopt(index, id);
+    fixture.add_client(index, id, address);
     client.context.ready();
     loop {
         match client.context.next(&mut mailbox).await {
-            Next::Message(request) => {
-                if let Some(reason) = client.execute(request).await {
-                    return reason;
-                }
+            Next::Message(Request::Execute { command, seed }) => {
+                client.handle(command, &mut Rng::new(seed, "command")).await;
             }
             Next::Signal(Signal::Exit { reason, .. }) => return reason,
             Next::Signal(_) => {}
-            Next::Closed => return ExitReason::Normal,
+            Next::Message(Request::Exit) | Next::Closed => return ExitReason::Normal,
         }
     }
 }

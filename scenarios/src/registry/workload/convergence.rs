@@ -11,12 +11,12 @@ use steadfast_sim::{SimRuntime, TestError, World};
 
 use super::backend_switch::{TO_LOCAL, TO_SHARED};
 use super::client::private_name;
+use super::exerciser::SCOPES;
 use super::fixture::Fixture;
 use super::process_tree::switch;
-use super::reader::Reader;
-use super::setup::{CLEARED_SCOPE, GROUPS, PREFIXED_SCOPE, SERVICES};
+use super::setup::SERVICES;
 use super::unhealthy_backend::UnhealthyBackend;
-use crate::common::{invariants, tree};
+use crate::common::{failure_note, invariants, tree};
 
 invariants! {
     NAMES_WITHDRAWN = "who stops to share is seen no longer":
@@ -37,7 +37,7 @@ const SWITCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time for which other nodes may still see the entries of a node that stopped sharing.
 const REMOVED_WITHIN: Duration = Duration::from_secs(5);
 
-/// Waits until all clients and watchers on the healed nodes are running and every client
+/// Waits until all clients on the healed nodes are running and every client
 /// holds its private name, then records a final read of the whole registry.
 pub(super) async fn settled(world: &World, clients: u64) -> Result<(), TestError> {
     await_private_names(world, clients).await?;
@@ -48,9 +48,9 @@ pub(super) async fn settled(world: &World, clients: u64) -> Result<(), TestError
     {
         world.sleep(POLL_INTERVAL).await;
     }
-    // Let sleeping watchers wake up and record their pending notices.
+    // Let the clients execute their queued commands.
     world.sleep(POLL_INTERVAL * 20).await;
-    read_all(world, clients);
+    audit(world);
     Ok(())
 }
 
@@ -64,7 +64,7 @@ pub(super) async fn converged(world: &World, clients: u64) -> Result<(), TestErr
     if is_on_processes(world) {
         // Only the local node is visible here, so wait for the full timeout.
         world.sleep(CONVERGED_WITHIN).await;
-        read_all(world, clients);
+        audit(world);
         return Ok(());
     }
     if let Some(node) = world.core().first() {
@@ -72,7 +72,7 @@ pub(super) async fn converged(world: &World, clients: u64) -> Result<(), TestErr
         start_sharing(world, *node).await;
     }
     let agreed = await_agreement(world, || sees_all_clients(world, clients)).await;
-    read_all(world, clients);
+    audit(world);
     if agreed {
         drain_one(world).await;
         // If a process lost a name to that node, the node's removal may be seen before the
@@ -118,7 +118,7 @@ async fn drain_one(world: &World) {
 }
 
 async fn await_private_names(world: &World, clients: u64) -> Result<(), TestError> {
-    tree::await_children(world.clone(), &["players", "watchers"]).await?;
+    tree::await_children(world.clone(), &["players"]).await?;
     for node in world.core() {
         while !all_hold_private_names(world, node, clients) {
             world.sleep(POLL_INTERVAL).await;
@@ -167,19 +167,19 @@ async fn await_removal(world: &World, node: NodeId, invariant: &str, is_gone: im
             let others = others().filter(|other| sees(*other));
             let others: Vec<_> = others.map(|other| other.to_string()).collect();
             let detail = format!("{} still have entries of {node}", others.join(", "));
-            if let Some(registry) = fixture.registry(node) {
-                Reader::new(registry).fail(invariant, detail);
-            }
-            return;
+            return world.note(failure_note(invariant, detail));
         }
         world.sleep(POLL_INTERVAL).await;
     }
 }
 
+fn scopes() -> impl Iterator<Item = &'static str> {
+    SCOPES.into_iter().map(|(scope, _)| scope).chain([SERVICES])
+}
+
 /// Returns whether a registry contains an entry of a process on `node`.
 fn has_entries_of(registry: &Registry<SimRuntime>, node: NodeId) -> bool {
-    let scopes = [SERVICES, GROUPS, CLEARED_SCOPE, PREFIXED_SCOPE].into_iter();
-    let mut entries = scopes.flat_map(|scope| registry.list(scope).unwrap_or_default());
+    let mut entries = scopes().flat_map(|scope| registry.list(scope).unwrap_or_default());
     entries.any(|entry| entry.process.node == node)
 }
 
@@ -195,12 +195,11 @@ async fn start_sharing(world: &World, node: NodeId) {
     }
 }
 
-fn read_all(world: &World, clients: u64) {
+fn audit(world: &World) {
     let fixture = world.shared_state::<Fixture>();
     for node in world.core() {
-        if let Some(registry) = fixture.registry(node) {
-            let clients = (0..clients).filter_map(|client| fixture.client(node, client));
-            Reader::new(registry).read_all(&clients.collect::<Vec<_>>());
+        if let Some(exerciser) = fixture.exerciser(node) {
+            exerciser.audit();
         }
     }
 }
@@ -211,7 +210,7 @@ fn all_hold_private_names(world: &World, node: NodeId, clients: u64) -> bool {
         return false;
     };
     (0..clients).all(|client| {
-        let holder = registry.whereis(SERVICES, &private_name(node, client));
+        let holder = registry.whereis(SERVICES, &private_name(node, client).name);
         let holder = holder.ok().flatten();
         holder.is_some() && holder == fixture.client(node, client)
     })
@@ -251,7 +250,7 @@ fn view(world: &World, node: NodeId) -> Option<View> {
     let registry = world.shared_state::<Fixture>().registry(node)?;
     let quorum = world.core();
     let mut seen = Vec::new();
-    for scope in [SERVICES, GROUPS, CLEARED_SCOPE, PREFIXED_SCOPE] {
+    for scope in scopes() {
         for entry in registry.list(scope).ok()? {
             let owner = entry.process.node;
             if !world.is_up(owner) || world.incarnation(owner) != Some(entry.process.incarnation) {

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
-use steadfast::Label;
+use steadfast::__private::collections::SortedMap;
 use steadfast::process::{Address, ProcessId};
 use steadfast::registry::{BackendSpec, Registry};
-use steadfast::runtime::{Incarnation, NodeId};
+use steadfast::runtime::NodeId;
 use steadfast_sim::SimRuntime;
 
-use super::command::Request;
+use super::exerciser::Exerciser;
+use super::operation::Request;
 use super::setup::BackendSelector;
 use crate::common::Mutex;
 
@@ -21,41 +21,34 @@ type ClientHandle = (ProcessId, Address<Request>);
 /// The registries and clients of one run.
 #[derive(Default)]
 pub(crate) struct Fixture {
-    registries: Mutex<SortedMap<NodeId, Registry<SimRuntime>>>,
+    registries: Mutex<SortedMap<NodeId, (Registry<SimRuntime>, Arc<Exerciser>)>>,
     clients: Mutex<SortedMap<(NodeId, u64), ClientHandle>>,
     watches: AtomicU64,
     /// The backends that each registry can switch to, and the kind of its shared backend.
     switches: Mutex<SortedMap<NodeId, (BackendSelector, &'static str)>>,
     /// The nodes whose backend reports itself unhealthy.
     unhealthy: Mutex<BTreeSet<NodeId>>,
-    /// The critical sections that are currently occupied.
-    sections: Mutex<SortedSet<Section>>,
-}
-
-/// A critical section, protected by a name lock on one incarnation of a node.
-type Section = (NodeId, Incarnation, Label);
-
-/// A guard that occupies a critical section until it is dropped.
-pub(super) struct SectionGuard {
-    fixture: Arc<Fixture>,
-    section: Section,
-}
-
-impl Drop for SectionGuard {
-    fn drop(&mut self) {
-        self.fixture.sections.lock().remove(&self.section);
-    }
 }
 
 impl Fixture {
-    /// Records the registry of a node.
-    pub(crate) fn set_registry(&self, node: NodeId, registry: Registry<SimRuntime>) {
-        self.registries.lock().insert(node, registry);
+    /// Records the registry of a node, and its exerciser.
+    pub(crate) fn set_registry(
+        &self,
+        node: NodeId,
+        registry: Registry<SimRuntime>,
+        exerciser: Arc<Exerciser>,
+    ) {
+        self.registries.lock().insert(node, (registry, exerciser));
     }
 
     /// Returns the registry of a node's latest incarnation.
     pub(crate) fn registry(&self, node: NodeId) -> Option<Registry<SimRuntime>> {
-        self.registries.lock().get(&node).cloned()
+        Some(self.registries.lock().get(&node)?.0.clone())
+    }
+
+    /// Returns the exerciser of that registry.
+    pub(super) fn exerciser(&self, node: NodeId) -> Option<Arc<Exerciser>> {
+        Some(self.registries.lock().get(&node)?.1.clone())
     }
 
     /// Records a client.
@@ -116,18 +109,6 @@ impl Fixture {
     /// Returns whether the backend of a node is marked unhealthy.
     pub(super) fn is_unhealthy(&self, node: NodeId) -> bool {
         self.unhealthy.lock().contains(&node)
-    }
-
-    /// Enters a critical section. Returns `None` if it is occupied.
-    pub(super) fn enter_section(
-        self: &Arc<Self>,
-        process: ProcessId,
-        name: &Label,
-    ) -> Option<SectionGuard> {
-        let section = (process.node, process.incarnation, name.clone());
-        let fixture = self.clone();
-        let alone = self.sections.lock().insert(section.clone());
-        alone.then_some(SectionGuard { fixture, section })
     }
 
     /// Returns a unique subscription ID.

@@ -1,23 +1,14 @@
 //! The operations of a registry plan, and their decoding into steps.
 
-use std::time::Duration;
-
-use steadfast::Label;
-use steadfast::registry::Metadata;
 use steadfast_sim::Operation;
 
-use super::command::{Command, InvalidInput, Recipient, Request, Target};
-use super::setup::{CLEARED_SCOPE, PREFIXED_SCOPE, SERVICES};
-use crate::common::{PlanAction, actions};
+use super::exerciser::Write;
+use crate::common::model::Checked;
+use crate::common::{PlanAction, Rng, actions};
 
-/// Number of contended names.
-const NAMES: u64 = 6;
-/// Maximum number of clients per node.
-const CLIENTS_MAX: u64 = 8;
-/// Number of variants of each action.
-const VARIANTS: u64 = 60;
-/// Exclusive upper bound of the operation values that have distinct meanings.
-pub(crate) const VALUES: u64 = CLIENTS_MAX * NAMES * VARIANTS;
+/// Exclusive upper bound of the operation values, each of which selects a client and seeds the
+/// arguments of its calls.
+pub(crate) const VALUES: u64 = 2_880;
 
 actions! {
     /// The actions from which the registry scenarios generate their plans.
@@ -28,21 +19,21 @@ actions! {
         RegisterOnNode = "race",
         /// Make all clients of all nodes register the same name at once.
         RegisterEverywhere = "rush",
-        /// Register several contended names atomically.
+        /// Register a few contended names atomically.
         RegisterAll = "bulk",
         /// Register many uncontended names.
         RegisterMany = "hoard",
-        /// Unregister a name if the client holds it.
+        /// Unregister a name, on behalf of its holder or of another process.
         Unregister = "release",
-        /// Unregister all of the client's names that have a prefix.
+        /// Unregister all names of a client that match a query.
         UnregisterMatching = "sweep",
-        /// Unregister a name regardless of its holder.
+        /// Like `Unregister`, or register a name on behalf of another process.
         UnregisterAny = "steal",
         /// Replace the metadata of a name.
         Update = "update",
         /// Compare-and-set the metadata of a name.
         CompareAndSet = "swap",
-        /// Increment a counter in the metadata of a name.
+        /// Update the metadata of a name with a function.
         Increment = "count",
         /// Join a group.
         Join = "join",
@@ -85,6 +76,30 @@ actions! {
     }
 }
 
+/// A message to a client.
+#[derive(Clone, Copy)]
+pub(crate) enum Request {
+    Execute { command: Command, seed: u64 },
+    Exit,
+}
+
+/// The part of an [`Action`] that one client executes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Command {
+    /// Register a unique name for itself.
+    Claim,
+    Join,
+    Write(Write),
+    CloseScope,
+    Read,
+    Lock,
+    InvalidRequests,
+    SetMeta,
+    AwaitName,
+    FillSmallRegistry,
+    Panic,
+}
+
 /// A decoded operation, which the driver performs on a node.
 pub(super) enum Step {
     /// Send a request to the client with this index.
@@ -103,164 +118,50 @@ pub(super) enum Step {
 }
 
 impl Step {
-    /// Decodes an operation for a node with `clients` clients. Returns `None` if its action is
-    /// unknown.
-    pub(super) fn decode(operation: &Operation, clients: u64) -> Option<Self> {
-        let value = operation.value;
-        let args = Arguments::unpack(value);
-        let client = args.client % clients;
-        let request = |command| Request {
-            command,
-            query_seed: value,
-        };
+    /// Decodes an operation for a node with `clients` clients. Fails if its action is unknown.
+    pub(super) fn decode(operation: &Operation, clients: u64) -> Checked<Self> {
+        let (name, seed) = (&operation.action, operation.value);
+        let action = Action::from_name(name).ok_or_else(|| format!("unknown action {name}"))?;
+        let mut rng = Rng::new(seed, "step");
+        let client = seed % clients;
+        let request = |command| Request::Execute { command, seed };
         let send = |command| Self::SendToClient(client, request(command));
-        let register = || Command::Register(args.target(), args.metadata());
+        let write = |write| send(Command::Write(write));
 
-        Some(match Action::from_name(&operation.action)? {
-            Action::Register => send(register()),
-            Action::RegisterOnNode => Self::SendToNode(request(register())),
-            Action::RegisterEverywhere => Self::SendEverywhere(request(register())),
-            Action::RegisterAll => send(Command::RegisterAll {
-                scope: args.scope(),
-                names: args.names(),
-                metadata: args.metadata(),
-            }),
-            Action::RegisterMany => send(Command::RegisterMany {
-                count: 8 + args.variant % 25,
-                metadata: args.metadata(),
-            }),
-            Action::Unregister => send(Command::Unregister(args.target())),
-            Action::UnregisterMatching => send(Command::UnregisterMatching {
-                scope: args.scope(),
-            }),
-            Action::UnregisterAny => send(Command::UnregisterAny(args.target())),
-            Action::Update => send(Command::Update {
-                target: args.target(),
-                metadata: args.metadata(),
-                as_holder: args.variant.is_multiple_of(2),
-            }),
-            Action::CompareAndSet => send(Command::CompareAndSet {
-                target: args.target(),
-                metadata: args.metadata(),
-                is_stale: args.variant.is_multiple_of(3),
-            }),
-            Action::Increment => send(Command::Increment(args.target())),
-            Action::Join => send(Command::Join(args.group(), args.metadata())),
-            Action::Leave => send(Command::Leave(args.group())),
+        Ok(match action {
+            Action::Register => send(Command::Claim),
+            Action::RegisterOnNode => Self::SendToNode(request(Command::Claim)),
+            Action::RegisterEverywhere => Self::SendEverywhere(request(Command::Claim)),
+            Action::RegisterAll => write(Write::Contended(rng.between(2, 3))),
+            Action::RegisterMany => write(Write::Batch(rng.between(8, 32))),
+            Action::Unregister => write(Write::Unregister),
+            Action::UnregisterMatching => write(Write::UnregisterMatching),
+            Action::UnregisterAny => write(rng.one_of(&[Write::Unregister, Write::RegisterBy])),
+            Action::Update => write(Write::Replace),
+            Action::CompareAndSet => write(rng.one_of(&[Write::Swap, Write::StaleSwap])),
+            Action::Increment => write(rng.one_of(&[
+                Write::Toggle,
+                Write::Toggle,
+                Write::Panic,
+                Write::Invalidate,
+            ])),
+            Action::Join => send(Command::Join),
+            Action::Leave => write(Write::Leave),
             Action::CloseScope => send(Command::CloseScope),
             Action::ClearScope => Self::ClearScope,
-            Action::Query => send(Command::Query),
-            Action::Send => send(Command::Send(args.recipient())),
-            Action::Dispatch => send(Command::Dispatch(args.group())),
-            Action::Lock => send(Command::Lock {
-                name: contended_name(args.name),
-                hold_for: Duration::from_millis(args.variant % 150),
-            }),
-            Action::InvalidRequests => send(Command::InvalidRequests {
-                input: args.invalid_input(),
-                unused_id: u64::MAX - value,
-            }),
-            Action::SetMeta => send(Command::SetMeta {
-                field: format!("field {}", args.variant % 3),
-                value: (!args.variant.is_multiple_of(4)).then_some(value as i64),
-            }),
-            Action::AwaitName => send(Command::AwaitName(args.target(), args.timeout())),
-            Action::FillSmallRegistry => send(Command::FillSmallRegistry {
-                is_partitioned: !args.variant.is_multiple_of(2),
-            }),
+            Action::Query | Action::Send | Action::Dispatch => send(Command::Read),
+            Action::Lock => send(Command::Lock),
+            Action::InvalidRequests => send(Command::InvalidRequests),
+            Action::SetMeta => send(Command::SetMeta),
+            Action::AwaitName => send(Command::AwaitName),
+            Action::FillSmallRegistry => send(Command::FillSmallRegistry),
             Action::Panic => send(Command::Panic),
-            Action::Exit => send(Command::Exit),
+            Action::Exit => Self::SendToClient(client, Request::Exit),
             Action::KillClient => Self::KillClient(client),
             Action::KillAllClients => Self::KillAllClients,
-            Action::SwitchBackend => Self::SwitchBackend(value),
+            Action::SwitchBackend => Self::SwitchBackend(seed),
             Action::MarkUnhealthy => Self::SetUnhealthy(true),
             Action::MarkHealthy => Self::SetUnhealthy(false),
         })
-    }
-}
-
-/// The three numbers that are packed into the value of an operation.
-struct Arguments {
-    client: u64,
-    /// The index of a contended name.
-    name: u64,
-    /// The source of all other arguments.
-    variant: u64,
-}
-
-impl Arguments {
-    const fn unpack(value: u64) -> Self {
-        Self {
-            client: value % CLIENTS_MAX,
-            name: value / CLIENTS_MAX % NAMES,
-            variant: value / CLIENTS_MAX / NAMES,
-        }
-    }
-
-    /// Returns a scope of unique names, most often the one that is never cleared.
-    const fn scope(&self) -> &'static str {
-        match self.variant / 3 % 4 {
-            0 => CLEARED_SCOPE,
-            1 => PREFIXED_SCOPE,
-            _ => SERVICES,
-        }
-    }
-
-    fn target(&self) -> Target {
-        Target {
-            scope: self.scope(),
-            name: contended_name(self.name),
-        }
-    }
-
-    /// Returns the target name and the next one or two.
-    fn names(&self) -> Vec<Label> {
-        let count = 2 + self.variant % 2;
-        (self.name..self.name + count)
-            .map(|index| contended_name(index % NAMES))
-            .collect()
-    }
-
-    fn group(&self) -> Label {
-        format!("g{}", self.name % 3).into()
-    }
-
-    fn metadata(&self) -> Metadata {
-        let roles = match self.variant / 3 % 3 {
-            0 => vec!["a"],
-            1 => vec!["a", "b"],
-            _ => vec!["b"],
-        };
-        Metadata::new()
-            .with("tier", self.variant as i64 % 3)
-            .with("roles", roles)
-    }
-
-    fn recipient(&self) -> Recipient {
-        if self.variant.is_multiple_of(2) {
-            Recipient::Client(self.variant / 2 % 4)
-        } else {
-            Recipient::Holder(self.target())
-        }
-    }
-
-    const fn timeout(&self) -> Duration {
-        Duration::from_millis(self.variant % 200)
-    }
-
-    const fn invalid_input(&self) -> InvalidInput {
-        match self.variant % 3 {
-            0 => InvalidInput::Empty,
-            1 => InvalidInput::Malformed,
-            _ => InvalidInput::TooLarge,
-        }
-    }
-}
-
-fn contended_name(index: u64) -> Label {
-    // Some names share a prefix.
-    match index {
-        0..=2 => format!("w/{index}").into(),
-        _ => format!("n{index}").into(),
     }
 }

@@ -64,9 +64,8 @@ async fn drive(world: World, tree: ProcessTree) -> Result<(), TestError> {
     let clients = tree.shape(world.plan().seed).clients;
     for planned in cues::planned(world.plan()) {
         let operation = planned.due(&world).await;
-        if let Some(step) = Step::decode(operation, clients) {
-            perform(&world, operation.node, step, clients).await;
-        }
+        let step = Step::decode(operation, clients)?;
+        perform(&world, operation.node, step, clients).await;
     }
     Ok(())
 }

@@ -10,19 +10,16 @@ use steadfast::runtime::Identity as _;
 use steadfast::supervision::ChildSpec;
 use steadfast_sim::SimRuntime;
 
+use super::exerciser::SCOPES;
 use super::fixture::Fixture;
 use crate::common::Rng;
 
 /// Name of the registry in every scenario.
 pub(crate) const NAMES: &str = "names";
-/// A scope of unique names that is never cleared.
+/// The scope of the clients' private names, which is never cleared.
 pub(crate) const SERVICES: &str = "services";
-/// A scope of groups that is never cleared.
-pub(crate) const GROUPS: &str = "groups";
-/// A scope of unique names that is cleared occasionally.
-pub(crate) const CLEARED_SCOPE: &str = "test";
-/// A scope whose name has the cleared scope's name as a prefix.
-pub(crate) const PREFIXED_SCOPE: &str = "test/other";
+/// The exerciser's scope of groups, which is never cleared either.
+pub(crate) const GROUPS: &str = SCOPES[1].0;
 
 /// A function that creates the registry of a node.
 pub(crate) type OpenFn = fn(&Node<SimRuntime>, &Setup) -> Result<OpenedRegistry, String>;
@@ -127,7 +124,7 @@ pub(crate) struct Setup {
     pub(crate) owner_only: bool,
     /// The indexed metadata fields.
     pub(crate) indexed: Vec<&'static str>,
-    /// Queue capacity of each watcher, in configured registries.
+    /// Queue capacity of each subscription, in configured registries.
     pub(crate) watch_capacity: usize,
     /// Whether replication uses small batches and a short change log.
     pub(crate) small_batches: bool,
@@ -137,7 +134,7 @@ impl Setup {
     /// Generates the setup for a seed.
     pub(crate) fn generate(seed: u64, nodes: u32) -> Self {
         let mut rng = Rng::new(seed, "registry");
-        let indexes: [&[&str]; 3] = [&[], &["tier"], &["roles", "tier"]];
+        let indexes: [&[&str]; 3] = [&[], &["x"], &["y", "x"]];
         Self {
             local_backend: LocalBackend::with_partitions(rng.one_of(&[1, 1, 2, 3, 8])),
             owner_only: rng.chance(0.3),
@@ -180,8 +177,8 @@ pub(crate) fn local(node: &Node<SimRuntime>, setup: &Setup) -> Result<OpenedRegi
 
 /// Opens the scopes that the scenarios use.
 pub(crate) async fn open_scopes(registry: &Registry<SimRuntime>) -> Result<(), RegistryError> {
-    for scope in [SERVICES, CLEARED_SCOPE, PREFIXED_SCOPE] {
-        registry.open_scope(scope, Keys::Unique).await?;
+    for (scope, keys) in SCOPES {
+        registry.open_scope(scope, keys).await?;
     }
-    registry.open_scope(GROUPS, Keys::Duplicate).await
+    registry.open_scope(SERVICES, Keys::Unique).await
 }

@@ -1,7 +1,7 @@
 //! The few keys and values of a run, so that calls collide and states return to earlier ones.
 
 use steadfast::process::ProcessId;
-use steadfast::registry::{Condition, Keys, Metadata, MetadataValue, RegistryKey};
+use steadfast::registry::{Condition, Keys, Metadata, MetadataValue, Query, RegistryKey};
 use steadfast_sim::__private::notes::Asked;
 
 use crate::common::Rng;
@@ -50,6 +50,11 @@ pub(crate) struct Domain {
     pub(crate) varies_joins: bool,
     /// Whether conflicts are resolved by [`rank`](super::options::rank).
     pub(crate) has_resolver: bool,
+    /// Whether no backend waits for a store, so that a write agrees with the reads around it even
+    /// about the entries of other nodes.
+    pub(crate) is_synchronous: bool,
+    /// Whether the exerciser knows the requests and the resolvers of the other nodes.
+    pub(crate) knows_remote_claims: bool,
 }
 
 impl Domain {
@@ -67,10 +72,12 @@ impl Domain {
             changes_keys: false,
             varies_joins: true,
             has_resolver: rng.chance(0.3),
+            is_synchronous: false,
+            knows_remote_claims: true,
         }
     }
 
-    pub(super) fn key(&self, rng: &mut Rng) -> RegistryKey {
+    pub(crate) fn key(&self, rng: &mut Rng) -> RegistryKey {
         let (scope, _) = SCOPES[rng.one_of(&[0, 0, 0, 1, 1, 2])];
         RegistryKey::new(scope, rng.one_of(self.names))
     }
@@ -125,5 +132,26 @@ impl Domain {
             asked.fields.push((field.into(), condition));
         }
         asked
+    }
+}
+
+/// Converts a query to the library's type.
+pub(super) fn query(asked: &Asked) -> Query {
+    let mut query = Query::all();
+    if let Some(name) = &asked.name {
+        query = query.name(name);
+    }
+    if let Some(prefix) = &asked.prefix {
+        query = query.prefix(prefix);
+    }
+    if let Some(process) = asked.process {
+        query = query.held_by(process);
+    }
+    for (field, condition) in &asked.fields {
+        query = query.field(field, condition.clone());
+    }
+    match asked.limit {
+        Some(limit) => query.limit(limit),
+        None => query,
     }
 }

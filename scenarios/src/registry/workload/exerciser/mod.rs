@@ -6,10 +6,12 @@
 //! |---|---|
 //! | `domain.rs`, `options.rs` | the arguments of calls; the configuration |
 //! | `request.rs`, `writes.rs` | a write and its specification; the check of its result |
+//! | `invalid.rs` | requests that must be rejected |
 //! | `reads.rs` | queries, messages and locks, and the comparison of two nodes |
 //! | `subscriber.rs` | a subscription that is read and modified at random times |
 
 mod domain;
+mod invalid;
 pub(crate) mod options;
 mod reads;
 mod request;
@@ -23,7 +25,7 @@ use steadfast::__private::collections::SortedMap;
 use steadfast::process::{
     Address, Context, ExitReason, FullPolicy, Mailbox, ProcessId, ProcessSpec, mailbox,
 };
-use steadfast::registry::{Registry, RegistryKey, Via};
+use steadfast::registry::{Registry, RegistryConfig, RegistryKey, Via};
 use steadfast::runtime::{AnyRuntime, Identity as _};
 use steadfast_sim::SimRuntime;
 
@@ -33,7 +35,7 @@ pub(crate) use domain::{Domain, SCOPES};
 pub(crate) use reads::differences;
 use request::Stored;
 use subscriber::Subscriber;
-pub(crate) use writes::is_outage;
+pub(crate) use writes::{Write, is_outage};
 
 invariants! {
     WRITE_AS_SPECIFIED = "a registry write has its specified result and effect";
@@ -42,6 +44,13 @@ invariants! {
     SUBSCRIBER_WOKEN = "a subscriber is woken by a notice and by the exit of its process";
     CONFLICT_RULES = "rank and priority decide a name conflict";
     LOCKS_IN_ORDER = "the lock on a name is granted in FIFO order";
+    REACHES_HOLDER = "a message reaches the holder of the name";
+    DISPATCH_ONCE = "a dispatch reaches each member once";
+    pub(super) WAITER_FINDS_NAME = "a waiter finds the registered name";
+    TABLES_CONSISTENT = "what is stored twice agrees":
+        "the registry's internal tables are consistent";
+    MEMBERS_AGREE = "members and lookup agree";
+    FILTER_REMOVED_ONCE = "a filter is removed once";
 }
 
 /// The path of the holders, which may be killed at any time.
@@ -61,7 +70,9 @@ struct Requested(Mutex<SortedMap<(RegistryKey, ProcessId), Vec<Stored>>>);
 pub(crate) struct Exerciser {
     pub(crate) registry: Registry,
     runtime: SimRuntime,
-    domain: Domain,
+    pub(crate) domain: Domain,
+    /// The options of the backend.
+    pub(crate) config: RegistryConfig,
     state: Mutex<State>,
     writes: Mutex<writes::Writes>,
 }
@@ -69,6 +80,8 @@ pub(crate) struct Exerciser {
 #[derive(Default)]
 struct State {
     holders: [Option<ProcessId>; SLOTS],
+    /// The processes of the scenario that take the place of the holders, by its own index.
+    adopted: SortedMap<u64, ProcessId>,
     /// The mailboxes stay here, so that a sender can see at once which has received its message.
     mailboxes: SortedMap<ProcessId, (Address<()>, Mailbox<()>)>,
     vias: SortedMap<RegistryKey, Via<AnyRuntime, ()>>,
@@ -82,6 +95,7 @@ fn any_slot(rng: &mut Rng) -> usize {
 impl Exerciser {
     pub(crate) fn new(registry: Registry, runtime: SimRuntime, domain: Domain) -> Self {
         Self {
+            config: registry.config().clone(),
             registry,
             runtime,
             domain,
@@ -99,7 +113,7 @@ impl Exerciser {
             2 => self.lock(rng),
             3..=5 => self.use_subscription(rng)?,
             6 | 7 => self.read(rng),
-            _ => self.write(limit, rng).await?,
+            _ => self.write(None, limit, rng).await?,
         }
         Ok(())
     }
@@ -122,10 +136,21 @@ impl Exerciser {
         found.unwrap_or_default()
     }
 
+    /// Registers names for `process` instead of its predecessor at `index`, and for no holder.
+    pub(crate) fn adopt(&self, index: u64, process: ProcessId) {
+        let mut state = self.state.lock();
+        state.adopted.insert(index, process);
+        let mailbox = mailbox(1, FullPolicy::Reject);
+        state.mailboxes.insert(process, mailbox);
+    }
+
     /// Returns one of the holders, which is rarely one that has exited.
     fn holder(&self, rng: &mut Rng) -> Checked<ProcessId> {
-        let slot = any_slot(rng);
         let mut state = self.state.lock();
+        if !state.adopted.is_empty() {
+            return Ok(rng.one_of(&Vec::from_iter(state.adopted.values().copied())));
+        }
+        let slot = any_slot(rng);
         if let Some(holder) = state.holders[slot]
             && (self.is_alive(holder) || rng.chance(0.1))
         {

@@ -1,17 +1,37 @@
 //! Calls that change no registration. The standard checkers compare queries with the events.
 
 use steadfast::__private::collections::SortedMap;
-use steadfast::registry::{Outcome, Registry, RegistryEntry, RegistryKey};
+use steadfast::process::ProcessId;
+use steadfast::registry::{
+    Keys, Outcome, Registry, RegistryEntry, RegistryError, RegistryKey, ViaError,
+};
 use steadfast::runtime::Identity as _;
-use steadfast_sim::__private::notes::{Asked, Reading};
+use steadfast_sim::__private::notes::{Asked, Reading, Row};
 
+use super::domain::query;
 use super::request::{Stored, Tag};
-use super::{ENTRY_AS_REQUESTED, Exerciser, LOCKS_IN_ORDER, SCOPES};
-use crate::common::Rng;
+use super::{
+    DISPATCH_ONCE, ENTRY_AS_REQUESTED, Exerciser, LOCKS_IN_ORDER, MEMBERS_AGREE, REACHES_HOLDER,
+    SCOPES, TABLES_CONSISTENT,
+};
 use crate::common::model::{LONG, Polled};
-use crate::registry::workload::actions::{DISPATCH_ONCE, REACHES_HOLDER};
-use crate::registry::workload::query::query;
-use crate::registry::workload::reader::{MEMBERS_AGREE, TABLES_CONSISTENT, named, row};
+use crate::common::{EXPECTED_ERRORS, Rng};
+
+/// Converts an entry to the form that checkers read.
+pub(super) fn row(entry: &RegistryEntry) -> Row {
+    Row {
+        name: entry.key.name.clone(),
+        process: entry.process,
+        metadata: entry.metadata.clone(),
+    }
+}
+
+fn named(key: &RegistryKey) -> Asked {
+    Asked {
+        name: Some(key.name.clone()),
+        ..Asked::default()
+    }
+}
 
 /// Returns the registrations of `owner`'s node that `observer` lacks, with a positive count, or has
 /// in excess. Ignores the scopes that `observer` has closed.
@@ -43,9 +63,54 @@ impl Exerciser {
         scopes.flat_map(|(scope, _)| self.registry.list(scope).unwrap_or_default())
     }
 
-    pub(super) fn own_entries(&self) -> Vec<Stored> {
-        let own = self.entries().filter(|it| self.is_local(it.process));
-        own.map(|it| Stored::of(&it)).collect()
+    pub(super) fn local_entries(&self) -> impl Iterator<Item = RegistryEntry> {
+        self.entries().filter(|entry| self.is_local(entry.process))
+    }
+
+    pub(crate) fn own_entries(&self) -> Vec<Stored> {
+        let own = self.local_entries();
+        own.map(|entry| Stored::of(&entry)).collect()
+    }
+
+    /// Returns the result of a valid read, which is empty if its scope is closed.
+    fn or_empty<T: Default>(&self, result: Result<T, RegistryError>) -> T {
+        result.unwrap_or_else(|error| {
+            let is_closed = matches!(&error, RegistryError::UnknownScope { scope }
+                if self.registry.scopes().iter().all(|(open, _)| open != scope));
+            self.ensure(is_closed, EXPECTED_ERRORS, error);
+            T::default()
+        })
+    }
+
+    pub(super) fn note_rows(&self, scope: &str, asked: Asked, entries: &[RegistryEntry]) {
+        self.runtime.fact(Reading::Rows {
+            registry: self.registry.name().clone(),
+            scope: scope.into(),
+            asked,
+            rows: entries.iter().map(row).collect(),
+        });
+    }
+
+    fn note_keys(&self, process: ProcessId) {
+        self.runtime.fact(Reading::Keys {
+            registry: self.registry.name().clone(),
+            process,
+            keys: self.registry.held_by(process),
+        });
+    }
+
+    /// Returns the entries of a key, on which all kinds of lookups must agree.
+    pub(crate) fn lookup(&self, key: &RegistryKey) -> Vec<RegistryEntry> {
+        let registry = &self.registry;
+        let members = self.or_empty(registry.members(&key.scope, &key.name));
+        self.note_rows(&key.scope, named(key), &members);
+        if let Ok(entry) = registry.lookup(&key.scope, &key.name) {
+            let holder = registry.whereis(&key.scope, &key.name);
+            let agree = entry.as_slice() == members
+                && holder == Ok(entry.as_ref().map(|entry| entry.process));
+            self.ensure(agree, MEMBERS_AGREE, (&entry, holder, &members));
+        }
+        members
     }
 
     /// Checks that no entry has appeared or changed since the last write.
@@ -59,24 +124,22 @@ impl Exerciser {
 
     fn select(&self, scope: &str, asked: Asked) -> Vec<RegistryEntry> {
         let query = query(&asked);
-        let entries = self.registry.select(scope, &query).unwrap_or_default();
-        let count = self.registry.count(scope, &query).unwrap_or_default();
+        let entries = self.or_empty(self.registry.select(scope, &query));
+        self.note_rows(scope, asked, &entries);
+        let count = self.or_empty(self.registry.count(scope, &query));
         self.ensure(count == entries.len(), TABLES_CONSISTENT, (count, &entries));
         for entry in entries.iter().map(Stored::of) {
             let requested = self.requested(&entry.key, entry.process);
             let is_local = self.is_local(entry.process);
+            if !is_local && !self.domain.knows_remote_claims {
+                continue;
+            }
             let is_valid = requested.iter().any(|it| it.priority == entry.priority)
                 && requested
                     .iter()
                     .any(|it| it.handle.filter(|_| is_local) == entry.handle);
             self.ensure(is_valid, ENTRY_AS_REQUESTED, (entry, requested));
         }
-        self.runtime.fact(Reading::Rows {
-            registry: self.registry.name().clone(),
-            scope: scope.into(),
-            asked,
-            rows: entries.iter().map(row).collect(),
-        });
         entries
     }
 
@@ -91,7 +154,37 @@ impl Exerciser {
         }
     }
 
-    pub(super) fn read(&self, rng: &mut Rng) {
+    /// Like [`Self::read_all`], and also compares all summaries and internal tables with the entries.
+    pub(crate) fn audit(&self) {
+        self.read_all();
+        let registry = &self.registry;
+        let scopes = registry.scopes();
+        self.ensure(scopes.is_sorted(), TABLES_CONSISTENT, &scopes);
+        for (scope, keys) in &scopes {
+            let entries = self.or_empty(registry.list(scope));
+            self.note_rows(scope, Asked::default(), &entries);
+            let names = self.or_empty(registry.names(scope));
+            let listed = entries.iter().map(|entry| &entry.key.name);
+            let agree = *keys == Keys::Duplicate || listed.eq(&names);
+            self.ensure(agree, TABLES_CONSISTENT, (scope, names));
+        }
+        for process in self.state.lock().adopted.values() {
+            self.note_keys(*process);
+        }
+        for stats in registry.stats().scopes {
+            self.runtime.fact(Reading::Count {
+                registry: registry.name().clone(),
+                scope: stats.scope,
+                asked: Asked::default(),
+                count: stats.entries,
+            });
+        }
+        let findings = registry.audit();
+        self.ensure(findings.is_empty(), TABLES_CONSISTENT, findings);
+    }
+
+    /// Runs a random query, and looks up and sends to a random key.
+    pub(crate) fn read(&self, rng: &mut Rng) {
         let registry = &self.registry;
         let key = self.domain.key(rng);
         let holders = Vec::from_iter(self.entries().map(|it| Some(it.process)).chain([None]));
@@ -105,20 +198,11 @@ impl Exerciser {
             },
         );
         if let Some(process) = holder {
-            self.runtime.fact(Reading::Keys {
-                registry: registry.name().clone(),
-                process,
-                keys: registry.held_by(process),
-            });
+            self.note_keys(process);
         }
-        let members = self.select(&key.scope, named(&key.name));
-        let found = registry.members(&key.scope, &key.name).unwrap_or_default();
+        let (members, found) = (self.select(&key.scope, named(&key)), self.lookup(&key));
         self.ensure(found == members, MEMBERS_AGREE, (found, &members));
         if let Ok(entry) = registry.lookup(&key.scope, &key.name) {
-            let holder = registry.whereis(&key.scope, &key.name);
-            let agree =
-                entry.as_slice() == members && holder == Ok(entry.as_ref().map(|it| it.process));
-            self.ensure(agree, MEMBERS_AGREE, (&entry, holder, &members));
             self.send(&key, entry.as_ref().map(Stored::of));
         }
         self.dispatch(&key, &members);
@@ -135,22 +219,28 @@ impl Exerciser {
         let sent = via
             .or_insert_with(|| self.registry.via(&key.scope, &key.name))
             .try_send(());
-        let recipient = entry.filter(|it| it.handle == Some(Tag::Address));
-        let is_valid = match recipient
-            .as_ref()
-            .and_then(|it| state.mailboxes.get_mut(&it.process))
-        {
-            Some((_, mailbox)) => sent.is_ok() && mailbox.try_receive().is_some(),
-            None => sent.is_err(),
+        let is_valid = match (&sent, &entry) {
+            (Ok(()), Some(entry)) if entry.handle == Some(Tag::Address) => {
+                let mailbox = state.mailboxes.get_mut(&entry.process);
+                mailbox.is_some_and(|(_, mailbox)| mailbox.try_receive().is_some())
+            }
+            (Err(ViaError::Registry { error, .. }), _) => match (error, &entry) {
+                (RegistryError::NotRegistered { .. }, None) => true,
+                (RegistryError::NotLocal { process }, Some(entry)) => {
+                    *process == entry.process && !self.is_local(*process)
+                }
+                (RegistryError::NoHandle { .. }, Some(entry)) => {
+                    entry.handle != Some(Tag::Address) && self.is_local(entry.process)
+                }
+                _ => false,
+            },
+            _ => false,
         };
-        self.ensure(is_valid, REACHES_HOLDER, (key, recipient, sent));
+        self.ensure(is_valid, REACHES_HOLDER, (key, entry, sent));
     }
 
     fn dispatch(&self, key: &RegistryKey, members: &[RegistryEntry]) {
-        let sent = self
-            .registry
-            .dispatch(&key.scope, &key.name, &())
-            .unwrap_or_default();
+        let sent = self.or_empty(self.registry.dispatch(&key.scope, &key.name, &()));
         let mailboxes = &mut self.state.lock().mailboxes;
         let mut reached = Vec::new();
         let expected =
@@ -170,7 +260,9 @@ impl Exerciser {
                         }
                     }),
             );
-        let is_valid = sent.iter().map(|it| &it.outcome).eq(&expected);
+        let recipients = sent.iter().map(|delivery| delivery.process);
+        let is_valid = recipients.eq(members.iter().map(|entry| entry.process))
+            && sent.iter().map(|delivery| &delivery.outcome).eq(&expected);
         self.ensure(is_valid, DISPATCH_ONCE, (sent, expected));
         let called = self
             .registry
@@ -182,7 +274,7 @@ impl Exerciser {
     }
 
     /// Requests, cancels and releases two locks in a random order, without waiting.
-    pub(super) fn lock(&self, rng: &mut Rng) {
+    pub(crate) fn lock(&self, rng: &mut Rng) {
         let keys = [(); 2].map(|()| self.domain.key(rng));
         let mut claims = Vec::new();
         for _ in 0..12 {

@@ -10,7 +10,7 @@ use steadfast::registry::{
 };
 use steadfast_sim::__private::notes::Asked;
 
-use crate::registry::workload::query::query;
+use super::domain::query;
 
 /// The comparable form of a handle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,6 +87,15 @@ pub(super) enum Response {
     },
 }
 
+/// The parts of a result that the specification does not determine.
+#[derive(Debug, Default)]
+pub(super) struct Returned {
+    pub(super) written: Vec<RegistryEntry>,
+    pub(super) removed: Vec<RegistryEntry>,
+    /// The key of the row that has failed.
+    pub(super) failed: Option<RegistryKey>,
+}
+
 /// The index of the row that has failed, and its error without explanatory texts.
 pub(super) type Rejection = (usize, RegistryError);
 
@@ -153,18 +162,33 @@ impl Request {
         }
     }
 
-    /// Makes the call. Adds the entries that a registration returns to `entries`.
+    /// Returns whether the request can remove a registration.
+    pub(super) fn may_remove(&self, key: &RegistryKey, process: ProcessId) -> bool {
+        match self {
+            Self::Unregister(target) => {
+                target.key == *key && target.process.is_none_or(|holder| holder == process)
+            }
+            Self::UnregisterMatching(scope, _, owner) => (scope, *owner) == (&key.scope, process),
+            Self::Register(_) | Self::Update(..) => false,
+        }
+    }
+
+    /// Makes the call.
     pub(super) async fn submit(
         self,
         registry: &Registry,
-        entries: &mut Vec<Stored>,
+        returned: &mut Returned,
     ) -> Result<Response, Rejection> {
         let mut registered = |all: &[Registered]| {
-            entries.extend(all.iter().map(|it| Stored::of(&it.entry)));
+            returned
+                .written
+                .extend(all.iter().map(|row| row.entry.clone()));
             Response::Registered(all.iter().map(|it| it.fresh).collect())
         };
-        let removed =
-            |all: &[RegistryEntry]| Response::Removed(all.iter().map(Stored::of).collect());
+        let mut removed = |all: &[RegistryEntry]| {
+            returned.removed = all.to_vec();
+            Response::Removed(all.iter().map(Stored::of).collect())
+        };
         let result = match self {
             Self::Register(mut rows) if rows.len() == 1 => registry
                 .register(rows.remove(0))
@@ -172,7 +196,10 @@ impl Request {
                 .map(|it| registered(&[it])),
             Self::Register(rows) => match registry.register_all(rows).await {
                 Ok(all) => Ok(registered(&all)),
-                Err(RegisterAllError::Row { row, error, .. }) => {
+                Err(RegisterAllError::Row {
+                    row, key, error, ..
+                }) => {
+                    returned.failed = Some(key);
                     return Err((row, without_texts(error)));
                 }
                 Err(error) => Err(error.as_ref().clone()),
@@ -187,6 +214,9 @@ impl Request {
             }
             Self::Update(target, edit) => {
                 let result = registry.update(edit.into_update(target)).await;
+                returned
+                    .written
+                    .extend(result.iter().map(|done| done.entry.clone()));
                 result.map(|it| Response::Updated {
                     entry: Stored::of(&it.entry),
                     before: it.before,

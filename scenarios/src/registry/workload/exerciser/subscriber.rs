@@ -15,14 +15,15 @@ use steadfast::registry::{
 };
 use steadfast_sim::__private::notes::{Asked, Heard, Reading, Row};
 
+use super::domain::query;
 use super::options::rank;
-use super::{CONFLICT_RULES, Exerciser, NOTICES_MATCH, SUBSCRIBER_WOKEN, any_slot};
+use super::reads::row;
+use super::{
+    CONFLICT_RULES, Exerciser, FILTER_REMOVED_ONCE, NOTICES_MATCH, SUBSCRIBER_WOKEN, any_slot,
+};
 use crate::common::Rng;
 use crate::common::model::{Checked, Woken};
 use crate::registry::workload::fixture::Fixture;
-use crate::registry::workload::query::query;
-use crate::registry::workload::reader::row;
-use crate::registry::workload::watcher::{FILTER_REMOVED_ONCE, heard};
 
 pub(super) struct Subscriber {
     subscription: RegistrySubscription,
@@ -45,9 +46,25 @@ struct Filter {
     heard: Option<Vec<Heard>>,
 }
 
+/// Converts a change to the form that checkers read.
+fn heard(change: &RegistryChange) -> Heard {
+    match change {
+        RegistryChange::Registered(entry) => Heard::Registered(row(entry)),
+        RegistryChange::Updated { entry, .. } => Heard::Updated(row(entry)),
+        RegistryChange::Unregistered { entry, cause } => Heard::Unregistered {
+            name: entry.key.name.clone(),
+            process: entry.process,
+            cause: cause.clone(),
+        },
+    }
+}
+
 impl Filter {
     fn select(&self, on: &Exerciser) -> Vec<Row> {
         let entries = on.registry.select(&self.scope, &query(&self.asked));
+        if let Ok(entries) = &entries {
+            on.note_rows(&self.scope, self.asked.clone(), entries);
+        }
         entries.iter().flatten().map(row).collect()
     }
 
@@ -99,6 +116,15 @@ impl Filter {
     }
 
     fn check(&mut self, on: &Exerciser) {
+        let watch = self.watch;
+        if let Some(changes) = self.heard.replace(Vec::new()) {
+            for change in changes {
+                on.runtime.fact(Reading::Heard { watch, change });
+            }
+            on.runtime.fact(Reading::Quiet { watch });
+        } else {
+            self.announce(on);
+        }
         let mut expected = Some(self.select(on));
         for rows in self.view.iter_mut().chain(&mut expected) {
             rows.compact_sort_by_key(|it| (it.name.clone(), it.process, it.metadata.clone()));
@@ -109,14 +135,6 @@ impl Filter {
             NOTICES_MATCH,
             (&self.asked, &self.view, expected, &self.unknown),
         );
-        let watch = self.watch;
-        let Some(changes) = self.heard.replace(Vec::new()) else {
-            return self.announce(on);
-        };
-        for change in changes {
-            on.runtime.fact(Reading::Heard { watch, change });
-        }
-        on.runtime.fact(Reading::Quiet { watch });
     }
 }
 
@@ -176,6 +194,7 @@ impl Subscriber {
             on.ensure(is_wanted, NOTICES_MATCH, ("unexpected", change));
             if let RegistryChange::Unregistered { entry, cause } = change
                 && let Cause::Conflict { winner, rule } = *cause
+                && on.domain.knows_remote_claims
             {
                 on.ensure(on.can_win(winner, entry, rule), CONFLICT_RULES, change);
             }
@@ -234,7 +253,7 @@ impl Exerciser {
     }
 
     /// Creates, modifies, reads or drops a subscription.
-    pub(super) fn use_subscription(&self, rng: &mut Rng) -> Checked {
+    pub(crate) fn use_subscription(&self, rng: &mut Rng) -> Checked {
         let holder = self.holder(rng)?;
         let slot = &mut self.state.lock().subscribers[any_slot(rng)];
         for _ in 0..rng.between(1, 3) {

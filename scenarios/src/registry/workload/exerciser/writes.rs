@@ -4,18 +4,52 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::time::Duration;
 
+use steadfast::process::ProcessId;
 use steadfast::registry::{
-    BackendSpec, Handle, Keys, Metadata, Registration, Registry, RegistryError, RegistryKey,
-    Removal, SwitchError, SwitchOptions,
+    BackendSpec, Handle, Keys, Metadata, Registration, Registry, RegistryEntry, RegistryError,
+    RegistryKey, Removal, SwitchError, SwitchOptions,
 };
 use steadfast::runtime::timeout;
 use steadfast_sim::__private::notes::Reading;
 
-use super::request::{Edit, Rejection, Request, Response, Specification, Stored, Tag};
-use super::{Exerciser, Requested, SCOPES, SHUTDOWN, WRITE_AS_SPECIFIED};
+use super::request::{Edit, Rejection, Request, Response, Returned, Specification, Stored, Tag};
+use super::{Exerciser, Requested, SCOPES, SHUTDOWN, WAITER_FINDS_NAME, WRITE_AS_SPECIFIED};
 use crate::common::model::{Checked, LONG, Polled};
 use crate::common::{CONFIRMED_HOLDS, Rng};
-use crate::registry::workload::edge_cases::WAITER_FINDS_NAME;
+
+/// A kind of write.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Write {
+    /// Registers a unique name for this process.
+    Claim(ProcessId),
+    Join(ProcessId),
+    /// Registers a name on behalf of its holder or of another process.
+    RegisterBy,
+    /// Registers this many of the domain's names atomically.
+    Contended(u64),
+    /// Registers this many other names atomically.
+    Batch(u64),
+    Unregister,
+    Leave,
+    UnregisterMatching,
+    Replace,
+    Swap,
+    StaleSwap,
+    Toggle,
+    Panic,
+    Invalidate,
+}
+
+/// Returns the output of a call, and whether it has completed without waiting.
+pub(super) async fn immediately<F: Future>(call: F) -> (F::Output, bool) {
+    let mut call = pin!(call);
+    let mut polls = 0;
+    let output = poll_fn(|task| {
+        polls += 1;
+        call.as_mut().poll(task)
+    });
+    (output.await, polls == 1)
+}
 
 /// The writes of a node.
 #[derive(Default)]
@@ -51,6 +85,14 @@ impl Exerciser {
         writes.result = (writes.open == 0).then(|| self.own_entries());
     }
 
+    /// Runs a call that may change the node's entries, so that no concurrent write must be exact.
+    pub(crate) async fn as_write<F: Future>(&self, call: F) -> F::Output {
+        self.begin();
+        let output = call.await;
+        self.end();
+        output
+    }
+
     /// Declares that no earlier write can take effect any more.
     pub(crate) fn settle(&self) {
         self.writes.lock().open = 0;
@@ -58,6 +100,10 @@ impl Exerciser {
 
     fn registration(&self, key: RegistryKey, rng: &mut Rng) -> Checked<Registration> {
         let process = self.holder(rng)?;
+        Ok(self.registration_of(process, key, rng))
+    }
+
+    fn registration_of(&self, process: ProcessId, key: RegistryKey, rng: &mut Rng) -> Registration {
         let may_join =
             key.scope == SCOPES[1].0 || key.scope == SCOPES[2].0 && self.domain.changes_keys;
         let metadata = if may_join && !self.domain.varies_joins {
@@ -68,16 +114,44 @@ impl Exerciser {
         let row = Registration::new(key.scope, key.name, process)
             .metadata(metadata)
             .priority(rng.one_of(&[0, 0, 0, 0, -1, 1]));
-        Ok(match rng.between(0, 5) {
+        match rng.between(0, 5) {
             0 => row,
             1 | 2 => row.address(&self.state.lock().mailboxes[&process].0),
             number => row.handle(Handle::new(Tag::Value(process, number))),
-        })
+        }
     }
 
-    fn request(&self, own: &[Stored], rng: &mut Rng) -> Checked<Request> {
+    /// Returns a random kind of write for a node that has `held` entries.
+    fn any_write(&self, held: usize, rng: &mut Rng) -> Write {
+        let batch_len = self.domain.batch_len;
+        match rng.between(0, 23) {
+            0..=3 => Write::Unregister,
+            4 | 5 => Write::UnregisterMatching,
+            6 | 7 => Write::Replace,
+            8 | 9 => Write::Swap,
+            10 => Write::StaleSwap,
+            11 => Write::Toggle,
+            12 if rng.chance(0.5) => Write::Panic,
+            12 => Write::Invalidate,
+            13 => Write::RegisterBy,
+            14 if (held as u64) < batch_len * 2 => Write::Batch(batch_len),
+            _ => Write::Contended(rng.one_of(&[1, 1, 1, 1, 2, 3])),
+        }
+    }
+
+    fn request(&self, write: Option<Write>, own: &[Stored], rng: &mut Rng) -> Checked<Request> {
         let other = self.holder(rng)?;
         let (mut key, mut holder) = (self.domain.key(rng), other);
+        let mut own = Vec::from_iter(own);
+        let [(names, _), (groups, _), _] = SCOPES;
+        if matches!(write, Some(Write::Join(_) | Write::Leave)) {
+            key.scope = groups.into();
+            own.retain(|entry| entry.key.scope == groups);
+        } else if matches!(write, Some(Write::Claim(_))) && key.scope == groups {
+            key.scope = names.into();
+        }
+        // Callers with equal generators contend for this key, whatever their nodes hold.
+        let drawn = key.clone();
         let [mut current, metadata] = [(); 2].map(|()| self.domain.metadata(rng));
         if let Some(held) = own.get(rng.between(0, own.len() as u64 * 3 / 2) as usize) {
             (key, holder, current) = (held.key.clone(), held.process, held.metadata.clone());
@@ -85,28 +159,33 @@ impl Exerciser {
         let processes = [Some(holder), Some(holder), Some(holder), Some(other), None];
         let [process, by] = [(); 2].map(|()| rng.one_of(&processes));
         let target = Removal { key, process, by };
-        Ok(match rng.between(0, 23) {
-            0..=3 => Request::Unregister(target),
-            4 | 5 => {
+        let write = write.unwrap_or_else(|| self.any_write(own.len(), rng));
+        Ok(match write {
+            Write::Claim(process) | Write::Join(process) => {
+                Request::Register(vec![self.registration_of(process, drawn, rng)])
+            }
+            Write::Unregister | Write::Leave => Request::Unregister(target),
+            Write::UnregisterMatching => {
                 Request::UnregisterMatching(target.key.scope, self.domain.query(by, rng), holder)
             }
-            6 | 7 => Request::Update(target, Edit::Replace(metadata)),
-            8 | 9 => Request::Update(target, Edit::CompareAndSet(current, metadata)),
-            10 => Request::Update(target, Edit::CompareAndSet(metadata, current)),
-            11 => Request::Update(target, Edit::Toggle(current, metadata)),
-            12 if rng.chance(0.5) => Request::Update(target, Edit::Panic),
-            12 => Request::Update(target, Edit::Invalidate),
-            13 => Request::Register(vec![self.registration(target.key, rng)?.by(by)]),
-            14 if (own.len() as u64) < self.domain.batch_len * 2 => {
+            Write::Replace => Request::Update(target, Edit::Replace(metadata)),
+            Write::Swap => Request::Update(target, Edit::CompareAndSet(current, metadata)),
+            Write::StaleSwap => Request::Update(target, Edit::CompareAndSet(metadata, current)),
+            Write::Toggle => Request::Update(target, Edit::Toggle(current, metadata)),
+            Write::Panic => Request::Update(target, Edit::Panic),
+            Write::Invalidate => Request::Update(target, Edit::Invalidate),
+            Write::RegisterBy => {
+                Request::Register(vec![self.registration(target.key, rng)?.by(by)])
+            }
+            Write::Batch(len) => {
                 let (key, batch) = (self.domain.key(rng), rng.between(0, 9));
-                let names =
-                    (0..self.domain.batch_len).map(|it| format!("{}/{it}/{batch}", key.name));
-                let rows = names.map(|it| self.registration(RegistryKey::new(&key.scope, it), rng));
+                let names = (0..len).map(|index| format!("{}/{index}/{batch}", key.name));
+                let keys = names.map(|name| RegistryKey::new(&key.scope, name));
+                let rows = keys.map(|key| self.registration(key, rng));
                 Request::Register(rows.collect::<Checked<_>>()?)
             }
-            _ => {
-                let rows = 0..rng.one_of(&[1, 1, 1, 1, 2, 3]);
-                let rows = rows.map(|_| self.registration(self.domain.key(rng), rng));
+            Write::Contended(len) => {
+                let rows = (0..len).map(|_| self.registration(self.domain.key(rng), rng));
                 Request::Register(rows.collect::<Checked<_>>()?)
             }
         })
@@ -117,7 +196,7 @@ impl Exerciser {
         &self,
         request: &Request,
         limit: Duration,
-        entries: &mut Vec<Stored>,
+        returned: &mut Returned,
     ) -> (Result<Response, Rejection>, bool) {
         let requested = self.runtime.shared_state::<Requested>();
         for row in request.rows() {
@@ -130,10 +209,18 @@ impl Exerciser {
                 .push(Stored::requested(row));
         }
         let registry = self.registry.clone().with_limit(limit);
-        let mut call = pin!(request.clone().submit(&registry, entries));
-        let mut polls = 0;
+        // Another node can acquire a name before this one has applied its removal.
+        for (key, process) in requested.0.lock().keys() {
+            if self.is_local(*process) && request.may_remove(key, *process) {
+                self.runtime.fact(Reading::Leaves {
+                    registry: registry.name().clone(),
+                    process: *process,
+                    key: key.clone(),
+                });
+            }
+        }
+        let mut call = pin!(request.clone().submit(&registry, returned));
         let result = poll_fn(|task| {
-            polls += 1;
             // A process can lose the name while its request waits for a switch.
             for row in request.rows() {
                 self.runtime.fact(Reading::Wants {
@@ -144,20 +231,28 @@ impl Exerciser {
             }
             call.as_mut().poll(task)
         });
-        (result.await, polls == 1)
+        immediately(result).await
     }
 
-    pub(super) async fn write(&self, limit: Duration, rng: &mut Rng) -> Checked {
+    /// Makes a write of this kind, or else of any. Returns an error as [`Self::step`] does.
+    pub(crate) async fn write(
+        &self,
+        write: Option<Write>,
+        limit: Duration,
+        rng: &mut Rng,
+    ) -> Checked {
         self.check_own_entries();
-        let (before, scopes) = (self.own_entries(), self.registry.scopes());
-        let request = self.request(&before, rng)?;
+        let listed = Vec::from_iter(self.local_entries());
+        let before = Vec::from_iter(listed.iter().map(Stored::of));
+        let scopes = self.registry.scopes();
+        let request = self.request(write, &before, rng)?;
         let key = self.domain.key(rng);
         let waiter = self.registry.await_registered(&key.scope, &key.name, LONG);
         let waiter = rng.chance(0.2).then(|| Polled::start(waiter));
         self.writes.lock().result = None;
         let number = self.begin();
-        let mut entries = Vec::new();
-        let (result, is_immediate) = self.submit(&request, limit, &mut entries).await;
+        let mut returned = Returned::default();
+        let (result, is_immediate) = self.submit(&request, limit, &mut returned).await;
         if let Some(mut waiter) = waiter
             && let Ok([held, ..]) = self.registry.members(&key.scope, &key.name).as_deref()
         {
@@ -189,23 +284,59 @@ impl Exerciser {
             is_exact = is_immediate;
         }
         let model = Specification {
-            config: self.registry.config(),
+            config: &self.config,
             scopes,
             entries: before,
             exited,
         };
-        let is_valid = is_valid_response(&request, &result, &entries);
-        self.ensure(is_valid, WRITE_AS_SPECIFIED, (&request, &result, &entries));
+        let is_valid = is_valid_response(&request, &result, &returned);
+        self.ensure(is_valid, WRITE_AS_SPECIFIED, (&request, &result, &returned));
         if is_exact && let Err(problem) = self.check_effect(model, &request, &result) {
             // A write that waits can lose its session, or meet a late write of an earlier call.
             let detail = format!("{request:?} returned {result:?}: {problem}");
-            self.ensure(!is_immediate, WRITE_AS_SPECIFIED, format_args!("{detail}"));
+            if is_immediate {
+                // The checker of queries names the cause if the reads are wrong, not the write.
+                self.read_all();
+                self.ensure(false, WRITE_AS_SPECIFIED, format_args!("{detail}"));
+            }
             return Err(format!("{WRITE_AS_SPECIFIED}: {detail}").into());
+        }
+        if is_immediate {
+            self.check_returned(&returned, &listed);
         }
         if let Some(process) = exiting {
             timeout(&self.runtime, limit, self.registry.node().exited(process)).await?;
         }
         Ok(())
+    }
+
+    /// Checks that the entries of a result equal those of reads, including their revisions.
+    fn check_returned(&self, returned: &Returned, before: &[RegistryEntry]) {
+        let is_removed = |entry| before.contains(entry);
+        // A later row of a batch may replace an earlier one.
+        let last = returned.written.last();
+        let is_stored = last.is_none_or(|entry| self.lookup(&entry.key).contains(entry));
+        let is_valid = is_stored && returned.removed.iter().all(is_removed);
+        self.ensure(is_valid, WRITE_AS_SPECIFIED, returned);
+    }
+
+    /// Returns whether an error agrees with the visible holder of its name.
+    fn matches_holder(&self, request: &Request, error: &RegistryError) -> bool {
+        let holder = |key: &RegistryKey| self.registry.whereis(&key.scope, &key.name).ok()?;
+        match (request, error) {
+            // The names of a joining node become visible together, slightly later.
+            (_, RegistryError::AlreadyRegistered { key, holder: named }) => {
+                holder(key).is_none_or(|holder| holder == *named)
+            }
+            (_, RegistryError::NotRegistered { key }) => holder(key).is_none(),
+            (
+                Request::Update(target, _),
+                RegistryError::NotLocal { .. }
+                | RegistryError::NotOwner { .. }
+                | RegistryError::Changed { .. },
+            ) => holder(&target.key).is_some(),
+            _ => true,
+        }
     }
 
     fn check_effect(
@@ -232,6 +363,14 @@ impl Exerciser {
         if *result != expected && !is_held_elsewhere {
             return Err(format!("expected {expected:?}"));
         }
+        if let Err((_, error)) = result
+            && self.domain.is_synchronous
+            // A batch can conflict with its own rows.
+            && request.rows().len() <= 1
+            && !self.matches_holder(request, error)
+        {
+            return Err("a lookup returns another holder".into());
+        }
         let expected = if result.is_ok() {
             model.entries
         } else {
@@ -244,6 +383,34 @@ impl Exerciser {
         Ok(())
     }
 
+    /// Closes a scope, and returns the number of its entries.
+    pub(crate) async fn close_scope(
+        &self,
+        registry: &Registry,
+        scope: &str,
+    ) -> Result<usize, RegistryError> {
+        let own = self.own_entries().into_iter();
+        let (closed, others): (Vec<_>, Vec<_>) = own.partition(|entry| entry.key.scope == scope);
+        let listed = registry.list(scope).map(|entries| entries.len());
+        let (result, is_immediate) = immediately(registry.close_scope(scope)).await;
+        let count = result?;
+        let is_closed = registry.list(scope).is_err();
+        self.ensure(is_closed, CONFIRMED_HOLDS, ("close", scope));
+        if is_immediate {
+            // A replica first applies its pending snapshots, whose entries count and win conflicts.
+            let is_replica = registry.backend_kind() == "replicated";
+            let is_counted = listed == Ok(count) || is_replica && count >= closed.len();
+            self.ensure(is_counted, WRITE_AS_SPECIFIED, (scope, count, listed));
+            let after = self.own_entries();
+            for entry in others.iter().filter(|entry| !after.contains(entry)) {
+                let winner = registry.whereis(&entry.key.scope, &entry.key.name);
+                let is_lost = is_replica && matches!(winner, Ok(Some(_)));
+                self.ensure(is_lost, WRITE_AS_SPECIFIED, ("close", scope, entry));
+            }
+        }
+        Ok(count)
+    }
+
     /// Closes or clears a scope, or opens all of them, or does both.
     pub(super) async fn change_scope(&self, limit: Duration, rng: &mut Rng) -> Checked {
         let registry = self.registry.clone().with_limit(limit);
@@ -253,10 +420,7 @@ impl Exerciser {
             let mut held = self.own_entries();
             let result = if rng.chance(0.7) {
                 held.clear();
-                let result = registry.close_scope(scope).await.map(drop);
-                let is_valid = result.is_err() || registry.list(scope).is_err();
-                self.ensure(is_valid, CONFIRMED_HOLDS, ("close", scope));
-                result
+                self.close_scope(&registry, scope).await.map(drop)
             } else {
                 let grace = SHUTDOWN * rng.one_of(&[0, 1, 10]);
                 registry.clear_scope(scope, grace).await.map(drop)
@@ -291,9 +455,8 @@ impl Exerciser {
         backend: BackendSpec,
         options: SwitchOptions,
     ) -> Result<(), SwitchError> {
-        self.begin();
-        let result = Registry::switch_to(&self.registry, backend, options).await;
-        self.end();
+        let switch = Registry::switch_to(&self.registry, backend, options);
+        let result = self.as_write(switch).await;
         self.read_all();
         result.map(drop)
     }
@@ -324,8 +487,9 @@ impl Exerciser {
 fn is_valid_response(
     request: &Request,
     result: &Result<Response, Rejection>,
-    entries: &[Stored],
+    returned: &Returned,
 ) -> bool {
+    let entries = Vec::from_iter(returned.written.iter().map(Stored::of));
     let selects = |target: &Removal, entry: &Stored| {
         entry.key == target.key && target.process.is_none_or(|it| it == entry.process)
     };
@@ -345,6 +509,10 @@ fn is_valid_response(
                             }
                     })
                 })
+        }
+        (Request::Register(rows), Err((index, _))) => {
+            let row = rows.get(*index).map(|row| &row.key);
+            returned.failed.as_ref().is_none_or(|key| row == Some(key))
         }
         (Request::Unregister(target), Ok(Response::Removed(all))) => selects(target, &all[0]),
         (Request::Update(target, edit), Ok(Response::Updated { before, entry })) => {
