@@ -27,8 +27,8 @@ fn tag(handle: Option<&Handle>) -> Option<Tag> {
 /// A registration without its revision, which differs between nodes and backends.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Stored {
-    pub(super) key: RegistryKey,
-    pub(super) process: ProcessId,
+    pub(crate) key: RegistryKey,
+    pub(crate) process: ProcessId,
     pub(super) metadata: Metadata,
     pub(super) priority: i32,
     pub(super) handle: Option<Tag>,
