@@ -3,13 +3,17 @@
 
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use steadfast::process::{
-    Address, CallError, Context, DeliveryError, DurableMailbox, FullPolicy, Mailbox, Reply, mailbox,
+    Address, CallError, Context, DeliveryError, DurableMailbox, FullPolicy, Mailbox, Next, Reply,
+    mailbox,
 };
 use steadfast_sim::{Scenario, World};
 
-use crate::common::model::{Checked, Polled, Workload, builder, expect_eq, expect_matches, ms};
+use crate::common::model::{
+    Checked, LONG, Polled, Workload, builder, expect_eq, expect_matches, ms,
+};
 use crate::common::{Rng, actions};
 use crate::supervision::workload::discards::{self, Discards};
 
@@ -17,6 +21,7 @@ actions! {
     enum Action {
         Send = "send" * 2,
         TrySend = "try_send",
+        TimeOut = "time_out",
         Cancel = "cancel",
         Receive = "receive",
         TryReceive = "try_receive",
@@ -40,7 +45,19 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 
 type Sent = Result<(), DeliveryError<u64>>;
 
-struct Model {
+/// The timeout of a send or call that is meant to reach it.
+const SHORT: Duration = ms(10);
+
+/// The method by which a message is sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Method {
+    Try,
+    Send,
+    Within(Duration),
+}
+
+struct Model<'a> {
+    context: &'a Context,
     address: Address<u64>,
     capacity: usize,
     bytes_max: usize,
@@ -55,7 +72,7 @@ const fn size(message: u64) -> usize {
     (message % 5) as usize
 }
 
-impl Model {
+impl Model<'_> {
     fn has_room(&self, message: u64) -> bool {
         let bytes: usize = self
             .messages
@@ -79,13 +96,13 @@ impl Model {
         Ok(())
     }
 
-    fn send(&mut self, message: u64, waits: bool) -> Checked {
-        let address = self.address.clone();
+    fn send(&mut self, message: u64, method: Method) -> Checked {
+        let (address, runtime) = (self.address.clone(), self.context.runtime().clone());
         let mut sending = Polled::start(async move {
-            if waits {
-                address.send(message).await
-            } else {
-                address.try_send(message)
+            match method {
+                Method::Try => address.try_send(message),
+                Method::Send => address.send(message).await,
+                Method::Within(limit) => address.send_within(&runtime, limit, message).await,
             }
         });
         let found = sending.output();
@@ -95,7 +112,7 @@ impl Model {
             _ if self.waiting.is_empty() && self.has_room(message) => {
                 self.messages.push_back(message);
             }
-            FullPolicy::Wait if waits => {
+            FullPolicy::Wait if method != Method::Try => {
                 self.waiting.push_back((message, sending));
                 expected = None;
             }
@@ -114,6 +131,20 @@ impl Model {
         expect_eq!("a send", found, expected)
     }
 
+    /// Sends a message that is withdrawn at its timeout if it must wait.
+    async fn time_out(&mut self, message: u64) -> Checked {
+        self.send(message, Method::Within(SHORT))?;
+        let Some((_, mut sending)) = self.waiting.pop_back_if(|(last, _)| *last == message) else {
+            return Ok(());
+        };
+        let result = at_timeout(self.context, &mut sending).await?;
+        expect_eq!(
+            "a late send",
+            result,
+            Some(Err(DeliveryError::Full(message)))
+        )
+    }
+
     fn received(&mut self, found: Option<u64>) -> Checked {
         expect_eq!("the next message", found, self.messages.pop_front())?;
         if self.closed {
@@ -126,15 +157,40 @@ impl Model {
     }
 
     /// Receives a message. If the mailbox is empty, sends `message` while the receive is
-    /// pending.
-    fn receive(&mut self, mailbox: &mut Mailbox<u64>, message: u64, waits: bool) -> Checked {
-        let mut receiving = Polled::start(mailbox.receive());
+    /// pending, and may then cancel the receive.
+    fn receive(&mut self, mailbox: &mut Mailbox<u64>, message: u64, rng: &mut Rng) -> Checked {
+        let (context, with_signals) = (self.context, rng.chance(0.5));
+        let mut receiving = Polled::start(async {
+            if !with_signals {
+                return Ok(mailbox.receive().await);
+            }
+            match context.next(mailbox).await {
+                Next::Message(message) => Ok(Some(message)),
+                Next::Closed => Ok(None),
+                Next::Signal(signal) => Err(format!("unexpected signal: {signal:?}")),
+            }
+        });
         if self.messages.is_empty() && !self.closed {
             expect_eq!("a receiver at an empty mailbox", receiving.output(), None)?;
-            self.send(message, waits)?;
+            self.send(message, rng.one_of(&[Method::Try, Method::Send]))?;
+            if rng.chance(0.2) {
+                return Ok(());
+            }
         }
-        self.received(receiving.output().ok_or("a receiver is not woken")?)
+        self.received(receiving.output().ok_or("a receiver is not woken")??)
     }
+}
+
+/// Returns the output of a call just after its timeout of [`SHORT`]. It must have none before.
+async fn at_timeout<T>(context: &Context, call: &mut Polled<'_, T>) -> Checked<Option<T>> {
+    context.sleep(SHORT - ms(1)).await;
+    expect_eq!(
+        "a result before the timeout",
+        call.output().is_some(),
+        false
+    )?;
+    context.sleep(ms(2)).await;
+    Ok(call.output())
 }
 
 async fn run(world: World, context: Context) -> Checked {
@@ -146,8 +202,15 @@ async fn run(world: World, context: Context) -> Checked {
     let hook = undelivered.clone();
     let durable =
         DurableMailbox::new(capacity, policy).on_undelivered(move |left| drop(hook.set(left)));
+    let is_durable = rng.chance(0.6);
+    let (address, mailbox) = if is_durable {
+        (durable.address(), durable.lend(&context)?)
+    } else {
+        context.mailbox(capacity, policy)
+    };
     let mut model = Model {
-        address: durable.address(),
+        context: &context,
+        address,
         capacity,
         bytes_max: usize::MAX,
         policy,
@@ -156,19 +219,25 @@ async fn run(world: World, context: Context) -> Checked {
         discarded: 0,
         closed: false,
     };
-    let mut lent = Some(durable.lend(&context)?);
+    let mut lent = Some(mailbox);
     for ((action, mut rng), message) in WORKLOAD.steps(&world)?.zip(0..) {
         match (action, &mut lent) {
-            (Action::Send | Action::TrySend, _) => model.send(message, action == Action::Send)?,
+            (Action::Send, _) => {
+                model.send(message, rng.one_of(&[Method::Send, Method::Within(LONG)]))?;
+            }
+            (Action::TrySend, _) => model.send(message, Method::Try)?,
+            (Action::TimeOut, _) => model.time_out(message).await?,
             (Action::Cancel, _) => drop(model.waiting.remove(rng.between(0, 2) as usize)),
-            (Action::Call, _) => call(&context, &mut rng).await?,
-            (Action::LastAddress, _) => last_address()?,
+            (Action::Call, _) if rng.chance(0.5) => call(&context, &mut rng).await?,
+            (Action::Call, _) => call_without_room(&context, policy, &mut rng).await?,
+            (Action::LastAddress, _) => last_address(rng.chance(0.5))?,
             (_, None) => lent = Some(durable.lend(&context)?),
+            (Action::Lend, Some(_)) if !is_durable => {}
             (Action::Lend, Some(_)) => {
                 expect_matches!("a second receiver", durable.lend(&context), Err(_))?;
                 lent = None;
             }
-            (Action::Receive, Some(mailbox)) => model.receive(mailbox, message, rng.chance(0.5))?,
+            (Action::Receive, Some(mailbox)) => model.receive(mailbox, message, &mut rng)?,
             (Action::TryReceive, Some(mailbox)) => model.received(mailbox.try_receive())?,
             (Action::LimitBytes, Some(mailbox)) => {
                 model.bytes_max = rng.one_of(&[0, 3, 4, 5, usize::MAX]);
@@ -185,13 +254,19 @@ async fn run(world: World, context: Context) -> Checked {
         expect_eq!("is_closed", model.address.is_closed(), model.closed)?;
         if let Some(mailbox) = &lent {
             expect_eq!("messages", mailbox.len(), model.messages.len())?;
+            expect_eq!("is_empty", mailbox.is_empty(), model.messages.is_empty())?;
             expect_eq!("discarded messages", mailbox.discarded(), model.discarded)?;
             world.fact(discards::Discarded(context.id(), model.discarded));
         }
     }
     drop(durable);
+    if !is_durable {
+        // It ends with its receiver, and has no hook.
+        lent = None;
+        model.messages.clear();
+    }
     model.closed = true;
-    model.send(0, true)?;
+    model.send(0, Method::Send)?;
     if let Some(mut mailbox) = lent {
         model.received(mailbox.try_receive())?;
     }
@@ -207,7 +282,7 @@ async fn run(world: World, context: Context) -> Checked {
 /// Checks a call whose reply is sent, dropped or late.
 async fn call(context: &Context, rng: &mut Rng) -> Checked {
     let (address, mut mailbox) = mailbox::<Reply<u64>>(1, FullPolicy::Wait);
-    let mut call = Polled::start(address.call(context.runtime(), ms(10), |reply| reply));
+    let mut call = Polled::start(address.call(context.runtime(), SHORT, |reply| reply));
     let reply = mailbox.try_receive().ok_or("a call does not arrive")?;
     match rng.between(0, 2) {
         0 => {
@@ -223,26 +298,66 @@ async fn call(context: &Context, rng: &mut Rng) -> Checked {
             )
         }
         _ => {
-            context.sleep(ms(20)).await;
             expect_matches!(
                 "a late call",
-                call.output(),
-                Some(Err(CallError::TimedOut { .. }))
+                at_timeout(context, &mut call).await?,
+                Some(Err(CallError::TimedOut { limit: SHORT }))
             )?;
             expect_eq!("a late reply", reply.try_answer(7), Err(7))
         }
     }
 }
 
-fn last_address() -> Checked {
+/// Checks a call to a full mailbox, which may be closed before or during the call.
+async fn call_without_room(context: &Context, policy: FullPolicy, rng: &mut Rng) -> Checked {
+    let (address, mut mailbox) = mailbox::<Option<Reply<u64>>>(1, policy);
+    expect_matches!("the first message", address.try_send(None), Ok(()))?;
+    let start = || Polled::start(address.call(context.runtime(), SHORT, Some));
+    if rng.chance(0.2) {
+        mailbox.close();
+        let result = start().output();
+        return expect_matches!(
+            "a call after a close",
+            result,
+            Some(Err(CallError::Closed(_)))
+        );
+    }
+    let mut call = start();
+    let what = "a call to a full mailbox";
+    match policy {
+        FullPolicy::Reject => expect_matches!(what, call.output(), Some(Err(CallError::Full(_)))),
+        FullPolicy::Wait if rng.chance(0.5) => {
+            let result = at_timeout(context, &mut call).await?;
+            expect_matches!(what, result, Some(Err(CallError::Full(_))))
+        }
+        FullPolicy::Wait => {
+            drop(mailbox);
+            expect_matches!(what, call.output(), Some(Err(CallError::Closed(_))))
+        }
+        FullPolicy::DropNewest => {
+            expect_matches!(what, call.output(), Some(Err(CallError::Unanswered)))
+        }
+        FullPolicy::DropOldest => {
+            expect_matches!(what, call.output(), None)?;
+            drop(mailbox);
+            expect_matches!(what, call.output(), Some(Err(CallError::Unanswered)))
+        }
+    }
+}
+
+/// Checks that a mailbox closes with its last address, after it has delivered any queued message.
+fn last_address(has_message: bool) -> Checked {
     let (address, mut mailbox) = mailbox::<u64>(1, FullPolicy::Wait);
-    let mut receiving = Polled::start(mailbox.receive());
+    let mut receiving = Polled::start(async { [mailbox.receive().await, mailbox.receive().await] });
     drop(address.clone());
     expect_eq!("a receiver with an address", receiving.output(), None)?;
+    if has_message {
+        expect_eq!("a last message", address.try_send(7), Ok(()))?;
+    }
     drop(address);
     expect_eq!(
         "a receiver without addresses",
         receiving.output(),
-        Some(None),
+        Some([has_message.then_some(7), None]),
     )
 }

@@ -4,9 +4,8 @@
 //! - `supervisor_client` records calls to supervisors, and `invalid_specs` checks their
 //!   validation.
 //! - `programs` are processes that act on each other at random.
-//! - `checked_mailbox` and `discards` check mailboxes.
+//! - `discards` checks the events of mailboxes.
 
-mod checked_mailbox;
 pub(crate) mod discards;
 pub(crate) mod invalid_specs;
 pub(crate) mod programs;
@@ -17,9 +16,6 @@ use steadfast_sim::Plan;
 
 use crate::common::Rng;
 
-pub(crate) use checked_mailbox::{
-    CheckedAddress, CheckedDurableMailbox, CheckedMailbox, Envelope, SendMethod,
-};
 pub(crate) use supervisor_client::{SupervisorClient, limit_rules};
 pub(crate) use worker::{
     Command, StopBehavior, WorkerAction, Workers, call_own_supervisor, execute_commands,
@@ -48,9 +44,5 @@ pub(crate) const INVARIANT_NAMES: &[Names] = &[
         "random programs",
         &[programs::outcomes::INVARIANTS],
     ),
-    claims(&[
-        checked_mailbox::INVARIANTS,
-        supervisor_client::INVARIANTS,
-        worker::INVARIANTS,
-    ]),
+    claims(&[supervisor_client::INVARIANTS, worker::INVARIANTS]),
 ];

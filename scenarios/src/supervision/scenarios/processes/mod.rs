@@ -1,33 +1,35 @@
 //! Processes exercise all link, monitor, exit, kill and mailbox operations on each other.
+//!
+//! The exact results of mailbox operations are checked by `mailbox_model`.
 
 mod operation;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use steadfast::__private::collections::SortedMap;
 use steadfast::process::{
-    Context, ExitReason, FullPolicy, MonitorRef, Next, Node, ProcessId, ProcessSpec, Signal,
+    Address, Context, DurableMailbox, ExitReason, FullPolicy, Mailbox, MonitorRef, Next, Node,
+    ProcessId, ProcessSpec, Reply, Signal,
 };
-use steadfast::runtime::{Entropy as _, EntropyStream, timeout};
+use steadfast::runtime::{Entropy as _, EntropyStream};
 use steadfast::supervision::{ChildSpec, ShutdownPolicy};
 use steadfast_sim::__private::notes::SignalNote;
 use steadfast_sim::check::builtin::Signals;
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
-use self::operation::{Action, ChildBehavior, Command, PeerCommand, Step};
+use self::operation::{Action, ChildBehavior, Command, PeerCommand, SendMethod, Step};
 use crate::common::tree::{one_for_one, start_top, top_supervisor};
-use crate::common::{Mutex, PlanAction, Rng, failure_note, fault_profiles, invariants, panics};
-use crate::supervision::workload::discards::Discards;
-use crate::supervision::workload::{
-    CheckedAddress, CheckedDurableMailbox, CheckedMailbox, Envelope, form_bursts,
+use crate::common::{
+    Mutex, PlanAction, Rng, ensure, failure_note, fault_profiles, invariants, panics,
 };
+use crate::supervision::workload::discards::{Discarded, Discards};
+use crate::supervision::workload::form_bursts;
 
 invariants! {
     PREVIOUS_TRAP_SETTING = "trap_exit returns the previous setting";
-    MAILBOX_CLOSES = "a mailbox ends with its last address":
-        "a mailbox closes when its last address is dropped";
+    NO_MESSAGE_WHILE_EXITING = "a process that must exit receives no message";
     LIVE_HAS_PATH = "a process that is alive has a path": "a live process has a path";
 }
 
@@ -43,31 +45,51 @@ const POLICIES: [FullPolicy; 4] = [
     FullPolicy::DropNewest,
 ];
 
-type ActorHandle = (ProcessId, CheckedAddress<Command>);
+/// A command, with the reply handle of a call.
+type Envelope = (Command, Option<Reply<()>>);
+
+type ActorHandle = (ProcessId, Address<Envelope>);
+
+/// Sends a command. Returns whether it was accepted or, for a call, got a reply.
+async fn send(
+    runtime: &SimRuntime,
+    address: &Address<Envelope>,
+    command: Command,
+    method: SendMethod,
+) -> bool {
+    let sent = match method {
+        SendMethod::Try => address.try_send((command, None)),
+        SendMethod::Send => address.send((command, None)).await,
+        SendMethod::Within(limit) => address.send_within(runtime, limit, (command, None)).await,
+        SendMethod::Call(limit) => {
+            let call = address.call(runtime, limit, |reply| (command, Some(reply)));
+            return call.await.is_ok();
+        }
+    };
+    sent.is_ok()
+}
 
 /// The actor processes of a run.
 #[derive(Default)]
 struct Actors {
     known: Mutex<SortedMap<u64, ActorHandle>>,
     /// The durable mailbox of the first actor.
-    durable: Mutex<Option<CheckedDurableMailbox<Command>>>,
-    envelopes: AtomicU64,
+    durable: Mutex<Option<DurableMailbox<Envelope>>>,
+    is_durable_drained: AtomicBool,
 }
 
 impl Actors {
     fn get(&self, index: u64) -> Option<ActorHandle> {
         self.known.lock().get(&index).cloned()
     }
-
-    fn next_message_id(&self) -> u64 {
-        self.envelopes.fetch_add(1, Ordering::Relaxed)
-    }
 }
 
 struct Actor {
     context: Context<SimRuntime>,
     actors: Arc<Actors>,
-    mailbox: CheckedMailbox<Command>,
+    mailbox: Mailbox<Envelope>,
+    /// The last recorded number of discarded messages, unless the mailbox is durable.
+    discarded: Option<u64>,
     rng: EntropyStream,
     traps: bool,
     monitors: Vec<MonitorRef>,
@@ -99,18 +121,17 @@ async fn run_actor(context: Context<SimRuntime>, index: u64) -> ExitReason {
         .runtime()
         .fact(SignalNote::Begins { process, traps });
     let actors = runtime.shared_state::<Actors>();
-    let (address, mailbox) = {
-        let durable = actors.durable.lock();
-        let lent = durable.as_ref();
-        match lent.filter(|durable| index == 0 && !durable.is_drained()) {
-            Some(durable) => match durable.lend(&context) {
-                Some(mailbox) => (durable.address(), mailbox),
-                None => return record_exit(&context, ExitReason::failed("the mailbox is lent")),
-            },
-            None => {
-                let policy = POLICIES[rng.below(4) as usize];
-                CheckedMailbox::open(&context, 1 + rng.below(4) as usize, policy)
+    let (address, mailbox, discarded) = match &*actors.durable.lock() {
+        Some(durable) if index == 0 && !actors.is_durable_drained.load(Ordering::Relaxed) => {
+            match durable.lend(&context) {
+                Ok(mailbox) => (durable.address(), mailbox, None),
+                Err(_) => return record_exit(&context, ExitReason::failed("the mailbox is lent")),
             }
+        }
+        _ => {
+            let policy = POLICIES[rng.below(4) as usize];
+            let (address, mailbox) = context.mailbox(1 + rng.below(4) as usize, policy);
+            (address, mailbox, Some(0))
         }
     };
     actors.known.lock().insert(index, (process, address));
@@ -119,6 +140,7 @@ async fn run_actor(context: Context<SimRuntime>, index: u64) -> ExitReason {
         context,
         actors,
         mailbox,
+        discarded,
         rng,
         traps,
         monitors: Vec::new(),
@@ -138,6 +160,14 @@ impl Actor {
         self.context.runtime().fact(what);
     }
 
+    fn note_discards(&mut self) {
+        let count = self.mailbox.discarded();
+        if self.discarded.is_some_and(|noted| noted < count) {
+            self.discarded = Some(count);
+            self.context.runtime().fact(Discarded(self.id(), count));
+        }
+    }
+
     async fn run(mut self) -> ExitReason {
         loop {
             if self.signals_first {
@@ -147,10 +177,16 @@ impl Actor {
                     }
                 }
             }
-            let end = match self.mailbox.next(&self.context, self.is_exiting).await {
+            let next = self.context.next(&mut self.mailbox).await;
+            self.note_discards();
+            let end = match next {
                 Next::Signal(signal) => self.handle_signal(signal, true),
                 Next::Message(envelope) => self.handle(envelope).await,
-                Next::Closed => Some(ExitReason::Normal),
+                Next::Closed => {
+                    let is_drained = &self.actors.is_durable_drained;
+                    is_drained.fetch_or(self.discarded.is_none(), Ordering::Relaxed);
+                    Some(ExitReason::Normal)
+                }
             };
             if let Some(reason) = end {
                 return record_exit(&self.context, reason);
@@ -184,13 +220,18 @@ impl Actor {
         }
     }
 
-    async fn handle(&mut self, mut envelope: Envelope<Command>) -> Option<ExitReason> {
-        if self.rng.chance(0.9) {
-            self.mailbox.reply(&mut envelope);
+    async fn handle(&mut self, (command, reply): Envelope) -> Option<ExitReason> {
+        let runtime = self.context.runtime();
+        ensure(
+            runtime,
+            !self.is_exiting,
+            NO_MESSAGE_WHILE_EXITING,
+            self.id(),
+        );
+        if let Some(reply) = reply.filter(|_| self.rng.chance(0.9)) {
+            reply.answer(());
         }
-        drop(envelope.reply.take());
-
-        match envelope.content {
+        match command {
             Command::Peer(index, command) => {
                 if let Some((other, address)) = self.actors.get(index) {
                     self.act_on_peer(command, other, &address).await;
@@ -200,11 +241,14 @@ impl Actor {
             Command::Spawn(behavior) => self.spawn(behavior),
             Command::DiscardMessages { count, wait } => {
                 for _ in 0..count {
-                    // Discarded: the mailbox has compared the message with its model.
-                    drop(self.mailbox.receive(&self.context, wait).await);
+                    let envelope = if wait && !self.mailbox.is_empty() {
+                        self.mailbox.receive().await
+                    } else {
+                        self.mailbox.try_receive()
+                    };
+                    drop(envelope);
                 }
             }
-            Command::DropLastAddress { message } => self.drop_last_address(message).await,
             Command::Sleep(duration) => self.context.sleep(duration).await,
             Command::CloseMailbox => self.mailbox.close(),
             Command::Return(reason) => return Some(reason),
@@ -221,7 +265,7 @@ impl Actor {
         &mut self,
         command: PeerCommand,
         other: ProcessId,
-        address: &CheckedAddress<Command>,
+        address: &Address<Envelope>,
     ) {
         let process = self.id();
         match command {
@@ -267,9 +311,8 @@ impl Actor {
             PeerCommand::SendMessages { count, method } => {
                 let runtime = self.context.runtime();
                 for index in 0..count {
-                    let number = self.actors.next_message_id();
                     let command = Command::Sleep(Duration::from_millis(index * 7));
-                    address.send(runtime, number, command, method).await;
+                    send(runtime, address, command, method).await;
                 }
             }
         }
@@ -300,29 +343,6 @@ impl Actor {
             .spawn_child(spec, move |context| run_child(context, behavior));
         if let Ok(process) = started {
             self.children.push(process);
-        }
-    }
-
-    /// Checks that a mailbox delivers its queued messages and closes when its last address
-    /// is dropped.
-    async fn drop_last_address(&self, message: u64) {
-        let (address, mut mailbox) = self.context.mailbox(2, FullPolicy::Reject);
-        let last = address.clone();
-        let sent = address.try_send(message).is_ok();
-        drop(address);
-        let spec = ProcessSpec::new("writer");
-        // The last address is dropped while a receive is pending.
-        let writer = self.context.spawn_child(spec, |context| async move {
-            context.sleep(Duration::from_millis(5)).await;
-            drop(last);
-        });
-        let runtime = self.context.runtime();
-        let limit = Duration::from_millis(100);
-        let first = timeout(runtime, limit, mailbox.receive()).await;
-        let end = timeout(runtime, limit, mailbox.receive()).await;
-        if !sent || first != Ok(Some(message)) || end != Ok(None) {
-            let note = format!("{first:?}, {end:?}, {writer:?}");
-            runtime.note(failure_note(MAILBOX_CLOSES, note));
         }
     }
 }
@@ -381,7 +401,7 @@ async fn boot(node: Node<SimRuntime>, seed: u64) -> Result<(), TestError> {
     let runtime = node.runtime();
     let mut rng = Rng::new(seed, "durable");
     let capacity = rng.between(1, 5) as usize;
-    let durable = CheckedDurableMailbox::new(runtime, capacity, rng.one_of(&POLICIES));
+    let durable = DurableMailbox::new(capacity, rng.one_of(&POLICIES)).on_undelivered(drop);
     *runtime.shared_state::<Actors>().durable.lock() = Some(durable);
     let mut group = one_for_one(1_000);
     for index in 0..ACTORS {
@@ -396,15 +416,14 @@ async fn drive(world: World) -> Result<(), TestError> {
     let actors = world.shared_state::<Actors>();
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
-        if let Some((index, step)) = Step::decode(operation)
-            && let Some(node) = world.node(operation.node)
+        let (index, step) = Step::decode(operation)?;
+        if let Some(node) = world.node(operation.node)
             && let Some((process, address)) = actors.get(index)
         {
             match step {
                 Step::Send { command, method } => {
-                    let number = actors.next_message_id();
-                    let sending = address.send(node.runtime(), number, command, method);
-                    // Discarded: the address compares the result with its model.
+                    let sending = send(node.runtime(), &address, command, method);
+                    // Discarded: the timeout cancels a send that waits for capacity.
                     world.within(Duration::from_millis(200), sending).await;
                 }
                 Step::Observe { exit } => observe(&world, &node, process, exit).await,

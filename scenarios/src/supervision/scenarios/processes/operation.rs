@@ -6,8 +6,8 @@ use steadfast::process::ExitReason;
 use steadfast_sim::Operation;
 
 use super::ACTORS;
+use crate::common::model::Checked;
 use crate::common::{PlanAction, actions};
-use crate::supervision::workload::SendMethod;
 
 actions! {
     /// An action on one actor.
@@ -22,8 +22,7 @@ actions! {
         Spawn = "spawn" * 2,
         SendMessages = "write" * 4,
         DiscardMessages = "read",
-        DropLastAddress = "abandon",
-        Sleep = "sleep",
+        Sleep = "sleep" | "abandon",
         CloseMailbox = "close",
         Return = "return",
         Panic = "panic",
@@ -53,10 +52,6 @@ pub(super) enum Command {
         count: u64,
         wait: bool,
     },
-    /// Open another mailbox, send it a message and drop its addresses.
-    DropLastAddress {
-        message: u64,
-    },
     Sleep(Duration),
     CloseMailbox,
     Return(ExitReason),
@@ -79,6 +74,19 @@ pub(super) enum PeerCommand {
     },
 }
 
+/// The method by which a message is sent.
+#[derive(Clone, Copy)]
+pub(super) enum SendMethod {
+    /// Without waiting.
+    Try,
+    /// Waiting for capacity.
+    Send,
+    /// Waiting for capacity, with a timeout.
+    Within(Duration),
+    /// Waiting for a reply, with a timeout.
+    Call(Duration),
+}
+
 /// The behaviour of an actor's child.
 pub(super) struct ChildBehavior {
     pub(super) traps: bool,
@@ -88,9 +96,10 @@ pub(super) struct ChildBehavior {
 }
 
 impl Step {
-    /// Returns the index of an actor and the step for it, or `None` if the action is unknown.
-    pub(super) fn decode(operation: &Operation) -> Option<(u64, Self)> {
-        let value = operation.value;
+    /// Returns the index of an actor and the step for it. Fails if the action is unknown.
+    pub(super) fn decode(operation: &Operation) -> Checked<(u64, Self)> {
+        let (name, value) = (&operation.action, operation.value);
+        let action = Action::from_name(name).ok_or_else(|| format!("unknown action {name}"))?;
         let method = match value % 4 {
             0 => SendMethod::Send,
             1 => SendMethod::Within(Duration::from_millis(value % 50)),
@@ -99,7 +108,7 @@ impl Step {
         let send = |command| Self::Send { command, method };
         let with_peer = |command| send(Command::Peer(value % ACTORS, command));
 
-        let step = match Action::from_name(&operation.action)? {
+        let step = match action {
             Action::Link => with_peer(PeerCommand::Link),
             Action::Unlink => with_peer(PeerCommand::Unlink),
             Action::Monitor => with_peer(PeerCommand::Monitor),
@@ -116,7 +125,6 @@ impl Step {
                 count: value % 4,
                 wait: value.is_multiple_of(2),
             }),
-            Action::DropLastAddress => send(Command::DropLastAddress { message: value }),
             Action::Sleep => send(Command::Sleep(Duration::from_millis(value % 200))),
             Action::CloseMailbox if value.is_multiple_of(3) => send(Command::CloseMailbox),
             Action::CloseMailbox => send(Command::Nothing),
@@ -126,7 +134,7 @@ impl Step {
                 exit: value.is_multiple_of(3).then(|| reason(value)),
             },
         };
-        Some((value / 7 % ACTORS, step))
+        Ok((value / 7 % ACTORS, step))
     }
 }
 
