@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use steadfast::__private::collections::SortedSet;
-use steadfast::coordination::{PnCounter, VectorClock};
+use steadfast::coordination::{Causality, PnCounter, VectorClock};
 use steadfast_sim::{Scenario, World};
 
 use crate::common::actions;
@@ -51,7 +51,9 @@ fn run(world: &World) -> Checked {
             Action::Change => {
                 let by = rng.one_of(&[-3, -1, 0, 1, 5]);
                 counter.add(id, by)?;
-                seen.insert((id, clock.increment(id)?, by));
+                let number = seen.iter().filter(|(origin, ..)| *origin == id).count() as u64 + 1;
+                expect_eq!("the number of an update", clock.increment(id)?, number)?;
+                seen.insert((id, number, by));
             }
             Action::Merge => {
                 clock.merge(&other.clock);
@@ -65,20 +67,34 @@ fn run(world: &World) -> Checked {
                 .map(|(.., by)| i128::from(*by))
         };
         expect_eq!("the value", counter.value(), (0..3).flat_map(of).sum())?;
-        expect_eq!("the own part", counter.value_of(&id), of(id).sum())?;
+        for id in 0..3 {
+            expect_eq!("the part of a replica", counter.value_of(&id), of(id).sum())?;
+        }
         expect_eq!(
             "a stored counter",
             &serde_json::from_value(serde_json::to_value(&*counter)?)?,
             &*counter,
         )?;
         let counts = BTreeMap::from([0, 1, 2].map(|id| (id, of(id).count() as u64)));
+        let listed = Vec::from_iter(
+            counts
+                .iter()
+                .map(|(id, count)| (id, *count))
+                .filter(|(_, count)| *count > 0),
+        );
+        expect_eq!(
+            "the entries of the clock",
+            Vec::from_iter(clock.iter()),
+            listed
+        )?;
         expect_eq!("the clock", &*clock, &counts.into())?;
-        let order = match (seen.is_subset(&other.seen), other.seen.is_subset(seen)) {
-            (true, true) => Some(Ordering::Equal),
-            (true, false) => Some(Ordering::Less),
-            (false, true) => Some(Ordering::Greater),
-            (false, false) => None,
+        let (causality, order) = match (seen.is_subset(&other.seen), other.seen.is_subset(seen)) {
+            (true, true) => (Causality::Equal, Some(Ordering::Equal)),
+            (true, false) => (Causality::Before, Some(Ordering::Less)),
+            (false, true) => (Causality::After, Some(Ordering::Greater)),
+            (false, false) => (Causality::Concurrent, None),
         };
+        expect_eq!("the causality", clock.compare(&other.clock), causality)?;
         expect_eq!("the order", (*clock).partial_cmp(&other.clock), order)?;
     }
     Ok(())

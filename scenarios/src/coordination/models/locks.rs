@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::coordination::{
-    Coordinator, Election, ElectionError, LeaderObserver, Leadership, LockGuard, LossCause,
-    MultiLock, Mutex, ReadWriteLock, ReleaseError, Semaphore, Session, SessionOptions, WriteGuard,
+    Coordinator, Election, ElectionError, LeaderObserver, Leadership, LockError, LockGuard,
+    LossCause, MultiLock, Mutex, ReadWriteLock, ReleaseError, Semaphore, Session, SessionOptions,
+    WriteGuard,
 };
 use steadfast::process::Context;
 use steadfast::store::{Key, KeyRange, LeaseId, Operation, Read, Store, Value};
@@ -130,7 +131,7 @@ impl Guard {
     }
 
     /// Checks that all operations on a released or lost guard fail.
-    async fn expect_ended(&self) -> Checked {
+    async fn expect_ended(&self, is_released: bool) -> Checked {
         expect_eq!("an ended guard is held", self.is_held(), false)?;
         if let Self::Leader(leadership) = self {
             let written = leadership.transact([Operation::put("guarded", "")]).await;
@@ -138,7 +139,7 @@ impl Guard {
                 expect_matches!(
                     "a former leader",
                     result,
-                    Err(ElectionError::NotLeader { .. })
+                    Err(ElectionError::NotLeader { cause, .. }) if cause.is_none() || !is_released
                 )?;
             }
         }
@@ -175,7 +176,7 @@ impl Model {
         let index = self.queue.iter().position(|entry| entry.client == client);
         match (action, index) {
             (Action::Acquire | Action::TryAcquire | Action::Abandon, _) => {
-                self.request(action, client, index.is_some(), rng).await?;
+                self.request(action, client, index, rng).await?;
             }
             (Action::Release | Action::DropGuard, Some(index)) => {
                 self.store.arm_random_fault(rng);
@@ -183,7 +184,7 @@ impl Model {
                     && action == Action::Release
                 {
                     guard.release().await?;
-                    guard.expect_ended().await?;
+                    guard.expect_ended(true).await?;
                 }
             }
             (Action::EndSession, _) => self.end_session(client, index, rng).await?,
@@ -201,7 +202,7 @@ impl Model {
         &mut self,
         action: Action,
         client: usize,
-        is_queued: bool,
+        index: Option<usize>,
         rng: &mut Rng,
     ) -> Checked {
         let recipe = self.recipe;
@@ -211,18 +212,28 @@ impl Model {
             Recipe::ReadWrite => rng.one_of(&[1, CAPACITY]),
             Recipe::Semaphore => rng.between(1, CAPACITY),
         };
-        if is_queued {
+        if let Some(index) = index {
             // A session may hold several permits, and a leader may campaign again.
             let permits = match recipe {
                 Recipe::Election => return Ok(()),
                 Recipe::Semaphore => rng.one_of(&[0, CAPACITY + 1]),
                 Recipe::Mutex | Recipe::MultiLock | Recipe::ReadWrite => permits,
             };
-            let result = Polled::start(recipe.acquire(session, permits, Some(LONG))).output();
+            let within = (action != Action::TryAcquire).then_some(LONG);
+            let result = Polled::start(recipe.acquire(session, permits, within)).output();
+            let error = result.and_then(Result::err);
+            let is_semaphore = recipe == Recipe::Semaphore;
+            let is_upgrade = self.queue[index].permits < permits;
             return expect_matches!(
                 "an impossible request",
-                result.map(|result| result.map(drop)),
-                Some(Err(_))
+                (
+                    is_semaphore,
+                    is_upgrade,
+                    error.as_ref().and_then(|error| error.downcast_ref())
+                ),
+                (true, _, Some(LockError::Permits { .. }))
+                    | (false, true, Some(LockError::NoUpgrade { .. }))
+                    | (false, false, Some(LockError::WouldDeadlock { .. }))
             );
         }
         self.store.arm_random_fault(rng);
@@ -268,7 +279,7 @@ impl Model {
         let request = if let Some(Some(guard)) = &guard {
             let loss = guard.lost();
             promptly(&self.world, "the detection of a loss", SETTLED, loss).await?;
-            guard.expect_ended().await?;
+            guard.expect_ended(false).await?;
             None
         } else {
             request
@@ -314,7 +325,7 @@ impl Model {
             let lost = Err(ReleaseError::Lost { cause });
             expect_eq!("the release of a deleted entry", released, lost)?;
         }
-        guard.expect_ended().await
+        guard.expect_ended(false).await
     }
 
     /// Downgrades a writer to a reader, or makes a leader proclaim a value.
@@ -368,7 +379,7 @@ impl Model {
         expect_eq!("the resumed term", resumed.term(), leadership.term())?;
         let loss = former.lost();
         promptly(&self.world, "the detection of a takeover", SETTLED, loss).await?;
-        former.expect_ended().await?;
+        former.expect_ended(false).await?;
         (first.client, first.guard) = (client, Some(Guard::Leader(resumed)));
         Ok(())
     }
@@ -461,11 +472,12 @@ impl Model {
         }
         if self.recipe == Recipe::Election {
             let leader = Election::new(&self.sessions[CLIENTS], NAME).leader().await;
-            expect_eq!(
-                "the leader",
-                leader.ok().map(|leader| (leader.session, leader.value)),
-                self.leader(),
-            )?;
+            let leader = match leader {
+                Err(ElectionError::NoLeader { .. }) => None,
+                leader => Some(leader?),
+            };
+            let leader = leader.map(|leader| (leader.session, leader.value));
+            expect_eq!("the leader", leader, self.leader())?;
         }
         let names = 1 + usize::from(self.recipe == Recipe::MultiLock);
         for (client, session) in self.sessions.iter().enumerate() {

@@ -429,7 +429,7 @@ impl Model<'_> {
             Election::new(&self.other, "another")
                 .resume(&record, "")
                 .await,
-            Err(_)
+            Err(ElectionError::NotLeader { .. })
         )?;
         let resumed = other.resume(&record, "").await?;
         expect_eq!("the former leader leads", leadership.is_leading(), false)?;

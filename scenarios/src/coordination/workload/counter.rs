@@ -10,7 +10,6 @@ use steadfast::runtime::{
 use steadfast_sim::SimRuntime;
 use steadfast_sim::history::{HistoryRecorder, RecordedCall, Value};
 
-use super::crdt_replicas::CrdtReplicas;
 use super::fenced_resources::FencedResources;
 use super::fixture::millis;
 
@@ -182,11 +181,6 @@ pub(crate) async fn use_counters(
     let mut seen = 0;
     while !resources.is_closing() {
         runtime.sleep(millis(&mut rng, 120)).await;
-        if implementation.is_library() {
-            runtime
-                .shared_state::<CrdtReplicas>()
-                .step(runtime, &mut rng);
-        }
         let (counter, request) = generate(&mut rng, seen);
         let within = millis(&mut rng, 1_500);
         let is_cancelled = rng.below(10) == 0 && implementation.is_library();

@@ -10,7 +10,6 @@ use steadfast::runtime::{BoxFuture, Clock as _, Entropy as _, EntropyStream, tim
 use steadfast::store::{Done, Operation};
 use steadfast_sim::SimRuntime;
 
-use super::election_edge_cases::ElectionEdgeCases;
 use super::fenced_resources::FencedResources;
 use super::fixture::{TTL, end_session, millis};
 use crate::common::{Checks as _, ensure, invariants};
@@ -60,7 +59,6 @@ pub(crate) async fn use_election(
 ) {
     let runtime = context.runtime();
     let mut rng = runtime.stream(name);
-    let mut edge_rng = runtime.stream(&format!("{name}, seldom"));
     let resources = runtime.shared_state::<FencedResources>();
     let ttl = match implementation {
         ElectionImpl::Library => TTL,
@@ -87,14 +85,6 @@ pub(crate) async fn use_election(
             }
             watch(runtime, &election, &mut rng).await;
             campaign(runtime, &coordinator, &session, &election, &mut rng).await;
-        }
-        if edge_rng.below(4) == 0 && !resources.is_closing() {
-            let edge_cases = ElectionEdgeCases {
-                runtime,
-                session: &session,
-                number: edge_rng.next_u64(),
-            };
-            edge_cases.run().await;
         }
         end_session(runtime, session, &mut rng).await;
     }

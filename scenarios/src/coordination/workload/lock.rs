@@ -108,7 +108,7 @@ pub(crate) enum LockImpl {
 }
 
 /// Releases a lock for the first time, and returns whether that was confirmed.
-pub(super) async fn release(runtime: &SimRuntime, guard: &LockGuard<SimRuntime>) -> bool {
+async fn release(runtime: &SimRuntime, guard: &LockGuard<SimRuntime>) -> bool {
     let released = guard.release().await;
     runtime.check("release", &released, |()| !guard.is_held());
     released.is_ok()

@@ -11,7 +11,6 @@ use steadfast_sim::SimRuntime;
 use super::fenced_resources::FencedResources;
 use super::fixture::{TTL, close, millis};
 use super::lock::{Held, LockImpl, LockRequest};
-use super::lock_edge_cases::LockEdgeCases;
 use crate::common::{fail, invariants};
 
 invariants! {
@@ -95,17 +94,6 @@ impl LockClient {
                     // Keep the session alive, so that any leaked queue entry stays in the
                     // queue.
                     std::future::pending::<()>().await;
-                }
-                let has_edge_cases = self.implementation.is_library() && self.strict;
-                if has_edge_cases && rng.below(10) == 0 {
-                    let edge_cases = LockEdgeCases {
-                        runtime,
-                        coordinator: &coordinator,
-                        session: &session,
-                        number: rng.next_u64(),
-                    };
-                    edge_cases.run().await;
-                    continue;
                 }
                 self.step(runtime, &session, &mut rng).await;
                 runtime.sleep(millis(&mut rng, 80)).await;

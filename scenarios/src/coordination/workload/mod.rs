@@ -6,14 +6,11 @@
 mod barrier_client;
 mod consensus;
 mod counter;
-mod crdt_replicas;
 mod election_client;
-mod election_edge_cases;
 mod fenced_resources;
 mod fixture;
 mod lock;
 mod lock_client;
-mod lock_edge_cases;
 
 pub(crate) use barrier_client::{barriers_available, use_barriers};
 pub(crate) use consensus::{BrokenConsensus, ConsensusImpl, decisions_available, use_consensus};
@@ -34,10 +31,7 @@ pub(crate) const INVARIANT_NAMES: &[Names] = &[claims(&[
     super::calls::INVARIANTS,
     super::calls::values::INVARIANTS,
     consensus::INVARIANTS,
-    crdt_replicas::INVARIANTS,
     election_client::INVARIANTS,
-    election_edge_cases::INVARIANTS,
     lock::INVARIANTS,
     lock_client::INVARIANTS,
-    lock_edge_cases::INVARIANTS,
 ])];
