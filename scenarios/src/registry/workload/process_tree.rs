@@ -14,10 +14,12 @@ use super::backend_switch::CONSISTENT;
 use super::client::run_client;
 use super::exerciser::{Domain, Exerciser, SCOPES};
 use super::fixture::Fixture;
-use super::operation::{Request, Step};
+use super::operation::{Action, Request, Step};
 use super::setup::{Constructor, LocalBackend, OpenedRegistry, Setup, open_scopes};
 use crate::common::tree::{self, one_for_one, start_top, top_supervisor};
-use crate::common::{CONFIRMED_HOLDS, Checks as _, Rng, failure_note, invariants, require};
+use crate::common::{
+    CONFIRMED_HOLDS, Checks as _, PlanAction as _, Rng, failure_note, invariants, require,
+};
 
 invariants! {
     CLEAR_REMOVES_SCOPE = "clearing a scope removes it";
@@ -78,6 +80,10 @@ impl ProcessTree {
         let fixture = runtime.shared_state::<Fixture>();
         let mut domain = Domain::generate(seed);
         domain.is_synchronous = fixture.shared_kind(id) != Some(CONSISTENT);
+        let mut actions = plan.operations.iter().map(|operation| &operation.action);
+        let may_switch = matches!(open, Constructor::Configured(_))
+            || actions.any(|action| *action == Action::SwitchBackend.name());
+        domain.varies_joins = !may_switch;
         // Nodes may be real processes, and specimens have resolvers of their own.
         domain.knows_remote_claims = false;
         let mut exerciser = Exerciser::new(registry.erased(), runtime.clone(), domain);
