@@ -58,8 +58,8 @@ mod tests {
     fn keys_of_higher_layers_have_standard_names() {
         let plan = description("plan", "the plan can be run");
         assert_eq!(plan, Some(("plan", "the plan is valid")));
-        let claim = description("claims", "all or none");
-        assert_eq!(claim, Some(("assertion", "a batch registration is atomic")));
+        let claim = description("claims", "a decision is final");
+        assert_eq!(claim, Some(("assertion", "a decided value never changes")));
     }
 
     #[test]
