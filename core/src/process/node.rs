@@ -277,6 +277,15 @@ impl<R: Runtime> Node<R> {
         self.0.runtime.observe(event);
     }
 
+    /// Reports that `budget`, a row of `docs/limits.md`, refused a request, and returns `error`.
+    ///
+    /// The incident is for operators, who never see the caller's error. It is not an event of the
+    /// trace, because the caller is responsible for the error. Do not call this under a lock.
+    pub(crate) fn refuse<E: fmt::Display>(&self, budget: &'static str, error: E) -> E {
+        self.0.reporter.log_refusal(&self.0.runtime, budget, &error);
+        error
+    }
+
     /// Returns the reporter, which logs events and retains some for operators.
     pub(crate) fn reporter(&self) -> &Reporter {
         &self.0.reporter
@@ -623,9 +632,9 @@ impl Node {
                 return Err(SpawnError::ParentEnding);
             }
             if table.len() >= Self::PROCESSES_MAX {
-                return Err(SpawnError::TooManyProcesses {
-                    limit: Self::PROCESSES_MAX,
-                });
+                drop(table);
+                let limit = Self::PROCESSES_MAX;
+                return Err(self.refuse("processes", SpawnError::TooManyProcesses { limit }));
             }
             let process = ProcessId {
                 node: self.0.runtime.node(),

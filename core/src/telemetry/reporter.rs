@@ -1,5 +1,6 @@
 //! Logs a node's events and retains incidents and metrics for operators.
 
+use std::fmt::Display;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -14,12 +15,15 @@ use super::spans::Tracer;
 use crate::collections::SortedMap;
 use crate::event::{Event, FailureEvent, MembershipEvent, ProcessEvent};
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId};
+use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId, Timestamp};
 use crate::sync::Mutex;
-use crate::types::{ExitReason, ProcessId};
+use crate::types::{ExitReason, ProcessId, Severity};
 
 /// The shortest unreported outage whose end is logged at `info`.
 const INFO_OUTAGE_MIN: Duration = Duration::from_secs(1);
+
+/// The shortest time between two incidents about one budget.
+const REFUSAL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Forwards a node's events to `tracing`. Retention for operators costs one comparison
 /// until it is enabled.
@@ -30,6 +34,8 @@ pub(crate) struct Reporter {
     retained: OnceLock<Retained>,
     /// The number of errors in replies without a caller, by actor type.
     dropped_replies: Mutex<SortedMap<&'static str, u64>>,
+    /// The earliest time of the next incident about each budget.
+    next_refusals: Mutex<SortedMap<&'static str, Timestamp>>,
 }
 
 /// The data retained for operators.
@@ -71,6 +77,28 @@ impl Reporter {
         let count = counts.entry(actor).or_default();
         *count += 1;
         *count
+    }
+
+    /// Logs and records that a budget refused a request, unless that would be a repeat.
+    pub(crate) fn log_refusal(
+        &self,
+        runtime: &AnyRuntime,
+        budget: &'static str,
+        error: &dyn Display,
+    ) {
+        let now = runtime.now();
+        let mut next_refusals = self.next_refusals.lock();
+        if next_refusals.get(budget).is_some_and(|next| now < *next) {
+            return;
+        }
+        next_refusals.insert(budget, now + REFUSAL_INTERVAL);
+        drop(next_refusals);
+        let incident = Event::Failure(FailureEvent::Incident {
+            severity: Severity::Warning,
+            failure: None,
+            what: format!("the budget for {budget} is exhausted: {error}").into(),
+        });
+        self.log(runtime, &incident);
     }
 
     /// Returns all known peers.
