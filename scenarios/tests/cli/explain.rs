@@ -8,7 +8,7 @@ const LINES_MAX: usize = 40;
 /// Failing plans of specimens. They are stored because a seed's plan may change.
 macro_rules! plans {
     ($($name:literal)*) => {
-        [$(($name, include_str!(concat!("plans/", $name, ".json")))),*]
+        [$(($name, include_str!(concat!("fixtures/explain/", $name, ".json")))),*]
     };
 }
 
