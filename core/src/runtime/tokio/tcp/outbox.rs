@@ -1,6 +1,7 @@
 //! The send queue and reachability state of one peer.
 //!
-//! The state is plain data behind a lock. Only the dialer waits on it.
+//! The state is plain data behind a lock. Only the dialer waits on it. Each port has a queue of
+//! its own, and the ports take turns, so that bulk traffic cannot crowd out heartbeats.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,11 +12,14 @@ use super::frame;
 use crate::runtime::{Port, Timestamp};
 use crate::sync::{Mutex, register_waker};
 
-/// The maximum number of queued messages per peer.
+/// The maximum number of queued messages per port of a peer.
 pub(super) const QUEUE_MAX: usize = 1_024;
 
-/// The maximum number of queued payload bytes per peer, unless a single message is larger.
+/// The maximum number of queued payload bytes per port, unless a single message is larger.
 const QUEUE_BYTES_MAX: usize = 16 << 20;
+
+/// The number of full queues whose contents a peer's ports may hold together.
+const FULL_QUEUES_MAX: usize = 4;
 
 /// The retry delay after a failed connection attempt.
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -54,10 +58,79 @@ enum Request {
     Close,
 }
 
+/// The size of one or more queues.
+#[derive(Clone, Copy, Default)]
+struct Size {
+    messages: usize,
+    bytes: usize,
+}
+
+impl Size {
+    /// Returns `true` if a message of `len` bytes fits within the limits of this many queues.
+    const fn admits(self, len: usize, queues: usize) -> bool {
+        let is_within =
+            self.messages < queues * QUEUE_MAX && self.bytes + len <= queues * QUEUE_BYTES_MAX;
+        is_within || self.messages == 0
+    }
+}
+
+struct PortQueue {
+    port: Port,
+    payloads: VecDeque<Vec<u8>>,
+    bytes: usize,
+}
+
+/// The queues of the ports that have messages, in the order of their turns.
+#[derive(Default)]
+struct Queues {
+    ports: VecDeque<PortQueue>,
+    total: Size,
+}
+
+impl Queues {
+    fn push(&mut self, port: Port, payload: Vec<u8>) -> Enqueue {
+        let bytes = payload.len();
+        if !self.total.admits(bytes, FULL_QUEUES_MAX) {
+            return Enqueue::Full;
+        }
+        if let Some(queue) = self.ports.iter_mut().find(|queue| queue.port == port) {
+            let size = Size {
+                messages: queue.payloads.len(),
+                bytes: queue.bytes,
+            };
+            if !size.admits(bytes, 1) {
+                return Enqueue::Full;
+            }
+            queue.payloads.push_back(payload);
+            queue.bytes += bytes;
+        } else {
+            self.ports.push_back(PortQueue {
+                port,
+                payloads: VecDeque::from([payload]),
+                bytes,
+            });
+        }
+        self.total.messages += 1;
+        self.total.bytes += bytes;
+        Enqueue::Queued
+    }
+
+    fn pop(&mut self) -> Option<(Port, Vec<u8>)> {
+        let mut queue = self.ports.pop_front()?;
+        let (port, payload) = (queue.port, queue.payloads.pop_front()?);
+        queue.bytes -= payload.len();
+        self.total.messages -= 1;
+        self.total.bytes -= payload.len();
+        if !queue.payloads.is_empty() {
+            self.ports.push_back(queue);
+        }
+        Some((port, payload))
+    }
+}
+
 #[derive(Default)]
 struct State {
-    queue: VecDeque<(Port, Vec<u8>)>,
-    queued_bytes: usize,
+    queues: Queues,
     /// The earliest time to retry, if the last connection attempt failed.
     down_until: Option<Timestamp>,
     /// Whether a message was rejected after `down_until`, so that the dialer should try again.
@@ -92,9 +165,6 @@ impl Outbox {
     pub(super) fn enqueue(&self, now: Timestamp, port: Port, payload: Vec<u8>) -> Enqueue {
         let (enqueue, dialer) = {
             let mut state = self.state.lock();
-            let full = state.queue.len() >= QUEUE_MAX
-                || (state.queued_bytes + payload.len() > QUEUE_BYTES_MAX
-                    && !state.queue.is_empty());
             let enqueue = match state.down_until {
                 Some(until) => {
                     if now >= until {
@@ -102,12 +172,7 @@ impl Outbox {
                     }
                     Enqueue::Unreachable
                 }
-                None if full => Enqueue::Full,
-                None => {
-                    state.queued_bytes += payload.len();
-                    state.queue.push_back((port, payload));
-                    Enqueue::Queued
-                }
+                None => state.queues.push(port, payload),
             };
             let has_work = state.has_work();
             (enqueue, state.dialer.take_if(|_| has_work))
@@ -141,14 +206,13 @@ impl Outbox {
         if state.request != Request::Keep {
             return Poll::Ready(Work::Renew);
         }
-        if state.queue.is_empty() {
+        if state.queues.ports.is_empty() {
             register_waker(&mut state.dialer, waker);
             return Poll::Pending;
         }
         let mut messages = 0;
         let mut batch = Vec::new();
-        while let Some((port, payload)) = state.queue.pop_front() {
-            state.queued_bytes -= payload.len();
+        while let Some((port, payload)) = state.queues.pop() {
             frame::write(&mut batch, port, &payload);
             messages += 1;
             if batch.len() >= BATCH_LEN {
@@ -222,28 +286,27 @@ impl Outbox {
             }
             state.mark_down(now + RETRY_DELAY)
         };
-        lost.len()
+        lost.total.messages
     }
 
     /// Handles a rejection by the peer by dropping the queue. Returns the number of
     /// messages dropped.
     pub(super) fn rejected(&self, now: Timestamp) -> usize {
         let lost = self.state.lock().mark_down(now + REJECTED_DELAY);
-        lost.len()
+        lost.total.messages
     }
 }
 
 impl State {
     fn has_work(&self) -> bool {
-        self.attempt_wanted || !self.queue.is_empty()
+        self.attempt_wanted || !self.queues.ports.is_empty()
     }
 
     /// Drains the queue, and rejects new messages until an attempt after `until` succeeds.
-    fn mark_down(&mut self, until: Timestamp) -> VecDeque<(Port, Vec<u8>)> {
+    fn mark_down(&mut self, until: Timestamp) -> Queues {
         self.down_until = Some(until);
         self.attempt_wanted = false;
-        self.queued_bytes = 0;
-        std::mem::take(&mut self.queue)
+        std::mem::take(&mut self.queues)
     }
 }
 
@@ -272,6 +335,19 @@ mod tests {
         assert_eq!(enqueue(&outbox, NOW, 1), Enqueue::Full);
         assert!(outbox.poll_work(Waker::noop()).is_ready());
         assert_eq!(enqueue(&outbox, NOW, 1), Enqueue::Queued);
+    }
+
+    #[test]
+    fn full_port_neither_refuses_nor_delays_another_and_all_ports_have_a_bound() {
+        let outbox = Outbox::default();
+        while enqueue(&outbox, NOW, 1 << 20) == Enqueue::Queued {}
+        assert_eq!(outbox.enqueue(NOW, Port(2), vec![0]), Enqueue::Queued);
+        let next_port = || outbox.state.lock().queues.pop().unwrap().0;
+        assert_eq!([next_port(), next_port()], [Port(1), Port(2)]);
+
+        let outbox = Outbox::default();
+        let is_full = |port| outbox.enqueue(NOW, Port(port), vec![0; 1 << 20]) == Enqueue::Full;
+        assert_eq!((0..100).position(is_full), Some(64));
     }
 
     #[test]
