@@ -17,6 +17,12 @@ const CALL_LIMIT: Duration = Duration::from_secs(30);
 /// The future of a response.
 pub(super) type ResponseFuture<'a, T> = BoxFuture<'a, Result<T, CallError>>;
 
+/// Reports that a supervisor's queue has refused a call, and returns the caller's error.
+pub(super) fn report_overload(node: &Node) -> CallError {
+    let error = CallError::Overloaded { limit: CAPACITY };
+    node.refuse("calls to a supervisor", error)
+}
+
 /// Sends requests of type `Q` to one supervisor.
 pub(super) struct Client<Q> {
     pub(super) node: Node,
@@ -62,7 +68,7 @@ impl<Q: Send> Client<Q> {
         Box::pin(async move {
             sent.map_err(|rejected| match rejected {
                 SendError::Closed => CallError::Gone,
-                SendError::Full => CallError::Overloaded { limit: CAPACITY },
+                SendError::Full => report_overload(&self.node),
             })?;
             match timeout(self.node.runtime(), self.limit, receiver).await {
                 Ok(response) => response.ok_or(CallError::Gone),

@@ -10,6 +10,7 @@ use std::task::{self, Poll};
 use super::acknowledgement::Acknowledgements;
 use super::bulk_stop::BulkStop;
 use super::child_spec::Factory;
+use super::client::report_overload;
 use super::error::{ChildFailed, StartError};
 use super::handle::{NestedRef, SupervisorRef};
 use super::machine::{Effect, Env, Handling, Input, Machine, Spawn};
@@ -270,6 +271,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
                 self.context.node().signal_peer_exit(from, to, &reason);
             }
             Effect::Respond(response) => response.send(&mut self.returned),
+            Effect::ReportOverload => drop(report_overload(self.context.node())),
             Effect::RecordLimitExceeded(details) => self.requests.record_limit_exceeded(details),
             Effect::Ready => {
                 if let Some(ready) = self.ready.take() {

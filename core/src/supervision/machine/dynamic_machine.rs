@@ -52,9 +52,11 @@ pub(crate) struct DynamicMachine<F> {
     flags: DynamicSupervisorFlags,
     /// Callers waiting for a child's first start.
     starting: SortedMap<ChildKey, StartReply>,
-    /// Callers waiting for a child to exit; at most [`CAPACITY`] in total.
+    /// Callers waiting for a child to exit. The first one for each child is never refused, because
+    /// that child's exit may be what the others wait for.
     terminating: SortedMap<ChildKey, Vec<TerminateReply>>,
-    terminating_calls: usize,
+    /// The number of those callers that were not the first; at most [`CAPACITY`].
+    repeated_terminations: usize,
     stopping: Option<ExitReason>,
     /// The time added to every shutdown timeout.
     extension: Duration,
@@ -67,7 +69,7 @@ impl<F: Clone> DynamicMachine<F> {
             flags,
             starting: SortedMap::new(),
             terminating: SortedMap::new(),
-            terminating_calls: 0,
+            repeated_terminations: 0,
             stopping: None,
             extension: Duration::ZERO,
         }
@@ -144,6 +146,7 @@ impl<F: Clone> DynamicMachine<F> {
             ChildSelector::Process(process) => self.lifecycle.children.by_process(*process),
             ChildSelector::Id(id) => self.lifecycle.children.by_label(id),
         };
+        let is_repeated = found.is_some_and(|key| self.terminating.contains_key(&key));
         let found = found.and_then(|key| Some((key, self.lifecycle.children.state(key)?)));
         let result = match found {
             None => Err(TerminateChildError::NotFound),
@@ -152,7 +155,8 @@ impl<F: Clone> DynamicMachine<F> {
                 self.lifecycle.discard(key, fx);
                 Ok(())
             }
-            Some(_) if self.terminating_calls >= CAPACITY => {
+            Some(_) if is_repeated && self.repeated_terminations >= CAPACITY => {
+                fx.push(Effect::ReportOverload);
                 Err(CallError::Overloaded { limit: CAPACITY }.into())
             }
             Some((key, state)) => {
@@ -164,7 +168,7 @@ impl<F: Clone> DynamicMachine<F> {
                     // The child may wait for the reply before it exits.
                     return Some((reply, Err(CallError::WouldDeadlock.into())));
                 }
-                self.terminating_calls += 1;
+                self.repeated_terminations += usize::from(is_repeated);
                 self.terminating.entry(key).or_default().push(reply);
                 return None;
             }
@@ -237,8 +241,9 @@ impl<F: Clone> DynamicMachine<F> {
             };
             fx.push(Effect::respond(reply, Err(error)));
         }
-        for reply in self.terminating.remove(&key).into_iter().flatten() {
-            self.terminating_calls -= 1;
+        let callers = self.terminating.remove(&key).unwrap_or_default();
+        self.repeated_terminations -= callers.len().saturating_sub(1);
+        for reply in callers {
             fx.push(Effect::respond(reply, Ok(())));
         }
     }

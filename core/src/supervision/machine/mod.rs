@@ -81,6 +81,8 @@ pub(super) enum Effect<F> {
     },
     /// Reply to a call.
     Respond(Response),
+    /// Report that a call was refused, because [`CAPACITY`] calls were waiting.
+    ReportOverload,
     /// Record why the supervisor exceeded its restart limit.
     RecordLimitExceeded(Label),
     /// All initial children have started.

@@ -246,6 +246,7 @@ impl<F: Clone> StaticMachine<F> {
             let response = request.call.reject(CallError::WouldDeadlock);
             fx.extend(response.map(Effect::Respond));
         } else if self.waiting.len() >= CAPACITY {
+            fx.push(Effect::ReportOverload);
             let error = CallError::Overloaded { limit: CAPACITY };
             fx.extend(request.call.reject(error).map(Effect::Respond));
         } else {

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use super::dynamic_machine::{DynamicCall, DynamicMachine};
+use super::dynamic_machine::{ChildSelector, DynamicCall, DynamicMachine};
 use super::static_machine::StaticMachine;
 use super::table::ChildKey;
-use super::{Effect, Env, Input, Machine};
+use super::{CAPACITY, Effect, Env, Input, Machine};
 use crate::process::reply::reply;
 use crate::process::{ExitReason, SpawnError, Start};
 use crate::runtime::Timestamp;
@@ -59,6 +59,7 @@ fn describe(effect: &Effect<()>) -> Option<String> {
         }
         Effect::Notify { to, from, .. } => Some(format!("notify {} of {}", to.local, from.local)),
         Effect::Respond(_) => Some("respond".to_owned()),
+        Effect::ReportOverload => Some("report overload".to_owned()),
         Effect::Ready => Some("ready".to_owned()),
         Effect::StartFailed(error) => Some(error.to_string()),
         Effect::Exit(reason, _) => Some(format!("exit {reason}")),
@@ -166,4 +167,20 @@ fn child_spawned_after_the_pool_exceeds_its_limit_is_stopped() {
     assert_eq!(dynamic.feed(spawned), ["signal 30"]);
     let exited = Input::Exited(process(30), ExitReason::SHUTDOWN);
     assert_eq!(dynamic.feed(exited), ["exit shutdown"]);
+}
+
+#[test]
+fn callers_that_wait_for_one_child_do_not_prevent_the_termination_of_another() {
+    let mut dynamic = dynamic_machine(9, 2);
+    let mut terminate = |child| {
+        dynamic.feed(Input::Call(DynamicCall::Terminate {
+            child: ChildSelector::Process(process(child)),
+            caller: None,
+            reply: reply().0,
+        }))
+    };
+    assert_eq!(terminate(10), ["signal 10"]);
+    assert!((0..CAPACITY).all(|_| terminate(10).is_empty()));
+    assert_eq!(terminate(10), ["report overload", "respond"]);
+    assert_eq!(terminate(11), ["signal 11"]);
 }
