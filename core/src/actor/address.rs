@@ -563,7 +563,13 @@ impl<'a> LazyTimer<'a> {
         };
         match self.run(&mut waiting).await {
             Some(sent) => sent.map_err(closed),
-            None if waiting.withdraw().is_some() => Err(RemoteError::NotDelivered(Rejection::Full)),
+            None if waiting.withdraw().is_some() => {
+                if let Some(node) = self.local.node.peek() {
+                    let actor = self.local.actor_type;
+                    node.refuse("a mailbox", format_args!("that of a `{actor}` is full"));
+                }
+                Err(RemoteError::NotDelivered(Rejection::Full))
+            }
             // The mailbox has accepted the message just now.
             None => Ok(()),
         }

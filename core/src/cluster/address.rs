@@ -403,7 +403,22 @@ impl<M: Message> ClusterAddress<M> {
             let encoded = letter.encode(&hub.transport, holder.node());
             encoded.map_err(RemoteError::NotDelivered)?;
         }
-        hub.outbox.deliver(queue, letter, deadline).await
+        let outcome = hub.outbox.deliver(queue, letter, deadline).await;
+        if let Err(RemoteError::NotDelivered(Rejection::Full)) = outcome {
+            self.report_full();
+        }
+        outcome
+    }
+
+    #[cold]
+    fn report_full(&self) {
+        let (messages, bytes) = (Lane::MESSAGES_MAX, Lane::BYTES_MAX);
+        let problem = format_args!(
+            "the mailbox of {} is full, or {messages} messages or {bytes} bytes wait for it or for \
+             its link",
+            self.key()
+        );
+        self.node().refuse("unaccepted messages", problem);
     }
 
     /// Takes the message if a mailbox of this node accepts it at once, and returns the receiver.

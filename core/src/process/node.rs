@@ -762,3 +762,32 @@ impl Drop for Claim {
         self.claims.0.lock().remove(&self.name);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+
+    use super::*;
+    use crate::testing::{assert_contains, for_each_seed};
+
+    #[test]
+    fn full_table_refuses_a_spawn_with_one_incident_and_keeps_its_processes() {
+        for_each_seed(1, Duration::from_secs(1), |node| async move {
+            node.reporter().keep_incidents();
+            node.table().taken = <Node>::PROCESSES_MAX - 2;
+            let start = || node.start(ProcessSpec::new("idle"), |_| pending::<()>());
+            let (bystander, last) = (start().unwrap(), start().unwrap());
+            for _ in 0..2 {
+                assert_contains(start().unwrap_err(), "4000000");
+            }
+            let [incident] = &node.reporter().incidents()[..] else {
+                panic!("the refusals must share one incident");
+            };
+            assert_contains(&incident.what, "4000000");
+            node.kill(last);
+            node.exited(last).await;
+            assert!(start().is_ok() && node.is_alive(bystander));
+            node.table().taken = 0;
+        });
+    }
+}

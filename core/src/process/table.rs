@@ -106,6 +106,9 @@ pub(super) struct Table {
     last_monitor: u64,
     /// Whether the node is stopping, so that it accepts no top-level process.
     closed: bool,
+    /// The number of places that count as taken, so that a test can reach the limit.
+    #[cfg(test)]
+    pub(super) taken: usize,
 }
 
 /// Wakers to wake after the lock is released.
@@ -113,6 +116,9 @@ pub(super) type Wakers = Vec<Waker>;
 
 impl Table {
     pub(super) fn len(&self) -> usize {
+        #[cfg(test)]
+        return self.entries.len() + self.taken;
+        #[cfg(not(test))]
         self.entries.len()
     }
 

@@ -220,6 +220,9 @@ fn busy_actor_times_out_calls_and_rejects_messages_beyond_its_byte_limit() {
         hasty.send(bytes()).await?;
         let full = ActorError::NotDelivered(Rejection::Full);
         assert_eq!(hasty.send(bytes()).await, Err(full));
+        let (system, bystander) = spawn(&world).await?;
+        assert!(has_incident(&system, "that of a `Account` is full").await);
+        bystander.within(TENTH).call(bytes()).await?;
         Ok(account.send(bytes()).await?)
     });
 }

@@ -1,22 +1,26 @@
 //! Messages, monitors and tasks between nodes.
 
 use std::future::pending;
+use std::pin::pin;
 use std::time::Duration;
 
+use futures_util::future::{Either, join, select, try_join_all};
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use serde::{Deserialize, Serialize};
 use steadfast::cluster::{
     Down, Interruption, Message, ReceiverError, Rejection, RemoteError, Task,
 };
 use steadfast::process::{ExitReason, FullPolicy};
 use steadfast::runtime::NodeId;
-use steadfast::{Context, System, SystemBuilder, SystemError};
+use steadfast::runtime::tokio::TokioRuntime;
+use steadfast::{Context, Node, System, SystemBuilder, SystemError};
 use steadfast_sim::test;
 
 use super::{
     FAULT_START, LIMIT, LONG_TIMEOUT, Request, connected_cluster, handle, increment,
     increment_with_padding, isolate_third, rejection, three_nodes,
 };
-use crate::conformance::harness::{SECOND, has_incident};
+use crate::conformance::harness::{SECOND, assert_contains, has_incident, on_local_network};
 
 /// The number of unconfirmed messages that a node may send to one receiver.
 const CREDIT: usize = 2_048;
@@ -154,9 +158,49 @@ fn stalled_receiver_exhausts_only_its_own_credit() {
         assert_eq!(rejection(full), Rejection::Full);
         let neighbour = cluster.address("names", "rejects-2");
         assert_eq!(neighbour.call(SECOND, Request::Count).await?, 0);
-        let status = world.system(NodeId(1)).await.status().await;
+        let sender = world.system(NodeId(1)).await;
+        assert!(has_incident(&sender, "names:waits-2 is full, or 2048 messages").await);
+        let status = sender.status().await;
         assert_eq!(status.messaging.unwrap().links[0].unconfirmed, CREDIT);
         Ok(())
+    });
+}
+
+#[test]
+fn senders_that_keep_a_link_full_do_not_starve_another() {
+    three_nodes("full_link", messaging).run(async |world| {
+        let cluster = connected_cluster(&world).await?;
+        let [busy, bystander] = ["waits-2", "rejects-2"].map(|name| cluster.address("names", name));
+        // Each of these fills the link.
+        let flood = (0..20).map(|_| busy.send(LONG_TIMEOUT, increment_with_padding(300_000)));
+        let mut flood = pin!(try_join_all(flood));
+        let call = pin!(bystander.call(LIMIT, Request::Count));
+        let Either::Right((count, _)) = select(&mut flood, call).await else {
+            panic!("the call waited for the whole flood");
+        };
+        assert_eq!((count?, flood.await?.len()), (0, 20));
+        Ok(())
+    });
+}
+
+/// It runs on tokio, because the simulator takes minutes to check that many tasks.
+#[test]
+fn excess_task_is_refused_and_blocks_no_call() {
+    on_local_network(|network| async move {
+        let start = async |id| {
+            let runtime = TokioRuntime::builder(NodeId(id)).local_network(&network);
+            let node = Node::new(runtime.build().unwrap());
+            let builder = messaging(System::builder().nodes([1, 2]));
+            builder.start_on(&node).await.unwrap()
+        };
+        let (sender, _receiver) = join(start(1), start(2)).await;
+        let cluster = sender.cluster().unwrap();
+        let run = |_| cluster.run(NodeId(2), LONG_TIMEOUT, Forever);
+        let mut tasks = FuturesUnordered::from_iter((0..=65_536).map(run));
+        assert_contains(rejection(tasks.next().await.unwrap()), "65536 tasks");
+        assert!(has_incident(&sender, "65536 tasks").await);
+        let bystander = cluster.address("names", "waits-2");
+        assert_eq!(bystander.call(LIMIT, Request::Count).await, Ok(0));
     });
 }
 
@@ -182,7 +226,7 @@ fn partition_fires_monitors_and_kills_tasks() {
 
 #[test]
 fn node_without_messaging_is_reported_as_unreachable() {
-    let boot = async |node: steadfast::Node<steadfast_sim::SimRuntime>| {
+    let boot = async |node: Node<steadfast_sim::SimRuntime>| {
         let old = System::builder().nodes([1, 2]).names("names");
         if steadfast::runtime::Identity::node(node.runtime()) == NodeId(2) {
             old.start_on(&node).await?;
