@@ -6,6 +6,17 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use crate::harness::{CommandOutput, Steadfast, capture, decode, is_packaged};
+use crate::transcript::transcripts;
+
+transcripts! {
+    models_without_a_search_have_an_exit_code_for_each_verdict,
+    reads_standard_input_and_the_native_format,
+    invalid_history_error_has_file_line_and_reason,
+    initial_value_is_applied_and_suggested_if_it_changes_the_verdict,
+    empty_string_after_delete_fails_unless_empty_is_missing,
+    add_that_returns_its_operand_gets_a_hint,
+    positions_count_events_if_a_line_has_several,
+}
 
 /// Returns the directory of the recorded histories.
 fn histories() -> PathBuf {
@@ -85,34 +96,12 @@ fn public_histories_of_transactions_and_sets_get_the_expected_verdict() {
 }
 
 #[test]
-fn models_without_a_search_have_an_exit_code_for_each_verdict() {
-    let steadfast = Steadfast::new();
-    let queue = |options: &str, rest: &str| {
-        let text = format!("0 :invoke :enqueue 1\n0 :ok :enqueue 1\n{rest}");
-        let options = format!("--model queue --delivery exactly-once {options}");
-        check_text(&options, &text)
-    };
-    let twice = "0 :invoke :drain nil\n0 :ok :drain [1 1]";
-    let once = "0 :invoke :drain nil\n0 :ok :drain [1]";
-    let duplicated = "invalid\nduplicated messages: 1 (1 of 1)\noperations, by line";
-    for (rest, code, start) in [
-        (once, 0, "valid\n2 operations"),
-        (twice, 10, duplicated),
-        ("", 14, "unknown\nno final `drain`"),
-        ("0 :invoke :enqueue 1", 2, ""),
-    ] {
-        let output = queue("", rest);
-        output.assert_result(code, &[]);
-        output.assert_stdout_starts_with(start);
-    }
-    let report = queue("--format json", twice).json();
+fn json_verdict_of_a_queue_names_the_invariant() {
+    let line = "check --model queue --delivery exactly-once --format json duplicated.log";
+    let report = Steadfast::with_fixtures("check").json(line);
     assert_eq!(report["model"], "queue");
     assert_eq!(report["verdict"], "invalid");
     assert_eq!(report["findings"][0]["invariant"], "duplicate-message");
-    steadfast.assert_rejected("check --model queue h", &["--delivery", "at-least-once"]);
-    let line = "check --model kv --isolation serializable h";
-    steadfast.assert_rejected(line, &["list-append"]);
-    steadfast.assert_rejected("check --model set --initial 0 h", &["--initial"]);
 }
 
 #[test]
@@ -136,20 +125,6 @@ fn json_verdict_includes_the_witness() {
     assert_eq!((good.code, &report["verdict"]), (0, &"linearizable".into()));
     assert_eq!(report["operations"], 45);
     assert!(report.get("witness").is_none());
-}
-
-#[test]
-fn reads_standard_input_and_the_native_format() {
-    let text = "\
-{\"history_version\":1}
-{\"process\":\"a\",\"type\":\"invoke\",\"op\":\"acquire\",\"key\":\"l\",\"time\":1}
-{\"process\":\"a\",\"type\":\"ok\",\"value\":1,\"time\":2}
-{\"process\":\"b\",\"type\":\"invoke\",\"op\":\"acquire\",\"key\":\"l\",\"time\":3}
-";
-    let lock = |text: &str| check_text("--model lock", text);
-    lock(text).assert_result(0, &[]);
-    let granted = r#"{"process":"b","type":"ok","value":2}"#;
-    lock(&format!("{text}{granted}")).assert_result(10, &["held by a (token 1)"]);
 }
 
 #[test]
@@ -181,74 +156,6 @@ fn reached_limit_is_reported_and_does_not_pass() {
 }
 
 #[test]
-fn invalid_history_error_has_file_line_and_reason() {
-    let cut = "INFO  jepsen.util - 0\t:invoke\t:read\tnil\nINFO  jepsen.util - 0\t:ok\t:re";
-    let steadfast = Steadfast::with_file("cut.log", cut);
-    steadfast.write("empty.log", "");
-    steadfast.write("kv.json", r#"{"process":1,"type":"invoke","op":"get"}"#);
-    steadfast.write("binary", "\u{0}\u{1}");
-    let rejects = |model: &str, rest: &str, parts: [&str; 2]| {
-        steadfast.assert_rejected(&format!("check --model {model} {rest}"), &parts);
-    };
-    rejects("register", "none.log", ["none.log", "hint: "]);
-    rejects("register", ".", ["history .", "hint: "]);
-    rejects("register", "cut.log", ["cut.log: line 2: ", "\"re\""]);
-    let no_operations = ["empty.log: no operations", "--input"];
-    rejects("register", "empty.log", no_operations);
-    rejects("kv", "kv.json", ["kv.json: line 1: ", "get requires a key"]);
-    rejects("kv", "binary", ["binary: line 1: ", "Jepsen"]);
-    let not_edn = ["cut.log: line 1: ", "a map"];
-    rejects("register", "--input edn cut.log", not_edn);
-    rejects("stack", "cut.log", ["'stack'", "register"]);
-    rejects("register", "--memory 0 cut.log", ["--memory", "1.."]);
-    steadfast.assert_rejected("check cut.log", &["--model", "register|counter|kv|lock"]);
-}
-
-#[test]
-fn initial_value_is_applied_and_suggested_if_it_changes_the_verdict() {
-    let text = "4 :invoke :read nil\n4 :ok :read 0\n1 :invoke :write 3\n1 :ok :write 3\n";
-    let wrong = check_text("--model register", text);
-    wrong.assert_result(10, &["if the registers start as 0: pass --initial 0\n"]);
-    assert_eq!(check_text("--model register --initial 0", text).code, 0);
-    // With a second violation, the initial value does not change the verdict.
-    let stale = format!("{text}1 :invoke :read nil\n1 :ok :read 0\n");
-    let stale = check_text("--model register", &stale);
-    assert_eq!(stale.code, 10, "{stale:?}");
-    assert!(!stale.stdout.contains("hint: "), "{stale:?}");
-    for (model, initial, read) in [
-        ("counter", "7", "0 :invoke :read nil\n0 :ok :read 7"),
-        ("kv", "abc", "0 :invoke :get [k nil]\n0 :ok :get [k abc]"),
-    ] {
-        let initial = format!("--model {model} --initial {initial}");
-        assert_eq!(check_text(&initial, read).code, 0, "{initial}");
-        check_text(&format!("--model {model}"), read).assert_result(10, &[]);
-    }
-    for options in [
-        "--model lock --initial 0",
-        "--model counter --initial x",
-        "--model register --initial {",
-    ] {
-        let rejected = check_text(options, text);
-        assert_eq!(rejected.code, 2, "{options}: {rejected:?}");
-        rejected.assert_stderr_contains("--initial");
-    }
-}
-
-#[test]
-fn empty_string_after_delete_fails_unless_empty_is_missing() {
-    let event = |fields: &str| format!("{{\"process\":0,{fields}}}\n");
-    let mut text = String::new();
-    for (op, value) in [("put", ",\"value\":\"a\""), ("delete", ""), ("get", "")] {
-        text += &event(&format!(r#""type":"invoke","op":"{op}","key":"k"{value}"#));
-        let result = if op == "get" { ",\"value\":\"\"" } else { "" };
-        text += &event(&format!("\"type\":\"ok\"{result}"));
-    }
-    let wrong = check_text("--model kv", &text);
-    wrong.assert_result(10, &["pass --empty-is-missing\n"]);
-    assert_eq!(check_text("--model kv --empty-is-missing", &text).code, 0);
-}
-
-#[test]
 fn every_non_linearizable_key_is_reported() {
     let lines = |keys: std::ops::Range<u8>| -> String {
         keys.map(|key| {
@@ -268,24 +175,6 @@ fn every_non_linearizable_key_is_reported() {
     assert_eq!(json["witness"]["key"], "1");
     assert_eq!(json["more_witnesses"].as_array().unwrap().len(), 4);
     assert_eq!(json["unexplained_keys"].as_array().unwrap().len(), 3);
-}
-
-#[test]
-fn add_that_returns_its_operand_gets_a_hint() {
-    let text = "{\"process\":0,\"type\":\"invoke\",\"op\":\"add\",\"value\":1}\n{\"process\":0,\"type\":\"ok\",\"value\":1}\n".repeat(2);
-    let output = check_text("--model counter", &text);
-    output.assert_result(10, &["hint: every successful add"]);
-    // The same, in the form in which Jepsen writes it.
-    let text = text.replace("\"op\"", "\"f\"");
-    let text = text.replace("\"ok\"", "\"ok\",\"f\":\"add\"");
-    check_text("--model counter", &text).assert_result(0, &[]);
-}
-
-#[test]
-fn positions_count_events_if_a_line_has_several() {
-    let text = "[{\"process\":0,\"type\":\"invoke\",\"op\":\"read\"},{\"process\":0,\"type\":\"ok\",\"value\":[1,2]}]";
-    let output = check_text("--model register --initial 5", text);
-    output.assert_result(10, &["up to event 2,"]);
 }
 
 #[test]

@@ -3,6 +3,11 @@
 use serde_json::Value;
 
 use crate::harness::Steadfast;
+use crate::transcript::transcripts;
+
+transcripts! {
+    guided_failure_writes_a_replayable_capsule,
+}
 
 #[test]
 fn coverage_lists_faults_phases_and_missing_events() {
@@ -42,15 +47,6 @@ fn guided_sweep_stops_when_coverage_is_stable() {
     let explored = &summary["explored"]["flapping_agent"];
     assert_eq!(explored["runs"], 5, "{summary}");
     assert!(explored["features"].as_u64() > Some(10), "{summary}");
-}
-
-#[test]
-fn guided_failure_writes_a_replayable_capsule() {
-    let steadfast = Steadfast::new();
-    let line = "run unsupervised_spawn --guided --seeds 0..2 --shrink 0";
-    steadfast.exits(10, line);
-    let capsule = steadfast.first_capsule();
-    steadfast.exits(10, &format!("replay {capsule}"));
 }
 
 #[test]

@@ -1,33 +1,18 @@
 //! Explanations in failure reports, `steadfast diff` and `replay --reseed-after`.
 
 use crate::harness::{CommandOutput, Steadfast};
+use crate::transcript::transcripts;
+
+transcripts! {
+    diff_of_a_failing_run_finds_a_passing_one,
+    diff_reports_identical_and_diverging_traces,
+}
 
 /// Maximum number of lines in a report.
 const LINES_MAX: usize = 40;
 
-/// Failing plans of specimens. They are stored because a seed's plan may change.
-macro_rules! plans {
-    ($($name:literal)*) => {
-        [$(($name, include_str!(concat!("fixtures/explain/", $name, ".json")))),*]
-    };
-}
-
-/// Creates a working directory that contains the plans.
-fn with_plans() -> Steadfast {
-    let steadfast = Steadfast::new();
-    let plans = plans!(
-        "early_acknowledgement" "lost_in_migration" "lost_restart" "panic_at_boot"
-        "shared_intensity" "swallowed_send_error" "unsupervised_spawn" "wait_without_limit"
-        "retry_applied_twice"
-    );
-    for (name, plan) in plans {
-        steadfast.write(&format!("{name}.json"), plan);
-    }
-    steadfast
-}
-
 fn replay(specimen: &str) -> CommandOutput {
-    with_plans().run(&format!("replay {specimen}.json"))
+    Steadfast::with_fixtures("explain").run(&format!("replay {specimen}.json"))
 }
 
 /// Returns the report without the parts that differ between builds and machines.
@@ -105,26 +90,8 @@ fn report_explains_a_lost_restart() {
 }
 
 #[test]
-fn diff_of_a_failing_run_finds_a_passing_one() {
-    let steadfast = with_plans();
-    let output = steadfast.exits(10, "diff early_acknowledgement.json");
-    output.assert_stdout_contains("it passes without fault 0: crash on n1");
-    output.assert_stdout_contains("the first difference is record 111\n");
-}
-
-#[test]
-fn diff_reports_identical_and_diverging_traces() {
-    let steadfast = Steadfast::new();
-    steadfast.run("trace journal --seed 1 --format json --output a.jsonl");
-    steadfast.exits(0, "diff journal a.jsonl --seed 1");
-    let other = steadfast.exits(10, "diff journal --seed 1 --seed 2");
-    other.assert_stdout_contains("journal seed 2:");
-    steadfast.exits(2, "diff journal --seed 1");
-}
-
-#[test]
 fn inevitable_failure_survives_reseeding() {
-    let steadfast = with_plans();
+    let steadfast = Steadfast::with_fixtures("explain");
     let line = "replay early_acknowledgement.json --reseed-after +2.8s --runs 3";
     let output = steadfast.exits(0, line);
     output.assert_stdout_contains("3 of 3");

@@ -8,14 +8,6 @@ use std::process::Command;
 
 use crate::harness::{Steadfast, decode};
 
-const FILE: &str = r#"
-[workload]
-clients = "i=0; while [ $i -lt 3000 ]; do i=$((i + 1)); test -e /tmp; done"
-
-[faults]
-kinds = []
-"#;
-
 /// Returns the descendants of a process that are `depth` generations below it.
 fn descendants(id: &str, depth: usize) -> Vec<String> {
     if depth == 0 {
@@ -32,7 +24,7 @@ fn descendants(id: &str, depth: usize) -> Vec<String> {
 
 /// Spares the first two processes at `depth`, and kills the later ones until the sweep ends.
 fn assert_kill_is_an_error(depth: usize, victim: &str) {
-    let steadfast = Steadfast::with_file("t.toml", FILE);
+    let steadfast = Steadfast::with_fixtures("external_kills");
     let mut sweep = steadfast.spawn(
         "test t.toml --seeds 0..1000 --jobs 1 --shrink 0 --fail-fast --journal j --format json",
     );

@@ -10,6 +10,9 @@ use tempfile::TempDir;
 /// The path of the built command.
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_steadfast");
 
+/// The directory of these tests.
+pub(crate) const TESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli");
+
 /// Returns whether this is the published package, which lacks the repository's test data.
 pub(crate) fn is_packaged() -> bool {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -40,6 +43,20 @@ impl Steadfast {
     pub(crate) fn with_file(name: &str, contents: impl AsRef<[u8]>) -> Self {
         let steadfast = Self::new();
         steadfast.write(name, contents);
+        steadfast
+    }
+
+    /// Creates a working directory with the shared files of `fixtures`, and those of a subject.
+    pub(crate) fn with_fixtures(subject: &str) -> Self {
+        let steadfast = Self::new();
+        let fixtures = Path::new(TESTS).join("fixtures");
+        let directories = ["shared", subject].map(|name| fixtures.join(name));
+        for directory in directories.iter().filter(|directory| directory.exists()) {
+            for entry in directory.read_dir().unwrap() {
+                let entry = entry.unwrap();
+                fs::copy(entry.path(), steadfast.path().join(entry.file_name())).unwrap();
+            }
+        }
         steadfast
     }
 
@@ -75,9 +92,7 @@ impl Steadfast {
     pub(crate) fn assert_rejected(&self, line: &str, parts: &[&str]) {
         let before = self.files();
         let output = self.run(line);
-        assert_eq!(output.code, 2, "{line}: {output:?}");
-        assert!(output.stdout.is_empty(), "{line}: {output:?}");
-        assert!(output.stderr.starts_with("error: "), "{line}: {output:?}");
+        assert!(output.is_rejection(), "{line}: {output:?}");
         for part in parts {
             assert!(output.stderr.contains(part), "{line}: {part}: {output:?}");
         }
@@ -121,6 +136,11 @@ impl Steadfast {
 }
 
 impl CommandOutput {
+    /// Returns whether the command has exited with 2 and printed only an error message.
+    pub(crate) fn is_rejection(&self) -> bool {
+        self.code == 2 && self.stdout.is_empty() && self.stderr.starts_with("error: ")
+    }
+
     /// Asserts the exit code and parts of standard output.
     #[track_caller]
     pub(crate) fn assert_result(&self, code: i32, parts: &[&str]) {

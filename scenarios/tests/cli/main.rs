@@ -26,3 +26,4 @@ mod sweeps;
 mod test_file_faults;
 mod test_files;
 mod trace;
+mod transcript;

@@ -4,6 +4,12 @@ use std::io::{BufRead, BufReader, Read as _};
 use std::process::{Command, Stdio};
 
 use crate::harness::{CommandOutput, PROGRAM, Steadfast, capture, decode, send_signal};
+use crate::transcript::transcripts;
+
+transcripts! {
+    guarantees_are_claimed_after_merged_and_guided_sweeps,
+    most_severe_outcome_determines_the_exit_code,
+}
 
 /// Maximum number of lines in a report.
 const LINES_MAX: usize = 40;
@@ -43,19 +49,6 @@ fn quick_sweep_shows_faults_in_each_domain_on_one_screen() {
     let verbose = steadfast.run("run --quick --verbose --seeds 0").stdout;
     for row in ["\njournal ", "\nFAULT ", "\ncrash ", "held in no run"] {
         assert!(verbose.contains(row) && !summary.contains(row), "{verbose}");
-    }
-}
-
-#[test]
-fn guarantees_are_claimed_after_merged_and_guided_sweeps() {
-    let steadfast = Steadfast::new();
-    for line in [
-        "run tasks --seeds 0..2 --journal all",
-        "merge all",
-        "run tasks --seeds 0..2 --guided",
-    ] {
-        let output = steadfast.run(line);
-        output.assert_stdout_contains("no swallowed error: checked in 2 of 2 runs");
     }
 }
 
@@ -104,20 +97,6 @@ fn sweep_digest_is_independent_of_the_number_of_jobs() {
     let runs = one["scenarios"].as_array().unwrap().len() as u64 * 10;
     assert_eq!(one["total"]["runs"], runs);
     assert_eq!(one["total"]["passed"], runs);
-}
-
-#[test]
-fn most_severe_outcome_determines_the_exit_code() {
-    let steadfast = Steadfast::new();
-    for (specimens, code) in [
-        ("unsupervised_spawn", 10),
-        ("wait_without_limit", 11),
-        ("panic_at_boot", 13),
-        ("wait_without_limit panic_at_boot", 13),
-        ("wait_without_limit unsupervised_spawn panic_at_boot", 10),
-    ] {
-        steadfast.exits(code, &format!("run {specimens} --seeds 0..12 --shrink 0"));
-    }
 }
 
 #[test]

@@ -3,23 +3,18 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::harness::{CommandOutput, Steadfast, capture};
+use crate::harness::{CommandOutput, capture};
+use crate::transcript::transcripts;
+
+transcripts! {
+    deterministic_scenarios_pass,
+}
 
 /// Runs the `own_scenarios` example, which `cargo test` builds next to the command.
 fn own_scenarios(line: &str) -> CommandOutput {
     let programs = Path::new(env!("CARGO_BIN_EXE_steadfast")).parent().unwrap();
     let mut command = Command::new(programs.join("examples/own_scenarios"));
     capture(command.args(line.split_whitespace()))
-}
-
-#[test]
-fn deterministic_scenarios_pass() {
-    let output = Steadfast::new().run("selftest boot journal --seeds 0..2");
-    assert_eq!((output.code, output.stderr.as_str()), (0, ""), "{output:?}");
-    let expected = "boot: 2 seeds, deterministic across two processes\n\
-                    journal: 2 seeds, deterministic across two processes\n";
-    assert_eq!(output.stdout, expected);
-    assert_eq!(Steadfast::new().run("selftest boat").code, 2);
 }
 
 #[test]

@@ -3,6 +3,11 @@
 use serde_json::Value;
 
 use crate::harness::Steadfast;
+use crate::transcript::transcripts;
+
+transcripts! {
+    passing_seed_cannot_be_shrunk,
+}
 
 #[test]
 fn failing_seed_shrinks_to_a_capsule_and_a_test() {
@@ -24,13 +29,4 @@ fn failing_seed_shrinks_to_a_capsule_and_a_test() {
     let again = steadfast.exits(10, &format!("shrink {capsule} --time 5s"));
     again.assert_stdout_contains("\n1 fault stayed after ");
     assert_eq!(steadfast.files(), files);
-}
-
-#[test]
-fn passing_seed_cannot_be_shrunk() {
-    let steadfast = Steadfast::new();
-    let output = steadfast.exits(2, "shrink node_crash --seed 5");
-    let text = "node_crash seed 5 passes, so there is nothing to shrink";
-    output.assert_stderr_contains(text);
-    assert!(steadfast.files().is_empty());
 }

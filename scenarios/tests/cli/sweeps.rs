@@ -7,6 +7,14 @@ use std::process::Command;
 use serde_json::Value;
 
 use crate::harness::{PROGRAM, Steadfast, capture, decode, send_signal};
+use crate::transcript::transcripts;
+
+transcripts! {
+    foreign_journal_is_rejected_and_unchanged,
+    required_assertion_that_never_held_makes_a_sweep_inconclusive,
+    named_assertion_that_was_never_evaluated_makes_a_sweep_inconclusive,
+    shard_without_runs_meets_no_required_assertion,
+}
 
 /// Two fast scenarios: one passes and one always fails.
 const SWEEP: &str = "run storm_one_for_all unsupervised_spawn --shrink 0 --format json";
@@ -130,22 +138,6 @@ fn resumed_sweep_without_time_left_repeats_the_interrupted_runs() {
 }
 
 #[test]
-fn foreign_journal_is_rejected_and_unchanged() {
-    let steadfast = Steadfast::with_file("the.journal", "my notes");
-    let run =
-        |code, line: &str| steadfast.exits(code, &format!("run {line} --journal the.journal"));
-    run(2, "node_crash --seeds 0..2").assert_stderr_contains("the.journal is not a journal");
-    assert_eq!(steadfast.read("the.journal"), "my notes");
-    fs::remove_file(steadfast.path().join("the.journal")).unwrap();
-    run(0, "node_crash --seeds 0..2");
-    let seeds = "the seeds in the journal: 0..2; in this sweep: 0..3";
-    run(2, "node_crash --seeds 0..3").assert_stderr_contains(seeds);
-    run(2, "node_crash --seeds 0..2 --shard 1/2").assert_stderr_contains("the shard");
-    let scenarios = "scenarios only in the journal: node_crash; in this sweep: journal";
-    run(2, "journal --seeds 0..2").assert_stderr_contains(scenarios);
-}
-
-#[test]
 fn fail_fast_stops_at_the_first_failure() {
     let steadfast = Steadfast::new();
     let run = |jobs: u8| {
@@ -256,25 +248,6 @@ fn time_limited_shards_are_merged_although_they_end_at_different_seeds() {
 }
 
 #[test]
-fn required_assertion_that_never_held_makes_a_sweep_inconclusive() {
-    let steadfast = Steadfast::new();
-    // One run cannot reach every fence of the store.
-    let output = steadfast.exits(14, "run lock_model --seeds 1 --require-assertions");
-    output.assert_stderr_contains("held in no run");
-    steadfast.exits(0, "run journal --seeds 1 --require-assertions");
-}
-
-#[test]
-fn named_assertion_that_was_never_evaluated_makes_a_sweep_inconclusive() {
-    let steadfast = Steadfast::new();
-    for line in ["run journal --seeds 1 --journal j", "merge j"] {
-        let output = steadfast.exits(14, &format!("{line} --require-assertions=rare"));
-        output.assert_stderr_contains("\"rare\" held in no run");
-    }
-    steadfast.exits(0, "merge --require-assertions j");
-}
-
-#[test]
 fn assertions_are_required_of_resumed_and_merged_journals() {
     let steadfast = Steadfast::new();
     // The first shard has the run of `lock_model`, and the second that of `journal`.
@@ -322,10 +295,4 @@ fn slurm_script_runs_one_shard_per_task() {
     let merged = steadfast.json("merge journals/1.journal journals/2.journal --format json");
     let whole = steadfast.json("run --seeds 0..5 --format json");
     assert_eq!(result(&merged), result(&whole));
-}
-
-#[test]
-fn shard_without_runs_meets_no_required_assertion() {
-    let output = Steadfast::new().run("run journal --seeds 0..1 --shard 2/2 --require-assertions");
-    assert_eq!(output.code, 14, "{output:?}");
 }

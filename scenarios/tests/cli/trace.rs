@@ -3,6 +3,14 @@
 use std::io::{BufRead, BufReader};
 
 use crate::harness::{Steadfast, decode};
+use crate::transcript::transcripts;
+
+transcripts! {
+    trace_file_renders_like_its_run,
+    no_file_is_overwritten,
+    failed_export_leaves_no_file,
+    trace_exports_in_every_diagram_format,
+}
 
 #[test]
 fn trace_is_deterministic_and_story_filter_shortens_it() {
@@ -29,37 +37,6 @@ fn failed_trace_ends_with_the_violation_and_its_record() {
     let end = trace.stdout.lines().last().unwrap();
     assert!(end.starts_with("violated: orphans: "), "{end}");
     assert!(end.ends_with(&format!("(record {record})")), "{end}");
-}
-
-#[test]
-fn trace_file_renders_like_its_run() {
-    let steadfast = Steadfast::new();
-    let written = steadfast.run("trace node_crash --seed 5 --format json --output trace.json");
-    assert_eq!((written.code, written.stdout.as_str()), (0, ""));
-    let shown = steadfast.run("trace trace.json");
-    let direct = steadfast.run("trace node_crash --seed 5");
-    assert_eq!(shown.stdout, direct.stdout);
-    let text = steadfast.read("trace.json");
-    assert_eq!(steadfast.run("trace trace.json --format json").stdout, text);
-    // A truncated file is rejected.
-    steadfast.write("cut.json", &text[..text.len() / 2]);
-    let cut = steadfast.exits(2, "trace cut.json");
-    cut.assert_stderr_contains("trace file cut.json: line ");
-}
-
-#[test]
-fn no_file_is_overwritten() {
-    let steadfast = Steadfast::with_file("mine.txt", "mine");
-    let output = steadfast.exits(2, "trace node_crash --seed 5 --output mine.txt");
-    output.assert_stderr_contains("mine.txt cannot be written");
-    assert_eq!(steadfast.read("mine.txt"), "mine");
-}
-
-#[test]
-fn failed_export_leaves_no_file() {
-    let steadfast = Steadfast::new();
-    steadfast.exits(2, "trace nothing_like_it --seed 5 --output new.txt");
-    assert!(steadfast.files().is_empty());
 }
 
 #[test]
@@ -137,21 +114,5 @@ fn stable_format_omits_times_and_applies_each_filter() {
     for filter in ["--node n1", "--domain supervision", "--subject top"] {
         let length = stable(filter).len();
         assert!(0 < length && length < all.len(), "{filter}");
-    }
-}
-
-#[test]
-fn trace_exports_in_every_diagram_format() {
-    let steadfast = Steadfast::new();
-    steadfast.run("trace unsupervised_spawn --seed 0 --format json --output run.json");
-    for (format, start, what) in [
-        ("html", "<!doctype html>", "unsupervised_spawn"),
-        ("mermaid", "sequenceDiagram\n", "violated: "),
-        ("perfetto", "{\"displayTimeUnit\"", "\"process_name\""),
-        ("shiviz", "world {\"world\":1}\n", "n1 {\"n1\":1}\n"),
-    ] {
-        let output = steadfast.exits(0, &format!("trace run.json --format {format}"));
-        assert!(output.stdout.starts_with(start), "{format}");
-        assert!(output.stdout.contains(what), "{format}");
     }
 }
