@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use steadfast::System;
 use steadfast::process::{ProcessId, ProcessSpec};
-use steadfast::registry::{ClusterBackend, Registration, Registry};
+use steadfast::registry::consistent::{Consistent, ConsistentConfig};
+use steadfast::registry::{ClusterBackend, Registration, Registry, Removal, SwitchOptions};
 use steadfast::runtime::Clock as _;
 
 use super::refusals::{fill, small};
@@ -33,19 +34,54 @@ async fn until(system: &System, condition: impl Fn() -> bool) {
     }
 }
 
+/// Starts the nodes 1 and 2 of a cluster with the backend `replicated`.
+async fn replicated(server: &Server) -> (System, System) {
+    let peers = [1, 2].map(|id| (id, format!("127.0.0.1:{}", free_port())));
+    let start = |id| {
+        configured([server], "")
+            .id(id)
+            .peers(peers.clone())
+            .names("s")
+            .start()
+    };
+    tokio::try_join!(start(1), start(2)).unwrap()
+}
+
+#[test]
+fn switch_is_refused_and_keeps_the_names_of_another_cluster_with_an_equal_node_id() {
+    with_etcd(async {
+        let server = Server::start();
+        let (first, second) = replicated(&server).await;
+        let shop = first.registry().unwrap();
+        let (system, billing) = consistent(&server, "cluster = 'billing'\nid = 1").await;
+        let payer = Registration::new("s", "payer", idle(&system));
+        for writer in ["`billing`", "an unknown cluster"] {
+            billing.register(payer.clone()).await.unwrap();
+            let switched = shop.switch_cluster(ClusterBackend::Consistent, TIMEOUT);
+            let refused = switched.await.unwrap_err().to_string();
+            assert!(
+                refused.contains(writer) && refused.contains("`id`"),
+                "{refused}"
+            );
+            billing
+                .unregister(Removal::new("s", "payer"))
+                .await
+                .unwrap();
+            // Like 0.1.6, this backend does not record its cluster.
+            let store = system.store().unwrap().clone();
+            let spec = Consistent::spec(ConsistentConfig::default(), store).unwrap();
+            let options = SwitchOptions::within(TIMEOUT);
+            billing.switch_to(spec, options).await.unwrap();
+        }
+        tokio::join!(first.stop(), second.stop(), system.stop());
+    });
+}
+
 #[test]
 fn switch_replaces_only_the_values_that_its_own_cluster_has_written() {
     with_etcd(async {
         let server = Server::start();
-        let peers = [1, 2].map(|id| (id, format!("127.0.0.1:{}", free_port())));
-        let start = |id| {
-            configured([&server], "")
-                .id(id)
-                .peers(peers.clone())
-                .names("s")
-                .start()
-        };
-        let (first, second) = tokio::try_join!(start(1), start(2)).unwrap();
+        let (first, second) = replicated(&server).await;
         let shop = first.registry().unwrap();
         let switch = |backend| shop.switch_cluster(backend, TIMEOUT);
         shop.put_meta("stale", 1).await.unwrap();

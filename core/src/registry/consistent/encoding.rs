@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::data::{Cause, Key, Keys, Metadata, Value};
+use crate::registry::data::{Cause, Key, Keys, Metadata};
 use crate::runtime::{Incarnation, NodeId};
 use crate::store::{self, KeyRange, LeaseId, Revision};
 
@@ -181,9 +181,9 @@ impl From<Release> for Cause {
     }
 }
 
-/// Encodes a registry-wide value. Releases before 0.1.7 ignore the name of the cluster after it,
-/// and write none.
-pub(super) fn encoded_field(value: &Value, cluster: Option<&Label>) -> store::Value {
+/// Encodes a row or a registry-wide value. Releases before 0.1.7 ignore the name of the cluster
+/// after it, and write none.
+pub(super) fn encoded_by<T: Serialize>(value: &T, cluster: Option<&Label>) -> store::Value {
     cluster.map_or_else(|| encoded(value), |cluster| encoded(&(value, cluster)))
 }
 

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::encoding::{Release, Row, encoded, encoded_field};
-use super::state::{Role, State, no_effect};
+use super::encoding::{Release, Row, encoded_by};
+use super::state::{Author, Role, State, no_effect};
 use super::writer::{Action, Input, Outcome, RequestId, Write};
 use crate::event::RegistryEvent;
 use crate::label::Label;
@@ -245,6 +245,10 @@ impl State {
         }
     }
 
+    fn hold(&self, row: &Row) -> Action {
+        Action::Hold(encoded_by(row, self.cluster.as_ref()))
+    }
+
     fn plan(
         &mut self,
         job: &mut Job,
@@ -344,7 +348,7 @@ impl State {
                 metadata: metadata.clone(),
                 priority: first.unwrap_or(*priority),
             };
-            let mut write = self.write(store_key.clone(), Action::Hold(encoded(&row)));
+            let mut write = self.write(store_key.clone(), self.hold(&row));
             if held.is_none() {
                 write.expected = Revision::NONE;
             }
@@ -395,7 +399,7 @@ impl State {
             metadata,
             priority: entry.priority,
         };
-        let write = || self.write(self.layout.name(&entry.key), Action::Hold(encoded(&row)));
+        let write = || self.write(self.layout.name(&entry.key), self.hold(&row));
         let writes = Vec::from_iter((row.metadata != entry.metadata).then(write));
         Ok((Plan::Update(entry, row), writes))
     }
@@ -436,7 +440,7 @@ impl State {
     /// Any node may write a field, so a write that arrives late must find it unchanged. A missing
     /// key has no revision, so a new field compares that of the last deletion instead.
     fn field_writes(&self, field: &str, value: Option<&Value>) -> Vec<Write> {
-        let put = |value| Action::Put(encoded_field(value, self.cluster.as_ref()));
+        let put = |value| Action::Put(encoded_by(value, self.cluster.as_ref()));
         let action = value.map_or(Action::Delete, put);
         let write = self.write(self.layout.field(field), action);
         let guard = match value {
@@ -539,10 +543,15 @@ impl State {
                 && !self.writer.is_dirty(store_key)
                 && !self.writer.held().contains_key(store_key)
         })?;
-        let key = &rows[index].key;
-        Some(match self.stored::<Row>(&claims[index].store_key) {
+        let (key, store_key) = (&rows[index].key, &claims[index].store_key);
+        Some(match self.stored::<Row>(store_key) {
             Some(row) if !self.is_leftover(&row) => (index, already_registered(key, row.process)),
-            Some(_) => (index, held_by_other_session(key)),
+            Some(_) => match self.author::<Row>(store_key) {
+                Author::Own => (index, held_by_other_session(key)),
+                author @ (Author::Unknown | Author::Other(_)) => {
+                    (index, held_under_this_id(key, &author))
+                }
+            },
             None => (
                 index,
                 no_effect(format!("the store has an invalid value for {key}")),
@@ -624,6 +633,13 @@ pub(super) fn held_by_other_session(key: &Key) -> RegistryError {
     RegistryError::unavailable(format!(
         "another session of this node holds {key} in this store: use another store, or retry after \
          the session's TTL if an earlier switch has failed"
+    ))
+}
+
+pub(super) fn held_under_this_id(key: &Key, author: &Author) -> RegistryError {
+    RegistryError::unavailable(format!(
+        "a node of {author} with this node's ID holds {key} in the store: give each node its own \
+         `id`, use another `etcd_prefix`, or retry after the session's TTL if that node has stopped"
     ))
 }
 

@@ -1,7 +1,10 @@
 //! The state of the backend, which applies the writer's outputs to the view. It performs no I/O.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
+
+use serde::de::DeserializeOwned;
 
 use super::config::{ConsistentConfig, OnLoss};
 use super::encoding::{DecodedKey, KeyLayout, Release, Row, SessionRecord, decoded};
@@ -19,12 +22,33 @@ use crate::store::{self, Change, Changes, KeyRange, LeaseId, Revision, Transacti
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
     Serving,
+    /// About to replace a backend of another kind.
+    Standby,
     /// About to replace another `consistent` backend, which may own this node's rows in the store.
     Replacing,
     /// It has no names, and rejects changes.
     Drained,
     /// Replaced, or its takeover was aborted. The view stays intact for reads in flight.
     Retired,
+}
+
+/// The cluster that has written a row or a registry-wide value.
+#[derive(PartialEq, Eq)]
+pub(super) enum Author {
+    Own,
+    /// The writer has recorded no cluster, like a release before 0.1.7.
+    Unknown,
+    Other(Label),
+}
+
+impl fmt::Display for Author {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Own => f.write_str("this cluster"),
+            Self::Unknown => f.write_str("an unknown cluster"),
+            Self::Other(cluster) => write!(f, "the cluster `{cluster}`"),
+        }
+    }
 }
 
 /// The driver's connection to the store.
@@ -138,8 +162,20 @@ impl State {
     }
 
     /// Returns the decoded value of a key in the mirror.
-    pub(super) fn stored<T: serde::de::DeserializeOwned>(&self, key: &store::Key) -> Option<T> {
+    pub(super) fn stored<T: DeserializeOwned>(&self, key: &store::Key) -> Option<T> {
         decoded(&self.writer.mirror.entries.get(key)?.value)
+    }
+
+    /// Returns the cluster that has written the `T` under a key.
+    pub(super) fn author<T: DeserializeOwned>(&self, key: &store::Key) -> Author {
+        let Some(own) = &self.cluster else {
+            return Author::Own;
+        };
+        match self.stored::<(T, Label)>(key) {
+            Some((_, cluster)) if cluster == *own => Author::Own,
+            Some((_, cluster)) => Author::Other(cluster),
+            None => Author::Unknown,
+        }
     }
 
     /// Returns the reasons that the writer of a revision has recorded for its deletions.
@@ -198,7 +234,14 @@ impl State {
         }
         let staged_after = lease.and_then(|it| self.staging.get(&it));
         if self.is_leftover(&row) {
-            if self.role != Role::Replacing || !self.host.is_local(row.process) {
+            let may_delete = match self.author::<Row>(store_key) {
+                Author::Own => self.role != Role::Replacing || !self.host.is_local(row.process),
+                // An upgraded node deletes the rows of its predecessor, but a switch deletes none
+                // that may belong to another cluster.
+                Author::Unknown => !matches!(self.role, Role::Standby | Role::Replacing),
+                Author::Other(_) => false,
+            };
+            if may_delete {
                 self.release(store_key, Release::NodeGone);
             }
         } else if self.is_open(&key.scope, keys)
@@ -209,7 +252,7 @@ impl State {
         }
     }
 
-    /// Returns `true` if a row of another session belongs to this node or an earlier incarnation.
+    /// Returns `true` if a row of another session has the ID of this node, and no later incarnation.
     pub(super) fn is_leftover(&self, Row { process, .. }: &Row) -> bool {
         process.node == self.host.node() && process.incarnation <= self.host.incarnation()
     }
@@ -290,22 +333,15 @@ impl State {
         value: Option<&Value>,
     ) -> Result<bool, RegistryError> {
         let key = self.layout.field(field);
-        let writer = self
-            .stored::<(Value, Label)>(&key)
-            .map(|(_, cluster)| cluster);
-        let is_foreign = self.cluster.is_some() && writer != self.cluster;
-        let Some(stored) = self.stored::<Value>(&key).filter(|_| is_foreign) else {
+        let author = self.author::<Value>(&key);
+        let Some(stored) = self.stored::<Value>(&key).filter(|_| author != Author::Own) else {
             return Ok(false);
         };
         if Some(&stored) == value {
             return Ok(true);
         }
-        let writer = writer.map_or_else(
-            || "an unknown cluster".to_owned(),
-            |cluster| format!("the cluster `{cluster}`"),
-        );
         Err(RegistryError::unavailable(format!(
-            "the store has the registry-wide value `{field}` = {stored}, which {writer} has \
+            "the store has the registry-wide value `{field}` = {stored}, which {author} has \
              written: set the same value with `put_meta`, or use another `etcd_prefix`"
         )))
     }
@@ -323,6 +359,6 @@ impl State {
 }
 
 /// Returns the error for a change that has not reached the store.
-pub(super) fn no_effect(why: impl std::fmt::Display) -> RegistryError {
+pub(super) fn no_effect(why: impl fmt::Display) -> RegistryError {
     RegistryError::unavailable(format!("nothing has changed: {why}"))
 }

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::config::OnLoss;
 use super::encoding::{DecodedKey, Release, Row};
-use super::requests::{Job, Origin, held_by_other_session};
+use super::requests::{Job, Origin, held_by_other_session, held_under_this_id};
 use super::shared::Consistent;
-use super::state::{Role, State};
+use super::state::{Author, Role, State};
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
 use crate::registry::backend::{
@@ -20,9 +20,11 @@ use crate::store::Store;
 impl PrepareTakeover for Consistent {
     fn stand_by(&self, active_kind: &str) {
         self.shared.host.mute();
-        if active_kind == self.kind() {
-            self.shared.lock().role = Role::Replacing;
-        }
+        self.shared.lock().role = if active_kind == self.kind() {
+            Role::Replacing
+        } else {
+            Role::Standby
+        };
     }
 
     fn claim(&self, snapshot: BackendSnapshot) -> Answer<Result<Vec<NameConflict>, RegistryError>> {
@@ -41,26 +43,9 @@ impl PrepareTakeover for Consistent {
 }
 
 impl Consistent {
-    /// Adopts the scopes of the active backend. Fails if that backend keeps an exported
-    /// registration in this store, because it would delete the claims as leftovers.
+    /// Adopts the scopes of the active backend.
     fn prepare(&self, state: &mut State, snapshot: &BackendSnapshot) -> Result<(), RegistryError> {
-        if state.role == Role::Replacing {
-            let exported = BTreeSet::from_iter(
-                snapshot
-                    .entries
-                    .iter()
-                    .map(|it| (&it.entry.key, it.entry.process)),
-            );
-            for (store_key, stored) in &state.writer.mirror.entries {
-                if !state.writer.owns(stored.lease)
-                    && let Some(DecodedKey::Registration(key, _)) = state.layout.decode(store_key)
-                    && let Some(row) = state.stored::<Row>(store_key)
-                    && exported.contains(&(&key, row.process))
-                {
-                    return Err(held_by_other_session(&key));
-                }
-            }
-        }
+        state.check_other_sessions(snapshot)?;
         for (scope, _) in Vec::from_iter(
             state
                 .view
@@ -166,6 +151,29 @@ impl Consistent {
 }
 
 impl State {
+    /// Fails if another session has rows with this node's ID, and could delete the claims as
+    /// leftovers: that of the active backend, or one of another cluster.
+    fn check_other_sessions(&self, snapshot: &BackendSnapshot) -> Result<(), RegistryError> {
+        let exported = snapshot.entries.iter().map(|row| &row.entry);
+        let exported = BTreeSet::from_iter(exported.map(|entry| (&entry.key, entry.process)));
+        for (store_key, stored) in &self.writer.mirror.entries {
+            if !self.writer.owns(stored.lease)
+                && let Some(DecodedKey::Registration(key, _)) = self.layout.decode(store_key)
+                && let Some(row) = self.stored::<Row>(store_key)
+                && row.process.node == self.host.node()
+            {
+                if self.role == Role::Replacing && exported.contains(&(&key, row.process)) {
+                    return Err(held_by_other_session(&key));
+                }
+                let author = self.author::<Row>(store_key);
+                if author != Author::Own {
+                    return Err(held_under_this_id(&key, &author));
+                }
+            }
+        }
+        Ok(())
+    }
+
     fn visible(&self) -> Visible {
         self.view.table.visible(self.view.revision)
     }
@@ -221,6 +229,10 @@ impl Standby for Consistent {
     }
 
     fn adopt(&self, previous: &Visible) {
-        self.adopt_locked(&mut self.shared.lock(), previous);
+        let mut state = self.shared.lock();
+        if state.role == Role::Standby {
+            state.role = Role::Serving;
+        }
+        self.adopt_locked(&mut state, previous);
     }
 }

@@ -193,7 +193,10 @@ impl Participant<'_> {
                 self.shared.host.clone(),
                 &self.shared.inherited,
             )?;
-            standby(&backend).outlet().mute();
+            match backend.claimant() {
+                Some(claimant) => claimant.stand_by(&kind),
+                None => standby(&backend).outlet().mute(),
+            }
             self.shared.standby.store(Some(Arc::new(backend.clone())));
             self.new = backend;
             if let Some(driver) = driver {
