@@ -78,6 +78,36 @@ fn switch_is_refused_and_keeps_the_names_of_another_cluster_with_an_equal_node_i
 }
 
 #[test]
+fn switch_does_not_revive_a_value_that_another_cluster_has_deleted() {
+    with_etcd(async {
+        let server = Server::start();
+        let (system, billing) = consistent(&server, "cluster = 'billing'\nid = 9").await;
+        let (first, second) = replicated(&server).await;
+        let shop = first.registry().unwrap();
+        let switch = |backend| shop.switch_cluster(backend, TIMEOUT);
+        switch(ClusterBackend::Consistent).await.unwrap();
+        billing.put_meta("maintenance", 1).await.unwrap();
+        for node in [&first, &second] {
+            until(node, || {
+                node.registry().unwrap().meta("maintenance").is_some()
+            })
+            .await;
+        }
+        switch(ClusterBackend::Replicated).await.unwrap();
+        billing.delete_meta("maintenance").await.unwrap();
+        shop.put_meta("own", 1).await.unwrap();
+
+        let refused = switch(ClusterBackend::Consistent).await.unwrap_err();
+        assert!(refused.to_string().contains("`delete_meta`"), "{refused}");
+        shop.delete_meta("maintenance").await.unwrap();
+        switch(ClusterBackend::Consistent).await.unwrap();
+        until(&system, || billing.meta("own").is_some()).await;
+        assert_eq!(billing.meta("maintenance"), None);
+        tokio::join!(first.stop(), second.stop(), system.stop());
+    });
+}
+
+#[test]
 fn switch_replaces_only_the_values_that_its_own_cluster_has_written() {
     with_etcd(async {
         let server = Server::start();

@@ -12,7 +12,7 @@ use crate::registry::data::{
     Cause, EntryParts, Keys, RegistryChange, RegistryEntry, RegistryError, Value,
 };
 use crate::runtime::NodeId;
-use crate::store::Store;
+use crate::store::{Operation, Store};
 
 /// A backend that can hold this node's names, and follow those of other nodes, while another one
 /// serves the registry. No public path names this trait.
@@ -37,6 +37,12 @@ pub trait Standby: Send + Sync {
     /// Fails if replacing the registry-wide values would change one of another cluster.
     fn check_copies(&self, _values: &BTreeMap<Label, Value>) -> Result<(), RegistryError> {
         Ok(())
+    }
+
+    /// Returns the write, if one is needed, that records which of the `values` in the next backend
+    /// belong to other clusters. A switch back can then detect their deletion.
+    fn record_of_copies(&self, _values: &BTreeMap<Label, Value>) -> Option<Operation> {
+        None
     }
 
     /// Sets or deletes a registry-wide value. Fails if that would change one of another cluster.

@@ -1,10 +1,11 @@
 //! The encoding of registrations and registry-wide values as keys and values of the store.
 
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::data::{Cause, Key, Keys, Metadata};
+use crate::registry::data::{Cause, Key, Keys, Metadata, Value};
 use crate::runtime::{Incarnation, NodeId};
 use crate::store::{self, KeyRange, LeaseId, Revision};
 
@@ -32,6 +33,8 @@ const FIELD: u8 = b'm';
 // Releases before 0.1.6 ignore these.
 const SESSION: u8 = b's';
 const LAST_DELETION: u8 = b'd';
+// Releases before 0.1.7 ignore this.
+const COPIES: u8 = b'c';
 
 impl KeyLayout {
     pub(super) fn new(registry: &Label) -> Self {
@@ -91,6 +94,14 @@ impl KeyLayout {
     /// Returns the key that every deletion of a registry-wide value rewrites.
     pub(super) fn last_deletion(&self) -> store::Key {
         self.start_key(LAST_DELETION).into()
+    }
+
+    /// Returns the key that lists the values of other clusters that a cluster copied when it last
+    /// switched from this backend, each as its [`fingerprint`].
+    pub(super) fn copies(&self, cluster: &Label) -> store::Key {
+        let mut bytes = self.start_key(COPIES);
+        bytes.extend_from_slice(cluster.as_bytes());
+        bytes.into()
     }
 
     /// Decodes a key. Returns `None` if it does not follow this layout.
@@ -185,6 +196,11 @@ impl From<Release> for Cause {
 /// after it, and write none.
 pub(super) fn encoded_by<T: Serialize>(value: &T, cluster: Option<&Label>) -> store::Value {
     cluster.map_or_else(|| encoded(value), |cluster| encoded(&(value, cluster)))
+}
+
+/// Returns a hash of a registry-wide value and its field, which is stored.
+pub(super) fn fingerprint(field: &str, value: &Value) -> u64 {
+    xxh3_64(&encoded(&(field, value)))
 }
 
 /// Encodes a value.

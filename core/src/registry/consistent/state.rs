@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde::de::DeserializeOwned;
 
 use super::config::{ConsistentConfig, OnLoss};
-use super::encoding::{DecodedKey, KeyLayout, Release, Row, SessionRecord, decoded};
+use super::encoding::{DecodedKey, KeyLayout, Release, Row, SessionRecord, decoded, fingerprint};
 use super::requests::Requests;
 use super::view::View;
 use super::writer::{Input, Output, Writer};
@@ -325,6 +325,12 @@ impl State {
             .keys_in(&KeyRange::prefix(self.layout.field("")))
     }
 
+    /// Returns the contents of this cluster's key [`KeyLayout::copies`].
+    pub(super) fn copies(&self) -> Vec<u64> {
+        let key = self.cluster.as_ref().map(|own| self.layout.copies(own));
+        key.and_then(|key| self.stored(&key)).unwrap_or_default()
+    }
+
     /// Checks that a switch may set a registry-wide value. Returns `true` if another cluster may
     /// have written an equal one, which must remain its own.
     pub(super) fn check_copy(
@@ -333,10 +339,19 @@ impl State {
         value: Option<&Value>,
     ) -> Result<bool, RegistryError> {
         let key = self.layout.field(field);
-        let author = self.author::<Value>(&key);
-        let Some(stored) = self.stored::<Value>(&key).filter(|_| author != Author::Own) else {
+        let Some(stored) = self.stored::<Value>(&key) else {
+            if value.is_some_and(|value| self.copies().contains(&fingerprint(field, value))) {
+                return Err(RegistryError::unavailable(format!(
+                    "another cluster has deleted the registry-wide value `{field}` since this \
+                     cluster copied it: delete it with `delete_meta`, or use another `etcd_prefix`"
+                )));
+            }
             return Ok(false);
         };
+        let author = self.author::<Value>(&key);
+        if author == Author::Own {
+            return Ok(false);
+        }
         if Some(&stored) == value {
             return Ok(true);
         }

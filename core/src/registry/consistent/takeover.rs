@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::config::OnLoss;
-use super::encoding::{DecodedKey, Release, Row};
+use super::encoding::{DecodedKey, Release, Row, encoded, fingerprint};
 use super::requests::{Job, Origin, held_by_other_session, held_under_this_id};
 use super::shared::Consistent;
 use super::state::{Author, Role, State};
@@ -15,7 +15,7 @@ use crate::registry::backend::{
 };
 use crate::registry::data::{Registration, RegistryChange, RegistryError, Value};
 use crate::runtime::NodeId;
-use crate::store::Store;
+use crate::store::{Operation, Store};
 
 impl PrepareTakeover for Consistent {
     fn stand_by(&self, active_kind: &str) {
@@ -211,7 +211,21 @@ impl Standby for Consistent {
     fn check_copies(&self, values: &BTreeMap<Label, Value>) -> Result<(), RegistryError> {
         let state = self.shared.lock();
         let check = |field: &Label| state.check_copy(field, values.get(field)).map(drop);
-        state.fields().keys().try_for_each(check)
+        state
+            .fields()
+            .keys()
+            .chain(values.keys())
+            .try_for_each(check)
+    }
+
+    fn record_of_copies(&self, values: &BTreeMap<Label, Value>) -> Option<Operation> {
+        let state = self.shared.lock();
+        let key = state.layout.copies(state.cluster.as_ref()?);
+        let foreign = values
+            .iter()
+            .filter(|(field, _)| state.author::<Value>(&state.layout.field(field)) != Author::Own);
+        let copies = Vec::from_iter(foreign.map(|(field, value)| fingerprint(field, value)));
+        (copies != state.copies()).then(|| Operation::put(key, encoded(&copies)))
     }
 
     fn copy_value(

@@ -278,8 +278,8 @@ impl<R: Runtime> Registry<R> {
     /// - The call also unites nodes that use different backends. Each must use `replicated` or
     ///   `consistent`, each name must have one holder, and the registry-wide values must be equal.
     /// - A switch to `consistent` replaces the registry-wide values that this cluster has left in
-    ///   the store. In an etcd or a supplied store, it is `Undone` if it would change or delete a
-    ///   value that another cluster, or a release before 0.1.7, has written.
+    ///   the store. In an etcd or a supplied store, it is `Undone` if it would change, delete or
+    ///   restore a value that another cluster, or a release before 0.1.7, has written.
     /// - No node of another cluster may hold names in that store under the ID of one of these nodes.
     /// - After a switch to `consistent`, a starting node must open its scopes itself.
     ///

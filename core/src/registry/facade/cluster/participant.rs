@@ -280,6 +280,12 @@ impl Participant<'_> {
         agent
             .until(|_| (new.values() == old.values()).then_some(()))
             .await;
+        if self.changes_backend()
+            && let Some(put) = old.record_of_copies(&new.values())
+        {
+            let written = agent.peers.write_if_undecided(&records, put).await;
+            written.map_err(|why| why.to_string())?;
+        }
         new.outlet()
             .bind()
             .map_err(|key| format!("the new backend has lost {key}"))?;

@@ -128,6 +128,21 @@ impl Peers {
         .await
     }
 
+    /// Makes a write of the switch in `records`, unless that has ended. It therefore cannot
+    /// overwrite that of a later switch.
+    pub(super) async fn write_if_undecided(
+        &self,
+        records: &Records,
+        put: Operation,
+    ) -> Result<(), Label> {
+        let unchanged = Compare::new(
+            KeyRange::key(self.key(b"choice")),
+            Relation::Less,
+            Operand::ModRevision(records.revision.next()),
+        );
+        self.write(unchanged, put).await.map(drop)
+    }
+
     /// Returns the backend with which this node starts. An undecided switch is undone, because it
     /// cannot include this node.
     pub(crate) async fn join(
