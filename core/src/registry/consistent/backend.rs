@@ -205,7 +205,7 @@ impl Backend for Consistent {
                     "the store's watch has stalled, so the names of other nodes may be stale";
                 (HealthStatus::Degraded, detail.to_owned())
             }
-            Ok(()) if state.requests.is_store_full => {
+            Ok(()) if state.requests.is_store_full || state.writer.fence_refusal().is_some() => {
                 let detail =
                     "the store was too full for the last change: delete keys or raise its quota";
                 (HealthStatus::Degraded, detail.to_owned())

@@ -264,7 +264,7 @@ impl Driver<'_> {
 
     /// Sends transactions. Gives the session up if names that no process holds may have been in the
     /// store for a TTL without any progress, so that the lease removes them. A full store
-    /// does not count: it may reject a fence indefinitely, and would grant no new session.
+    /// does not count: it accepts deletions, and would grant no new session.
     async fn write(&self) -> Ended {
         let (runtime, config) = (self.context.runtime(), &self.shared.config);
         let mut stalled_since = None;

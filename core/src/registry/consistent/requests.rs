@@ -180,11 +180,18 @@ impl State {
                 self.view.out.discard(job);
                 continue;
             }
+            let fence_refusal = self.writer.fence_refusal().map(no_effect);
             let keys = self.keys_of(&job);
             // Whether it exceeds the limit depends on the outcome of the started jobs.
             let may_exceed = adding > 0
                 && self.writer.held().len() + adding + keys.len() > self.config.entries_max;
-            if may_exceed
+            if let Some(error) = fence_refusal {
+                // The transaction in flight may never end, but a removal does not depend on it.
+                if !matches!(job, Job::Unregister(..)) {
+                    self.reject(job, (0, error));
+                    continue;
+                }
+            } else if may_exceed
                 || self.writer.is_in_flight()
                 || keys
                     .iter()

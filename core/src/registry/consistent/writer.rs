@@ -6,6 +6,9 @@
 //! request therefore ends with an exact result unless the session ends first, and no write of a
 //! session can arrive after a later one.
 //!
+//! A full store may reject the fence. Until it accepts one, the attempts alternate with deletions,
+//! which need no space and also read the record.
+//!
 //! The keys that the node holds follow from responses, so a lagging watch delays no write.
 //!
 //! A request that exceeds one transaction is *staged*: the record makes other nodes hide its rows
@@ -47,7 +50,7 @@ impl Action {
 }
 
 /// A change of one key, provided that it was last modified in the `expected` revision.
-#[derive(Debug, Clone, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Write {
     pub(super) key: Key,
     pub(super) expected: Revision,
@@ -168,6 +171,8 @@ struct Flight {
     /// `None` for the deletions in a full store, which accepts no put. They are idempotent.
     record: Option<SessionRecord>,
     awaits: Awaited,
+    /// The reason why a full store has rejected the last fence.
+    fence_refusal: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -177,6 +182,9 @@ enum Awaited {
     /// A read of the record, after a full store has failed the transaction with this reason. It can
     /// no longer arrive, but may have been applied.
     Read(String),
+    /// The deletions between two fences, which may be none. If they overtake the transaction and
+    /// share a key with it, its comparison fails.
+    Deletions(Vec<Write>),
 }
 
 #[derive(Debug, Clone, Default, Hash)]
@@ -304,6 +312,12 @@ impl Writer {
 
     pub(super) const fn is_in_flight(&self) -> bool {
         self.flight.is_some()
+    }
+
+    /// Returns the cause and the remedy if the store is too full to end the transaction in flight.
+    /// The writer then only deletes released keys.
+    pub(super) fn fence_refusal(&self) -> Option<&str> {
+        self.flight.as_ref()?.fence_refusal.as_deref()
     }
 
     /// Returns `true` if the store may have keys of this node that it does not hold.
@@ -452,17 +466,24 @@ impl Writer {
         if self.flight.is_none() && !self.queue.is_empty() {
             self.select_lease(room.lease_keys);
         }
-        let session = self.session.as_mut()?;
+        let mut session = self.session.clone()?;
         let unchanged = Compare::mod_revision(&session.key, session.written);
         let transaction = Transaction::when([unchanged]).otherwise([Operation::read(&session.key)]);
-        if let Some(flight) = &mut self.flight {
-            if matches!(flight.awaits, Awaited::Read(_)) {
-                return Some(transaction);
-            }
-            flight.awaits = Awaited::Fence;
-            return Some(transaction.then([session.put(&session.fence())]));
+        if let Some(mut flight) = self.flight.take() {
+            let transaction = match &mut flight.awaits {
+                Awaited::Read(_) => transaction,
+                Awaited::Deletions(writes) => {
+                    *writes = self.repairs(true, room);
+                    with_writes(transaction, writes, session.lease)
+                }
+                Awaited::Response | Awaited::Fence => {
+                    flight.awaits = Awaited::Fence;
+                    transaction.then([session.put(&session.fence())])
+                }
+            };
+            self.flight = Some(flight);
+            return Some(transaction);
         }
-        let mut session = session.clone();
         // Every other number belongs to a fence.
         session.sequence += 2;
         let is_staging = self.queue.front().is_some_and(|it| it.staged > 0);
@@ -483,36 +504,20 @@ impl Writer {
                 .filter(|spare| spare.is_unstaged_by(record));
             transaction = transaction.then(unstaged.map(|spare| spare.put(record)));
         }
-        let mut touched = BTreeSet::new();
-        for Write {
-            key,
-            expected,
-            action,
-        } in &flight.writes
-        {
-            if *action != Action::Touch {
-                transaction
-                    .compares
-                    .push(Compare::mod_revision(key, *expected));
-            }
-            transaction.failure.push(Operation::read(key));
-            transaction.success.extend(match action {
-                Action::Hold(value) => Some(Operation::put_leased(key, value, session.lease)),
-                Action::Put(value) => Some(Operation::put(key, value)),
-                Action::Delete => Some(Operation::delete(key)),
-                Action::Touch => touched.insert(key).then(|| Operation::put(key, "")),
-                Action::Check => None,
-            });
-        }
+        let transaction = with_writes(transaction, &flight.writes, session.lease);
         self.session = Some(session);
         self.flight = Some(flight);
         Some(transaction)
     }
 
-    fn next_repairs(&self, session: &Session, is_staging: bool, mut room: Room) -> Flight {
-        let only_deletes = self.is_full && self.dirty.keys().any(|it| !self.held.contains_key(it));
-        let (mut writes, mut releases) = (Vec::new(), Vec::new());
-        for (key, (_, release)) in &self.dirty {
+    fn has_deletions(&self) -> bool {
+        self.dirty.keys().any(|key| !self.held.contains_key(key))
+    }
+
+    /// Returns the writes for as many dirty keys as fit.
+    fn repairs(&self, only_deletes: bool, mut room: Room) -> Vec<Write> {
+        let mut writes = Vec::new();
+        for key in self.dirty.keys() {
             let action = match self.held.get(key) {
                 Some(_) if only_deletes => continue,
                 Some(value) => Action::Hold(value.clone()),
@@ -526,20 +531,27 @@ impl Writer {
             if !room.take(&write) && !writes.is_empty() {
                 break;
             }
-            releases.extend((write.action == Action::Delete).then_some(*release));
             writes.push(write);
         }
+        writes
+    }
+
+    fn next_repairs(&self, session: &Session, is_staging: bool, room: Room) -> Flight {
+        let only_deletes = self.is_full && self.has_deletions();
+        let writes = self.repairs(only_deletes, room);
+        let deletions = writes.iter().filter(|write| write.action == Action::Delete);
         let stays_staged = is_staging || writes.len() < self.dirty.len();
         let record = SessionRecord {
             sequence: session.sequence,
             staged_after: session.staged_after.filter(|_| stays_staged),
-            releases,
+            releases: deletions.map(|write| self.dirty[&write.key].1).collect(),
         };
         Flight {
             writes,
             requests: Vec::new(),
             record: (!only_deletes).then_some(record),
             awaits: Awaited::Response,
+            fence_refusal: None,
         }
     }
 
@@ -570,6 +582,7 @@ impl Writer {
             requests,
             record: Some(record),
             awaits: Awaited::Response,
+            fence_refusal: None,
         })
     }
 }
@@ -591,6 +604,15 @@ impl Writer {
                 for request in flight.requests {
                     self.finish(request, Outcome::Refused(error.clone()), out);
                 }
+            }
+        } else if let Some(flight) = &mut self.flight {
+            if flight.awaits == Awaited::Fence {
+                flight.fence_refusal = error.full_reason();
+                if error.is_full() {
+                    flight.awaits = Awaited::Deletions(Vec::new());
+                }
+            } else if let Awaited::Deletions(_) = flight.awaits {
+                flight.awaits = Awaited::Fence;
             }
         }
         if is_gone {
@@ -622,12 +644,29 @@ impl Writer {
         let Some(session) = &mut self.session else {
             return;
         };
-        let Some(flight) = self.flight.take() else {
+        let Some(mut flight) = self.flight.take() else {
             return;
         };
         let is_direct = flight.awaits == Awaited::Response;
         if done.succeeded && is_direct {
             return self.commit(flight, done.revision, out);
+        }
+        if let Awaited::Deletions(writes) = &flight.awaits {
+            let record = found(done).find(|entry| entry.key == session.key);
+            let modified = record.map_or(Revision::NONE, |entry| entry.mod_revision);
+            // With an unchanged record, the transaction can still arrive.
+            if done.succeeded || modified == session.written {
+                let deleted = writes.iter().map(|write| &write.key);
+                let rows = found(done).filter(|entry| entry.key != session.key);
+                let seen = states(deleted, rows);
+                self.observe(seen, done.revision, out);
+                out.extend(done.succeeded.then_some(Output::Progress));
+                if !(done.succeeded && self.has_deletions()) {
+                    flight.awaits = Awaited::Fence;
+                }
+                self.flight = Some(flight);
+                return;
+            }
         }
         let mut seen = States::new();
         if !done.succeeded {
@@ -769,6 +808,31 @@ impl Session {
             lease: Some(self.lease),
         }
     }
+}
+
+fn with_writes(mut transaction: Transaction, writes: &[Write], lease: LeaseId) -> Transaction {
+    let mut touched = BTreeSet::new();
+    for Write {
+        key,
+        expected,
+        action,
+    } in writes
+    {
+        if *action != Action::Touch {
+            transaction
+                .compares
+                .push(Compare::mod_revision(key, *expected));
+        }
+        transaction.failure.push(Operation::read(key));
+        transaction.success.extend(match action {
+            Action::Hold(value) => Some(Operation::put_leased(key, value, lease)),
+            Action::Put(value) => Some(Operation::put(key, value)),
+            Action::Delete => Some(Operation::delete(key)),
+            Action::Touch => touched.insert(key).then(|| Operation::put(key, "")),
+            Action::Check => None,
+        });
+    }
+    transaction
 }
 
 type States = BTreeMap<Key, Option<Stored>>;

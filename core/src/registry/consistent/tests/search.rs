@@ -43,6 +43,8 @@ enum Move {
     /// Like `Send`, but a copy of a successful transaction may arrive later.
     Repeat,
     Full,
+    /// `Delay`, after which a full store rejects the fence.
+    DelayUntilFull,
     /// The error of a full etcd, which may have applied the transaction.
     Alarm {
         is_applied: bool,
@@ -233,6 +235,10 @@ impl World {
                 };
                 self.step(Input::Response(Err(full)));
             }
+            Move::DelayUntilFull => {
+                self.make(Move::Delay)?;
+                self.make(Move::Full)?;
+            }
             Move::Alarm { is_applied } => {
                 let transaction = self.send()?;
                 if is_applied {
@@ -256,7 +262,16 @@ impl World {
         let mut moves: Vec<_> = free.map(|action| (action, 0, 0)).collect();
         let calls = [Submit(0), Submit(1), Submit(2), Release, Cancel];
         moves.extend(calls.map(|call| (call, 1, 0)));
-        let faults = [LoseResponse, Delay, Repeat, Full, Rival, Expire, Reopen];
+        let faults = [
+            LoseResponse,
+            Delay,
+            Repeat,
+            Full,
+            DelayUntilFull,
+            Rival,
+            Expire,
+            Reopen,
+        ];
         moves.extend(faults.map(|fault| (fault, 0, 1)));
         moves.extend([false, true].map(|is_applied| (Alarm { is_applied }, 0, 1)));
         moves.retain(|(_, calls, faults)| *calls <= self.calls && *faults <= self.faults);
