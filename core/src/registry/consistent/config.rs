@@ -35,7 +35,8 @@ pub struct ConsistentConfig {
     /// Delay before the driver retries a failed store request. Defaults to 250 ms.
     #[serde(rename = "retry_ms", with = "crate::milliseconds")]
     pub retry: Duration,
-    /// Maximum number of unfinished changes. Defaults to 4096.
+    /// Maximum number of unfinished changes. `unregister` and `delete_meta` have a reserve of as
+    /// many again, and exits need no place. Defaults to 4096.
     pub queue_max: usize,
     /// The policy for processes that lose their names. By default, they exit.
     pub on_loss: OnLoss,

@@ -126,13 +126,16 @@ impl State {
             admitted = self.check_rows(rows, false);
         }
         let most = self.config.queue_max;
-        if admitted.is_ok() && self.requests.len() >= most {
-            admitted = Err((
-                0,
-                no_effect(format!(
-                    "the queue is full with {most} changes (`queue_max`)"
-                )),
-            ));
+        let places = match job {
+            // The number of values bounds the copies.
+            Job::Field(.., Origin::Switch, _) => usize::MAX,
+            // Removals have a reserve, because the other changes may wait for what they free.
+            Job::Unregister(..) | Job::Field(_, None, ..) => most.saturating_mul(2),
+            Job::Register(..) | Job::Update(..) | Job::Field(_, Some(_), ..) => most,
+        };
+        if admitted.is_ok() && self.requests.len() >= places {
+            let why = format!("the queue is full with {places} changes (`queue_max`)");
+            admitted = Err((0, no_effect(why)));
         }
         let admitted = admitted.and_then(|()| self.check_available().map_err(|it| (0, it)));
         if admitted.is_ok() {
