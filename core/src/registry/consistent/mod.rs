@@ -28,4 +28,5 @@ mod writer;
 pub use config::{ConsistentConfig, ConsistentConfigError, OnLoss};
 pub use driver::ConsistencyError;
 pub(super) use encoding::{decoded, encoded};
+pub(super) use requests::is_queue_full;
 pub use shared::Consistent;

@@ -16,6 +16,9 @@ use crate::registry::local::MemoryOptions;
 use crate::registry::tables::{Batch, NameClaim, Rules, already_registered, keys};
 use crate::store::{self, LeaseId, Limits, Revision};
 
+/// The end of the reason why a change is refused by a full queue.
+const QUEUE_MAX: &str = "(`queue_max`)";
+
 /// An error, with the index of the row that has caused it.
 pub(super) type Rejection = (usize, RegistryError);
 
@@ -134,7 +137,7 @@ impl State {
             Job::Register(..) | Job::Update(..) | Job::Field(_, Some(_), ..) => most,
         };
         if admitted.is_ok() && self.requests.len() >= places {
-            let why = format!("the queue is full with {places} changes (`queue_max`)");
+            let why = format!("the queue is full with {places} changes {QUEUE_MAX}");
             admitted = Err((0, no_effect(why)));
         }
         let admitted = admitted.and_then(|()| self.check_available().map_err(|it| (0, it)));
@@ -637,6 +640,11 @@ impl State {
             fresh: is_fresh,
         }
     }
+}
+
+/// Returns `true` if a full queue has caused the error, which has no variant of its own.
+pub(in crate::registry) fn is_queue_full(error: &RegistryError) -> bool {
+    matches!(error, RegistryError::Unavailable { why } if why.ends_with(QUEUE_MAX))
 }
 
 pub(super) fn held_by_other_session(key: &Key) -> RegistryError {

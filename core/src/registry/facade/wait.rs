@@ -62,7 +62,8 @@ pub(super) fn locked(
         shared
             .backend
             .read(|backend| backend.count(&key.scope, &query))?;
-        let claim = shared.locks.claim(key)?;
+        let refuse = |error| shared.node.refuse("waiters for a name lock", error);
+        let claim = shared.locks.claim(key).map_err(refuse)?;
         match timeout(shared.clock(), limit, claim.granted()).await {
             Ok(()) => Ok(KeyGuard(claim)),
             Err(_) => Err(RegistryError::DeadlineExceeded { limit }),

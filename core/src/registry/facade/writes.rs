@@ -8,6 +8,7 @@ use super::shared::{Shared, Submitted};
 use crate::label::Label;
 use crate::process::ProcessId;
 use crate::registry::backend::{Answer, Backend};
+use crate::registry::consistent::is_queue_full;
 use crate::registry::data::{
     Key, Keys, Metadata, MetadataUpdate, Query, Registered, Registration, RegistryEntry,
     RegistryError, Removal, Update, Updated, Value, check_scope,
@@ -255,15 +256,30 @@ impl Shared {
                 if let Some(started_at) = started_at {
                     metrics.record_duration(operation, self.clock().now().since(started_at));
                 }
-                metrics.record_result(operation, result.as_ref().err().map(AsRef::as_ref));
+                self.record(operation, result.as_ref().err().map(AsRef::as_ref));
                 Progress::Done(result)
             }
             waiting => Progress::Waiting(Box::pin(async move {
                 let result = self.finish(operation, limit, waiting).await;
-                metrics.record_result(operation, result.as_ref().err().map(AsRef::as_ref));
+                self.record(operation, result.as_ref().err().map(AsRef::as_ref));
                 result
             })),
         }
+    }
+
+    /// Counts the result of a change, and reports a budget that has refused it.
+    fn record(&self, operation: RegistryOperation, error: Option<&RegistryError>) {
+        use RegistryOperation::{DeleteMeta, OpenScope, PutMeta};
+        self.metrics.record_result(operation, error);
+        let Some(error) = error else { return };
+        let budget = match (error, operation) {
+            (RegistryError::LimitReached { .. }, OpenScope) => "registry scopes",
+            (RegistryError::LimitReached { .. }, PutMeta | DeleteMeta) => "registry values",
+            (RegistryError::LimitReached { .. }, _) => "registry entries",
+            _ if is_queue_full(error) => "registry changes",
+            _ => return,
+        };
+        self.node.refuse(budget, error);
     }
 
     /// Completes a change that must wait for the gate or for its result.

@@ -141,10 +141,10 @@ impl Local {
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |entries| {
                 entries.checked_add(rows).filter(|all| *all <= limit)
             });
-        match reserved {
-            Ok(_) => Ok(()),
-            Err(_) => Err(RegistryError::limit_reached(self.host.registry(), limit)),
-        }
+        let what = "the number of registrations on this node";
+        reserved
+            .map(drop)
+            .map_err(|_| RegistryError::limit_reached(what, limit))
     }
 
     /// Fails if another backend has taken over.

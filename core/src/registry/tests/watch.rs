@@ -64,6 +64,8 @@ fn lagging_subscriber_resyncs_without_blocking_writers() {
         let process = fixture.idle_process();
         let mut slow = fixture.watch();
         slow.add("names", Query::all().name("0")).unwrap();
+        let mut bystander = fixture.watch();
+        assert_eq!(drain_summary(&mut bystander), "|");
         for round in 0..3 {
             for name in 0..1_025 {
                 let name = name.to_string();
@@ -72,6 +74,7 @@ fn lagging_subscriber_resyncs_without_blocking_writers() {
                 } else {
                     fixture.unregister(&name).await;
                 }
+                assert!(matches!(drain(&mut bystander)[..], [Notice::Changes(_)]));
             }
         }
         let missed = drain(&mut slow).into_iter().map(|notice| match notice {

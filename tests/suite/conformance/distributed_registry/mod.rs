@@ -1,6 +1,7 @@
 //! The distributed registry on simulated clusters, with real membership and optional
 //! network faults. Two cases that need no faults run on tokio.
 
+mod budgets;
 mod cluster_switch;
 mod conflicts;
 mod consistent;
