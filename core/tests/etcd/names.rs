@@ -78,36 +78,6 @@ fn switch_is_refused_and_keeps_the_names_of_another_cluster_with_an_equal_node_i
 }
 
 #[test]
-fn switch_does_not_revive_a_value_that_another_cluster_has_deleted() {
-    with_etcd(async {
-        let server = Server::start();
-        let (system, billing) = consistent(&server, "cluster = 'billing'\nid = 9").await;
-        let (first, second) = replicated(&server).await;
-        let shop = first.registry().unwrap();
-        let switch = |backend| shop.switch_cluster(backend, TIMEOUT);
-        switch(ClusterBackend::Consistent).await.unwrap();
-        billing.put_meta("maintenance", 1).await.unwrap();
-        for node in [&first, &second] {
-            until(node, || {
-                node.registry().unwrap().meta("maintenance").is_some()
-            })
-            .await;
-        }
-        switch(ClusterBackend::Replicated).await.unwrap();
-        billing.delete_meta("maintenance").await.unwrap();
-        shop.put_meta("own", 1).await.unwrap();
-
-        let refused = switch(ClusterBackend::Consistent).await.unwrap_err();
-        assert!(refused.to_string().contains("`delete_meta`"), "{refused}");
-        shop.delete_meta("maintenance").await.unwrap();
-        switch(ClusterBackend::Consistent).await.unwrap();
-        until(&system, || billing.meta("own").is_some()).await;
-        assert_eq!(billing.meta("maintenance"), None);
-        tokio::join!(first.stop(), second.stop(), system.stop());
-    });
-}
-
-#[test]
 fn switch_replaces_only_the_values_that_its_own_cluster_has_written() {
     with_etcd(async {
         let server = Server::start();
@@ -132,31 +102,53 @@ fn switch_replaces_only_the_values_that_its_own_cluster_has_written() {
             switch(ClusterBackend::Replicated).await.unwrap();
             shop.put_meta("rate", 8).await.unwrap();
         }
-        tokio::join!(first.stop(), second.stop());
+
+        // A switch does not restore its copy of a value that the writer has deleted.
+        shop.put_meta("rate", 7).await.unwrap();
+        let (system, billing) = consistent(&server, "cluster = 'billing'\nid = 9").await;
+        billing.delete_meta("rate").await.unwrap();
+        let refused = switch(ClusterBackend::Consistent).await.unwrap_err();
+        assert!(refused.to_string().contains("`delete_meta`"), "{refused}");
+        shop.delete_meta("rate").await.unwrap();
+        switch(ClusterBackend::Consistent).await.unwrap();
+        tokio::join!(first.stop(), second.stop(), system.stop());
     });
 }
 
 #[test]
 fn full_store_refuses_new_names_and_an_exit_frees_only_its_own() {
-    with_etcd(async {
-        let server = small();
-        let (system, registry) = consistent(&server, "").await;
-        let (other, observer) = consistent(&server, "id = 2").await;
-        let register = |name, holder| registry.register(Registration::new("s", name, holder));
-        let (leaving, staying) = (idle(&system), idle(&system));
-        register("leaving", leaving).await.unwrap();
-        register("staying", staying).await.unwrap();
-        fill(&connect(&node(), [&server])).await;
+    for has_timeout in [false, true] {
+        with_etcd(async {
+            let server = small();
+            let (system, registry) = consistent(&server, "").await;
+            let registry = registry.with_limit(Duration::from_secs(3));
+            let (other, observer) = consistent(&server, "id = 2").await;
+            let register = |name, holder| registry.register(Registration::new("s", name, holder));
+            let (leaving, staying) = (idle(&system), idle(&system));
+            register("leaving", leaving).await.unwrap();
+            register("staying", staying).await.unwrap();
+            fill(&connect(&node(), [&server])).await;
+            if has_timeout {
+                // The outcome stays unknown, because the store rejects the fence.
+                server.hang();
+                let timed_out = register("late", staying).await.unwrap_err();
+                server.resume();
+                assert!(timed_out.may_have_happened(), "{timed_out}");
+                until(&system, || registry.health().detail.contains("full")).await;
+            }
 
-        let refused = register("new", staying).await.unwrap_err();
-        assert!(!refused.may_have_happened(), "{refused}");
-        assert!(refused.to_string().contains("NOSPACE"), "{refused}");
-        assert!(registry.health().detail.contains("full"));
-        system.node().kill(leaving);
-        until(&other, || observer.whereis("s", "leaving") == Ok(None)).await;
-        assert_eq!(observer.whereis("s", "staying"), Ok(Some(staying)));
-        tokio::join!(system.stop(), other.stop());
-    });
+            let refused = register("new", staying).await.unwrap_err();
+            assert!(!refused.may_have_happened(), "{refused}");
+            assert!(refused.to_string().contains("NOSPACE"), "{refused}");
+            assert!(registry.health().detail.contains("full"));
+            system.node().kill(leaving);
+            until(&other, || observer.whereis("s", "leaving") == Ok(None)).await;
+            assert_eq!(observer.whereis("s", "staying"), Ok(Some(staying)));
+            let removal = Removal::new("s", "staying");
+            registry.unregister(removal).await.unwrap();
+            tokio::join!(system.stop(), other.stop());
+        });
+    }
 }
 
 #[test]

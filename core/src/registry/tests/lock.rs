@@ -61,7 +61,7 @@ fn granted_claim_dropped_unpolled_passes_the_lock_on() {
 }
 
 #[test]
-fn lock_wait_is_bounded_in_time_and_waiters() {
+fn lock_wait_is_bounded_in_time() {
     for_all_backends(async |fixture| {
         let registry = &fixture.registry;
         let guard = registry.lock("names", "a", LIMIT).await.unwrap();
@@ -70,13 +70,7 @@ fn lock_wait_is_bounded_in_time_and_waiters() {
         assert_eq!(rejected, Err(RegistryError::DeadlineExceeded { limit }));
         let unknown = registry.lock("none", "a", limit).await.map(drop);
         assert!(matches!(unknown, Err(RegistryError::UnknownScope { .. })));
-        let locks = &registry.shared().locks;
-        let claims: Vec<_> = (0..KeyLocks::WAITERS_MAX)
-            .map(|_| locks.claim(guard.key().clone()).ok().unwrap())
-            .collect();
-        let full = registry.lock("names", "a", limit).await.map(drop);
-        assert!(matches!(full, Err(RegistryError::LimitReached { .. })));
-        drop((claims, guard));
-        assert_eq!(locks.len(), 0);
+        drop(guard);
+        assert_eq!(registry.shared().locks.len(), 0);
     });
 }

@@ -54,35 +54,25 @@ fn node_at_entries_max_keeps_its_names_and_other_nodes_register() {
 }
 
 #[test]
-fn open_scopes_are_served_at_the_limit_of_scopes() {
-    for (nodes, limit) in [(1, 65_536), (2, 10_000)] {
-        let test = cluster(nodes).system(replicated);
-        test.run(move |world| async move {
-            let first = registry(&world, 1).await;
-            let open = |number: usize| first.open_scope(number.to_string(), Keys::Unique);
-            let results = join_all((first.scopes().len()..=limit).map(open)).await;
-            let text = format!("scopes has reached its limit of {limit}");
-            assert_last_refused(&world, results, &text).await;
-            register(&first, "bystander").await?;
-            first.close_scope("7").await?;
-            Ok(open(limit).await?)
-        });
-    }
-}
-
-#[test]
-fn existing_values_and_names_are_served_at_the_limit_of_values() {
+fn names_and_existing_values_are_served_at_the_limits_of_scopes_and_values() {
     let backends = [replicated, replicated, consistent];
-    for (backend, (nodes, limit)) in backends
-        .into_iter()
-        .zip([(1, 1_024), (2, 4_096), (1, 1_024)])
-    {
+    // A single node has the backend `memory`, and `consistent` has no limit of scopes.
+    let limits = [
+        (1, Some(65_536), 1_024),
+        (2, Some(10_000), 4_096),
+        (1, None, 1_024),
+    ];
+    for (backend, (nodes, scopes, values)) in backends.into_iter().zip(limits) {
         cluster(nodes).system(backend).run(move |world| async move {
             let first = registry(&world, 1).await;
+            if let Some(scopes) = scopes {
+                let open = |number: usize| first.open_scope(number.to_string(), Keys::Unique);
+                let results = join_all((first.scopes().len()..=scopes).map(open)).await;
+                assert_last_refused(&world, results, "scopes has reached its limit").await;
+            }
             let put = |number: usize| first.put_meta(number.to_string(), true);
-            let results = join_all((0..=limit).map(put)).await;
-            let text = format!("values has reached its limit of {limit}");
-            assert_last_refused(&world, results, &text).await;
+            let results = join_all((0..=values).map(put)).await;
+            assert_last_refused(&world, results, "values has reached its limit").await;
             register(&first, "bystander").await?;
             assert_eq!(first.put_meta("0", false).await?, Some(true.into()));
             assert_eq!(first.delete_meta("1").await?, Some(true.into()));

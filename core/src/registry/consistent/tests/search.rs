@@ -262,18 +262,10 @@ impl World {
         let mut moves: Vec<_> = free.map(|action| (action, 0, 0)).collect();
         let calls = [Submit(0), Submit(1), Submit(2), Release, Cancel];
         moves.extend(calls.map(|call| (call, 1, 0)));
-        let faults = [
-            LoseResponse,
-            Delay,
-            Repeat,
-            Full,
-            DelayUntilFull,
-            Rival,
-            Expire,
-            Reopen,
-        ];
+        let faults = [LoseResponse, Delay, Repeat, Full, Rival, Expire, Reopen];
         moves.extend(faults.map(|fault| (fault, 0, 1)));
         moves.extend([false, true].map(|is_applied| (Alarm { is_applied }, 0, 1)));
+        moves.push((DelayUntilFull, 0, 1));
         moves.retain(|(_, calls, faults)| *calls <= self.calls && *faults <= self.faults);
         moves
     }

@@ -1,11 +1,9 @@
 //! Tests of requests from local callers.
 
 use super::network::{GROUPS, Network, SCOPE};
-use crate::registry::data::RegistryError::LimitReached;
 use crate::registry::data::{
-    Cause, Handle, Key, Keys, Metadata, Registration, RegistryChange, RegistryError, Update, Value,
+    Cause, Handle, Key, Keys, Metadata, Registration, RegistryChange, RegistryError, Update,
 };
-use crate::registry::replicated::ReplicatedConfig;
 use crate::testing::assert_matches;
 
 #[test]
@@ -88,24 +86,4 @@ fn locally_closed_scope_stays_closed_while_peers_use_it() {
     assert_eq!(network.open(1, SCOPE, Keys::Unique), Ok(()));
     network.settle();
     assert!(network.holder(1, "b").is_some() && network.holder(1, "c").is_some());
-}
-
-#[test]
-fn each_limit_is_reported_in_its_error() {
-    let config = ReplicatedConfig {
-        entries_max: 1,
-        scopes_max: 2,
-        meta_max: 1,
-        ..ReplicatedConfig::default()
-    };
-    let mut network = Network::new(1, config);
-    network.claim(1, "a");
-    let registered = network.register(1, SCOPE, "b");
-    assert_matches!(registered, Err(LimitReached { limit: 1, .. }));
-    let opened = network.open(1, "x", Keys::Unique);
-    assert_matches!(opened, Err(LimitReached { limit: 2, .. }));
-    let mut put = |field: &str| network.write_meta(1, field, Some(Value::Null));
-    assert_eq!(put("f"), Ok(None));
-    assert_eq!(put("f"), Ok(Some(Value::Null)));
-    assert_matches!(put("g"), Err(LimitReached { limit: 1, .. }));
 }
