@@ -59,14 +59,10 @@ fn switch_is_refused_and_keeps_the_names_of_another_cluster_with_an_equal_node_i
             billing.register(payer.clone()).await.unwrap();
             let switched = shop.switch_cluster(ClusterBackend::Consistent, TIMEOUT);
             let refused = switched.await.unwrap_err().to_string();
-            assert!(
-                refused.contains(writer) && refused.contains("`id`"),
-                "{refused}"
-            );
-            billing
-                .unregister(Removal::new("s", "payer"))
-                .await
-                .unwrap();
+            assert!(refused.contains(writer), "{refused}");
+            assert!(refused.contains("`id`"), "{refused}");
+            let removal = Removal::new("s", "payer");
+            billing.unregister(removal).await.unwrap();
             // Like 0.1.6, this backend does not record its cluster.
             let store = system.store().unwrap().clone();
             let spec = Consistent::spec(ConsistentConfig::default(), store).unwrap();

@@ -186,12 +186,11 @@ impl State {
                 self.view.out.discard(job);
                 continue;
             }
-            let fence_refusal = self.writer.fence_refusal().map(no_effect);
             let keys = self.keys_of(&job);
             // Whether it exceeds the limit depends on the outcome of the started jobs.
             let may_exceed = adding > 0
                 && self.writer.held().len() + adding + keys.len() > self.config.entries_max;
-            if let Some(error) = fence_refusal {
+            if let Some(error) = self.writer.fence_refusal().map(no_effect) {
                 // The transaction in flight may never end, but a removal does not depend on it.
                 if !matches!(job, Job::Unregister(..)) {
                     self.reject(job, (0, error));
@@ -559,12 +558,7 @@ impl State {
         let (key, store_key) = (&rows[index].key, &claims[index].store_key);
         Some(match self.stored::<Row>(store_key) {
             Some(row) if !self.is_leftover(&row) => (index, already_registered(key, row.process)),
-            Some(_) => match self.author::<Row>(store_key) {
-                Author::Own => (index, held_by_other_session(key)),
-                author @ (Author::Unknown | Author::Other(_)) => {
-                    (index, held_under_this_id(key, &author))
-                }
-            },
+            Some(_) => (index, held_by_session(key, &self.author::<Row>(store_key))),
             None => (
                 index,
                 no_effect(format!("the store has an invalid value for {key}")),
@@ -647,18 +641,18 @@ pub(in crate::registry) fn is_queue_full(error: &RegistryError) -> bool {
     matches!(error, RegistryError::Unavailable { why } if why.ends_with(QUEUE_MAX))
 }
 
-pub(super) fn held_by_other_session(key: &Key) -> RegistryError {
-    RegistryError::unavailable(format!(
-        "another session of this node holds {key} in this store: use another store, or retry after \
-         the session's TTL if an earlier switch has failed"
-    ))
-}
-
-pub(super) fn held_under_this_id(key: &Key, author: &Author) -> RegistryError {
-    RegistryError::unavailable(format!(
-        "a node of {author} with this node's ID holds {key} in the store: give each node its own \
-         `id`, use another `etcd_prefix`, or retry after the session's TTL if that node has stopped"
-    ))
+/// Returns the error for a name that another session holds with the ID of this node.
+pub(super) fn held_by_session(key: &Key, author: &Author) -> RegistryError {
+    RegistryError::unavailable(match author {
+        Author::Own => format!(
+            "another session of this node holds {key} in this store: use another store, or retry \
+             after the session's TTL if an earlier switch has failed"
+        ),
+        Author::Unknown | Author::Other(_) => format!(
+            "a node of {author} with this node's ID holds {key}: give each node its own `id`, use \
+             another `etcd_prefix`, or retry after the session's TTL if that node has stopped"
+        ),
+    })
 }
 
 /// Rejects a write that would make the store reject the other requests of its transaction.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::config::OnLoss;
 use super::encoding::{DecodedKey, Release, Row, encoded, fingerprint};
-use super::requests::{Job, Origin, held_by_other_session, held_under_this_id};
+use super::requests::{Job, Origin, held_by_session};
 use super::shared::Consistent;
 use super::state::{Author, Role, State};
 use crate::label::Label;
@@ -163,11 +163,11 @@ impl State {
                 && row.process.node == self.host.node()
             {
                 if self.role == Role::Replacing && exported.contains(&(&key, row.process)) {
-                    return Err(held_by_other_session(&key));
+                    return Err(held_by_session(&key, &Author::Own));
                 }
                 let author = self.author::<Row>(store_key);
                 if author != Author::Own {
-                    return Err(held_under_this_id(&key, &author));
+                    return Err(held_by_session(&key, &author));
                 }
             }
         }
@@ -211,11 +211,8 @@ impl Standby for Consistent {
     fn check_copies(&self, values: &BTreeMap<Label, Value>) -> Result<(), RegistryError> {
         let state = self.shared.lock();
         let check = |field: &Label| state.check_copy(field, values.get(field)).map(drop);
-        state
-            .fields()
-            .keys()
-            .chain(values.keys())
-            .try_for_each(check)
+        let stored = state.fields();
+        stored.keys().chain(values.keys()).try_for_each(check)
     }
 
     fn record_of_copies(&self, values: &BTreeMap<Label, Value>) -> Option<Operation> {

@@ -35,7 +35,7 @@ pub(crate) struct KeyLocks(Mutex<State>);
 
 impl KeyLocks {
     /// Maximum number of waiters per key.
-    pub(crate) const WAITERS_MAX: usize = 1024;
+    const WAITERS_MAX: usize = 1024;
 
     /// Acquires the lock if it is free, or joins the end of its queue.
     pub(crate) fn claim(self: &Arc<Self>, key: Key) -> Result<LockRequest, RegistryError> {

@@ -114,18 +114,22 @@ impl Peers {
         Ok(done.map_err(|it| it.to_string())?.succeeded)
     }
 
+    /// Writes unless a key in `range` was written since `records`.
+    async fn write_unless_changed(
+        &self,
+        range: KeyRange,
+        records: &Records,
+        put: Operation,
+    ) -> Result<bool, Label> {
+        let next = Operand::ModRevision(records.revision.next());
+        let unchanged = Compare::new(range, Relation::Less, next);
+        self.write(unchanged, put).await
+    }
+
     /// Replaces the cluster's record, unless any record was written since `records`.
     pub(super) async fn choose(&self, records: &Records, choice: &Choice) -> Result<bool, Label> {
-        let unchanged = Compare::new(
-            self.range(),
-            Relation::Less,
-            Operand::ModRevision(records.revision.next()),
-        );
-        self.write(
-            unchanged,
-            Operation::put(self.key(b"choice"), encoded(choice)),
-        )
-        .await
+        let put = Operation::put(self.key(b"choice"), encoded(choice));
+        self.write_unless_changed(self.range(), records, put).await
     }
 
     /// Makes a write of the switch in `records`, unless that has ended. It therefore cannot
@@ -134,13 +138,9 @@ impl Peers {
         &self,
         records: &Records,
         put: Operation,
-    ) -> Result<(), Label> {
-        let unchanged = Compare::new(
-            KeyRange::key(self.key(b"choice")),
-            Relation::Less,
-            Operand::ModRevision(records.revision.next()),
-        );
-        self.write(unchanged, put).await.map(drop)
+    ) -> Result<bool, Label> {
+        let choice = KeyRange::key(self.key(b"choice"));
+        self.write_unless_changed(choice, records, put).await
     }
 
     /// Returns the backend with which this node starts. An undecided switch is undone, because it
