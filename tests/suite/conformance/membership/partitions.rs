@@ -18,6 +18,27 @@ fn nodes(range: std::ops::RangeInclusive<u32>) -> Vec<NodeId> {
 }
 
 #[test]
+fn indirect_probes_bridge_a_cut_link() {
+    let cut = Target::Between {
+        left: nodes(1..=1),
+        right: nodes(2..=2),
+    };
+    let end = 23 * SECOND;
+    for size in [2, 5] {
+        let cluster = Cluster::membership(size)
+            .fault(CUT, cut.clone(), 3 * SECOND, None)
+            .length(end)
+            .converges_within(2 * SECOND);
+        for seed in seeds(0..20) {
+            let history = cluster.run(seed);
+            let suspicions = history.count(end, is_suspected) + history.count(end, is_down);
+            // Two nodes have no third node for an indirect probe.
+            assert_eq!(suspicions > 0, size == 2, "seed {seed}");
+        }
+    }
+}
+
+#[test]
 fn members_reconnect_after_a_long_partition() {
     let splits = [
         (nodes(1..=1), nodes(2..=2)),
