@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::error::{LeaseError, Unavailable};
 use super::handle::Store;
 use super::lease::LeaseId;
-use super::renewal::{LeaseEnd, LeaseState, Renewal, Step};
+use super::renewal::{LeaseEnd, LeaseState, Renewal, Step, margin};
 use crate::runtime::{AnyRuntime, Clock, Timestamp};
 use crate::sync::Mutex;
 
@@ -181,7 +181,7 @@ impl<C: Clock> KeepAlive<C> {
     ) -> Result<Self, LeaseError> {
         let sent_at = clock.now();
         let granted = store.grant_beyond(ttl, delay).await?;
-        let renewal = Renewal::new(granted.ttl, delay, sent_at);
+        let renewal = Renewal::new(granted.ttl, margin(ttl, delay, granted.ttl), sent_at);
         Ok(Self::from_renewal(store, clock, granted.lease, renewal))
     }
 

@@ -49,6 +49,15 @@ pub(super) enum Step {
     Lapsed,
 }
 
+/// Returns the margin of a lease that was requested for `ttl + delay`. A store may grant more, as
+/// etcd does by rounding up. Clock drift grows with the time, so the margin keeps its share.
+pub(super) fn margin(ttl: Duration, delay: Duration, granted: Duration) -> Duration {
+    let requested = ttl.saturating_add(delay);
+    let added = granted.saturating_sub(requested).as_nanos();
+    let share = added.saturating_mul(delay.as_nanos()) / requested.as_nanos().max(1);
+    delay.saturating_add(Duration::from_nanos(share.try_into().unwrap_or(u64::MAX)))
+}
+
 /// The renewal schedule of one lease.
 ///
 /// The TTL is counted from when a renewal was sent, not from its response. The store starts
