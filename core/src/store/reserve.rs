@@ -20,7 +20,7 @@ pub(crate) enum Reserve {
     /// An eighth of the quota, for the final states of children and actors.
     States,
     /// Any amount, for the small keys of running nodes and children. Without them, no actor could
-    /// start to delete its state.
+    /// start to delete its state. Also for the marks that end a wait for a lock or barrier.
     Records,
 }
 
@@ -33,7 +33,7 @@ impl Reserve {
     }
 
     /// Returns the transaction with a request for this reserve.
-    pub(super) fn request(self, mut transaction: Transaction) -> Transaction {
+    pub(crate) fn request(self, mut transaction: Transaction) -> Transaction {
         transaction.compares.push(self.marker());
         transaction
     }

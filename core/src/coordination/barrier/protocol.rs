@@ -18,7 +18,7 @@ use crate::failure::Severity;
 use crate::label::Label;
 use crate::runtime::{BoxFuture, Clock as _, timeout};
 use crate::store::{
-    Compare, Key, KeyRange, Operation, Read, Reading, Revision, TransactError, Transacted,
+    Compare, Key, KeyRange, Operation, Read, Reading, Reserve, Revision, TransactError, Transacted,
     Transaction, Unknown,
 };
 use crate::types::{FencingToken, LossCause};
@@ -613,7 +613,14 @@ impl Participant {
         let mark = |key| Operation::put_leased(key, &value, session.id());
         let entries = self.grant.entries().iter().map(|entry| &entry.key);
         let leave = Transaction::when(self.grant.still_held()).then(entries.map(mark));
-        match self.grant.change(leave, "leaving a barrier").await {
+        let operation = "leaving a barrier";
+        let mut outcome = self.grant.change(leave.clone(), operation).await;
+        // The other participants wait for this mark.
+        if let Err(TransactError::Full { .. }) = outcome {
+            let leave = Reserve::Records.request(leave);
+            outcome = self.grant.change(leave, operation).await;
+        }
+        match outcome {
             Ok(UpdateOutcome::Done) => {}
             Ok(UpdateOutcome::NotHeld { .. } | UpdateOutcome::SessionEnded(_)) => {
                 let end = match self.grant.mark_lost() {

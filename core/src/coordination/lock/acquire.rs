@@ -10,7 +10,7 @@ use crate::coordination::resource::Resource;
 use crate::coordination::session::{AlreadyClaimed, SessionState};
 use crate::label::Label;
 use crate::runtime::BoxFuture;
-use crate::store::{Compare, Operation, Order, Read, TransactError, Transaction, Value};
+use crate::store::{Compare, Operation, Order, Read, Reserve, TransactError, Transaction, Value};
 use crate::types::LockKind;
 
 /// The maximum number of locks in one request.
@@ -138,7 +138,9 @@ pub(super) fn request_revocation<'a>(
             let put = Transaction::when([same, Compare::exists(session.fence_key())])
                 .then([put])
                 .otherwise([Operation::read(session.fence_key())]);
-            match session.store().transact(put).await {
+            // There is one small key for each holder, whose release frees space.
+            let store = session.store();
+            match store.transact_with_reserve(Reserve::Records, put).await {
                 Ok(done) if done.succeeded => notified += 1,
                 Ok(done) if done.readings().any(|fence| fence.entries.is_empty()) => {
                     return Err(ended(session.mark_gone()));
