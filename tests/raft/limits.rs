@@ -108,9 +108,6 @@ fn writers_at_all_followers_succeed_or_are_refused_and_a_lease_is_still_renewed(
         let refusal = TransactError::from(Unavailable::TooManyInFlight { limit: 512 });
         assert_eq!(errors, vec![refusal; 1_100 - 2 * 512]);
         assert_eq!(renewed, Ok(LIMIT));
-        let incidents = world.incidents().into_iter();
-        let reports = incidents.filter(|incident| incident.what.contains("512 requests"));
-        assert_eq!(reports.count(), 2);
         Ok(())
     });
 }

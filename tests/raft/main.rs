@@ -3,6 +3,7 @@
 
 mod backups;
 mod blocked_threads;
+mod budgets;
 mod clusters;
 mod contract;
 mod crashes;

@@ -6,20 +6,16 @@ use std::time::Duration;
 
 use steadfast::process::Node;
 use steadfast::runtime::{Clock as _, FileName, Identity as _, NodeId, Storage as _};
-use steadfast::store::{KeyRange, TransactError};
+use steadfast::store::KeyRange;
 use steadfast::{StoreSettings, System, SystemConfig, SystemError};
 use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
 use crate::fixture::{CRASH, NODES, SECOND, ensure, lock, on_note, simulation};
 use crate::incidents::Incidents;
-use crate::matching::assert_matches;
 
 /// The size of a large value, in bytes.
 const VALUE_LEN: usize = 64 << 10;
-
-/// A quota that one large value exceeds, in bytes.
-const QUOTA: usize = VALUE_LEN / 2;
 
 /// The note at which the faults start.
 const FAIL: &str = "crash the node";
@@ -194,34 +190,6 @@ fn store_starts_only_if_it_opens_within_the_start_limit() {
     open_slowly("raft_open_timeout", SECOND * 20, SECOND * 5);
     // A raised limit lets the store open for over a minute.
     open_slowly("raft_long_open", SECOND * 70, SECOND * 90);
-}
-
-async fn exceed_quota(world: World) -> Result<(), TestError> {
-    let system = next_start(&world, NODES[0]).await.0?;
-    // A Raft leader proposes its quota in the background.
-    world.sleep(SECOND).await;
-    let result = system.store()?.put("large", vec![0_u8; VALUE_LEN]).await;
-    assert_matches!(result, Err(TransactError::Full { bytes_max, .. }) if *bytes_max == QUOTA);
-    let names_setting = result.is_err_and(|error| error.to_string().contains("`quota_bytes`"));
-    ensure!(names_setting, "the error does not name the setting");
-    Ok(())
-}
-
-#[test]
-fn write_above_quota_bytes_fails_in_a_raft_store() {
-    systems("raft_quota_bytes", 1, |config| {
-        config.quota_bytes = Some(QUOTA);
-    })
-    .run(exceed_quota);
-}
-
-#[test]
-fn write_above_quota_bytes_fails_in_a_memory_store() {
-    systems("memory_quota_bytes", 1, |config| {
-        config.store = Some(StoreSettings::Memory {});
-        config.quota_bytes = Some(QUOTA);
-    })
-    .run(exceed_quota);
 }
 
 /// Checks that a snapshot is taken after `count` values of `len` bytes, and not after one.

@@ -14,7 +14,7 @@ use crate::runtime::{Clock as _, Timestamp};
 use crate::status::{Queues, Sources};
 #[cfg(feature = "raft")]
 use crate::store::RaftStore;
-use crate::store::{Change, Consistency, EngineKind, KeyRange, Read, Revision, Store};
+use crate::store::{Change, Class, Consistency, EngineKind, KeyRange, Read, Revision, Store};
 use crate::sync::yield_now;
 use crate::types::NodeId;
 
@@ -69,12 +69,13 @@ impl<'a> Handler<'a> {
 
     /// Returns the store. A Raft store serves local reads while the node still waits for a quorum.
     pub(super) fn store(&self) -> Result<Store, Failure> {
+        let own = |store: &Store| store.in_class(Class::System).within(self.timeout);
         #[cfg(feature = "raft")]
         if let Some(raft) = self.sources.raft.get() {
-            return Ok(raft.store().within(self.timeout));
+            return Ok(own(&raft.store()));
         }
         match self.sources.coordinator.get() {
-            Some(coordinator) => Ok(coordinator.store().within(self.timeout)),
+            Some(coordinator) => Ok(own(coordinator.store())),
             None => Err(self.missing("store", self.sources.settings.store)),
         }
     }

@@ -9,7 +9,7 @@ use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::Node;
 use crate::runtime::AnyRuntime;
-use crate::store::{Entry, Store, Transacted};
+use crate::store::{Class, Entry, Store, Transacted};
 
 /// A store error and the operation that caused it.
 #[derive(Debug, thiserror::Error)]
@@ -24,7 +24,10 @@ struct StoreFailure<E: Error + 'static> {
 /// The part of a coordinator that does not depend on sessions.
 pub(crate) struct StoreClient {
     pub(crate) node: Node,
+    /// The handle for sessions and their queues.
     pub(crate) store: Store,
+    /// The handle for the application's data, such as counters, which must not delay those.
+    pub(crate) application_store: Store,
     /// The name of the coordinator.
     pub(crate) name: Label,
     /// The prefix of all its keys in the store.
@@ -36,6 +39,15 @@ pub(crate) struct StoreClient {
 impl StoreClient {
     pub(crate) fn runtime(&self) -> &AnyRuntime {
         self.node.runtime()
+    }
+
+    /// Returns the handle that opens and renews a session.
+    pub(crate) fn store_for_session(&self, is_system: bool) -> Store {
+        if is_system {
+            self.store.in_class(Class::System)
+        } else {
+            self.store.clone()
+        }
     }
 
     /// Returns the keyspace of a recipe and name.

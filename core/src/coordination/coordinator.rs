@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
+
 use super::client::StoreClient;
 use super::session::{
     CoordinatorState, HeldEntries, OpenResult, Session, SessionError, SessionOptions, Sessions,
@@ -14,7 +16,7 @@ use crate::event::SupervisionEvent;
 use crate::label::Label;
 use crate::process::{Context, Node};
 use crate::runtime::{AnyRuntime, BoxFuture, Identity as _, Runtime};
-use crate::store::{LeaseError, Store, Value};
+use crate::store::{Class, LeaseError, Permit, Permits, Store, Value};
 use crate::supervision::{
     ChildSpec, DynamicSupervisorSpec, Listener, Restart, ShutdownPolicy, StartChildError,
     StartError, Strategy, Supervisor, SupervisorRef, SupervisorSpec,
@@ -31,7 +33,7 @@ pub struct CoordinatorOptions {
     pub root: Label,
     /// The maximum number of concurrent requests, whether waiting, held or being removed.
     pub requests_max: usize,
-    /// The maximum number of concurrent sessions.
+    /// The maximum number of concurrent sessions. That of the cluster supervisor does not count.
     pub sessions_max: usize,
 }
 
@@ -161,7 +163,7 @@ impl<R: Runtime> Coordinator<R> {
     /// Returns the underlying store.
     #[must_use]
     pub fn store(&self) -> &Store {
-        &self.client().store
+        &self.client().application_store
     }
 
     /// Returns the node that the coordinator runs on.
@@ -212,15 +214,19 @@ const STOP_LIMIT: Duration = Duration::from_secs(5);
 struct Shared {
     state: Arc<CoordinatorState>,
     options: CoordinatorOptions,
+    /// The permits of the application's sessions.
+    sessions: Permits,
     /// The supervisor of its processes, once it has started.
     supervisor: Mutex<Option<SupervisorRef>>,
 }
 
 impl Shared {
     fn new(node: Node, name: Label, store: Store, options: CoordinatorOptions) -> Self {
+        let store = store.reporting_to(&node);
         let client = StoreClient {
             node,
-            store,
+            store: store.in_class(Class::Coordination),
+            application_store: store,
             name,
             root: options.root.clone(),
             counter_updates: AtomicU64::new(0),
@@ -235,6 +241,7 @@ impl Shared {
         Self {
             state: Arc::new(state),
             options,
+            sessions: Permits::default(),
             supervisor: Mutex::default(),
         }
     }
@@ -254,7 +261,7 @@ impl Shared {
     }
 
     fn spec(self: &Arc<Self>) -> SupervisorSpec {
-        let sessions = DynamicSupervisorSpec::new().max_children(self.options.sessions_max);
+        let sessions = DynamicSupervisorSpec::new();
         let state = self.state.clone();
         let withdrawals = move |context| run_withdrawals(context, state.clone());
         let withdrawals = ChildSpec::worker("withdrawals", withdrawals);
@@ -266,6 +273,14 @@ impl Shared {
             .child(withdrawals.trap_exit(true).system(true))
     }
 
+    fn admit_session(&self) -> Result<Permit, StartChildError> {
+        let limit = self.options.sessions_max;
+        self.sessions.try_acquire(limit).ok_or_else(|| {
+            let node = &self.state.client.node;
+            node.refuse("sessions", StartChildError::MaxChildren { limit })
+        })
+    }
+
     fn session(&self, options: SessionOptions) -> BoxFuture<'_, Result<Session, SessionError>> {
         Box::pin(async move {
             let SessionOptions { ttl, delay, .. } = options;
@@ -273,7 +288,8 @@ impl Shared {
                 return Err(SessionError::Options { ttl, delay });
             }
             let client = &self.state.client;
-            let checked = client.store.check_restore(&client.root).await;
+            let store = client.store_for_session(options.uses_reserve);
+            let checked = store.check_restore(&client.root).await;
             checked.map_err(LeaseError::from)?;
             let node = &client.node;
             let member = Member {
@@ -285,13 +301,17 @@ impl Shared {
             let supervisor = supervisor.ok_or(SessionError::NotRunning)?;
             let sessions = supervisor.child_dynamic_supervisor(SESSIONS).await;
             let sessions = sessions.map_err(|_| SessionError::NotRunning)?;
+            let permit = (!options.uses_reserve).then(|| self.admit_session());
+            let permit = Mutex::new(permit.transpose()?);
             let outcome = OpenResult::default();
             let state = self.state.clone();
             let slot = outcome.clone();
             let body = move |context| {
                 let state = state.clone();
                 let slot = slot.clone();
-                run_session(context, state, options, owner.clone(), slot)
+                let permit = permit.lock().take();
+                let session = run_session(context, state, options, owner.clone(), slot);
+                session.inspect(move |_| drop(permit))
             };
             // Allows for a grant, a put and their retries.
             let limit = self.state.client.store.limit().saturating_mul(4);

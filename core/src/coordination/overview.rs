@@ -85,7 +85,12 @@ impl Overview {
             len_max: READ_MAX,
             consistency: Consistency::Local,
         };
-        Self::select(coordinator.store(), &coordinator.client().root, selection).await
+        Self::select(
+            &coordinator.client().store,
+            &coordinator.client().root,
+            selection,
+        )
+        .await
     }
 
     /// Reads the sessions and the selected queues under `root`.

@@ -210,7 +210,7 @@ impl<'a> RetryBudget<'a> {
     /// Returns a store handle for one attempt. Its timeout is half of the remaining time,
     /// which leaves the rest to resolve an attempt with an unknown outcome.
     pub(crate) fn store(&self) -> Store {
-        let store = &self.client.store;
+        let store = &self.client.application_store;
         let remaining = self.remaining();
         let limit = (remaining / 2)
             .max(Self::MIN_ATTEMPT_TIMEOUT)

@@ -10,7 +10,7 @@ use crate::label::Label;
 use crate::runtime::{Identity as _, NodeId};
 #[cfg(feature = "raft")]
 use crate::store::RaftStatus;
-use crate::store::{Compare, EngineKind, Operation, Store, Transaction, Unavailable};
+use crate::store::{Class, Compare, EngineKind, Operation, Store, Transaction, Unavailable};
 use crate::sync::join;
 
 /// Timeout for the requests that check the store.
@@ -33,7 +33,10 @@ impl StoreHealth {
         let mut unavailable = None;
         let mut status = None;
         if let Some(coordinator) = sources.coordinator.get() {
-            let store = coordinator.store().within(READ_LIMIT);
+            let store = coordinator
+                .store()
+                .in_class(Class::System)
+                .within(READ_LIMIT);
             let problem = etcd_problem(&store, &coordinator.client().root);
             let (read, problem) = join(store.probe(), problem).await;
             let error = read.err();

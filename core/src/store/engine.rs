@@ -5,6 +5,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
+use super::budgets::Budgets;
 use super::entry::Revision;
 use super::error::{CompactError, LeaseError, ReadError, TransactError, Unavailable, WatchError};
 use super::lease::{Granted, LeaseId, LeaseInfo, Revoked};
@@ -106,6 +107,12 @@ pub trait Engine: Send + Sync + fmt::Debug {
     #[doc(hidden)]
     fn check_restore(&self, _root: &str, _limit: Duration) -> Pending<'_, (), Unavailable> {
         Box::pin(std::future::ready(Ok(())))
+    }
+
+    /// Returns the bounds that handles apply to concurrent requests and watches.
+    #[doc(hidden)]
+    fn budgets(&self) -> Option<&Budgets> {
+        None
     }
 
     /// Returns the total size of the live keys and values, if the engine holds them itself.

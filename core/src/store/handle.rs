@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use tracing::Instrument as _;
 
+use super::budgets::{Class, Demand};
 use super::bytes::{Key, Value};
 use super::check;
 use super::engine::{Engine, EngineKind, Pending, Usage};
@@ -19,12 +20,14 @@ use super::injected::{self, LateWrites};
 use super::lease::{Granted, LeaseId, LeaseInfo, Revoked};
 use super::limits::Limits;
 use super::outage::{self, OutageDetector, StoreError};
+use super::permit::Permit;
 use super::prefixed::Prefixed;
 use super::range::KeyRange;
-use super::read::{Read, Reading};
+use super::read::{Consistency, Read, Reading};
 use super::reserve::Reserve;
 use super::transaction::{Done, Operation, Transacted, Transaction};
 use super::watch::{Watch, WatchFrom};
+use crate::process::Node;
 use crate::runtime::audit::{CoordinationEvidence, Evidence};
 use crate::runtime::{AnyRuntime, BoxFuture, Observer as _};
 use crate::sync::join;
@@ -65,6 +68,9 @@ pub struct Store {
     limit: Duration,
     late: Option<Arc<LateWrites>>,
     outages: Option<Arc<OutageDetector>>,
+    class: Class,
+    /// The node that reports refused requests.
+    node: Option<Node>,
 }
 
 impl Store {
@@ -79,6 +85,8 @@ impl Store {
             engine,
             limit: Self::LIMIT,
             outages: None,
+            class: Class::Application,
+            node: None,
         }
     }
 
@@ -89,6 +97,20 @@ impl Store {
             limit,
             ..self.clone()
         }
+    }
+
+    /// Returns a handle to the same store that uses the permits of `class`.
+    pub(crate) fn in_class(&self, class: Class) -> Self {
+        Self {
+            class,
+            ..self.clone()
+        }
+    }
+
+    /// Returns a handle that reports exhausted budgets as incidents of `node`.
+    pub(crate) fn reporting_to(mut self, node: &Node) -> Self {
+        self.node = Some(node.clone());
+        self
     }
 
     /// Returns a handle to the keys under `prefix`, which it adds and removes.
@@ -166,6 +188,7 @@ impl Store {
 
     /// See [`Engine::check_restore`].
     pub(crate) async fn check_restore(&self, root: &str) -> Result<(), Unavailable> {
+        let _permit = self.admit(Demand::Ordinary)?;
         self.engine.check_restore(root, self.limit).await
     }
 
@@ -193,25 +216,57 @@ impl Store {
         }
     }
 
+    fn refuse<E: fmt::Display>(&self, budget: &'static str, error: E) -> E {
+        match &self.node {
+            Some(node) => node.refuse(budget, error),
+            None => error,
+        }
+    }
+
+    fn admit(&self, demand: Demand) -> Result<Option<Permit>, Unavailable> {
+        let Some(budgets) = self.engine.budgets() else {
+            return Ok(None);
+        };
+        let permit = budgets.admit(self.class, demand);
+        permit.map_err(|error| self.refuse("store requests", error))
+    }
+
+    /// Waits for a permit to renew or query a lease. Also returns the rest of the timeout.
+    async fn admit_lease_call(&self) -> Result<(Option<Permit>, Duration), Unavailable> {
+        let Some(budgets) = self.engine.budgets() else {
+            return Ok((None, self.limit));
+        };
+        let (permit, limit) = budgets.admit_lease_call(self.class, self.limit).await?;
+        Ok((Some(permit), limit))
+    }
+
     /// Sends a request to the engine, within a tracing span. Not `async`, so that the future does
     /// not contain the request.
     fn request<'a, T, E: StoreError + From<Unavailable>>(
         &self,
         operation: &'static str,
+        demand: Demand,
         send: impl FnOnce() -> BoxFuture<'a, Result<T, E>>,
     ) -> impl Future<Output = Result<T, E>> {
         let admitted = injected::before_request(&*self.engine, self.limit);
-        let sent = admitted.map(|()| send().instrument(spans::store(operation, self.kind())));
+        let admitted = admitted.and_then(|()| self.admit(demand));
+        let span = || spans::store(operation, self.kind());
+        let sent = admitted.map(|permit| (send().instrument(span()), permit));
         let late = self.late.as_ref();
         let late = late.and_then(|late| late.release(&*self.engine, self.limit));
         async move {
             let response = match (sent, late) {
                 (Err(error), _) => Err(error.into()),
-                (Ok(sent), Some(late)) => Box::pin(join(sent, late)).await.0,
-                (Ok(sent), None) => sent.await,
+                (Ok((sent, _permit)), Some(late)) => Box::pin(join(sent, late)).await.0,
+                (Ok((sent, _permit)), None) => sent.await,
             };
-            if let (Err(error), Some(outages)) = (&response, &self.outages) {
-                outages.record(error);
+            if let Err(error) = &response {
+                if let Some(outages) = &self.outages {
+                    outages.record(error);
+                }
+                if let Some(budget) = error.exhausted_budget() {
+                    self.refuse(budget, error);
+                }
             }
             response
         }
@@ -221,13 +276,14 @@ impl Store {
     fn write<'a, T: 'a, E: StoreError + From<Unavailable> + From<Unknown> + 'a>(
         &self,
         operation: &'static str,
+        demand: Demand,
         send: impl FnOnce() -> BoxFuture<'a, Result<T, E>>,
     ) -> impl Future<Output = Result<T, E>> {
         let send = || match injected::before_write(&*self.engine) {
             Ok(()) => send(),
             Err(lost) => Box::pin(async { Err(lost.into()) }),
         };
-        self.request(operation, send).map(|response| {
+        self.request(operation, demand, send).map(|response| {
             let response = response?;
             injected::after_write(&*self.engine)?;
             Ok(response)
@@ -237,9 +293,14 @@ impl Store {
     async fn open_watch(&self, from: WatchFrom) -> Result<Watch, WatchError> {
         check::range(self.limits(), &from.range)?;
         let send = || self.engine.watch(from, self.limit);
-        let watch = self.request("watch", send).await?;
-        let watch = injected::watch(&*self.engine, watch, self.limit);
-        Ok(watch.reporting_to(self.outages.clone()))
+        let watch = self.request("watch", Demand::Ordinary, send).await?;
+        let budgets = self.engine.budgets();
+        let permit = budgets.map(|budgets| budgets.admit_watch(self.class));
+        let permit = permit.transpose();
+        let permit = permit.map_err(|error| self.refuse("store watches", error))?;
+        let mut watch = injected::watch(&*self.engine, watch, self.limit);
+        (watch.outages, watch.permit) = (self.outages.clone(), permit);
+        Ok(watch)
     }
 
     /// Reads the entries of a range.
@@ -251,8 +312,12 @@ impl Store {
     pub async fn read(&self, read: Read) -> Result<Reading, ReadError> {
         check::range(self.limits(), &read.range)?;
         let call = Call::read(&*self.engine, &read);
+        let demand = match (read.consistency, self.engine_kind()) {
+            (Consistency::Local, EngineKind::Raft) => Demand::Exempt,
+            _ => Demand::Ordinary,
+        };
         let send = || self.engine.read(read, self.limit);
-        let result = self.request("read", send).await;
+        let result = self.request("read", demand, send).await;
         if let Some(mut call) = call {
             call.set_result(&result, describe_reading);
         }
@@ -263,7 +328,7 @@ impl Store {
     pub(crate) async fn probe(&self) -> Result<(), ReadError> {
         let read = Read::new(KeyRange::key("system"));
         let send = || self.engine.read(read, self.limit);
-        self.request("read", send).await.map(drop)
+        self.request("read", Demand::Ordinary, send).await.map(drop)
     }
 
     /// Reads all keys of a range at one revision, in pages. Also returns that revision.
@@ -327,8 +392,9 @@ impl Store {
         {
             Err(TransactError::from(unknown))
         } else {
+            let demand = Demand::of(&transaction);
             let send = || self.engine.transact(transaction, self.limit);
-            self.write("transact", send).await
+            self.write("transact", demand, send).await
         };
         if let Some(mut call) = call {
             call.set_result(&result, describe_transacted);
@@ -399,8 +465,8 @@ impl Store {
     ) -> Result<Granted, LeaseError> {
         check::grant(self.limits(), None, ttl)?;
         let ttl = ttl.saturating_add(delay);
-        self.write("grant", || self.engine.grant(None, ttl, self.limit))
-            .await
+        let send = || self.engine.grant(None, ttl, self.limit);
+        self.write("grant", Demand::Ordinary, send).await
     }
 
     /// Grants a lease with a caller-chosen ID, so that a grant with an unknown outcome can
@@ -412,8 +478,8 @@ impl Store {
     /// (`Exists`).
     pub async fn grant_as(&self, lease: LeaseId, ttl: Duration) -> Result<Granted, LeaseError> {
         check::grant(self.limits(), Some(lease), ttl)?;
-        self.write("grant", || self.engine.grant(Some(lease), ttl, self.limit))
-            .await
+        let send = || self.engine.grant(Some(lease), ttl, self.limit);
+        self.write("grant", Demand::Ordinary, send).await
     }
 
     /// Renews a lease once and returns its TTL. Use [`KeepAlive`](super::KeepAlive) to
@@ -424,8 +490,9 @@ impl Store {
     /// Returns [`LeaseError`] if the lease has expired or was revoked (`NotFound`), the
     /// store is unavailable, or the outcome is unknown.
     pub async fn keep_alive(&self, lease: LeaseId) -> Result<Duration, LeaseError> {
-        self.write("keep_alive", || self.engine.keep_alive(lease, self.limit))
-            .await
+        let (_permit, limit) = self.admit_lease_call().await?;
+        let send = || self.engine.keep_alive(lease, limit);
+        self.write("keep_alive", Demand::Exempt, send).await
     }
 
     /// Revokes a lease and deletes its keys, in one revision.
@@ -440,8 +507,8 @@ impl Store {
                 lease,
             )));
         }
-        self.write("revoke", || self.engine.revoke(lease, self.limit))
-            .await
+        let send = || self.engine.revoke(lease, self.limit);
+        self.write("revoke", Demand::Release, send).await
     }
 
     /// Returns the remaining TTL and the keys of a lease.
@@ -450,8 +517,9 @@ impl Store {
     ///
     /// Returns [`LeaseError`] if the lease does not exist or the store does not respond.
     pub async fn lease(&self, lease: LeaseId) -> Result<LeaseInfo, LeaseError> {
-        self.request("lease", || self.engine.lease(lease, self.limit))
-            .await
+        let (_permit, limit) = self.admit_lease_call().await?;
+        let send = || self.engine.lease(lease, limit);
+        self.request("lease", Demand::Exempt, send).await
     }
 
     /// Returns the IDs of all leases in ascending order.
@@ -460,8 +528,8 @@ impl Store {
     ///
     /// Returns [`ReadError`] if the store is unavailable.
     pub async fn leases(&self) -> Result<Vec<LeaseId>, ReadError> {
-        self.request("leases", || self.engine.leases(self.limit))
-            .await
+        let send = || self.engine.leases(self.limit);
+        self.request("leases", Demand::Ordinary, send).await
     }
 
     /// Watches a range, starting with the next change.
@@ -504,8 +572,8 @@ impl Store {
     /// Returns [`CompactError`] if the revision is already compacted or in the future, the
     /// store is unavailable, or the outcome is unknown.
     pub async fn compact(&self, revision: Revision) -> Result<(), CompactError> {
-        self.write("compact", || self.engine.compact(revision, self.limit))
-            .await
+        let send = || self.engine.compact(revision, self.limit);
+        self.write("compact", Demand::Ordinary, send).await
     }
 }
 

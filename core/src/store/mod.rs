@@ -45,15 +45,18 @@
 //! | `lease_clock.rs`, `watchers.rs`, `response.rs` | I/O-free code shared by engines that use the state machine |
 //! | `readiness.rs` | tracking and awaiting an engine's readiness |
 //! | `evidence.rs` | descriptions of calls, for the simulator's reports |
-//! | `permit.rs` | the bound on concurrent requests |
+//! | `budgets.rs`, `permit.rs` | the bounds on concurrent requests and watches |
+//! | `clock.rs` | the type-erased clock |
 //! | `prefixed.rs` | the key prefix of an etcd-backed store |
 //! | `local/` | the single-node, in-memory engine |
 //! | `raft/` | the replicated engine (feature `raft`) |
 //! | [`etcd`] | the engine backed by an etcd cluster |
 //! | [`contract`] | the tests that every engine passes |
 
+mod budgets;
 mod bytes;
 mod check;
+mod clock;
 pub mod contract;
 pub(crate) mod engine;
 mod entry;
@@ -88,6 +91,7 @@ mod watchers;
 
 #[doc(hidden)]
 pub use crate::released::store::*;
+pub(crate) use budgets::Class;
 pub use bytes::{Key, Value};
 pub(crate) use engine::EngineKind;
 pub use engine::{Engine, Pending};
@@ -101,6 +105,7 @@ pub use lease::{Granted, LeaseId, LeaseInfo, Revoked};
 pub use limits::Limits;
 pub use local::{LocalOptions, LocalStore};
 pub(crate) use outage::is_full;
+pub(crate) use permit::{Permit, Permits};
 #[cfg(feature = "raft")]
 pub(crate) use raft::dry_run;
 #[cfg(fuzzing)]

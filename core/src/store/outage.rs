@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::error::{CompactError, LeaseError, ReadError, TransactError, WatchError};
+use super::error::{CompactError, LeaseError, ReadError, TransactError, Unknown, WatchError};
 use crate::runtime::{AnyRuntime, Clock as _, Timestamp};
 use crate::sync::Mutex;
 
@@ -45,10 +45,15 @@ impl OutageDetector {
 }
 
 /// The error of a request to the store.
-pub(super) trait StoreError {
+pub(super) trait StoreError: std::fmt::Display {
     /// Returns `true` if the store is full, or unavailable in a way that can end without a
     /// restart of this node.
     fn is_outage(&self) -> bool;
+
+    /// Returns the budget of the whole store whose exhaustion has caused the error.
+    fn exhausted_budget(&self) -> Option<&'static str> {
+        None
+    }
 }
 
 impl StoreError for ReadError {
@@ -71,6 +76,13 @@ impl StoreError for TransactError {
             Self::Invalid(_) | Self::LeaseNotFound { .. } => false,
         }
     }
+
+    fn exhausted_budget(&self) -> Option<&'static str> {
+        if *self == Self::Unknown(Unknown::Forgotten) {
+            return Some("client sessions");
+        }
+        self.is_full().then_some("stored data")
+    }
 }
 
 impl StoreError for LeaseError {
@@ -80,6 +92,10 @@ impl StoreError for LeaseError {
             Self::Unknown(_) | Self::TooMany { .. } => true,
             Self::Invalid(_) | Self::NotFound { .. } | Self::Exists { .. } => false,
         }
+    }
+
+    fn exhausted_budget(&self) -> Option<&'static str> {
+        matches!(self, Self::TooMany { .. }).then_some("leases")
     }
 }
 

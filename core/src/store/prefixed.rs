@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use super::budgets::Budgets;
 use super::{
     Change, Changes, CompactError, Done, Engine, Entry, Granted, Key, KeyRange, LeaseError,
     LeaseId, LeaseInfo, Limits, Operation, Pending, Read, ReadError, Reading, Revision, Revoked,
@@ -64,6 +65,10 @@ impl Prefixed {
 }
 
 impl Engine for Prefixed {
+    fn budgets(&self) -> Option<&Budgets> {
+        self.inner.budgets()
+    }
+
     fn kind(&self) -> &'static str {
         self.inner.kind()
     }

@@ -10,6 +10,7 @@ use super::bytes::Key;
 use super::entry::{Entry, Revision};
 use super::error::WatchError;
 use super::outage::OutageDetector;
+use super::permit::Permit;
 use super::range::KeyRange;
 
 /// A change of a key; etcd's `Event`.
@@ -78,7 +79,8 @@ pub trait WatchSource: Send {
 /// cancels it.
 pub struct Watch {
     source: Box<dyn WatchSource>,
-    outages: Option<Arc<OutageDetector>>,
+    pub(super) outages: Option<Arc<OutageDetector>>,
+    pub(super) permit: Option<Permit>,
 }
 
 impl Watch {
@@ -88,11 +90,8 @@ impl Watch {
         Self {
             source: Box::new(source),
             outages: None,
+            permit: None,
         }
-    }
-
-    pub(super) fn reporting_to(self, outages: Option<Arc<OutageDetector>>) -> Self {
-        Self { outages, ..self }
     }
 
     /// Waits for the next revision with changes in the range.

@@ -35,11 +35,7 @@ impl Watchers {
         machine: &Machine,
         range: KeyRange,
         revision: Option<Revision>,
-        limit: usize,
     ) -> Result<u64, WatchError> {
-        if self.watchers.len() >= limit {
-            return Err(WatchError::TooMany { limit });
-        }
         let next = revision.unwrap_or_else(|| machine.revision().next());
         if let Some(error) = compaction_error(machine, next) {
             return Err(error);

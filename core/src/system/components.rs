@@ -19,7 +19,7 @@ use crate::runtime::{Clock as _, Identity as _};
 #[cfg(feature = "http")]
 use crate::status::http::{self, HttpAddress};
 use crate::status::{Sources, certificate_monitor};
-use crate::store::{EngineKind, LocalOptions, LocalStore, Store};
+use crate::store::{Class, EngineKind, LocalOptions, LocalStore, Store};
 #[cfg(feature = "raft")]
 use crate::store::{RaftOptions, RaftStore};
 use crate::supervision::{ChildSpec, Supervisor, SupervisorRef, SupervisorSpec};
@@ -103,7 +103,7 @@ impl Components {
             if let Some(monitor) = etcd::usage_monitor(config, &store) {
                 components.start_child("store", monitor).await?;
             }
-            plain_store = Some(store.clone());
+            plain_store = Some(store.in_class(Class::System));
             let store = store.detecting_outages(node.runtime().clone());
             let options = CoordinatorOptions::default();
             let coordinator = Coordinator::new(node, "coordination", store, options);

@@ -15,7 +15,9 @@ use crate::label::Label;
 use crate::process::{Loss, Node};
 use crate::runtime::audit::{ClusterEvidence, Concern, Evidence};
 use crate::runtime::{AnyRuntime, Identity as _, NodeId};
-use crate::store::{LeaseId, Reserve, Revision, Store, TransactError, Transacted, Transaction};
+use crate::store::{
+    Class, LeaseId, Reserve, Revision, Store, TransactError, Transacted, Transaction,
+};
 use crate::sync::{Mutex, Notify, Semaphore};
 use crate::types::Key;
 
@@ -81,6 +83,7 @@ impl Drop for Hosting<'_> {
 /// The cluster's children as seen by one node.
 pub(crate) struct Directory {
     pub(super) coordinator: Coordinator,
+    store: Store,
     /// The types that this node can run.
     pub(super) type_names: SortedSet<Label>,
     pub(super) limits: Limits,
@@ -106,6 +109,7 @@ impl Directory {
         let runtime = coordinator.node().runtime();
         let loads_max = runtime.threshold("cluster.directory.loads", LOADS_MAX);
         Arc::new(Self {
+            store: coordinator.store().in_class(Class::System),
             coordinator,
             type_names,
             limits,
@@ -129,7 +133,7 @@ impl Directory {
     }
 
     pub(crate) fn store(&self) -> &Store {
-        self.coordinator.store()
+        &self.store
     }
 
     pub(crate) fn node(&self) -> &Node {

@@ -192,7 +192,7 @@ impl LeadershipState {
             self.check()?;
             let guarded = Transaction::when(self.grant.still_held()).then(operations);
             let session = self.grant.session();
-            let result = session.store().transact(guarded).await;
+            let result = session.client().application_store.transact(guarded).await;
             let is_fenced = result.as_ref().is_ok_and(|done| !done.succeeded);
             let runtime = session.runtime();
             runtime.sometimes("steadfast.coordination.old_leader_is_fenced", is_fenced);

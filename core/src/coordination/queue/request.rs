@@ -524,7 +524,12 @@ pub(crate) async fn prepare_retry(
 pub(crate) fn reserve(session: &SessionState) -> Result<Slot, QueueError> {
     session.check().map_err(QueueError::Session)?;
     let slot = session.withdrawals().reserve();
-    slot.map_err(|limit| QueueError::TooMany { limit })
+    slot.map_err(|limit| {
+        let error = format_args!("the coordinator has reached its limit of {limit} requests");
+        let node = &session.client().node;
+        node.refuse("lock and barrier requests", error);
+        QueueError::TooMany { limit }
+    })
 }
 
 /// Returns the output of `work`, or an error if the session ends or `within` elapses first.

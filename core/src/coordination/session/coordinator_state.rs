@@ -12,7 +12,7 @@ use crate::collections::SortedMap;
 use crate::coordination::client::StoreClient;
 use crate::failure::Severity;
 use crate::runtime::Clock as _;
-use crate::store::{Change, Key, KeyRange, Unavailable, WatchError};
+use crate::store::{Change, Class, Key, KeyRange, Unavailable, WatchError};
 use crate::sync::Mutex;
 
 pub(crate) struct CoordinatorState {
@@ -77,7 +77,8 @@ pub(super) async fn watch_sessions(coordinator: &CoordinatorState) -> Infallible
 
 async fn end_revoked_sessions(coordinator: &CoordinatorState) -> Result<Infallible, WatchError> {
     let range = KeyRange::prefix(format!("{}/session/", coordinator.client.root));
-    let mut watch = coordinator.client.store.watch(range).await?;
+    let store = coordinator.client.store.in_class(Class::System);
+    let mut watch = store.watch(range).await?;
     loop {
         let changes = watch.next().await?;
         let revoked = changes.changes.iter().filter_map(|change| match change {

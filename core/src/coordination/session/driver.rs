@@ -79,7 +79,8 @@ async fn open(
 ) -> Result<(Arc<SessionState>, KeepAlive<AnyRuntime>), SessionError> {
     let clock = context.runtime().clone();
     let SessionOptions { ttl, delay, .. } = options;
-    let keep_alive = KeepAlive::grant_beyond(&coordinator.client.store, clock, ttl, delay).await?;
+    let store = coordinator.client.store_for_session(options.uses_reserve);
+    let keep_alive = KeepAlive::grant_beyond(&store, clock, ttl, delay).await?;
     let lease = keep_alive.handle();
     let id = lease.lease();
     let key = format!("{}/session/{:016x}", coordinator.client.root, id.0);
@@ -88,7 +89,6 @@ async fn open(
     let mut attempts = 0;
     let revision = loop {
         attempts += 1;
-        let store = &coordinator.client.store;
         let outcome = if options.uses_reserve {
             Box::pin(store.transact_with_reserve(Reserve::Records, put.clone())).await
         } else {

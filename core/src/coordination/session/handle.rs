@@ -112,7 +112,7 @@ impl<R: Runtime> Session<R> {
     /// Returns the store that holds the session.
     #[must_use]
     pub fn store(&self) -> &Store {
-        self.state().store()
+        &self.state().client().application_store
     }
 
     /// Returns the time on this node's clock until which the session is valid without
@@ -196,7 +196,8 @@ pub struct SessionOptions {
     pub ttl: Duration,
     /// The additional time for which the store keeps the lease. At most `ttl`.
     pub delay: Duration,
-    /// Whether the session can be opened in a full store.
+    /// Whether the session is the library's own. It can be opened in a full store and beyond the
+    /// limit on sessions, and has separate permits for its requests.
     pub(crate) uses_reserve: bool,
 }
 

@@ -10,7 +10,8 @@ use crate::coordination::{
 use crate::process::Node;
 use crate::runtime::Clock as _;
 use crate::store::{Invalid, LeaseError};
-use crate::testing::{TestRuntime, assert_matches, run};
+use crate::supervision::StartChildError;
+use crate::testing::{TestRuntime, assert_contains, assert_matches, run};
 
 #[test]
 fn stopping_the_coordinator_ends_sessions_and_wakes_waiters() {
@@ -39,6 +40,7 @@ fn stopping_the_coordinator_ends_sessions_and_wakes_waiters() {
 #[test]
 fn requests_above_the_limit_are_rejected_until_one_finishes() {
     run(1, async |node: Node<TestRuntime>| {
+        node.reporter().keep_incidents();
         let options = CoordinatorOptions::default().requests_max(2);
         let fixture = Fixture::over(node, options, Clone::clone).await;
         let session = fixture.session().await;
@@ -52,6 +54,34 @@ fn requests_above_the_limit_are_rejected_until_one_finishes() {
             second.release().await.unwrap();
             fixture.settle().await;
         }
+        assert_refusal(&fixture, "limit of 2 requests");
+        fixture.finish().await;
+    });
+}
+
+/// Asserts that the only incident names a limit.
+fn assert_refusal(fixture: &Fixture, limit: &str) {
+    let incidents = fixture.node.reporter().incidents();
+    assert_eq!(incidents.len(), 1, "{incidents:?}");
+    assert_contains(&incidents[0].what, limit);
+}
+
+#[test]
+fn sessions_of_the_application_leave_room_for_that_of_a_cluster_host() {
+    run(1, async |node: Node<TestRuntime>| {
+        node.reporter().keep_incidents();
+        let options = CoordinatorOptions::default().sessions_max(2);
+        let fixture = Fixture::over(node, options, Clone::clone).await;
+        let mut options = SessionOptions::default();
+        let [first, _second] = fixture.two_sessions().await;
+        let refused = fixture.coordinator.session(options).await;
+        let full = StartChildError::MaxChildren { limit: 2 };
+        assert_eq!(refused.err(), Some(SessionError::Process(full)));
+        assert_refusal(&fixture, "limit of 2");
+        options.uses_reserve = true;
+        let _host = fixture.coordinator.session(options).await.unwrap();
+        first.close().await.unwrap();
+        fixture.session().await;
         fixture.finish().await;
     });
 }

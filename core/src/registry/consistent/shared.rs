@@ -12,7 +12,7 @@ use crate::process::Node;
 use crate::registry::backend::{BackendSpec, Host as _, Outlet, SharedHost};
 use crate::registry::tables::Readers;
 use crate::runtime::{AnyRuntime, Runtime};
-use crate::store::{LeaseHandle, LocalOptions, LocalStore, Store};
+use crate::store::{Class, LeaseHandle, LocalOptions, LocalStore, Store};
 use crate::supervision::{ChildSpec, Strategy, SupervisorSpec};
 use crate::sync::{Mutex, Notify};
 
@@ -113,6 +113,7 @@ impl Consistent {
 
     fn driver(&self, id: Label, store: Store) -> ChildSpec {
         let shared = self.shared.clone();
+        let store = store.in_class(Class::System);
         shared.store.get_or_init(|| store.clone());
         let body = move |context| driver::run(context, shared.clone(), store.clone());
         ChildSpec::worker(id, body)

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 
-use super::clock::AnyClock;
 use super::probes::Probes;
 use super::revisions::Revisions;
 use super::store::EtcdOptions;
 use super::wire::{Call, Wire, WireError, WireRefusal};
 use crate::runtime::{Clock, Elapsed, Timestamp, timeout};
-use crate::store::permit::{Permit, Permits};
+use crate::store::budgets::Budgets;
+use crate::store::clock::AnyClock;
 use crate::store::{KeyRange, Read, Revision, Unavailable, Unknown};
 
 /// The cause of a failed or indeterminate request.
@@ -99,8 +99,6 @@ impl Endpoints {
 pub(super) enum Retry {
     /// Safe to retry: the request is read-only or idempotent.
     Always,
-    /// Like `Always`, for the renewal of a lease, which other requests must not displace.
-    Renewal,
     /// Not safe to retry: if the response is lost, the outcome is unknown.
     IfUnsent,
 }
@@ -115,9 +113,7 @@ pub(super) struct EtcdEngine {
     /// Whether the cluster holds a record of the restore that was detected.
     pub(super) is_restore_recorded: AtomicBool,
     pub(super) probes: Arc<Probes>,
-    pub(super) watches: Permits,
-    in_flight: Permits,
-    renewals: Permits,
+    pub(super) budgets: Budgets,
 }
 
 impl EtcdEngine {
@@ -134,6 +130,7 @@ impl EtcdEngine {
             options.attempt,
         );
         Self {
+            budgets: Budgets::new(clock.clone(), options.in_flight_max, options.watches_max),
             clock,
             wire,
             options,
@@ -141,25 +138,11 @@ impl EtcdEngine {
             revisions,
             is_restore_recorded: AtomicBool::new(false),
             probes: Arc::new(probes),
-            watches: Permits::default(),
-            in_flight: Permits::default(),
-            renewals: Permits::default(),
         }
     }
 
     pub(super) fn deadline(&self, limit: Duration) -> Timestamp {
         self.clock.now() + limit
-    }
-
-    fn permit(&self, retry: Retry) -> Result<Permit, Unavailable> {
-        let limit = self.options.in_flight_max;
-        let permits = match retry {
-            Retry::Always | Retry::IfUnsent => &self.in_flight,
-            Retry::Renewal => &self.renewals,
-        };
-        permits
-            .try_acquire(limit)
-            .ok_or(Unavailable::TooManyInFlight { limit })
     }
 
     /// Like [`send_unchecked`](Self::send_unchecked), but fails once a restore has been
@@ -175,7 +158,7 @@ impl EtcdEngine {
         let response = self.send_unchecked(retry, deadline, limit, call).await?;
         match (self.revisions.check(), retry) {
             (Ok(()), _) => Ok(response),
-            (Err(restored), Retry::Always | Retry::Renewal) => Err(restored.into()),
+            (Err(restored), Retry::Always) => Err(restored.into()),
             (Err(_), Retry::IfUnsent) => Err(RequestFailure::Unknown(Unknown::Restored)),
         }
     }
@@ -191,7 +174,6 @@ impl EtcdEngine {
         limit: Duration,
         call: impl Fn(&'a dyn Wire, usize) -> Call<'a, T> + Send + Sync,
     ) -> Result<T, RequestFailure> {
-        let _permit = self.permit(retry)?;
         let mut last = None;
         loop {
             let remaining = deadline.since(self.clock.now());
@@ -200,7 +182,7 @@ impl EtcdEngine {
             }
             let endpoint = self.endpoints.current(&*self.wire);
             let wait = match retry {
-                Retry::Always | Retry::Renewal => remaining.min(self.options.attempt),
+                Retry::Always => remaining.min(self.options.attempt),
                 Retry::IfUnsent => remaining,
             };
             let call = call(&*self.wire, endpoint);

@@ -9,7 +9,6 @@
 //! | `wire.rs` | the trait for requests to a cluster |
 //! | `store.rs` | the public constructor and its options |
 //! | `engine.rs` | endpoint selection and retries |
-//! | `clock.rs` | the type-erased clock |
 //! | `operations.rs` | the operations |
 //! | `watch.rs` | watches that reconnect |
 //! | `probes.rs` | probes of the members that serve watches |
@@ -30,7 +29,6 @@
 
 #[cfg(feature = "etcd")]
 mod client;
-mod clock;
 mod engine;
 mod operations;
 mod probes;

@@ -9,6 +9,7 @@ use super::watch::EtcdWatch;
 use super::wire::{WireError, WireEvent, WireRefusal};
 use crate::collections::CompactSort;
 use crate::runtime::{Clock, Timestamp, timeout};
+use crate::store::budgets::Budgets;
 use crate::store::{
     CompactError, Engine, Granted, KeyRange, LeaseError, LeaseId, LeaseInfo, Limits, Operation,
     Pending, Read, ReadError, Reading, Revision, Revoked, TransactError, Transacted, Transaction,
@@ -176,9 +177,6 @@ impl EtcdEngine {
 
     async fn start_watch(&self, from: WatchFrom, limit: Duration) -> Result<Watch, WatchError> {
         let deadline = self.deadline(limit);
-        let watches_max = self.options.watches_max;
-        let permit = self.watches.try_acquire(watches_max);
-        let permit = permit.ok_or(WatchError::TooMany { limit: watches_max })?;
         let unavailable = |error| to_unavailable(error, limit);
         let next = match from.revision {
             Some(revision) => revision.max(Revision::FIRST),
@@ -196,7 +194,6 @@ impl EtcdEngine {
             self,
             from.range,
             next,
-            permit,
             (endpoint, first),
         )))
     }
@@ -290,6 +287,10 @@ impl EtcdEngine {
 }
 
 impl Engine for EtcdEngine {
+    fn budgets(&self) -> Option<&Budgets> {
+        Some(&self.budgets)
+    }
+
     fn kind(&self) -> &'static str {
         "etcd"
     }
@@ -329,7 +330,7 @@ impl Engine for EtcdEngine {
     fn keep_alive(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Duration, LeaseError> {
         Box::pin(async move {
             let deadline = self.deadline(limit);
-            let renewed = self.send(Retry::Renewal, deadline, limit, |wire, endpoint| {
+            let renewed = self.send(Retry::Always, deadline, limit, |wire, endpoint| {
                 wire.lease_keep_alive(endpoint, lease)
             });
             renewed.await.map_err(|error| to_lease_error(error, lease))

@@ -6,11 +6,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::clock::AnyClock;
 use super::engine::first_of;
 use super::revisions::Revisions;
 use super::wire::Wire;
 use crate::runtime::{BoxFuture, Clock, Timestamp, timeout};
+use crate::store::clock::AnyClock;
 use crate::store::{KeyRange, Read, Revision};
 use crate::sync::{Mutex, Notify, either, first};
 

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::clock::AnyClock;
 use super::engine::EtcdEngine;
 use super::wire::Wire;
 use crate::runtime::Clock;
+use crate::store::clock::AnyClock;
 use crate::store::{Limits, Store};
 
 /// Options for an etcd-backed store.
@@ -33,9 +33,11 @@ pub struct EtcdOptions {
     /// The time for which a watch tries to reconnect before it fails. It also fails if, for this
     /// time, each connection breaks before its first event and within three times `attempt`.
     pub watch_patience: Duration,
-    /// The maximum number of concurrent requests. As many lease renewals can run in addition.
+    /// The maximum number of the application's concurrent requests. Deletions and revocations may
+    /// exceed it by a quarter. Renewals and queries of leases wait for separate permits, and the
+    /// library's own requests do not count.
     pub in_flight_max: usize,
-    /// The maximum number of concurrent watches.
+    /// The maximum number of the application's concurrent watches.
     pub watches_max: usize,
     /// The prefix of all keys in etcd, such as `shop/`. The store's callers do not see it, and
     /// cannot access keys outside it. Revisions and leases are shared. Empty by default.

@@ -7,18 +7,21 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use futures_util::future::join_all;
+
 use self::Reaction::{Fail, Hang, Serve};
 use super::WireRefusal::{Compacted, Future, LeaseNotFound};
 use super::{Call, EtcdOptions, EtcdStore, Wire, WireError, WireEvent, WireRefusal, WireWatch};
 use crate::process::Node;
 use crate::runtime::{Clock, timeout};
 use crate::store::{
-    Change, Changes, CompactError, Compare, Consistency, Granted, Invalid, KeyRange, LeaseId,
-    LeaseInfo, Limits, Operation, Read, ReadError, Reading, Revision, Store, TransactError,
-    Transacted, Transaction, Unavailable, Unknown, Watch, WatchError,
+    Change, Changes, Class, CompactError, Compare, Consistency, Granted, Invalid, KeepAlive,
+    KeyRange, LeaseId, LeaseInfo, LeaseState, Limits, Operation, Read, ReadError, Reading,
+    Revision, Store, TransactError, Transacted, Transaction, Unavailable, Unknown, Watch,
+    WatchError,
 };
 use crate::sync::join;
-use crate::testing::{TestRuntime, assert_matches, run};
+use crate::testing::{TestRuntime, assert_matches, millis, run};
 
 /// A member's reaction to the next request.
 #[derive(Debug, Clone)]
@@ -133,7 +136,7 @@ impl Wire for Scripted {
     ) -> Call<'_, Granted> {
         let granted = Granted {
             lease: lease.unwrap_or(LeaseId(1)),
-            ttl,
+            ttl: ttl.max(Duration::from_secs(1)),
             revision: Revision(7),
         };
         self.react(endpoint, "grant".into(), granted)
@@ -562,6 +565,32 @@ fn lease_is_renewed_while_other_requests_are_at_their_limit() {
         let (_, (read, renewed)) = join(store.put("a", ""), others).await;
         assert_eq!(read, Err(Unavailable::TooManyInFlight { limit: 1 }.into()));
         assert_eq!(renewed, Ok(Duration::from_secs(1)));
+    });
+}
+
+#[test]
+fn renewals_of_the_application_wait_and_leave_room_for_that_of_a_session() {
+    run(1, |node| async move {
+        let store = Scripted::new(vec![Hang; 512]).store(&node);
+        let mut flood = Vec::from_iter((0..700).map(|_| Box::pin(store.keep_alive(LeaseId(1)))));
+        for renewal in &mut flood {
+            assert!(futures_util::poll!(renewal).is_pending());
+        }
+        let own = store.in_class(Class::Coordination).within(millis(1));
+        assert_eq!(own.keep_alive(LeaseId(1)).await, Ok(millis(1_000)));
+        assert_eq!(join_all(flood).await, vec![Ok(millis(1_000)); 700]);
+    });
+}
+
+#[test]
+fn margin_for_clock_drift_grows_with_a_rounded_ttl() {
+    run(1, |node| async move {
+        // The TTL is raised to one second, of which a fifth is the margin.
+        let (store, clock) = (Scripted::new([]).store(&node), node.runtime().clone());
+        let granted = KeepAlive::grant_beyond(&store, clock, millis(400), millis(100));
+        let lease = granted.await.unwrap();
+        let until = node.runtime().now() + millis(800);
+        assert_eq!(lease.handle().state(), LeaseState::Valid { until });
     });
 }
 

@@ -4,14 +4,13 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use super::clock::AnyClock;
 use super::engine::{Endpoints, EtcdEngine, attempt, refusal_error, timeout_error};
 use super::probes::Probes;
 use super::revisions::Revisions;
 use super::store::EtcdOptions;
 use super::wire::{Wire, WireError, WireEvent, WireWatch};
 use crate::runtime::{BoxFuture, Clock, Timestamp};
-use crate::store::permit::Permit;
+use crate::store::clock::AnyClock;
 use crate::store::{Changes, KeyRange, Revision, WatchError, WatchSource};
 
 /// The number of consecutive connections that may break before their first event, however long
@@ -45,7 +44,6 @@ pub(super) struct EtcdWatch {
     connected_at: Timestamp,
     /// The time of the first break since a connection has worked, and the number of further ones.
     breaks: Option<(Timestamp, u32)>,
-    _permit: Permit,
 }
 
 impl EtcdWatch {
@@ -54,7 +52,6 @@ impl EtcdWatch {
         engine: &EtcdEngine,
         range: KeyRange,
         next: Revision,
-        permit: Permit,
         (endpoint, first): (usize, Box<dyn WireWatch>),
     ) -> Self {
         let unusable = engine.probes.until_unusable(endpoint, &range);
@@ -71,7 +68,6 @@ impl EtcdWatch {
             stage: Stage::Connected(endpoint, first, unusable),
             connected_at: engine.clock.now(),
             breaks: None,
-            _permit: permit,
         }
     }
 

@@ -9,6 +9,8 @@ use std::time::Duration;
 use super::store::LocalOptions;
 use crate::runtime::{AnyRuntime, Clock, Observer as _, Timestamp};
 use crate::store::Reserve;
+use crate::store::budgets::Budgets;
+use crate::store::clock::AnyClock;
 use crate::store::lease_clock::LeaseClock;
 use crate::store::machine::{Applied, Command, Machine, Refusal, Response};
 use crate::store::readiness::Readiness;
@@ -48,6 +50,7 @@ pub(super) struct LocalEngine {
     id: u64,
     clock: AnyRuntime,
     options: LocalOptions,
+    budgets: Budgets,
     pub(super) readiness: Readiness,
     state: Arc<Mutex<State>>,
 }
@@ -58,6 +61,11 @@ impl LocalEngine {
         let machine = Machine::new(options.limits.clone());
         Self {
             id: CREATED.fetch_add(1, Ordering::Relaxed),
+            budgets: Budgets::new(
+                AnyClock::new(clock.clone()),
+                usize::MAX,
+                options.watches_max,
+            ),
             clock,
             options,
             readiness: Readiness::default(),
@@ -166,12 +174,9 @@ impl LocalEngine {
     fn begin_watch(&self, from: WatchFrom) -> Result<Watch, WatchError> {
         let mut state = self.serving()?;
         let state_ref = &mut *state;
-        let number = state_ref.watchers.begin(
-            &state_ref.machine,
-            from.range,
-            from.revision,
-            self.options.watches_max,
-        )?;
+        let number = state_ref
+            .watchers
+            .begin(&state_ref.machine, from.range, from.revision)?;
         Ok(Watch::new(LocalWatch {
             state: self.state.clone(),
             number,
@@ -213,6 +218,10 @@ impl Engine for LocalEngine {
     fn audited(&self) -> Option<(&AnyRuntime, Option<u128>)> {
         let id = Some(self.id.into());
         self.clock.is_audited().then_some((&self.clock, id))
+    }
+
+    fn budgets(&self) -> Option<&Budgets> {
+        Some(&self.budgets)
     }
 
     fn kind(&self) -> &'static str {

@@ -18,7 +18,7 @@ use crate::supervision::ChildSpec;
 pub struct LocalOptions {
     /// Limits of keys, values, leases and history.
     pub limits: Limits,
-    /// The maximum number of concurrent watches.
+    /// The maximum number of the application's concurrent watches.
     pub watches_max: usize,
 }
 

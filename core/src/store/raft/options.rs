@@ -51,11 +51,13 @@ pub struct RaftOptions {
     pub quota: Option<usize>,
     /// The time that a supervised store has to read its files.
     pub start_limit: Duration,
-    /// The maximum number of concurrent requests from this node. A request counts until its future
-    /// completes or is dropped, even after its timeout if it is no longer polled. Further requests
-    /// fail with `TooManyInFlight`, and the first of them is reported. Lease renewals do not count.
+    /// The maximum number of the application's concurrent requests from this node. A request counts
+    /// until its future completes or is dropped, even after its timeout if it is no longer polled.
+    /// Further requests fail with `TooManyInFlight`. Deletions and revocations may exceed it by a
+    /// quarter. Renewals and queries of leases wait for separate permits, and the library's own
+    /// requests do not count.
     pub in_flight_max: usize,
-    /// The maximum number of concurrent watches on this node.
+    /// The maximum number of the application's concurrent watches on this node.
     pub watches_max: usize,
     /// The pause before each pass that verifies the files in the background, and writes damaged
     /// ones again from memory. A pass reads 1 MiB per second. The minimum is `election`.

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use crate::runtime::{BoxFuture, Clock as _, Timestamp, timeout};
-use crate::store::etcd::clock::AnyClock;
+use crate::store::clock::AnyClock;
 use crate::store::etcd::wire::{WireError, WireRefusal};
 use crate::sync::{Mutex, Notify};
 

@@ -14,7 +14,7 @@ use etcd_client::{Client, WatchRequestSender};
 
 use super::errors::is_permission_denied;
 use crate::runtime::Clock as _;
-use crate::store::etcd::clock::AnyClock;
+use crate::store::clock::AnyClock;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 

@@ -11,7 +11,7 @@ use super::errors::{Failure, classify, classify_cancellation, is_oversized, unex
 use super::response::{changes, revision};
 use super::{progress, request};
 use crate::runtime::BoxFuture;
-use crate::store::etcd::clock::AnyClock;
+use crate::store::clock::AnyClock;
 use crate::store::etcd::wire::{WireError, WireEvent, WireWatch};
 use crate::store::{KeyRange, Revision};
 

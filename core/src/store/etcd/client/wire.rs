@@ -10,7 +10,7 @@ use super::cluster::EtcdCluster;
 use super::errors::{Failure, classify, is_auth_disabled, is_unread, not_connected, unexpected};
 use super::login::{Login, LoginFailure};
 use super::{request, response, watch};
-use crate::store::etcd::clock::AnyClock;
+use crate::store::clock::AnyClock;
 use crate::store::etcd::wire::{Call, Wire, WireError, WireRefusal, WireWatch};
 use crate::store::{
     Granted, KeyRange, LeaseId, LeaseInfo, Read, Reading, Revision, Transacted, Transaction, Usage,

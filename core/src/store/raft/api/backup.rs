@@ -23,6 +23,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::process::impl_into_exit_reason;
 use crate::runtime::{AnyRuntime, BoxFuture, Clock, StorageError};
+use crate::store::budgets::{Class, Demand};
 use crate::store::machine::{Assembler, Machine, Pieces, SnapshotError};
 use crate::store::raft::adapter::offload;
 use crate::store::raft::client::RaftEngine;
@@ -243,6 +244,7 @@ pub(crate) fn of_running(
     limit: Duration,
 ) -> BoxFuture<'_, Result<Backup, Unavailable>> {
     Box::pin(async move {
+        let _permit = engine.budgets.admit(Class::System, Demand::Ordinary)?;
         let deadline = engine.runtime.now() + limit;
         let machine = engine
             .with_state(Consistency::Linearizable, limit, |state| {

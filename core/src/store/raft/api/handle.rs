@@ -193,7 +193,11 @@ impl<R: Runtime> RaftStore<R> {
     /// Returns a handle to the key-value store served by this node.
     #[must_use]
     pub fn store(&self) -> Store {
-        Store::new(self.0.clone())
+        let store = Store::new(self.0.clone());
+        match self.engine().replica() {
+            Ok(replica) => store.reporting_to(&replica.node),
+            Err(_) => store,
+        }
     }
 
     /// Returns the status of this node's member, or `None` if it is not running.

@@ -5,14 +5,14 @@ use std::future::poll_fn;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use super::dedup::Dedup;
-use crate::failure::Severity;
 use crate::runtime::{AnyRuntime, Clock, Identity, NodeId, Requester, Timestamp, timeout};
+use crate::store::budgets::Budgets;
+use crate::store::clock::AnyClock;
 use crate::store::machine::{self, Command, Proposal, Refusal, SessionId};
-use crate::store::permit::{Permit, Permits};
+use crate::store::permit::Permits;
 use crate::store::raft::options::RaftOptions;
 use crate::store::raft::replica::Replica;
 use crate::store::raft::state::{ReplicaState, SharedState};
@@ -69,15 +69,16 @@ pub(crate) struct RaftEngine {
     /// Opened once: requests in flight may outlive a run.
     pub(crate) requester: Mutex<Option<Requester<AnyRuntime>>>,
     dedup: Dedup,
-    in_flight: Permits,
+    pub(crate) budgets: Budgets,
     openings: Permits,
-    has_reported_overload: AtomicBool,
 }
 
 impl RaftEngine {
     pub(crate) fn new(runtime: AnyRuntime, options: RaftOptions) -> Self {
         let options = options.bounded();
+        let clock = AnyClock::new(runtime.clone());
         Self {
+            budgets: Budgets::new(clock, options.in_flight_max, options.watches_max),
             shared: SharedState::new(options.limits.clone()),
             readiness: Readiness::default(),
             durable_writes: DurableWrites::default(),
@@ -86,9 +87,7 @@ impl RaftEngine {
             replica: Mutex::new(None),
             requester: Mutex::new(None),
             dedup: Dedup::default(),
-            in_flight: Permits::default(),
             openings: Permits::default(),
-            has_reported_overload: AtomicBool::new(false),
         }
     }
 
@@ -123,27 +122,12 @@ impl RaftEngine {
         }
     }
 
-    fn permit(&self) -> Result<Permit, Unavailable> {
-        let limit = self.options.in_flight_max;
-        self.in_flight.try_acquire(limit).ok_or_else(|| {
-            let error = Unavailable::TooManyInFlight { limit };
-            if let Ok(replica) = self.replica()
-                && !self.has_reported_overload.swap(true, Ordering::Relaxed)
-            {
-                let failure = replica.node.failure(error.clone());
-                failure.report(Severity::Warning);
-            }
-            error
-        })
-    }
-
     /// Proposes a command, which is applied at most once regardless of retries.
     pub(crate) async fn propose(
         &self,
         command: Command,
         limit: Duration,
     ) -> Result<Result<machine::Response, Refusal>, RequestFailure> {
-        let _permit = self.permit()?;
         let deadline = self.runtime.now() + limit;
         let guard = loop {
             if let Some(guard) = self.dedup.next_stamp(self.runtime.now(), deadline) {
@@ -248,8 +232,7 @@ impl RaftEngine {
         deadline: Timestamp,
         limit: Duration,
     ) -> Result<Result<machine::Response, Refusal>, RequestFailure> {
-        // The proposal's permit covers this read, which would not get another one at the limit.
-        if self.catch_up_with_permit(deadline, limit, limit).await != Ok(true) {
+        if self.try_catch_up(deadline, limit, limit).await != Ok(true) {
             return Err(RequestFailure::Unknown(Unknown::TimedOut { limit }));
         }
         let state = self.shared.lock();
@@ -442,17 +425,6 @@ impl RaftEngine {
     /// Like [`catch_up`](Self::catch_up), but waits at most `max_wait` for this node to
     /// apply the entries. Returns whether it did.
     pub(crate) async fn try_catch_up(
-        &self,
-        deadline: Timestamp,
-        limit: Duration,
-        max_wait: Duration,
-    ) -> Result<bool, Unavailable> {
-        let _permit = self.permit()?;
-        self.catch_up_with_permit(deadline, limit, max_wait).await
-    }
-
-    /// Like [`try_catch_up`](Self::try_catch_up), for a caller that already holds a permit.
-    async fn catch_up_with_permit(
         &self,
         deadline: Timestamp,
         limit: Duration,

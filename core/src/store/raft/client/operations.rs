@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::engine::{RaftEngine, RequestFailure};
 use crate::runtime::{AnyRuntime, Clock, Observer as _};
+use crate::store::budgets::Budgets;
 use crate::store::machine::Command;
 use crate::store::raft::state::{ReplicaState, SharedState};
 use crate::store::raft::transport::{Request, Response, RpcError};
@@ -104,6 +105,10 @@ impl Engine for RaftEngine {
         Some((state.machine.bytes(), state.machine.limits().bytes_max))
     }
 
+    fn budgets(&self) -> Option<&Budgets> {
+        Some(&self.budgets)
+    }
+
     fn kind(&self) -> &'static str {
         "raft"
     }
@@ -192,12 +197,11 @@ impl Engine for RaftEngine {
     fn watch(&self, from: WatchFrom, limit: Duration) -> Pending<'_, Watch, WatchError> {
         Box::pin(async move {
             let range = from.range;
-            let watches_max = self.options.watches_max;
             // Linearizable: the watch starts after every previously acknowledged write.
             let registered = self.with_state(Consistency::Linearizable, limit, |state| {
                 let watchers = &mut state.watchers;
                 let machine = &state.machine;
-                watchers.begin(machine, range, from.revision, watches_max)
+                watchers.begin(machine, range, from.revision)
             });
             let number = registered.await??;
             let shared = self.shared.clone();

@@ -255,7 +255,8 @@ fn spawn_children(
     read_rounds::start(replica);
     // The names are part of the process paths in events.
     spawn("proposals", Box::pin(proposals::run(run())))?;
-    spawn("server", Box::pin(listener::run(run(), options.port)))?;
+    let server = listener::run(run(), options.port, engine.budgets.in_flight_max());
+    spawn("server", Box::pin(server))?;
     let expiry = lease_expiry::run(run(), options.heartbeat);
     enter("leases", Box::pin(expiry))?;
     enter("members", Box::pin(change::run(run())))?;
@@ -287,10 +288,9 @@ fn requester(context: &Context, engine: &RaftEngine) -> Result<Requester<AnyRunt
         return Ok(requester.clone());
     }
     let port = Port(engine.options.port.0 + 1);
-    // Clients can take only half, so that votes, replication and lease renewals always have room.
-    let limits = RequestLimits::default();
-    let in_flight_max = engine.options.in_flight_max.saturating_mul(2);
-    let limits = limits.in_flight_max(limits.in_flight_max.max(in_flight_max));
+    // Clients can take only half, so that votes and replication always have room.
+    let in_flight_max = engine.budgets.in_flight_max().saturating_mul(2);
+    let limits = RequestLimits::default().in_flight_max(in_flight_max);
     let opened = context.track_failure(Requester::open(context.runtime(), port, limits))?;
     *slot = Some(opened.clone());
     Ok(opened)

@@ -18,16 +18,9 @@ use crate::store::raft::transport::{
     Metadata, PIECE_ELECTIONS_MAX, Response, RpcError, decode_with_metadata, rpc,
 };
 
-/// The number of one peer's concurrent requests beyond which its proposals and reads are rejected
-/// as `Busy`. It is twice the default of `in_flight_max`, because a retry can overlap its original.
-const CLIENT_WORK_MAX: usize = 1_024;
-
-/// The number beyond which all its requests are declined. The difference is left to votes,
-/// replication and lease renewals.
-const WORK_MAX: usize = 2 * CLIENT_WORK_MAX;
-
-/// The number of requests of all peers that can arrive between two turns of this process.
-const INBOX_MAX: usize = 8 * CLIENT_WORK_MAX;
+/// The number of a peer's concurrent votes, replication and lease calls that are still served once
+/// its proposals and reads are rejected as `Busy`. Beyond that, all its requests are declined.
+const SPARE_WORK_MAX: usize = 1_024;
 
 /// The timeout of most requests, in election timeouts. No node waits longer for a response, and a
 /// stalled disk would block one indefinitely.
@@ -37,8 +30,15 @@ const ELECTIONS_MAX: u32 = 5;
 const ENVELOPE_LEN_MAX: usize = 128;
 
 /// Serves requests, each in its own task, until the runtime closes the port.
-pub(crate) async fn run(replica: Arc<Replica>, port: Port) -> ExitReason {
-    let opened = Responder::open(replica.runtime(), port, INBOX_MAX);
+///
+/// `in_flight_max` bounds the requests of this node's clients. A peer with the same options stays
+/// within it, so the requests of its application cannot crowd out those of its library.
+pub(crate) async fn run(replica: Arc<Replica>, port: Port, in_flight_max: usize) -> ExitReason {
+    // A retry can overlap its original.
+    let client_work_max = in_flight_max.saturating_mul(2);
+    let work_max = client_work_max.saturating_add(SPARE_WORK_MAX);
+    // The requests of several peers can arrive between two turns of this process.
+    let opened = Responder::open(replica.runtime(), port, work_max.saturating_mul(2));
     let mut responder = match opened.map_err(|error| replica.node.failure(error)) {
         Ok(responder) => responder,
         Err(failure) => return failure.escalate(),
@@ -46,9 +46,9 @@ pub(crate) async fn run(replica: Arc<Replica>, port: Port) -> ExitReason {
     let mut peers = SortedMap::<NodeId, Permits>::new();
     while let Some(request) = responder.receive().await {
         let permits = peers.entry(request.from).or_default();
-        let permit = permits.try_acquire(CLIENT_WORK_MAX);
+        let permit = permits.try_acquire(client_work_max);
         let is_busy = permit.is_none();
-        match permit.or_else(|| permits.try_acquire(WORK_MAX)) {
+        match permit.or_else(|| permits.try_acquire(work_max)) {
             Some(permit) => {
                 let work = handle(replica.clone(), request, is_busy, permit);
                 replica.host.spawn(Box::pin(work));

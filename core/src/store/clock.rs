@@ -1,4 +1,4 @@
-//! A type-erased clock, so that the engine is compiled only once, in this crate.
+//! A type-erased clock, so that its users are compiled only once, in this crate.
 
 use std::sync::Arc;
 use std::time::Duration;
