@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use super::courier::{Courier, LostCast, Outcome, Posted, Waits, Wakeups};
 use super::endpoint::Endpoints;
-use super::letter::Letter;
+use super::frame::Mode;
+use super::letter::{Delivered, Letter};
 use super::peer::{Effects, QueueId, Settled};
 use super::queue::{Alarm, BACKOFF_MAX, Queue};
 use super::transport::Transport;
@@ -46,6 +47,8 @@ struct Slot {
     queue: Queue<Posted>,
     waits: Waits,
     timer: Option<Timestamp>,
+    /// Its processes in [`State::detached`].
+    detached: Vec<ProcessId>,
 }
 
 impl Slot {
@@ -81,6 +84,8 @@ struct State {
     spare: Option<(Queue<Posted>, QueueId, Waker)>,
     woken: WakeList,
     timers: SortedSet<(Timestamp, QueueId)>,
+    /// The processes that may have a detached send in a queue, so that an exit need not visit all.
+    detached: SortedSet<(ProcessId, QueueId)>,
     lost: Vec<LostCast>,
     lost_at: Option<Timestamp>,
     last_number: u64,
@@ -110,6 +115,7 @@ impl State {
                 queue,
                 waits,
                 timer: None,
+                detached: Vec::new(),
             }
         });
     }
@@ -152,6 +158,11 @@ impl Outbox {
             wakeups,
         };
         change(&mut slot.queue, &mut courier);
+        if !slot.detached.is_empty() && !slot.has_casts() {
+            for sender in slot.detached.drain(..) {
+                state.detached.remove(&(sender, id));
+            }
+        }
         let runtime = self.transport.runtime();
         let timer = slot.next_timer(runtime, now);
         if timer != slot.timer {
@@ -243,6 +254,29 @@ impl Outbox {
         Some(posted.letter.to.key().clone())
     }
 
+    /// Returns the names whose mailboxes have yet to accept a detached send of a process.
+    pub(crate) fn detached_by(&self, process: ProcessId) -> Vec<Key> {
+        let state = self.state.lock();
+        let queues = (process, QueueId(0))..=(process, QueueId(u64::MAX));
+        let receivers = state.detached.range(queues).filter_map(|(_, id)| {
+            let mut letters = state.slots.get(id)?.queue.letters();
+            letters.find(|posted| posted.sender == Some(process))
+        });
+        Vec::from_iter(receivers.map(|posted| posted.letter.to.key().clone()))
+    }
+
+    /// Records that a queue has detached a send of the current process.
+    #[cold]
+    fn note_detached(&self, id: QueueId) {
+        let sender = self.transport.node.current_process();
+        let state = &mut *self.state.lock();
+        if let Some((sender, slot)) = sender.zip(state.slots.get_mut(&id))
+            && state.detached.insert((sender, id))
+        {
+            slot.detached.push(sender);
+        }
+    }
+
     /// Returns [`Backlog::has_casts`], cheaply enough for each turn of the driver.
     pub(super) fn has_casts(&self) -> bool {
         self.state.lock().slots.values().any(Slot::has_casts)
@@ -304,6 +338,7 @@ impl Outbox {
         letter: Letter,
         deadline: &Deadline<'_>,
     ) -> Outcome {
+        let is_send = letter.mode == Mode::Send;
         let (sender, mut outcome) = reply();
         let mut submitted = Submitted {
             outbox: self,
@@ -320,6 +355,9 @@ impl Outbox {
             drop(submitted);
             outcome.await
         };
+        if is_send && matches!(outcome, Some(Ok(Delivered::Queued))) {
+            self.note_detached(queue);
+        }
         outcome.unwrap_or(Err(RemoteError::NotDelivered(Rejection::Stopped)))
     }
 

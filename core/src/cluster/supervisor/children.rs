@@ -13,6 +13,7 @@ use super::moves::{Moves, STALL_MAX, WAVE_INTERVAL, WAVE_LEN};
 use super::placement;
 use super::record::{Record, StoredRecord};
 use super::rounds::Rounds;
+use super::senders::Unsettled;
 use super::slot::{Effect, Env, Input, Slot};
 use super::states::STATE_LEN_MAX;
 use super::view::Snapshot;
@@ -62,6 +63,7 @@ pub(super) struct Children<'a> {
     pub(super) due: Rounds<Key>,
     timers: SortedSet<(Timestamp, Key)>,
     moves: Moves,
+    unsettled: Unsettled,
     rebalance_at: Timestamp,
     /// The number of slots that are handing over.
     stopping: usize,
@@ -82,6 +84,7 @@ impl<'a> Children<'a> {
             due: Rounds::default(),
             timers: SortedSet::new(),
             moves: Moves::default(),
+            unsettled: Unsettled::default(),
             rebalance_at: Timestamp::MAX,
             stopping: 0,
             unwritten_mail_len: 0,
@@ -184,6 +187,15 @@ impl<'a> Children<'a> {
         {
             exit.packed = self.pack(&key, messages, packer);
         }
+        // A kill leaves no time for a wait.
+        if exit.reason == ExitReason::Killed {
+            self.unsettled.forget(&key);
+        } else if settings.cluster.0.child_types[&key.scope]
+            .kind()
+            .is_on_demand
+        {
+            self.unsettled.on_exit(hub, &key, process, now);
+        }
         self.moves.forget(&key);
         self.step(mode, now, &key, Input::Exited(exit));
     }
@@ -254,6 +266,7 @@ impl<'a> Children<'a> {
             instance: instance.map(Instance::observe),
             place: &|record, nodes| place(parent, child_type, key, record, nodes),
             blocked_on: &|| hub.outbox.blocked_on(instance?.process()),
+            unsettled_since: &|| self.unsettled.since(hub, key),
         };
         let mut effects = Vec::new();
         self.stopping -= usize::from(slot.is_handing_over());
@@ -299,6 +312,7 @@ impl<'a> Children<'a> {
         }
         if entry.slot.is_vacant() && deadline == Timestamp::MAX {
             self.entries.remove(key);
+            self.unsettled.forget(key);
         }
     }
 
@@ -368,6 +382,7 @@ impl<'a> Children<'a> {
             (Effect::Kill, Some(instance)) => instance.kill(hub),
             (Effect::QueueMove, _) => self.moves.require(key.clone()),
             (Effect::Write(write), _) => self.writes.write(key.clone(), *write),
+            (Effect::AwaitSends, _) => mode.record_progress(now),
             (Effect::AwaitRoom, _) => self.due.extend([key.clone()]),
             (Effect::DropMessages { stored }, _) => {
                 let messages = self.entries.get_mut(key).and_then(|it| it.messages.take());

@@ -1,9 +1,11 @@
 //! The policy for the blocked messages of this node's cluster children.
 
-use crate::cluster::messaging::{Backlog, Policy};
-use crate::collections::SortedMap;
+use crate::cluster::messaging::{Backlog, Hub, Policy};
+use crate::collections::{SortedMap, SortedSet};
 use crate::process::{Node, ProcessId};
+use crate::runtime::Timestamp;
 use crate::sync::Mutex;
+use crate::types::Key;
 
 pub(crate) struct Senders {
     node: Node,
@@ -59,5 +61,50 @@ impl Senders {
     pub(super) fn depend_on(&self, backlog: &Backlog) -> bool {
         let mut senders = backlog.senders.iter();
         backlog.has_casts || senders.any(|sender| self.is_child(*sender))
+    }
+}
+
+/// The actors of one host that have exited with detached sends, each with the time of its last exit
+/// and with those instances. The sends of an instance on another node could overtake them.
+#[derive(Default)]
+pub(super) struct Unsettled(SortedMap<Key, (Timestamp, Vec<ProcessId>)>);
+
+impl Unsettled {
+    pub(super) fn on_exit(&mut self, hub: &Hub, actor: &Key, instance: ProcessId, now: Timestamp) {
+        let (_, mut instances) = self.0.remove(actor).unwrap_or((now, Vec::new()));
+        instances.push(instance);
+        instances.retain(|instance| !hub.outbox.detached_by(*instance).is_empty());
+        if !instances.is_empty() {
+            self.0.insert(actor.clone(), (now, instances));
+            if self.waits_for_itself(hub, actor) {
+                self.forget(actor);
+            }
+        }
+    }
+
+    pub(super) fn forget(&mut self, actor: &Key) {
+        self.0.remove(actor);
+    }
+
+    /// Returns the time of an actor's last exit, if it still has a detached send.
+    pub(super) fn since(&self, hub: &Hub, actor: &Key) -> Option<Timestamp> {
+        let (exited_at, _) = self.0.get(actor)?;
+        self.receivers(hub, actor).next().map(|_| *exited_at)
+    }
+
+    fn receivers(&self, hub: &Hub, actor: &Key) -> impl Iterator<Item = Key> {
+        let instances = self.0.get(actor).into_iter().flat_map(|(_, all)| all);
+        instances.flat_map(|instance| hub.outbox.detached_by(*instance))
+    }
+
+    /// Returns `true` if a receiver cannot start before this actor has, so that waiting is futile.
+    fn waits_for_itself(&self, hub: &Hub, actor: &Key) -> bool {
+        let mut reached = SortedSet::new();
+        let mut next = vec![actor.clone()];
+        while let Some(sender) = next.pop().filter(|_| !reached.contains(actor)) {
+            let receivers = self.receivers(hub, &sender);
+            next.extend(receivers.filter(|receiver| reached.insert(receiver.clone())));
+        }
+        reached.contains(actor)
     }
 }

@@ -70,6 +70,8 @@ enum Job {
     Call(String),
     /// Sends `Add` to the counter with this key.
     Send(String),
+    /// Sends a job to the counter with this key.
+    Pass(String, Box<Self>),
     /// Takes `work`, and then goes to the last counter of `route`.
     Relay {
         work: Duration,
@@ -130,6 +132,7 @@ impl Actor for Counter {
                 other.call(Job::Add).await?;
             }
             Job::Send(key) => context.system()?.actor::<Self>(key)?.send(Job::Add).await?,
+            Job::Pass(key, job) => context.system()?.actor::<Self>(key)?.send(*job).await?,
             Job::Fail => return Err("requested failure".into()),
         }
         Ok(Status {

@@ -486,3 +486,50 @@ fn move_waits_for_a_node_that_has_just_started() {
         Ok(())
     });
 }
+
+#[test]
+fn move_keeps_the_order_of_queued_sends_and_waits_five_seconds_for_them() {
+    for (work, is_ordered) in [(SECOND * 3, true), (SECOND * 9, false)] {
+        counters("queued_sends", 3).run_first(move |world, system| async move {
+            let cluster = system.cluster()?;
+            let sender = counter_on(&system, "sender", 1).await?;
+            let receiver = counter_on(&system, "receiver", 2).await?;
+            receiver.send(Job::Sleep(work)).await?;
+            let pass = |job| Job::Pass("receiver".into(), Box::new(job));
+            let send = async {
+                world.sleep(SECOND * 3 / 2).await;
+                sender.call(pass(Job::Expect(3))).await?;
+                let began = world.time();
+                move_actor::<Counter>(cluster, "sender", 3).await?;
+                assert!(world.time() < began + SECOND * 6);
+                let next = if is_ordered {
+                    Job::Expect(4)
+                } else {
+                    Job::Read
+                };
+                Ok(sender.call(pass(next)).await?)
+            };
+            tokio::try_join!(biased; move_actor::<Counter>(cluster, "receiver", 3), send)?;
+            world.sleep(SECOND).await;
+            let count = receiver.call(Job::Read).await?.count;
+            assert_eq!(count, 3 + u32::from(is_ordered));
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn drain_does_not_wait_for_actors_whose_queued_sends_wait_for_each_other() {
+    counters_once("circular_sends", 3).run_first(async |world, system| {
+        let a = counter_on(&system, "a", 1).await?;
+        let b = counter_on(&system, "b", 1).await?;
+        for (counter, other) in [(&a, "b"), (&b, "a")] {
+            counter.send(Job::Sleep(SECOND * 2)).await?;
+            counter.send(Job::Send(other.into())).await?;
+        }
+        system.cluster()?.drain(NodeId(1), SECOND * 3).await?;
+        world.sleep(SECOND).await;
+        assert_eq!(a.call(Job::Read).await?.count, 4);
+        Ok(())
+    });
+}

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::super::exit::Problem;
+use super::super::handover::Reason;
 use super::super::mode::Mode;
 use super::super::plan::{self, Conditions, Run, Step, Termination};
 use super::super::record::{Phase, Record, StoredRecord};
@@ -14,6 +15,30 @@ use crate::store::Revision;
 const PLACEMENT_LIMIT: Duration = Duration::from_secs(3);
 /// The delay of a start beyond which the checkers do not expect the child to run.
 const EXPECTED_DELAY_MAX: Duration = Duration::from_secs(5);
+/// The time for which an actor stays on its host until its detached sends are accepted.
+const SENDS_LIMIT: Duration = Duration::from_secs(5);
+const SENDS_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Returns `true` if a step must wait, because it lets another node start an instance whose sends
+/// could overtake those that the last one has left here.
+fn awaits_sends(step: &Step, env: &Env<'_>) -> bool {
+    let Some(exited_at) = (env.unsettled_since)() else {
+        return false;
+    };
+    let next = match step {
+        Step::Put(next) if next.owner.is_none() => next,
+        Step::Delete => &Record::new(Vec::new().into()),
+        _ => return false,
+    };
+    let limit = match env.reason() {
+        Reason::Request(timeout) => SENDS_LIMIT.min(timeout / 2),
+        Reason::Stop | Reason::Drain | Reason::Other => SENDS_LIMIT,
+    };
+    let mut nodes = env.hosts.choices(&env.key.scope, next);
+    // The view may not show yet that this host has withdrawn.
+    nodes.retain(|node| *node != env.node || *env.mode == Mode::Serving);
+    env.now < exited_at + limit && (env.place)(next, &nodes).is_some_and(|node| node != env.node)
+}
 
 impl Slot {
     /// Returns `true` if this host runs the child although it is stopping.
@@ -56,6 +81,10 @@ impl Slot {
             record,
             &self.conditions(env, stored, is_wanted, &candidates),
         );
+        if awaits_sends(&step, env) {
+            fx.push(Effect::AwaitSends);
+            return env.now + SENDS_INTERVAL;
+        }
         let is_in_doubt = matches!(self.state, State::Idle(_)) && self.write.is_some();
         let next_at = match step {
             Step::Put(record) => return self.write(Some(record), env, fx),

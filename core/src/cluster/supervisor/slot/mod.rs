@@ -99,6 +99,8 @@ pub(super) enum Effect {
     Write(Box<Write>),
     /// Send [`Input::Review`] once there is room for a write.
     AwaitRoom,
+    /// The release waits, for a bounded time, for the detached sends of the instance.
+    AwaitSends,
     /// Drop the inherited messages, which reports all but the number that the record has kept.
     DropMessages {
         stored: usize,
@@ -176,6 +178,8 @@ pub(super) struct Env<'a> {
     pub(super) place: &'a dyn Fn(&Record, &[NodeId]) -> Option<NodeId>,
     /// Returns the name whose mailbox has yet to accept a message from the instance.
     pub(super) blocked_on: &'a dyn Fn() -> Option<Key>,
+    /// Returns the time of the last exit, while an instance has left detached sends on this node.
+    pub(super) unsettled_since: &'a dyn Fn() -> Option<Timestamp>,
 }
 
 impl Env<'_> {

@@ -343,6 +343,7 @@ impl Model {
             }),
             place: &|_, nodes| nodes.first().copied(),
             blocked_on: &|| None,
+            unsettled_since: &|| None,
         };
         a.slot.has_taken_mail &= !self.ignores(Without::TakenMail);
         let is_writing = a.slot.write.is_some();
@@ -395,6 +396,7 @@ impl Model {
                 | Effect::Close
                 | Effect::Abort
                 | Effect::AwaitRoom
+                | Effect::AwaitSends
                 | Effect::Report(_)
                 | Effect::Settled
                 | Effect::NotExpected
