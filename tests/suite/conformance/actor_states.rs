@@ -123,7 +123,7 @@ where
 }
 
 /// Stores the record of a host that does not run, and returns its lease.
-async fn announce_host(store: &Store, record: Vec<u8>) -> Result<LeaseId, TestError> {
+pub(super) async fn announce_host(store: &Store, record: Vec<u8>) -> Result<LeaseId, TestError> {
     let lease = store.grant(LIMIT).await?.lease;
     let host = format!("steadfast-cluster/hosts/{:016x}", lease.0);
     let put = Operation::put_leased(host, record, lease);

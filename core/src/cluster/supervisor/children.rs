@@ -250,6 +250,7 @@ impl<'a> Children<'a> {
             policy: &child_type.policy,
             initial: child_type.initial_state(key),
             stored: snapshot.stored.as_ref(),
+            mail_place: snapshot.mail_place,
             hosts: &snapshot.hosts,
             hosts_at: snapshot.hosts_at,
             children: snapshot.children,
@@ -381,7 +382,7 @@ impl<'a> Children<'a> {
             (Effect::Abort, Some(instance)) => instance.close(Policy::Fail),
             (Effect::Kill, Some(instance)) => instance.kill(hub),
             (Effect::QueueMove, _) => self.moves.require(key.clone()),
-            (Effect::Write(write), _) => self.writes.write(key.clone(), *write),
+            (Effect::Write(write), _) => self.writes.write(key.clone(), *write, snapshot),
             (Effect::AwaitSends, _) => mode.record_progress(now),
             (Effect::AwaitRoom, _) => self.due.extend([key.clone()]),
             (Effect::DropMessages { stored }, _) => {

@@ -129,6 +129,7 @@ async fn load(directory: &Directory) -> Result<Revision, ReadError> {
         view.hosts = Arc::default();
         view.is_suspended = false;
         view.alarms = Alarms::default();
+        view.mails.clear();
         if let Some(changed) = &mut view.changed {
             changed.hosts = true;
             changed.children.extend(before.keys().cloned());

@@ -7,8 +7,13 @@
 //! so does a claim from an owner that has lost its lease. No message is therefore handled twice.
 //!
 //! The messages of all actors share a part of the quota, and never use the store's reserve.
+//!
+//! Each attempt writes the record twice, so large mail has a key of its own, which changes in the same
+//! transaction. The record then has a [reference](Mail::reference), which slots never write themselves:
+//! the view resolves it, and the host creates it. While a host has release 0.1.6, mail is in the record.
 
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_128;
 
 use crate::cluster::message::{Encoding, Message};
 use crate::cluster::wire;
@@ -16,6 +21,11 @@ use crate::store::Value;
 
 /// The most bytes that a record needs for the length of one message.
 const PREFIX_LEN: usize = 3;
+/// The size up to which mail stays in the record.
+pub(super) const INLINE_LEN_MAX: usize = 1 << 10;
+/// The version of a reference, and the beginning of its first message.
+const REFERENCE_VERSION: u32 = u32::MAX;
+const REFERENCE_TAG: &[u8] = b"backlog";
 
 /// Messages without a caller, in order, encoded as for another node. Part of the stored format.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -85,8 +95,38 @@ impl Mail {
         self.messages.len()
     }
 
+    /// Returns its size, or that of the mail to which it refers.
     pub(super) fn encoded_len(&self) -> usize {
-        self.messages.iter().map(|it| it.len() + PREFIX_LEN).sum()
+        let lens = self
+            .messages
+            .iter()
+            .map(|message| message.len() + PREFIX_LEN);
+        self.referenced_len().unwrap_or_else(|| lens.sum())
+    }
+
+    /// Returns the mail that stands for this one in a record. It has the size and a hash, and as many
+    /// messages, of a version that no type has. Release 0.1.6 therefore reports them as lost.
+    pub(super) fn reference(&self) -> Box<Self> {
+        let len = (self.encoded_len() as u32).to_be_bytes();
+        let hash = xxh3_128(&postcard::to_extend(self, Vec::new()).unwrap_or_default());
+        let mut messages = vec![[REFERENCE_TAG, &len, &hash.to_be_bytes()].concat().into()];
+        messages.resize(self.count(), Vec::new().into());
+        Box::new(Self {
+            version: REFERENCE_VERSION,
+            is_named: false,
+            messages,
+        })
+    }
+
+    pub(super) fn is_reference(&self) -> bool {
+        self.referenced_len().is_some()
+    }
+
+    fn referenced_len(&self) -> Option<usize> {
+        let first = self.messages.first();
+        let first = first.filter(|_| self.version == REFERENCE_VERSION)?;
+        let len = first.strip_prefix(REFERENCE_TAG)?.first_chunk()?;
+        Some(u32::from_be_bytes(*len) as usize)
     }
 }
 
@@ -116,5 +156,13 @@ mod tests {
         assert_eq!(bytes, [7, 0, 2, 3, 0, 1, 9, 2, 0, 0]);
         assert_eq!(mail.unpack::<Note<7>>(), [note(1), note(0)]);
         assert_eq!(mail.unpack::<Note<8>>(), []);
+        let reference = mail.reference();
+        assert_eq!((reference.count(), reference.encoded_len()), (2, 11));
+        assert_eq!(reference.unpack::<Note<7>>(), []);
+        let bytes = postcard::to_stdvec(&reference).unwrap();
+        assert_eq!(
+            bytes[..19],
+            *b"\xff\xff\xff\xff\x0f\0\x02\x1bbacklog\0\0\0\x0b"
+        );
     }
 }

@@ -124,6 +124,11 @@ impl Hosts {
         self.records().any(|host| !host.extension.reads_reminders)
     }
 
+    /// Returns `true` if a host has release 0.1.6 or earlier.
+    pub(super) fn has_release_without_backlog(&self) -> bool {
+        self.records().any(|host| !host.extension.reads_backlog)
+    }
+
     pub(super) fn is_alive(&self, lease: LeaseId) -> bool {
         self.records.contains_key(&lease)
     }

@@ -22,6 +22,9 @@ pub(super) const ROOT: &str = "steadfast-cluster/";
 /// the Unix epoch, as 8 bytes in big-endian order. After a failure, the number of failed attempts
 /// follows as 4 bytes, which earlier releases ignore. It sorts first, outside [`all_but_children`].
 pub(super) const ALARMS: &str = "steadfast-cluster/alarms/";
+/// The prefix of `TYPE/NAME` of an actor whose record refers to its [`Mail`], which is the value. It
+/// is outside [`all_but_children`] too.
+const BACKLOG: &str = "steadfast-cluster/backlog/";
 /// The prefix of `TYPE/NAME`, whose value is a [`Record`].
 pub(super) const CHILDREN: &str = "steadfast-cluster/children/";
 /// The prefix of a lease ID, whose value is a [`HostRecord`].
@@ -238,6 +241,8 @@ pub(super) struct HostExtension {
     pub(super) is_starting: bool,
     /// Whether it reads version 4 of actors' states, which have reminders, and a record's mail.
     pub(super) reads_reminders: bool,
+    /// Whether it resolves a record's reference to its mail.
+    pub(super) reads_backlog: bool,
 }
 
 impl HostRecord {
@@ -295,6 +300,22 @@ pub(super) fn interrupted_key(key: &Key) -> store::Key {
 
 pub(super) fn parse_interrupted_key(key: &[u8]) -> Option<Key> {
     parse_key(INTERRUPTED, key)
+}
+
+pub(super) fn mail_key(key: &Key) -> store::Key {
+    format!("{BACKLOG}{}/{}", key.scope, key.name).into()
+}
+
+pub(super) fn parse_mail_key(key: &[u8]) -> Option<Key> {
+    parse_key(BACKLOG, key)
+}
+
+pub(super) fn encode_mail(mail: &Mail) -> Value {
+    encode(mail, &())
+}
+
+pub(super) fn read_mail(value: &[u8]) -> Option<Box<Mail>> {
+    decode(value).map(|(mail, ())| mail)
 }
 
 pub(super) fn parse_alarm_key(key: &[u8]) -> Option<Key> {

@@ -264,6 +264,7 @@ impl Directory {
             let checked = [KeyRange::prefix(record::HOSTS), records.clone()];
             let deleted = [
                 Some(records.clone()),
+                Some(KeyRange::prefix(record::mail_key(&all))),
                 states.clone(),
                 marks.clone(),
                 alarms.clone(),
@@ -284,7 +285,7 @@ impl Directory {
                     Some(Done::Deleted { count }) => *count,
                     _ => 0,
                 };
-                return Ok((count(0), count(1)));
+                return Ok((count(0), count(2)));
             } else if !deadline.back_off().await {
                 return Err(ChildError::TimedOut(limit).into());
             }

@@ -202,6 +202,9 @@ impl<'a> Requests<'a> {
                 let is_actor =
                     child_type.map_or(found.state.is_empty(), |it| it.kind().is_on_demand);
                 let mut operations = vec![Operation::delete(record::child_key(key))];
+                if found.extension.mail.is_some() {
+                    operations.push(Operation::delete(record::mail_key(key)));
+                }
                 // An owner has lost its lease.
                 if is_actor && found.may_be_interrupted() {
                     operations.push(Operation::put(record::interrupted_key(key), ""));

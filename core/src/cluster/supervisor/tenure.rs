@@ -45,6 +45,7 @@ pub(crate) async fn run_host(context: Context, settings: Arc<HostSettings>) -> E
             without_database: Some(without_database.map(ChildType::name).cloned().collect()),
             reads_compact: true,
             reads_reminders: true,
+            reads_backlog: true,
             ..HostExtension::default()
         },
     };

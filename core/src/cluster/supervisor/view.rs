@@ -5,9 +5,11 @@ use std::task::Waker;
 
 use super::alarms::{Alarm, Alarms};
 use super::closing::Closing;
+use super::mail::Mail;
 use super::placement::{Hosts, StoredHost};
 use super::record::{self, HostRecord, Phase, Record, StoredRecord};
 use super::records::Records;
+use super::slot::MailPlace;
 use crate::cluster::error::Rejection;
 use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
@@ -57,7 +59,11 @@ pub(super) struct PendingChanges {
 
 /// The newest knowledge about one child, at one instant.
 pub(super) struct Snapshot {
+    /// The record, with its mail in place of a reference if the view has that.
     pub(super) stored: Option<StoredRecord>,
+    /// The reference that the record has in the store.
+    pub(super) reference: Option<Box<Mail>>,
+    pub(super) mail_place: MailPlace,
     pub(super) hosts: Arc<Hosts>,
     /// The revision as of which `hosts` holds.
     pub(super) hosts_at: Revision,
@@ -71,6 +77,8 @@ pub(super) struct Snapshot {
 pub(super) struct View {
     pub(super) records: Records,
     pub(super) alarms: Alarms,
+    /// The mail that has its own key, after its reference.
+    pub(super) mails: SortedMap<Key, (Box<Mail>, Box<Mail>)>,
     /// The hosts at the watch's revision. A conclusion about all children needs these.
     pub(super) hosts: Arc<Hosts>,
     /// The hosts that a transaction has shown. They are void once the watch reaches its revision.
@@ -120,8 +128,32 @@ impl View {
 
     pub(super) fn snapshot(&self, key: &Key) -> Snapshot {
         let (hosts_at, hosts) = self.newest_hosts();
+        let mut stored = self.records.get(key).cloned();
+        let (mut reference, mut mail_place) = (None, MailPlace::Record);
+        if let Some(StoredRecord {
+            record, modified, ..
+        }) = &mut stored
+            && let Some(mail) = record
+                .extension
+                .mail
+                .as_mut()
+                .filter(|mail| mail.is_reference())
+        {
+            reference = Some(mail.clone());
+            match self.mails.get(key) {
+                Some((known, resolved)) if known == mail => {
+                    mail.clone_from(resolved);
+                    mail_place = MailPlace::Key;
+                }
+                _ if self.watched_at() < *modified => mail_place = MailPlace::Unknown,
+                // The key is lost, which the next instance reports.
+                _ => {}
+            }
+        }
         Snapshot {
-            stored: self.records.get(key).cloned(),
+            stored,
+            reference,
+            mail_place,
             hosts: hosts.clone(),
             hosts_at,
             children: self.records.watched.len(),
@@ -287,6 +319,13 @@ impl View {
         }
         if let Some(actor) = record::parse_alarm_key(key) {
             self.alarms.set(actor, entry.map(Alarm::read));
+            return None;
+        }
+        if let Some(actor) = record::parse_mail_key(key) {
+            match entry.and_then(|entry| record::read_mail(&entry.value)) {
+                Some(mail) => self.mails.insert(actor, (mail.reference(), mail)),
+                None => self.mails.remove(&actor),
+            };
             return None;
         }
         if key == record::SUSPENDED.as_bytes() {

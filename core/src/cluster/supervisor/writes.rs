@@ -6,8 +6,10 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use super::directory::{Directory, batch_len_max, transact_batch};
+use super::mail::INLINE_LEN_MAX;
 use super::record::{self, HostRecord, StoredRecord};
-use super::slot::{Input, Interruption, Write, WriteOutcome};
+use super::slot::{Input, Interruption, MailChange, Write, WriteOutcome};
+use super::view::Snapshot;
 use crate::cluster::jobs::Jobs;
 use crate::failure::Severity;
 use crate::runtime::{BoxFuture, Clock as _, Identity as _, Observer as _, Timestamp};
@@ -33,6 +35,23 @@ fn reserve_of(write: &Write) -> Option<Reserve> {
         Some(_) if write.adds_mail => None,
         Some(record) if write.is_exit && !record.state.is_empty() => Some(Reserve::States),
         Some(_) | None => Some(Reserve::Records),
+    }
+}
+
+/// Replaces the mail of a write by a reference if it exceeds `inline_len_max`. Returns the change of
+/// the mail's key, if the record in `over` refers to other mail.
+fn separate_mail(write: &mut Write, over: &Snapshot, inline_len_max: usize) -> Option<MailChange> {
+    let record = write.record.as_mut();
+    match record.and_then(|record| record.extension.mail.as_mut()) {
+        Some(mail) if mail.is_reference() => None,
+        Some(mail)
+            if mail.encoded_len() > inline_len_max && !over.hosts.has_release_without_backlog() =>
+        {
+            let separated = std::mem::replace(mail, mail.reference());
+            (over.reference.as_ref() != Some(mail))
+                .then(|| MailChange::Put(record::encode_mail(&separated)))
+        }
+        Some(_) | None => over.reference.as_ref().map(|_| MailChange::Delete),
     }
 }
 
@@ -112,10 +131,23 @@ impl<'a> Writes<'a> {
         record.child_types.is_empty().then_some(self.offer.revision)
     }
 
-    pub(super) fn write(&mut self, key: Key, write: Write) {
+    /// Adds a write, which replaces the record in `over`.
+    pub(super) fn write(&mut self, key: Key, mut write: Write, over: &Snapshot) {
+        let runtime = self.directory.runtime();
+        if over.reference.is_some()
+            || write
+                .record
+                .as_ref()
+                .is_some_and(|next| next.mail_len() > 0)
+        {
+            let inline_len_max = runtime.tuned("cluster.host.mail", INLINE_LEN_MAX, 0);
+            write.mail = separate_mail(&mut write, over, inline_len_max);
+        }
         // A batch leaves room only for the mark of one node.
-        let own = self.directory.runtime().node();
-        let is_alone = write.interruption.is_some() || write.marks.iter().any(|node| *node != own);
+        let own = runtime.node();
+        let is_alone = write.interruption.is_some()
+            || write.mail.is_some()
+            || write.marks.iter().any(|node| *node != own);
         if is_alone {
             self.flush();
         }
@@ -123,7 +155,6 @@ impl<'a> Writes<'a> {
         self.batch_len += record.map_or(0, |record| record.state.len() + record.mail_len());
         self.batch.push((key, write));
         let is_full = self.batch.len() >= batch_len_max(self.directory.store());
-        let runtime = self.directory.runtime();
         let len_max = runtime.tuned("cluster.host.batch", BATCH_LEN, 0);
         if is_alone || is_full || self.batch_len >= len_max {
             self.flush();
@@ -157,6 +188,11 @@ impl<'a> Writes<'a> {
             let change = write.interruption.map(|change| match change {
                 Interruption::Mark => Operation::put(mark(), ""),
                 Interruption::Clear => Operation::delete(mark()),
+            });
+            transaction.success.extend(change);
+            let change = write.mail.as_ref().map(|change| match change {
+                MailChange::Put(mail) => Operation::put(record::mail_key(key), mail),
+                MailChange::Delete => Operation::delete(record::mail_key(key)),
             });
             transaction.success.extend(change);
             let key = record::child_key(key);

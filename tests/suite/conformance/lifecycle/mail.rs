@@ -1,17 +1,23 @@
 //! The sends that an actor accepts during a `start` hook that then fails.
 
-use futures_util::future::join_all;
+use std::ops::RangeInclusive;
+
+use futures_util::future::{join_all, try_join_all};
 use steadfast::System;
 use steadfast::actor::{ActorRef, ClusterActor as _};
 use steadfast::cluster::ChildLocation;
 use steadfast::runtime::NodeId;
+use steadfast::store::{Change, KeyRange};
 use steadfast_sim::fault::Target;
 use steadfast_sim::{TestError, World};
 
 use super::{Counter, Job, Start, Starts, counters_once, nodes, script_starts};
+use crate::conformance::actor_states::announce_host;
 use crate::conformance::actors::{count_incidents, is_reported};
 use crate::conformance::cluster_moves::{CRASH, LIMIT, TestExt as _, systems};
 use crate::conformance::harness::SECOND;
+
+const BACKLOG: &str = "steadfast-cluster/backlog/counters/a";
 
 /// Returns a counter that has accepted two messages, and whose start fails on every node.
 async fn failing_counter(world: &World, system: &System) -> Result<ActorRef<Counter>, TestError> {
@@ -21,6 +27,36 @@ async fn failing_counter(world: &World, system: &System) -> Result<ActorRef<Coun
     counter.send(Job::Expect(1)).await?;
     counter.send(Job::Expect(2)).await?;
     Ok(counter)
+}
+
+#[test]
+fn large_send_is_stored_once_and_returns_to_the_record_for_release_0_1_6() {
+    counters_once("large_mail", 3).run_first(async |world, system| {
+        let store = system.store()?;
+        let mut watch = store.watch(KeyRange::prefix("steadfast-cluster/")).await?;
+        let counter = failing_counter(&world, &system).await?;
+        counter.send(Job::Bytes(vec![0; 50_000])).await?;
+        let mut large = Vec::new();
+        while let Some(changes) = world.within(SECOND * 2, watch.next()).await {
+            for change in changes?.changes {
+                if let Change::Put { entry, .. } = change {
+                    large.extend((entry.value.len() > 50_000).then(|| entry.key.to_vec()));
+                }
+            }
+        }
+        assert_eq!(large, [BACKLOG.as_bytes()]);
+        let lease = announce_host(store, vec![1, 9, 0, 0, 0, 1, 0, 1, 0, 1]).await?;
+        world.sleep(SECOND / 5).await;
+        let record = store.get("steadfast-cluster/children/counters/a").await?;
+        assert!(record.unwrap().value.len() > 50_000);
+        assert_eq!(store.get(BACKLOG).await?, None);
+        store.revoke(lease).await?;
+        script_starts(&world, &[1, 2, 3], Start::Succeeds);
+        world.sleep(SECOND * 40).await;
+        assert_eq!(counter.call(Job::Read).await?.count, 3);
+        assert_eq!(store.get(BACKLOG).await?, None);
+        Ok(())
+    });
 }
 
 async fn await_give_up(world: &World, system: &System) {
@@ -65,11 +101,13 @@ fn given_up_actor_keeps_the_sends_that_fit_and_reports_the_other() {
 #[test]
 fn stop_child_reports_the_stored_sends_of_a_given_up_actor() {
     counters_once("stopped_mail", 1).run_systems(async |world, all| {
-        failing_counter(&world, &all[0]).await?;
+        let counter = failing_counter(&world, &all[0]).await?;
+        counter.send(Job::Bytes(vec![0; 50_000])).await?;
         await_give_up(&world, &all[0]).await;
         let cluster = all[0].cluster()?;
         cluster.stop_child(Counter::NAME, "a", LIMIT).await?;
-        assert!(is_reported(&world, "has lost 2 accepted messages"));
+        assert!(is_reported(&world, "has lost 3 accepted messages"));
+        assert_eq!(all[0].store()?.get(BACKLOG).await?, None);
         Ok(())
     });
 }
@@ -106,35 +144,46 @@ fn sends_that_a_crashed_host_may_have_handled_are_reported_and_not_repeated() {
 }
 
 /// Sends 100 kB to each of 12 counters that cannot start, beside `used` bytes of a quota of 1 MiB.
-fn assert_stored_sends(used: usize, stored: usize) {
-    let test = nodes("mail_quota", 1).seeds(0..1).system(|builder| {
-        let builder = builder.nodes([1]).actors::<Counter>();
+fn assert_stored_sends(
+    hosts: u32,
+    used: usize,
+    stored: RangeInclusive<usize>,
+    cause: &'static str,
+) {
+    let test = nodes("mail_quota", hosts).seeds(0..1);
+    let test = test.system(move |builder| {
+        let builder = builder.nodes(1..=hosts).actors::<Counter>();
         builder.configure(|config| config.quota_bytes = Some(1 << 20))
     });
+    let (least, most) = stored.into_inner();
     test.run_first(move |world, system| async move {
         for key in ["a", "b", "c", "d"] {
             system.store()?.put(key, vec![0; used / 4]).await?;
         }
-        script_starts(&world, &[1], Start::FailsAfter(SECOND));
-        for key in 0..12 {
+        script_starts(&world, &[1, 2, 3], Start::FailsAfter(SECOND));
+        let send = async |key: u32| {
             let counter = system.actor::<Counter>(key.to_string())?;
-            counter.send(Job::Bytes(vec![0; 100_000])).await?;
-        }
+            Ok::<_, TestError>(counter.send(Job::Bytes(vec![0; 100_000])).await?)
+        };
+        try_join_all((0..12).map(send)).await?;
         // The sends stay in memory until their actor is given up.
         world.sleep(SECOND * 60).await;
         system.store()?.put("bystander", vec![0; 30_000]).await?;
-        let lost = count_incidents(&world, "without handling 1 messages");
-        assert_eq!(lost, 12 - stored);
+        let stored = 12 - count_incidents(&world, "without handling 1 messages");
+        assert!((least..=most).contains(&stored), "{stored}");
+        assert!(is_reported(&world, cause));
         Ok(())
     });
 }
 
 #[test]
 fn sends_beyond_their_share_of_the_quota_are_reported_and_leave_room_for_others() {
-    assert_stored_sends(0, 1);
+    for hosts in [1, 3] {
+        assert_stored_sends(hosts, 0, 1..=hosts as usize, "only 131072 bytes");
+    }
 }
 
 #[test]
 fn sends_that_exceed_the_quota_are_reported_and_do_not_use_the_reserve() {
-    assert_stored_sends(1_000_000, 0);
+    assert_stored_sends(1, 1_000_000, 0..=0, "quota");
 }

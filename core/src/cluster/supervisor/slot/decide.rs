@@ -7,7 +7,9 @@ use super::super::handover::Reason;
 use super::super::mode::Mode;
 use super::super::plan::{self, Conditions, Run, Step, Termination};
 use super::super::record::{Phase, Record, StoredRecord};
-use super::{Effect, Env, Instance, Interruption, LastWrite, Lost, Slot, State, Wait, Write};
+use super::{
+    Effect, Env, Instance, Interruption, LastWrite, Lost, MailPlace, Slot, State, Wait, Write,
+};
 use crate::runtime::{NodeId, Timestamp};
 use crate::store::Revision;
 
@@ -68,7 +70,11 @@ impl Slot {
         if matches!(self.state, State::Killed { .. }) || !is_current && env.owned().is_none() {
             return Timestamp::MAX;
         }
-        if self.write.is_some_and(|write| write.must_fence) {
+        // A host of 0.1.6 could claim it, so the mail must return to the record.
+        let must_inline = env.mail_place == MailPlace::Key
+            && record.owner.is_none()
+            && env.hosts.has_release_without_backlog();
+        if must_inline || self.write.is_some_and(|write| write.must_fence) {
             return self.write(Some(record.clone()), env, fx);
         }
         let mut candidates = env
@@ -94,6 +100,7 @@ impl Slot {
             }
             Step::Claim(claimed) => self.claim(claimed, env, stored, &candidates, fx),
             Step::Start | Step::Flush if is_in_doubt || !is_current => Timestamp::MAX,
+            Step::Start | Step::Flush if env.mail_place == MailPlace::Unknown => Timestamp::MAX,
             Step::Start => self.start(env, stored, false, fx),
             Step::Flush => self.start(env, stored, true, fx),
             Step::Stop => {
@@ -355,6 +362,7 @@ impl Slot {
             created: env.stored.map_or(Revision::NONE, |stored| stored.created),
             interruption: self.interruption(record.is_none(), env),
             adds_mail: record.as_ref().map_or(0, Record::mail_len) > env.mail_len(),
+            mail: None,
             record,
             marks,
             is_exit: matches!(self.state, State::Exited(..)),

@@ -131,6 +131,23 @@ pub(super) struct Write {
     pub(super) is_exit: bool,
     /// Whether the record has more mail than the one that it replaces.
     pub(super) adds_mail: bool,
+    /// The change of the actor's [`mail_key`](super::record::mail_key), which the host adds.
+    pub(super) mail: Option<MailChange>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) enum MailChange {
+    Put(Value),
+    Delete,
+}
+
+/// The place at which the store has the mail of a record, if there is any.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum MailPlace {
+    Record,
+    Key,
+    /// The record has a reference, and the watch has yet to deliver the key.
+    Unknown,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -159,6 +176,7 @@ pub(super) struct Env<'a> {
     /// The initial state, if the child is a singleton.
     pub(super) initial: Option<&'a Value>,
     pub(super) stored: Option<&'a StoredRecord>,
+    pub(super) mail_place: MailPlace,
     pub(super) hosts: &'a Hosts,
     /// The revision as of which `hosts` holds.
     pub(super) hosts_at: Revision,

@@ -320,6 +320,7 @@ impl Model {
             policy: &POLICY,
             initial: None,
             stored: node.records.get(&self.key),
+            mail_place: MailPlace::Record,
             hosts,
             hosts_at: if self.ignores(Without::CurrentHosts) {
                 Revision(u64::MAX)
