@@ -78,8 +78,10 @@ impl<A: ClusterActor> ActorContext<A> {
     ///   stops while a reminder is due, that can take another second.
     /// - A due reminder keeps its turn if a message sets it again without a delay. Each message can thus
     ///   set a reminder without a delay to flush a buffer, or with one to detect inactivity.
-    /// - A [`send`](super::ActorRef::send) from an actor can return while the message waits on the
-    ///   sender's node, as during a move. A reminder can overtake it then, so use a call to cancel one.
+    /// - During a handover, messages wait on their senders' nodes, and a [`send`](super::ActorRef::send)
+    ///   from an actor returns meanwhile. After a move or restart, reminders wait 200 ms for them. A
+    ///   reminder overtakes one that takes longer, or that waits for a passivation. Only the reply to a
+    ///   call shows that a cancellation was in time.
     /// - In a backlog, each node activates 256 actors at a time, divided equally among the types. An
     ///   actor counts until it has handled a reminder, for at most 5 seconds, or 1 second if its start
     ///   fails. One that cannot start is activated again from a separate share, with a backoff of up
@@ -176,9 +178,13 @@ impl<A: ClusterActor> ActorContext<A> {
         timer: &mut Timer,
         task: &mut task::Context<'_>,
     ) -> Poll<()> {
+        let reminds_from = self.storage().reminds_from;
         let wait = match self.next_reminder() {
             None => return Poll::Pending,
             Some(wait) if !wait.is_zero() => wait.min(WAIT_MAX),
+            Some(_) if self.runtime().now() < reminds_from => {
+                reminds_from.since(self.runtime().now())
+            }
             Some(_) if self.storage().slot.directory().takes_reminders() => return Poll::Ready(()),
             Some(_) => HELD_INTERVAL,
         };

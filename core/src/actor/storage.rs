@@ -6,6 +6,7 @@ use super::reminders::{Place, Reminders};
 use super::slot::{Slot, SlotError, Urgency};
 use crate::cluster::Activity;
 use crate::cluster::encoding::{Draft, Layout};
+use crate::runtime::Timestamp;
 use crate::store::Value;
 
 /// Returns whether an instance without a stored state would start with these [values](Draft::values).
@@ -27,6 +28,8 @@ pub(super) struct Storage {
     /// The reminders that the next save stores.
     pub(super) reminders: Reminders,
     pub(super) place: Place,
+    /// The time before which no reminder fires.
+    pub(super) reminds_from: Timestamp,
     /// The fingerprint of a state that need not be stored, if one is known.
     pub(super) saved: Option<u128>,
     /// The fingerprint of a state in a newer layout, which is not stored before the first message,
@@ -55,6 +58,7 @@ impl Storage {
             slot,
             reminders: Reminders::default(),
             place: Place::default(),
+            reminds_from: Timestamp::ZERO,
             saved: None,
             converted: None,
             layout: None,

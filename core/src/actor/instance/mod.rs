@@ -42,6 +42,9 @@ use crate::store::Value;
 /// The time after which an actor that is still starting accepts messages, because it may be waiting
 /// for their senders.
 const HOLD_MAX: Duration = Duration::from_millis(100);
+/// The time after a handover in which only messages are handled. Those that have waited for it may
+/// cancel a reminder, and their senders retry every 50 ms.
+const ARRIVAL_TIME: Duration = Duration::from_millis(200);
 
 pub(super) type Prepare<A> = Arc<dyn Fn(&mut A) + Send + Sync>;
 
@@ -323,9 +326,14 @@ impl<A: ClusterActor> Instance<A> {
         // An instance that starts during a stop may outlive the processes that its handler depends on.
         let mut save_budget = self.runner.context.node().stopping().limit();
         let reminder = self.runner.context.next_reminder();
+        let has_moved = matches!(self.storage().absence, Absence::Unknown)
+            && self.runner.context.resumed() == Resumed::Handover;
         Box::pin(self.start()).await?;
         self.runner.context.require_finish();
         let runtime = self.runner.context.runtime().clone();
+        if has_moved {
+            self.storage().reminds_from = runtime.now() + ARRIVAL_TIME;
+        }
         let mut idleness = Idleness::new(runtime.now(), self.shared.idle_limit, reminder);
         let mut timer = Timer::default();
         loop {
