@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::cluster::{AlarmTime, DueTime};
-use crate::collections::SortedSet;
+use crate::collections::SortedMap;
 use crate::label::Label;
 use crate::store::Value;
 
@@ -167,11 +167,10 @@ impl Reminders {
         self.pending.first().map_or(DueTime::NEVER, |it| it.due)
     }
 
-    /// Returns the names of the reminders that are due at a wall-clock time.
-    fn due_at(&self, now: Duration) -> impl Iterator<Item = &Label> {
+    /// Returns the reminders that are due at a wall-clock time.
+    fn due_at(&self, now: Duration) -> impl Iterator<Item = &Reminder> {
         let pending = self.pending.iter();
-        let due = pending.take_while(move |reminder| reminder.due.remaining(now).is_zero());
-        due.map(|reminder| &reminder.name)
+        pending.take_while(move |reminder| reminder.due.remaining(now).is_zero())
     }
 
     /// Adds or replaces a reminder. Returns `false` if it keeps an existing one instead.
@@ -351,26 +350,47 @@ impl Reminders {
 /// put it behind the later messages.
 #[derive(Default)]
 pub(super) struct Place {
-    names: SortedSet<Label>,
+    /// The latest time with which each keeps the place. A renewal that is refused, or whose handler
+    /// fails, leaves the time as it was.
+    names: SortedMap<Label, DueTime>,
     /// The sequence number of the first later message, in each of its queues.
     before: [u64; 2],
 }
 
 impl Place {
     /// Notes that a reminder was set. With a delay, later messages may be in time to cancel it.
-    pub(super) fn on_set(&mut self, name: &Label, delay: Duration) {
-        if delay >= Duration::from_millis(1) {
-            self.names.remove(name);
+    pub(super) fn on_set(&mut self, name: &Label, delay: Duration, due: DueTime) {
+        if delay < Duration::from_millis(1)
+            && let Some(latest) = self.names.get_mut(name)
+        {
+            *latest = due;
         }
     }
 
-    /// Removes the reminders that are no longer due.
+    /// Returns the place for the next instance, which numbers the messages of this backlog from zero.
+    pub(super) fn pass_on(&mut self, [mailbox, _]: &[Range<u64>; 2]) -> Option<Self> {
+        (!self.names.is_empty()).then(|| Self {
+            names: std::mem::take(&mut self.names),
+            before: [self.before[0].saturating_sub(mailbox.start), 0],
+        })
+    }
+
+    /// Returns an inherited place, given that only `queued` messages were inherited with it.
+    pub(super) fn within(mut self, queued: usize) -> Self {
+        self.before[0] = self.before[0].min(queued as u64);
+        self
+    }
+
+    /// Removes the reminders that were cancelled or delayed.
     pub(super) fn review(&mut self, reminders: &Reminders, now: impl FnOnce() -> Duration) {
         if !self.names.is_empty() {
             // The time of a reminder without a delay is rounded up.
             let due = reminders.due_at(now() + Duration::from_millis(1));
-            let kept = due.filter(|name| self.names.contains(*name));
-            self.names = kept.cloned().collect();
+            let kept = due.filter_map(|reminder| {
+                let latest = *self.names.get(&reminder.name)?;
+                (reminder.due <= latest).then(|| (reminder.name.clone(), latest))
+            });
+            self.names = kept.collect();
         }
     }
 
@@ -381,16 +401,18 @@ impl Place {
         now: Duration,
         backlog: &[Range<u64>; 2],
     ) -> Option<Label> {
-        if !reminders.due_at(now).any(|name| self.names.contains(name)) {
-            self.names.extend(reminders.due_at(now).cloned());
+        let due = || reminders.due_at(now);
+        if !due().any(|reminder| self.names.contains_key(&reminder.name)) {
+            let noticed = due().map(|reminder| (reminder.name.clone(), reminder.due));
+            self.names.extend(noticed);
             self.before = backlog.each_ref().map(|queue| queue.end);
         }
         let mut queues = backlog.iter().zip(self.before);
         if queues.any(|(queue, next)| queue.start < next) {
             return None;
         }
-        let mut due = reminders.due_at(now);
-        due.find(|name| self.names.remove(*name)).cloned()
+        let next = due().find(|reminder| self.names.remove(&reminder.name).is_some());
+        next.map(|reminder| reminder.name.clone())
     }
 }
 

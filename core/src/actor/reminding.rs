@@ -7,7 +7,7 @@ use super::context::{ActorContext, Save};
 use super::definition::ClusterActor;
 use super::evidence::Step;
 use super::format;
-use super::reminders::{Reminder, ReminderError, Retries};
+use super::reminders::{Reminder, ReminderError};
 use crate::cluster::{DueTime, Timer, wire};
 use crate::collections::SortedMap;
 use crate::failure::Severity;
@@ -20,8 +20,8 @@ use crate::sync::Mutex;
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// The interval at which a due reminder checks whether its node takes reminders.
 const HELD_INTERVAL: Duration = Duration::from_millis(250);
-/// The number of actors of one type whose retries a node remembers. The others retry once
-/// without a delay.
+/// The number of actors of one type whose retries or places a node remembers. The others retry once
+/// without a delay, or wait for their queued messages again.
 const FAILED_MAX: usize = 4_096;
 
 #[derive(Debug, thiserror::Error)]
@@ -31,21 +31,20 @@ const FAILED_MAX: usize = 4_096;
 )]
 struct Undecodable(Label, Label);
 
-/// The retries of the actors that have exited in a reminder. An instance that panics or is killed
-/// cannot postpone its reminder, so the next one does, which usually runs on the same node.
+/// The data that failed instances leave to their successors, which usually run on the same node.
 #[derive(Default)]
-pub(super) struct FailedAttempts(Mutex<SortedMap<Label, Retries>>);
+pub(super) struct Successors<T>(Mutex<SortedMap<Label, T>>);
 
-impl FailedAttempts {
-    pub(super) fn insert(&self, actor: Label, retries: Retries) {
-        let mut attempts = self.0.lock();
-        if attempts.len() >= FAILED_MAX {
-            attempts.pop_first();
+impl<T: Default> Successors<T> {
+    pub(super) fn insert(&self, actor: Label, data: T) {
+        let mut all = self.0.lock();
+        if all.len() >= FAILED_MAX {
+            all.pop_first();
         }
-        attempts.insert(actor, retries);
+        all.insert(actor, data);
     }
 
-    pub(super) fn take(&self, actor: &Label) -> Retries {
+    pub(super) fn take(&self, actor: &Label) -> T {
         self.0.lock().remove(actor).unwrap_or_default()
     }
 }
@@ -77,7 +76,8 @@ impl<A: ClusterActor> ActorContext<A> {
     ///   it had accepted by then. None fires on a node that is starting or stopping. If the actor
     ///   stops while a reminder is due, that can take another second.
     /// - A due reminder keeps its turn if a message sets it again without a delay. Each message can thus
-    ///   set a reminder without a delay to flush a buffer, or with one to detect inactivity.
+    ///   set a reminder without a delay to flush a buffer, or with one to detect inactivity. It also
+    ///   keeps its turn if a message fails and the actor restarts on the same node.
     /// - During a handover, messages wait on their senders' nodes, and a [`send`](super::ActorRef::send)
     ///   from an actor returns meanwhile. After a move or restart, reminders wait 200 ms for them. A
     ///   reminder overtakes one that takes longer, or that waits for a passivation. Only the reply to a
@@ -136,14 +136,15 @@ impl<A: ClusterActor> ActorContext<A> {
         let step = Step::new(self)
             .value(StepPart::SetsReminder, &name)
             .value(StepPart::ReminderDelay, &format_args!("{delay:.0?}"));
-        self.storage().place.on_set(&name, delay);
+        let due = DueTime::after(self.runtime().unix_time(), delay);
         let reminder = Reminder {
             failures: self.storage().reminders.inherited_failures(&name, delay),
-            name,
-            due: DueTime::after(self.runtime().unix_time(), delay),
+            name: name.clone(),
+            due,
             message: encoded.into(),
         };
         if self.storage().reminders.set(reminder)? {
+            self.storage().place.on_set(&name, delay, due);
             step.attest(self);
             self.checkpoint();
         }

@@ -9,7 +9,7 @@ use super::definition::ClusterActor;
 use super::inheritance::packer;
 use super::instance::{self, Prepare, Shared};
 use super::local::BACKOFF;
-use super::reminding::FailedAttempts;
+use super::reminding::Successors;
 use super::saver::Saver;
 use super::survey;
 use crate::cluster::{ChildType, ClusterSpec, Survey};
@@ -100,7 +100,8 @@ impl<A: ClusterActor> ActorType<A> {
                 idle_limit: self.idle_limit,
                 prepare: self.prepare.clone(),
                 first_default: OnceLock::new(),
-                failed: FailedAttempts::default(),
+                failed: Successors::default(),
+                places: Successors::default(),
                 has_reported_legacy: false.into(),
                 has_reported_unstored: false.into(),
             });

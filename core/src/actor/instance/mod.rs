@@ -23,8 +23,8 @@ use super::format::{self, Draft, Layout};
 use super::idleness::{Idleness, Verdict};
 use super::inheritance::inherit;
 use super::intake::Intake;
-use super::reminders::Reminders;
-use super::reminding::FailedAttempts;
+use super::reminders::{Place, Reminders, Retries};
+use super::reminding::Successors;
 use super::request::Request;
 use super::runner::{Keeper, Runner};
 use super::saver::Saver;
@@ -57,7 +57,10 @@ pub(super) struct Shared<A> {
     pub(super) prepare: Option<Prepare<A>>,
     /// The values of the first default state that [`is_default`](Self::is_default) created.
     pub(super) first_default: OnceLock<Option<u64>>,
-    pub(super) failed: FailedAttempts,
+    /// An instance that panics or is killed cannot postpone its reminder, so the next one does.
+    pub(super) failed: Successors<Retries>,
+    /// Without these, each failed message would put the due reminders behind all queued ones again.
+    pub(super) places: Successors<Place>,
 }
 
 impl<A: ClusterActor> Shared<A> {
@@ -172,7 +175,7 @@ fn attest<A: ClusterActor>(context: &ActorContext<A>, fact: ActorFact) {
 async fn load_reminders<A: ClusterActor>(
     context: &mut ActorContext<A>,
     value: Option<Value>,
-    failed: &FailedAttempts,
+    failed: &Successors<Retries>,
 ) -> Result<(), SlotError> {
     let slot = &mut context.storage().slot;
     slot.correct_alarm().await?;
@@ -251,6 +254,9 @@ impl<A: ClusterActor> Instance<A> {
         runner.context.set_resumed(resumed);
         let loaded = load_reminders(&mut runner.context, value, &shared.failed).await;
         loaded.map_err(|error| ExitReason::error(&error))?;
+        let storage = runner.context.storage();
+        let place = shared.places.take(&storage.slot.actor().name);
+        storage.place = place.within(runner.mailbox.len());
         Ok(Ok(Box::new(Self {
             shared,
             actor,
@@ -367,7 +373,11 @@ impl<A: ClusterActor> Instance<A> {
                     idleness.schedule_check(runtime.now());
                 }
                 Input::PrepareMove => Box::pin(self.prepare_move()).await,
-                Input::Finish => return Box::pin(self.finish()).await,
+                Input::Finish => {
+                    // The messages that wait for the next instance may cancel a due reminder.
+                    self.storage().place = Place::default();
+                    return Box::pin(self.finish()).await;
+                }
             }
         }
     }
@@ -533,7 +543,11 @@ impl<A: ClusterActor> Drop for Instance<A> {
         if std::thread::panicking() {
             self.excuse_failed_reminder();
         }
+        let backlog = self.runner.backlog();
         let storage = self.runner.context.storage();
+        if let Some(place) = storage.place.pass_on(&backlog) {
+            self.shared.places.insert(storage.slot.actor().name, place);
+        }
         if storage
             .reminders
             .fail(|| storage.slot.directory().runtime().unix_time())

@@ -101,7 +101,7 @@ struct Pending {
     due: Duration,
     /// Whether it may keep the backoff of a failed reminder of the same name.
     may_back_off: bool,
-    /// Whether it may keep the turn of a due reminder of the same name.
+    /// Whether it has no delay, and may keep the turn of a due reminder of the same name.
     may_keep_turn: bool,
 }
 
@@ -109,7 +109,7 @@ struct Pending {
 struct Instance {
     callers: Vec<ReplyTo<String>>,
     on_stop: Script,
-    /// The reminders that were due when the current handler began.
+    /// The reminders that were due when the current handler or `start` hook began.
     due: Vec<String>,
     /// The name of the reminder that is firing, and its replacement if the handler succeeds.
     firing: Option<(String, Option<Pending>)>,
@@ -145,7 +145,22 @@ impl<const RELEASE: u32> Planner<RELEASE> {
         journal.last_id
     }
 
-    fn expect_reminder(&mut self, key: &str, name: String, id: u64, due: Duration) {
+    fn note_due(&mut self, now: Duration) {
+        let due = self
+            .pending
+            .iter()
+            .filter(|(_, own)| own.due <= now + ms(1));
+        self.instance.due = due.map(|(name, _)| name.clone()).collect();
+    }
+
+    fn expect_reminder(
+        &mut self,
+        key: &str,
+        name: String,
+        id: u64,
+        due: Duration,
+        delay: Duration,
+    ) {
         let may_back_off = self
             .journal
             .lock()
@@ -155,7 +170,7 @@ impl<const RELEASE: u32> Planner<RELEASE> {
             id,
             due,
             may_back_off,
-            may_keep_turn: self.instance.due.contains(&name),
+            may_keep_turn: delay < ms(1) && self.instance.due.contains(&name),
         };
         if let Some((firing, next)) = &mut self.instance.firing
             && *firing == name
@@ -179,7 +194,7 @@ impl<const RELEASE: u32> Planner<RELEASE> {
             delay,
             Message::Fire(name.clone(), id, vec![Step::Draft(id)]),
         )?;
-        self.expect_reminder(context.key(), name.clone(), id, due);
+        self.expect_reminder(context.key(), name.clone(), id, due, delay);
         context.checkpoint_now(self).await?;
         if let Some(delay) = due.checked_sub(context.runtime().unix_time()) {
             context.remind(&name, delay, Message::Fire(name.clone(), id, script))?;
@@ -211,7 +226,7 @@ impl<const RELEASE: u32> Planner<RELEASE> {
                     let (id, due) = (self.next_id(), context.runtime().unix_time() + delay);
                     let set = context.remind(&name, delay, Message::Fire(name.clone(), id, script));
                     self.check(expect_eq!("a valid reminder", set, Ok(())));
-                    self.expect_reminder(context.key(), name, id, due);
+                    self.expect_reminder(context.key(), name, id, due, delay);
                 }
                 Step::Revise(name, delay, script) => {
                     self.revise(name, delay, script, context).await?;
@@ -333,6 +348,7 @@ impl<const RELEASE: u32> Actor for Planner<RELEASE> {
         for name in self.pending.keys() {
             context.remind(name, Duration::ZERO, Message::Never)?;
         }
+        self.note_due(context.runtime().unix_time());
         let script = std::mem::take(&mut self.on_start);
         self.instance.stops_when_idle = true;
         self.instance.is_only_reminded = script.is_empty();
@@ -342,9 +358,7 @@ impl<const RELEASE: u32> Actor for Planner<RELEASE> {
     async fn handle(&mut self, message: Message, context: &mut ActorContext<Self>) -> ActorResult {
         let is_reminder = matches!(message, Message::Fire(..));
         self.instance.is_only_reminded &= is_reminder;
-        let soon = context.runtime().unix_time() + ms(1);
-        let due = self.pending.iter().filter(|(_, own)| own.due <= soon);
-        self.instance.due = due.map(|(name, _)| name.clone()).collect();
+        self.note_due(context.runtime().unix_time());
         let mut is_deleted = false;
         match message {
             Message::Run(script, caller) => {
