@@ -250,7 +250,7 @@ impl<A: Actor> ActorContext<A> {
     /// Fails if 65,536 timers, watches and such messages are pending.
     pub fn send_self(&mut self, message: A::Message) -> Result<(), TooManyTimers> {
         let now = self.now();
-        self.timers.get_or_insert_default().send(now, message)
+        self.add_timer(|timers| timers.send(now, message))
     }
 
     /// Sends a message to this instance after a delay.
@@ -268,7 +268,7 @@ impl<A: Actor> ActorContext<A> {
         message: A::Message,
     ) -> Result<TimerId, TooManyTimers> {
         let at = self.now() + delay.max(Duration::from_nanos(1));
-        self.timers.get_or_insert_default().send_at(at, message)
+        self.add_timer(|timers| timers.send_at(at, message))
     }
 
     /// Cancels a timer, and returns its message unless that has been handled.
@@ -281,7 +281,19 @@ impl<A: Actor> ActorContext<A> {
         process: ProcessId,
         message: BoxFuture<'static, A::Message>,
     ) -> Result<(), TooManyTimers> {
-        self.timers.get_or_insert_default().watch(process, message)
+        self.add_timer(|timers| timers.watch(process, message))
+    }
+
+    fn add_timer<T>(
+        &mut self,
+        add: impl FnOnce(&mut Timers<A::Message>) -> Result<T, TooManyTimers>,
+    ) -> Result<T, TooManyTimers> {
+        let added = add(self.timers.get_or_insert_default());
+        if let (Err(error), Some(Process { context, .. })) = (&added, &self.process) {
+            let error = format_args!("{}: {error}", context.path());
+            context.node().refuse("timers and watches", error);
+        }
+        added
     }
 
     /// Cancels the [`watch`](Self::watch) of a process, if there is one. Its message is not handled, even

@@ -143,7 +143,15 @@ impl<A: ClusterActor> ActorContext<A> {
             due,
             message: encoded.into(),
         };
-        if self.storage().reminders.set(reminder)? {
+        let is_set = self
+            .storage()
+            .reminders
+            .set(reminder)
+            .inspect_err(|error| {
+                let error = format_args!("{}: {error}", self.path());
+                self.node().refuse("reminders", error);
+            })?;
+        if is_set {
             self.storage().place.on_set(&name, delay, due);
             step.attest(self);
             self.checkpoint();

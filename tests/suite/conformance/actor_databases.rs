@@ -30,10 +30,11 @@ struct Row {
 }
 
 #[derive(Default)]
-struct Database {
+pub(super) struct Database {
     is_down: AtomicBool,
     /// The duration of a save.
-    latency: Mutex<Duration>,
+    pub(super) latency: Mutex<Duration>,
+    pub(super) load_latency: Mutex<Duration>,
     /// A key whose saves never return.
     locked: Mutex<&'static str>,
     rows: Mutex<BTreeMap<String, Row>>,
@@ -65,6 +66,8 @@ impl Connection {
 
 impl CheckpointStore for Connection {
     async fn load(&self, key: &str, token: FencingToken) -> ActorResult<Option<Vec<u8>>> {
+        let latency = *shared::<Database>().load_latency.lock().unwrap();
+        SimRuntime::current().unwrap().sleep(latency).await;
         Self::transact(|rows| {
             let row = rows.entry(key.into()).or_insert(Row {
                 version: (token, 0),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
 use steadfast::actor::Resumed;
 use steadfast::prelude::*;
@@ -12,9 +12,9 @@ use steadfast_sim::{Test, TestError, World};
 
 use super::actor_databases::Connection;
 use super::actor_replies::failure_of;
-use super::actors::is_reported;
+use super::actors::{is_reported, move_actor};
 use super::cluster_moves::{CRASH, LIMIT, TENTH, TestExt as _, on_note, shared, short};
-use super::harness::{SECOND, SharedLog, assert_contains};
+use super::harness::{SECOND, SharedLog, assert_contains, has_incident};
 
 const ALARMS: &str = "steadfast-cluster/alarms/";
 
@@ -35,6 +35,10 @@ enum Request {
     Panic,
     /// Fails after two seconds. With `true`, it first stores the cancellation of the reminder `bad`.
     Fail(bool),
+    /// Sets the reminder `due` to a second from now, and fails after a tenth.
+    RenewAndFail,
+    /// Tries to replace the reminder `due` with one of 200 bytes, and returns after a tenth.
+    Oversize,
     Add,
     /// Counts a ring, and cancels a reminder that does not exist.
     AddAndCancel,
@@ -101,6 +105,16 @@ impl Actor for Bell {
             Request::Renew => {
                 context.remind("due", SECOND, Request::Ring("renewed".into()))?;
                 context.sleep(SECOND * 2).await;
+            }
+            Request::RenewAndFail => {
+                context.remind("due", SECOND, Request::Read)?;
+                context.sleep(TENTH).await;
+                return Err("requested".into());
+            }
+            Request::Oversize => {
+                let message = Request::Ring((0..99).map(|n: u8| n.to_string()).collect());
+                context.remind("due", SECOND, message).unwrap_err();
+                context.sleep(TENTH).await;
             }
             Request::Sleep(time) => context.sleep(time).await,
             Request::Delete => context.delete(),
@@ -340,6 +354,44 @@ fn due_reminder_fires_although_each_message_sets_it_again() {
 }
 
 #[test]
+fn due_reminder_keeps_its_turn_beside_failed_and_refused_renewals() {
+    for request in [|| Request::RenewAndFail, || Request::Oversize] {
+        lone_bell("turn").run_first(move |world, system| async move {
+            let bell = system.actor::<Bell>("a")?;
+            let filler = Request::Set("n".repeat(65_400), LIMIT, Box::new(Request::Read));
+            bell.call(filler).await?;
+            bell.call(ring("due", 1)).await?;
+            let end = world.time() + SECOND * 2;
+            let caller = async |_| {
+                while world.time() < end {
+                    drop(bell.call(request()).await);
+                }
+            };
+            let rung = rung_within(&world, TENTH * 18);
+            let (rung, _) = tokio::join!(biased; rung, join_all((0..3).map(caller)));
+            assert_eq!(rung, ["due"]);
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn reminder_does_not_overtake_a_cancellation_that_has_waited_for_a_move() {
+    bells("moving", ActorType::new).run_first(async |world, system| {
+        let (bell, cluster) = (system.actor::<Bell>("a")?, system.cluster()?);
+        bell.call(ring("due", 2)).await?;
+        bell.send(Request::Sleep(SECOND * 3)).await?;
+        let cancel = async {
+            world.sleep(TENTH * 15).await;
+            Ok(bell.call(Request::Cancel("due".into())).await?)
+        };
+        let ((), rings) = tokio::try_join!(biased; move_actor::<Bell>(cluster, "a", 2), cancel)?;
+        assert_eq!(rings, 0);
+        Ok(())
+    });
+}
+
+#[test]
 fn backoff_outlasts_a_start_hook_that_replaces_the_reminder() {
     let test = bells("stubborn", ActorType::new).nodes(1);
     test.run_systems(async |world, all| {
@@ -415,6 +467,8 @@ fn reminder_that_cannot_be_stored_is_refused() {
             let error = actor.call(named(0)).await.unwrap_err();
             assert_contains(&error, cause);
         }
+        assert!(has_incident(&system, "budget for reminders").await);
+        system.actor::<Bell>("b")?.call(named(0)).await?;
         Ok(())
     });
 }

@@ -13,6 +13,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod actor_budgets;
 mod actor_databases;
 mod actor_load;
 mod actor_reminders;

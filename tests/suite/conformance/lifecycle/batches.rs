@@ -2,12 +2,14 @@
 
 use futures_util::future::try_join_all;
 use steadfast::System;
+use steadfast::actor::ClusterActor as _;
 use steadfast::runtime::NodeId;
 use steadfast_sim::TestError;
 use steadfast_tests::Traffic;
 
-use super::{Counter, Job, counters_once};
+use super::{Counter, Job, Start, counter_on, counters_once, script_starts};
 use crate::conformance::cluster_moves::{LIMIT, TestExt as _, leader_of};
+use crate::conformance::harness::SECOND;
 
 const ACTORS: u32 = 600;
 
@@ -55,5 +57,25 @@ fn large_batches_with_outdated_members_store_every_checkpoint() {
         call_all(&all[0], || Job::Checkpoint, 2).await?;
         assert!(all[1].stop().await);
         call_all(&all[0], || Job::Read, 2).await
+    });
+}
+
+/// Each of these failed starts needs a transaction of its own, which stores its send.
+#[test]
+fn failed_starts_that_take_all_transactions_of_a_host_do_not_block_a_stop() {
+    counters_once("host_transactions", 3).run_first(async |world, system| {
+        counter_on(&system, "bystander", 1).await?;
+        script_starts(&world, &[1, 2, 3], Start::FailsAfter(SECOND));
+        let fails_at = world.time() + SECOND;
+        let send = async |key: u32| {
+            let counter = system.actor::<Counter>(key.to_string())?;
+            Ok::<_, TestError>(counter.send(Job::Bytes(vec![0; 2_000])).await?)
+        };
+        try_join_all((0..150).map(send)).await?;
+        world.sleep_until(fails_at + SECOND / 50).await;
+        let cluster = system.cluster()?;
+        Ok(cluster
+            .stop_child(Counter::NAME, "bystander", SECOND)
+            .await?)
     });
 }
