@@ -25,7 +25,7 @@ struct StoreFailure<E: Error + 'static> {
 pub(crate) struct StoreClient {
     pub(crate) node: Node,
     /// The handle for sessions and their queues.
-    pub(crate) store: Store,
+    pub(crate) coordination_store: Store,
     /// The handle for the application's data, such as counters, which must not delay those.
     pub(crate) application_store: Store,
     /// The name of the coordinator.
@@ -44,9 +44,9 @@ impl StoreClient {
     /// Returns the handle that opens and renews a session.
     pub(crate) fn store_for_session(&self, is_system: bool) -> Store {
         if is_system {
-            self.store.in_class(Class::System)
+            self.coordination_store.in_class(Class::System)
         } else {
-            self.store.clone()
+            self.coordination_store.clone()
         }
     }
 
@@ -67,7 +67,7 @@ impl StoreClient {
         let failure = StoreFailure {
             coordinator: self.name.clone(),
             operation,
-            kind: self.store.kind(),
+            kind: self.coordination_store.kind(),
             source,
         };
         self.node.failure(failure).report(severity);

@@ -225,7 +225,7 @@ impl Shared {
         let store = store.reporting_to(&node);
         let client = StoreClient {
             node,
-            store: store.in_class(Class::Coordination),
+            coordination_store: store.in_class(Class::Coordination),
             application_store: store,
             name,
             root: options.root.clone(),
@@ -314,7 +314,12 @@ impl Shared {
                 session.inspect(move |_| drop(permit))
             };
             // Allows for a grant, a put and their retries.
-            let limit = self.state.client.store.limit().saturating_mul(4);
+            let limit = self
+                .state
+                .client
+                .coordination_store
+                .limit()
+                .saturating_mul(4);
             let limit = limit.saturating_add(START_LIMIT);
             let spec = ChildSpec::worker("session", body)
                 .restart(Restart::Temporary)

@@ -86,7 +86,7 @@ impl Overview {
             consistency: Consistency::Local,
         };
         Self::select(
-            &coordinator.client().store,
+            &coordinator.client().coordination_store,
             &coordinator.client().root,
             selection,
         )

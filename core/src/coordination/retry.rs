@@ -64,7 +64,7 @@ impl<'a> Backoff<'a> {
         read: Read,
     ) -> Result<Reading, ReadError> {
         loop {
-            match self.client.store.read(read.clone()).await {
+            match self.client.coordination_store.read(read.clone()).await {
                 Err(ReadError::Unavailable(unavailable)) if unavailable.is_retryable() => {
                     self.sleep(operation, unavailable).await;
                 }
@@ -87,7 +87,11 @@ impl<'a> Backoff<'a> {
         is_relevant: impl Fn(&Change) -> bool + Send,
     ) -> bool {
         let watching = async {
-            let mut watch = self.client.store.watch_from(range, after.next()).await?;
+            let mut watch = self
+                .client
+                .coordination_store
+                .watch_from(range, after.next())
+                .await?;
             loop {
                 let changes = watch.next().await?;
                 if changes.changes.iter().any(&is_relevant) {
@@ -145,7 +149,12 @@ impl IdempotentRetry {
             if !self.in_doubt {
                 self.error = None;
             }
-            let error = match backoff.client.store.transact(change.clone()).await {
+            let error = match backoff
+                .client
+                .coordination_store
+                .transact(change.clone())
+                .await
+            {
                 Ok(done) => return Ok(done),
                 Err(error) => error,
             };

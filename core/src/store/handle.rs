@@ -101,10 +101,11 @@ impl Store {
 
     /// Returns a handle to the same store that uses the permits of `class`.
     pub(crate) fn in_class(&self, class: Class) -> Self {
-        Self {
-            class,
-            ..self.clone()
-        }
+        self.clone().into_class(class)
+    }
+
+    pub(crate) fn into_class(self, class: Class) -> Self {
+        Self { class, ..self }
     }
 
     /// Returns a handle that reports exhausted budgets as incidents of `node`.

@@ -51,6 +51,17 @@ struct Entry {
     deadline: Timestamp,
 }
 
+impl Entry {
+    const fn new(slot: Slot) -> Self {
+        Self {
+            slot,
+            instance: None,
+            messages: None,
+            deadline: Timestamp::MAX,
+        }
+    }
+}
+
 pub(super) struct Children<'a> {
     parent: Parent<'a>,
     /// The revision at which the host's key was created.
@@ -179,21 +190,19 @@ impl<'a> Children<'a> {
         reporter.count_cluster_child(ChildChange::Exited(&reason));
         let (mut exit, messages) = instance.into_exit(hub, reason);
         let settings = self.parent.settings;
+        let child_type = &settings.cluster.0.child_types[&key.scope];
         entry.messages = messages;
         if let Some(messages) = &self.entries[&key].messages
             && exit.remains.has_sends
             && !exit.run().has_run
-            && let Some(packer) = settings.cluster.0.child_types[&key.scope].packer
+            && let Some(packer) = child_type.packer
         {
             exit.packed = self.pack(&key, messages, packer);
         }
         // A kill leaves no time for a wait.
         if exit.reason == ExitReason::Killed {
             self.unsettled.forget(&key);
-        } else if settings.cluster.0.child_types[&key.scope]
-            .kind()
-            .is_on_demand
-        {
+        } else if child_type.kind().is_on_demand {
             self.unsettled.on_exit(hub, &key, process, now);
         }
         self.moves.forget(&key);
@@ -276,13 +285,7 @@ impl<'a> Children<'a> {
         self.unwritten_mail_len += slot.unwritten_mail_len();
         self.stopping += usize::from(slot.is_handing_over());
         if !vacant.is_vacant() {
-            let entry = Entry {
-                slot: vacant,
-                instance: None,
-                messages: None,
-                deadline: Timestamp::MAX,
-            };
-            self.entries.insert(key.clone(), entry);
+            self.entries.insert(key.clone(), Entry::new(vacant));
         }
         let mut failed_start = None;
         for effect in effects {

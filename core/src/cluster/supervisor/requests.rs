@@ -64,7 +64,11 @@ pub(crate) struct Requests<'a> {
 
 impl<'a> Requests<'a> {
     pub(crate) fn new(directory: &'a Directory, limit: Duration) -> Self {
-        let store = directory.coordinator.client().store.within(limit);
+        let store = directory
+            .coordinator
+            .client()
+            .coordination_store
+            .within(limit);
         Self { directory, store }
     }
 

@@ -591,7 +591,7 @@ impl Participant {
     pub(super) fn leave(&self, within: Duration) -> BoxFuture<'_, Result<(), BarrierError>> {
         Box::pin(async move {
             let session = &self.barrier.session;
-            let outcome = with_timeout(session, within, self.wait(session)).await;
+            let outcome = with_timeout(session, within, Box::pin(self.wait(session))).await;
             let outcome = outcome.map_err(|error| self.barrier.error(error)).flatten();
             outcome.inspect_err(|error| self.barrier.emit_error(error))?;
             let left = self.barrier.resource(self.generation, true);

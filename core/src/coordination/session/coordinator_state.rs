@@ -67,7 +67,7 @@ pub(super) async fn watch_sessions(coordinator: &CoordinatorState) -> Infallible
                 session.mark_gone();
             }
             // This records the restore for nodes that start later, and returns the same error.
-            drop(client.store.check_restore(&client.root).await);
+            drop(client.coordination_store.check_restore(&client.root).await);
         }
         let runtime = client.runtime();
         let delay = runtime.interval("coordination.watch.retry", WATCH_RETRY_DELAY);
@@ -77,7 +77,10 @@ pub(super) async fn watch_sessions(coordinator: &CoordinatorState) -> Infallible
 
 async fn end_revoked_sessions(coordinator: &CoordinatorState) -> Result<Infallible, WatchError> {
     let range = KeyRange::prefix(format!("{}/session/", coordinator.client.root));
-    let store = coordinator.client.store.in_class(Class::System);
+    let store = coordinator
+        .client
+        .coordination_store
+        .in_class(Class::System);
     let mut watch = store.watch(range).await?;
     loop {
         let changes = watch.next().await?;

@@ -69,7 +69,7 @@ impl SessionState {
         fence_revision: Revision,
     ) -> Self {
         Self {
-            store_id: coordinator.client.store.audited_id(),
+            store_id: coordinator.client.coordination_store.audited_id(),
             coordinator,
             lease,
             delay,
@@ -103,7 +103,7 @@ impl SessionState {
     }
 
     pub(crate) fn store(&self) -> &Store {
-        &self.client().store
+        &self.client().coordination_store
     }
 
     /// Returns a new backoff for the store requests of one call.

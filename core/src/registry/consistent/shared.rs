@@ -113,7 +113,7 @@ impl Consistent {
 
     fn driver(&self, id: Label, store: Store) -> ChildSpec {
         let shared = self.shared.clone();
-        let store = store.in_class(Class::System);
+        let store = store.into_class(Class::System);
         shared.store.get_or_init(|| store.clone());
         let body = move |context| driver::run(context, shared.clone(), store.clone());
         ChildSpec::worker(id, body)

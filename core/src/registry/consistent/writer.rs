@@ -57,6 +57,19 @@ pub(super) struct Write {
     pub(super) action: Action,
 }
 
+impl Write {
+    /// Returns `true` if its key was seen with another revision than the expected one.
+    fn conflicts_with(&self, seen: &States) -> bool {
+        let Some(state) = seen.get(&self.key) else {
+            return false;
+        };
+        let modified = state
+            .as_ref()
+            .map_or(Revision::NONE, |stored| stored.modified);
+        self.action != Action::Touch && modified != self.expected
+    }
+}
+
 /// The size of a transaction, without the session's records.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Room {
@@ -699,14 +712,7 @@ impl Writer {
             };
             return self.refuse_for_space(flight.requests, &outcome, out);
         }
-        let conflicts = |write: &Write| {
-            let state = seen
-                .get(&write.key)
-                .filter(|_| write.action != Action::Touch);
-            state.is_some_and(|it| {
-                it.as_ref().map_or(Revision::NONE, |it| it.modified) != write.expected
-            })
-        };
+        let conflicts = |write: &Write| write.conflicts_with(&seen);
         let (failed, retried): (Vec<_>, Vec<_>) = flight
             .requests
             .into_iter()

@@ -30,7 +30,13 @@ fn awaits_sends(step: &Step, env: &Env<'_>) -> bool {
     let next = match step {
         Step::Put(next) if next.owner.is_none() => next,
         Step::Delete => &Record::new(Vec::new().into()),
-        _ => return false,
+        Step::Put(_)
+        | Step::Claim(_)
+        | Step::Start
+        | Step::Flush
+        | Step::Stop
+        | Step::Move
+        | Step::Wait => return false,
     };
     let limit = match env.reason() {
         Reason::Request(timeout) => SENDS_LIMIT.min(timeout / 2),
@@ -57,13 +63,7 @@ impl Slot {
     pub(super) fn decide(&mut self, env: &Env<'_>, fx: &mut Vec<Effect>) -> Timestamp {
         let is_wanted = self.is_wanted(env);
         let Some(stored) = env.stored else {
-            let is_serving = *env.mode == Mode::Serving;
-            let empty = || (is_wanted && env.kind.is_on_demand).then(|| Vec::new().into());
-            let state = env.initial.filter(|_| is_serving).cloned().or_else(empty);
-            return match state.filter(|_| self.instance().is_none()) {
-                Some(state) => self.write(Some(Record::new(state)), env, fx),
-                None => Timestamp::MAX,
-            };
+            return self.create_record(is_wanted, env, fx);
         };
         let record = &stored.record;
         let is_current = env.hosts_at >= stored.modified;
@@ -131,6 +131,17 @@ impl Slot {
             return self.write(Some(record.clone()), env, fx);
         }
         next_at
+    }
+
+    /// Writes the first record of a singleton, or of an actor that is wanted.
+    fn create_record(&mut self, is_wanted: bool, env: &Env<'_>, fx: &mut Vec<Effect>) -> Timestamp {
+        let is_serving = *env.mode == Mode::Serving;
+        let empty = || (is_wanted && env.kind.is_on_demand).then(|| Vec::new().into());
+        let state = env.initial.filter(|_| is_serving).cloned().or_else(empty);
+        match state.filter(|_| self.instance().is_none()) {
+            Some(state) => self.write(Some(Record::new(state)), env, fx),
+            None => Timestamp::MAX,
+        }
     }
 
     /// Returns the time of the next attempt, if a full store has ended this record's handover.

@@ -240,13 +240,7 @@ impl Participant<'_> {
         })
         .await;
         self.holders = holders(&*self.old);
-        if let Some(holder) = self
-            .holders
-            .iter()
-            .find(|it| !self.switch.nodes.contains_key(&it.node))
-        {
-            return Err(format!("{} has names, but does not take part", holder.node).into());
-        }
+        self.check_holders()?;
         let records = agent.known.lock().records.clone();
         // Values from two backends have no order, so any merge could undo a confirmed write.
         let differs = |node: &&NodeId| {
@@ -291,6 +285,15 @@ impl Participant<'_> {
             .map_err(|key| format!("the new backend has lost {key}"))?;
         self.reach(Stage::Ready, |_, _, _| true).await;
         std::future::pending().await
+    }
+
+    /// Fails if a node has names that no participant would move.
+    fn check_holders(&self) -> Result<(), Failure> {
+        let mut nodes = self.holders.iter().map(|holder| holder.node);
+        match nodes.find(|node| !self.switch.nodes.contains_key(node)) {
+            Some(node) => Err(format!("{node} has names, but does not take part").into()),
+            None => Ok(()),
+        }
     }
 
     /// Registers this node's names in the new backend.
