@@ -42,7 +42,7 @@ fn reports_name_the_cause() {
     assert_cause("unsupervised_spawn", spawn);
     let intensity = "child \"agent4\" exceeded the intensity";
     assert_cause("shared_intensity", intensity);
-    let switch = "switched from flawed to partitioned: 1 entries";
+    let switch = "switched from flawed to partitioned: 2 entries";
     assert_cause("lost_in_migration", switch);
     let wipe = "node crashed, incarnation 1, its disk wiped";
     assert_cause("panic_at_boot", wipe);

@@ -18,10 +18,13 @@ use crate::common::Mutex;
 /// The process ID and address of a client.
 type ClientHandle = (ProcessId, Address<Request>);
 
+/// A node's registry, and the exerciser of its clients.
+type NodeRegistry = (Registry<SimRuntime>, Arc<Exerciser>);
+
 /// The registries and clients of one run.
 #[derive(Default)]
 pub(crate) struct Fixture {
-    registries: Mutex<SortedMap<NodeId, (Registry<SimRuntime>, Arc<Exerciser>)>>,
+    registries: Mutex<SortedMap<NodeId, NodeRegistry>>,
     clients: Mutex<SortedMap<(NodeId, u64), ClientHandle>>,
     watches: AtomicU64,
     /// The backends that each registry can switch to, and the kind of its shared backend.

@@ -179,6 +179,25 @@ impl Model<'_> {
         }
         self.received(receiving.output().ok_or("a receiver is not woken")??)
     }
+
+    fn compare(&self, mailbox: &Mailbox<u64>) -> Checked {
+        expect_eq!("messages", mailbox.len(), self.messages.len())?;
+        expect_eq!("is_empty", mailbox.is_empty(), self.messages.is_empty())?;
+        expect_eq!("discarded messages", mailbox.discarded(), self.discarded)
+    }
+
+    /// Checks the end of a mailbox whose owner is gone, and the messages that its hook receives.
+    fn finish(mut self, lent: Option<Mailbox<u64>>, undelivered: &OnceLock<Vec<u64>>) -> Checked {
+        self.closed = true;
+        self.send(0, Method::Send)?;
+        if let Some(mut mailbox) = lent {
+            self.received(mailbox.try_receive())?;
+        }
+        let left = Vec::from_iter(self.messages.drain(..));
+        let expected = (!left.is_empty()).then_some(&left);
+        expect_eq!("undelivered", undelivered.get(), expected)?;
+        self.received(None)
+    }
 }
 
 /// Returns the output of a call just after its timeout of [`SHORT`]. It must have none before.
@@ -243,19 +262,16 @@ async fn run(world: World, context: Context) -> Checked {
                 model.bytes_max = rng.one_of(&[0, 3, 4, 5, usize::MAX]);
                 mailbox.limit_bytes(model.bytes_max, |message| size(*message));
             }
-            (Action::Close, Some(mailbox)) => {
-                if rng.chance(0.1) {
-                    mailbox.close();
-                    model.closed = true;
-                }
+            (Action::Close, Some(mailbox)) if rng.chance(0.1) => {
+                mailbox.close();
+                model.closed = true;
             }
+            (Action::Close, Some(_)) => {}
         }
         model.refill()?;
         expect_eq!("is_closed", model.address.is_closed(), model.closed)?;
         if let Some(mailbox) = &lent {
-            expect_eq!("messages", mailbox.len(), model.messages.len())?;
-            expect_eq!("is_empty", mailbox.is_empty(), model.messages.is_empty())?;
-            expect_eq!("discarded messages", mailbox.discarded(), model.discarded)?;
+            model.compare(mailbox)?;
             world.fact(discards::Discarded(context.id(), model.discarded));
         }
     }
@@ -265,18 +281,7 @@ async fn run(world: World, context: Context) -> Checked {
         lent = None;
         model.messages.clear();
     }
-    model.closed = true;
-    model.send(0, Method::Send)?;
-    if let Some(mut mailbox) = lent {
-        model.received(mailbox.try_receive())?;
-    }
-    let left = Vec::from_iter(model.messages.drain(..));
-    expect_eq!(
-        "undelivered",
-        undelivered.get(),
-        (!left.is_empty()).then_some(&left),
-    )?;
-    model.received(None)
+    model.finish(lent, &undelivered)
 }
 
 /// Checks a call whose reply is sent, dropped or late.
