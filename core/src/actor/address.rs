@@ -397,8 +397,8 @@ impl<A: Actor> ActorRef<A> {
     /// While the receiver moves, an actor's message can be accepted by that actor's own node. To keep
     /// the order, the sender does not leave that node until the receiver has the message. It waits for
     /// at most 5 s, or half the timeout of a `move_child`, `restart_child` or `stop_child`. It does
-    /// not wait if it is killed, or if the receiver waits for it in turn. Its next message can then
-    /// overtake this one, so use calls where the order must always hold.
+    /// not wait if it is killed, or if a receiver on the same node waits for it in turn. Its next
+    /// message can then overtake this one, so use calls where the order must always hold.
     ///
     /// # Errors
     ///

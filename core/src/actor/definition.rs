@@ -127,7 +127,7 @@ pub trait Actor: Sized + Send + 'static {
     /// ends the attempts. So is one whose node is lost during a later start, and one that exceeds
     /// the store's quota or the eighth of it that all stored messages share. Steadfast 0.1.5
     /// drops stored messages without a report. 0.1.6 drops and reports those of more than 1 KiB in
-    /// total, unless a later node is still running when it joins.
+    /// total, unless a later node with the type is still running when it joins.
     ///
     /// The actor first restarts on the same node, up to three times, if it has messages that cannot
     /// be stored, or has any after a start of less than 1 s. Unless the hook was killed, these

@@ -129,6 +129,13 @@ impl Hosts {
         self.records().any(|host| !host.extension.reads_backlog)
     }
 
+    /// Returns `true` if the mail of this type may have a key of its own. During a rolling rollback,
+    /// another host of the type must be left to return it to the record.
+    pub(super) fn may_separate_mail(&self, child_type: &Label) -> bool {
+        let is_replaceable = self.offers.len() == 1 || self.able(child_type, &[]).count() > 1;
+        is_replaceable && !self.has_release_without_backlog()
+    }
+
     pub(super) fn is_alive(&self, lease: LeaseId) -> bool {
         self.records.contains_key(&lease)
     }

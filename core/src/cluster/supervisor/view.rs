@@ -63,6 +63,8 @@ pub(super) struct Snapshot {
     pub(super) stored: Option<StoredRecord>,
     /// The reference that the record has in the store.
     pub(super) reference: Option<Box<Mail>>,
+    /// Whether the mail's key may exist. Release 0.1.6 leaves it behind when it drops a reference.
+    pub(super) has_mail_key: bool,
     pub(super) mail_place: MailPlace,
     pub(super) hosts: Arc<Hosts>,
     /// The revision as of which `hosts` holds.
@@ -152,6 +154,7 @@ impl View {
         }
         Snapshot {
             stored,
+            has_mail_key: reference.is_some() || self.mails.contains_key(key),
             reference,
             mail_place,
             hosts: hosts.clone(),

@@ -44,14 +44,12 @@ fn separate_mail(write: &mut Write, over: &Snapshot, inline_len_max: usize) -> O
     let record = write.record.as_mut();
     match record.and_then(|record| record.extension.mail.as_mut()) {
         Some(mail) if mail.is_reference() => None,
-        Some(mail)
-            if mail.encoded_len() > inline_len_max && !over.hosts.has_release_without_backlog() =>
-        {
+        Some(mail) if mail.encoded_len() > inline_len_max => {
             let separated = std::mem::replace(mail, mail.reference());
             (over.reference.as_ref() != Some(mail))
                 .then(|| MailChange::Put(record::encode_mail(&separated)))
         }
-        Some(_) | None => over.reference.as_ref().map(|_| MailChange::Delete),
+        Some(_) | None => over.has_mail_key.then_some(MailChange::Delete),
     }
 }
 
@@ -134,13 +132,13 @@ impl<'a> Writes<'a> {
     /// Adds a write, which replaces the record in `over`.
     pub(super) fn write(&mut self, key: Key, mut write: Write, over: &Snapshot) {
         let runtime = self.directory.runtime();
-        if over.reference.is_some()
-            || write
-                .record
-                .as_ref()
-                .is_some_and(|next| next.mail_len() > 0)
-        {
-            let inline_len_max = runtime.tuned("cluster.host.mail", INLINE_LEN_MAX, 0);
+        let next = write.record.as_ref();
+        if over.has_mail_key || next.is_some_and(|next| next.mail_len() > 0) {
+            let inline_len_max = if over.hosts.may_separate_mail(&key.scope) {
+                runtime.tuned("cluster.host.mail", INLINE_LEN_MAX, 0)
+            } else {
+                usize::MAX
+            };
             write.mail = separate_mail(&mut write, over, inline_len_max);
         }
         // A batch leaves room only for the mark of one node.

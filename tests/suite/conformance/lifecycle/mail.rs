@@ -143,6 +143,44 @@ fn sends_that_a_crashed_host_may_have_handled_are_reported_and_not_repeated() {
     });
 }
 
+#[test]
+fn stored_sends_stay_in_the_store_while_brief_starts_fail_on_one_host() {
+    counters_once("retried_mail", 3).run_first(async |world, system| {
+        let counter = failing_counter(&world, &system).await?;
+        counter.send(Job::Bytes(vec![0; 50_000])).await?;
+        world.sleep(SECOND * 3 / 2).await;
+        let stored = system.store()?.get(BACKLOG).await?.unwrap();
+        script_starts(&world, &[1, 2, 3], Start::FailsAfter(SECOND / 4));
+        world.sleep(SECOND * 20).await;
+        assert_eq!(system.store()?.get(BACKLOG).await?, Some(stored));
+        script_starts(&world, &[1, 2, 3], Start::Succeeds);
+        world.sleep(SECOND * 30).await;
+        assert_eq!(counter.call(Job::Read).await?.count, 3);
+        Ok(())
+    });
+}
+
+#[test]
+fn only_host_of_a_type_keeps_large_sends_in_the_record_and_deletes_a_leftover_key() {
+    counters_once("single_host_mail", 1).run_first(async |world, system| {
+        let store = system.store()?;
+        let counter = failing_counter(&world, &system).await?;
+        counter.send(Job::Bytes(vec![0; 50_000])).await?;
+        await_give_up(&world, &system).await;
+        let stored = store.get(BACKLOG).await?.unwrap();
+        // A host of this release that does not run the type.
+        announce_host(store, vec![1, 9, 0, 0, 0, 1, 0, 1, 0, 1, 1]).await?;
+        world.sleep(SECOND * 15).await;
+        assert_eq!(store.get(BACKLOG).await?, None);
+        script_starts(&world, &[1], Start::Succeeds);
+        store.put(BACKLOG, stored.value).await?;
+        world.sleep(SECOND * 30).await;
+        assert_eq!(counter.call(Job::Read).await?.count, 3);
+        assert_eq!(store.get(BACKLOG).await?, None);
+        Ok(())
+    });
+}
+
 /// Sends 100 kB to each of 12 counters that cannot start, beside `used` bytes of a quota of 1 MiB.
 fn assert_stored_sends(
     hosts: u32,

@@ -304,12 +304,16 @@ impl Slot {
                 self.lose_mail(env, fx);
             }
         }
+        let has_failed_start = self.exit().is_some_and(|exited| !exited.run.has_run);
         match (record, &mut self.inherited) {
             (Some(record), Some(inherited)) if record.owner.is_none() => {
                 record.extension.mail.clone_from(&inherited.mail);
                 inherited.stored = inherited.mail.as_ref().map_or(0, |mail| mail.count());
                 inherited.loses_sends
             }
+            // The next attempt is on this host, and no handler has seen the mail. Without the stored
+            // copy, a crash would lose it without a report.
+            (Some(_), Some(_)) if has_failed_start => false,
             (Some(record), _) => {
                 record.extension.mail.take_if(|_| self.has_taken_mail);
                 false

@@ -20,8 +20,8 @@
 //! 3. **The write that ends the ownership carries the loss.** Otherwise a drain could see the child
 //!    leave, and succeed, before the loss is marked.
 //! 4. **A slot exists for as long as it can matter**, so a host without slots can end.
-//! 5. **The slot remembers that an instance has received the mail,** and its next write removes that.
-//!    Otherwise it could be handled again, or reported as lost.
+//! 5. **The slot remembers that an instance has received the mail,** and its next write removes that,
+//!    unless the start has failed. Otherwise it could be handled again, or reported as lost.
 //!
 //! `model_tests.rs` searches every order of events, and finds a counterexample without each rule.
 
