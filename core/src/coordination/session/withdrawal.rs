@@ -5,6 +5,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 
+use futures_util::future::join_all;
+
 use super::coordinator_state::{CoordinatorState, watch_sessions};
 use super::state::SessionState;
 use crate::coordination::keyspace::EntryKeys;
@@ -16,6 +18,12 @@ use crate::store::{
 };
 use crate::sync::{Mutex, first};
 use crate::types::FencingToken;
+
+/// The length above which a queue is a backlog. A shorter one is processed in order, so that the
+/// traces of a few withdrawals do not depend on the order of responses.
+const ORDERED_MAX: usize = 8;
+/// The number of withdrawals of a backlog that are processed concurrently.
+const BATCH_MAX: usize = 128;
 
 /// The entries of one request, to be removed from the store.
 #[derive(Clone)]
@@ -37,7 +45,7 @@ struct State {
     driver: Option<Waker>,
 }
 
-/// A withdrawal queue. Each lane is processed sequentially, and the lanes run concurrently.
+/// A withdrawal queue. The lanes run concurrently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Lane {
     /// Entries that exist and can be deleted immediately.
@@ -73,13 +81,17 @@ impl Withdrawals {
         Ok(Slot(Some(self.clone())))
     }
 
-    /// Waits for the next withdrawal of a lane. It stays in the queue until it is
-    /// [done](Self::done), so that a restarted process finds it again.
-    async fn next(&self, lane: Lane) -> Withdrawal {
+    /// Waits for the next withdrawals of a lane. They stay in the queue until they are
+    /// [done](Self::done), so that a restarted process finds them again.
+    async fn next(&self, lane: Lane) -> Vec<Withdrawal> {
         std::future::poll_fn(|context| {
             let mut state = self.state.lock();
-            if let Some(first) = state.queues[lane as usize].front() {
-                return Poll::Ready(first.clone());
+            let queue = &state.queues[lane as usize];
+            if !queue.is_empty() {
+                // A fence would invalidate the comparisons of its session's concurrent deletions.
+                let is_backlog = lane == Lane::Entered && queue.len() > ORDERED_MAX;
+                let count = if is_backlog { BATCH_MAX } else { 1 };
+                return Poll::Ready(queue.iter().take(count).cloned().collect());
             }
             state.driver = Some(context.waker().clone());
             Poll::Pending
@@ -87,13 +99,12 @@ impl Withdrawals {
         .await
     }
 
-    /// Removes the first withdrawal of a lane.
-    fn done(&self, lane: Lane) {
+    /// Removes the first withdrawals of a lane.
+    fn done(&self, lane: Lane, count: usize) {
         let done = {
             let mut state = self.state.lock();
-            let done = state.queues[lane as usize].pop_front();
-            state.taken -= usize::from(done.is_some());
-            done
+            state.taken -= count;
+            Vec::from_iter(state.queues[lane as usize].drain(..count))
         };
         drop(done);
     }
@@ -157,9 +168,9 @@ pub(crate) async fn run_withdrawals(
     let withdrawals = &coordinator.withdrawals;
     let work = async |lane| -> ExitReason {
         loop {
-            let withdrawal = withdrawals.next(lane).await;
-            remove(&withdrawal).await;
-            withdrawals.done(lane);
+            let batch = withdrawals.next(lane).await;
+            join_all(batch.iter().map(remove)).await;
+            withdrawals.done(lane, batch.len());
         }
     };
     let lanes = pin!(first(work(Lane::Entered), work(Lane::Uncertain)));
