@@ -9,7 +9,7 @@ use futures_util::stream::FuturesUnordered;
 use steadfast::coordination::{DoubleBarrier, Mutex};
 use steadfast::registry::RegistryConfig;
 use steadfast::runtime::Identity as _;
-use steadfast::store::{KeyRange, RaftOptions, Unknown};
+use steadfast::store::{KeyRange, RaftOptions, TransactError, Unknown};
 use steadfast::{System, SystemBuilder};
 use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::{Test, TestError, World, test};
@@ -30,7 +30,8 @@ fn slow_links(name: &'static str) -> Test {
 }
 
 fn with_registry(builder: SystemBuilder) -> SystemBuilder {
-    let registry: RegistryConfig = toml::from_str("backend.kind = 'consistent'").unwrap();
+    let registry: RegistryConfig =
+        toml::from_str("backend.kind = 'consistent'").expect("the TOML is valid");
     builder.store().registry(registry).configure(|config| {
         config.session_ttl = SECOND;
         config.quota_bytes = Some(20_000);
@@ -199,4 +200,60 @@ fn flood_from_one_node_is_retried_and_the_others_are_served() {
             put(&world, NODES[1], "b").await.map(drop)
         });
     }
+}
+
+#[test]
+fn large_writes_of_the_application_wait_and_delay_no_write_of_the_library() {
+    let test = slow_links("raft_large_writes");
+    let test =
+        test.system(|builder| with_registry(builder).configure(|config| config.quota_bytes = None));
+    test.run(|world| async move {
+        let system = follower(&world).await?;
+        let store = system.store()?;
+        let puts = flood(300, |_| store.put("a", vec![0; 100_000]));
+        let bystander = async {
+            world.sleep(SECOND).await;
+            let start = world.time();
+            system.registry()?.put_meta("a", 1).await?;
+            Ok::<_, TestError>(world.time() - start)
+        };
+        let (puts, latency) = tokio::join!(puts, bystander);
+        assert!(latency? < SECOND);
+        let mut errors = puts.into_iter().filter_map(Result::err);
+        assert!(errors.all(|error| matches!(error, TransactError::Unavailable(_))));
+        let incidents = system.status().await.incidents;
+        assert!(
+            incidents
+                .iter()
+                .any(|incident| incident.what.contains("1048576 bytes"))
+        );
+
+        // Writes that are no longer polled delay another one, but do not block it.
+        let mut unpolled =
+            Vec::from_iter((0..20).map(|_| Box::pin(store.put("a", vec![0; 100_000]))));
+        for put in &mut unpolled {
+            assert!(futures_util::poll!(put).is_pending());
+        }
+        store.put("b", vec![0; 100_000]).await?;
+        Ok(())
+    });
+}
+
+#[test]
+fn backlog_of_dropped_guards_does_not_delay_the_release_of_another() {
+    let test = slow_links("raft_withdrawals").system(SystemBuilder::store);
+    test.run(|world| async move {
+        let system = follower(&world).await?;
+        let (session, other) = (system.session().await?, system.session().await?);
+        let lock = async |name: usize| Mutex::new(&session, name.to_string()).lock(SECOND).await;
+        let mut guards = flood(200, lock).await;
+        guards.push(Mutex::new(&session, "a").lock(SECOND).await);
+        assert!(guards.into_iter().all(|guard| guard.is_ok()));
+        Mutex::new(&other, "a")
+            .lock(SECOND)
+            .await?
+            .release()
+            .await?;
+        Ok(())
+    });
 }
