@@ -184,6 +184,9 @@ impl World {
     /// Returns the incidents that all nodes have reported so far, oldest first, including those
     /// of nodes that have since crashed.
     ///
+    /// It omits the warnings that a budget has refused a request whose caller has received the
+    /// error. Those are only in the node's log and in `System::status`.
+    ///
     /// # Panics
     ///
     /// Panics if there were more than 10,000.

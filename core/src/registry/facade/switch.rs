@@ -182,7 +182,8 @@ pub enum SwitchError {
     #[error(
         "these nodes are down, have no registry or run a release before 0.1.6, which cannot follow \
          a switch: {}; start, upgrade or remove them. A node that uses no names, such as a \
-         gateway, needs `.registry(RegistryConfig::new())`, or `registry = {{}}` in its file",
+         gateway, needs `.registry(RegistryConfig::new())`, or `registry = {{}}` in its file. \
+         If one belongs to another service, close the scopes in which it has names",
         Vec::from_iter(nodes.iter().map(NodeId::to_string)).join(", ")
     )]
     #[non_exhaustive]
