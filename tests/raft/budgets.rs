@@ -9,7 +9,7 @@ use futures_util::stream::FuturesUnordered;
 use steadfast::coordination::{DoubleBarrier, Mutex};
 use steadfast::registry::RegistryConfig;
 use steadfast::runtime::Identity as _;
-use steadfast::store::{KeyRange, RaftOptions, TransactError, Unknown};
+use steadfast::store::{KeyRange, RaftOptions, Unknown};
 use steadfast::{System, SystemBuilder};
 use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::{Test, TestError, World, test};
@@ -203,38 +203,22 @@ fn flood_from_one_node_is_retried_and_the_others_are_served() {
 }
 
 #[test]
-fn large_writes_of_the_application_wait_and_delay_no_write_of_the_library() {
-    let test = slow_links("raft_large_writes");
-    let test =
-        test.system(|builder| with_registry(builder).configure(|config| config.quota_bytes = None));
+fn small_write_overtakes_a_backlog_of_large_ones() {
+    let test = slow_links("raft_large_writes").system(SystemBuilder::store);
     test.run(|world| async move {
-        let system = follower(&world).await?;
-        let store = system.store()?;
-        let puts = flood(300, |_| store.put("a", vec![0; 100_000]));
+        let other = follower(&world).await?;
+        let leader = other.raft()?.status().and_then(|status| status.leader);
+        let leader = world.system(leader.ok_or("no leader")?).await;
+        let store = leader.store()?.within(SECOND * 50);
+        let upload = flood(100, |_| store.put("a", vec![0; 100_000]));
         let bystander = async {
-            world.sleep(SECOND).await;
-            let start = world.time();
-            system.registry()?.put_meta("a", 1).await?;
-            Ok::<_, TestError>(world.time() - start)
+            world.sleep(SECOND / 5).await;
+            other.store()?.within(SECOND).put("b", "").await?;
+            Ok::<_, TestError>(world.time())
         };
-        let (puts, latency) = tokio::join!(puts, bystander);
-        assert!(latency? < SECOND);
-        let mut errors = puts.into_iter().filter_map(Result::err);
-        assert!(errors.all(|error| matches!(error, TransactError::Unavailable(_))));
-        let incidents = system.status().await.incidents;
-        assert!(
-            incidents
-                .iter()
-                .any(|incident| incident.what.contains("1048576 bytes"))
-        );
-
-        // Writes that are no longer polled delay another one, but do not block it.
-        let mut unpolled =
-            Vec::from_iter((0..20).map(|_| Box::pin(store.put("a", vec![0; 100_000]))));
-        for put in &mut unpolled {
-            assert!(futures_util::poll!(put).is_pending());
-        }
-        store.put("b", vec![0; 100_000]).await?;
+        let (puts, written_at) = tokio::join!(upload, bystander);
+        assert!(written_at? + SECOND < world.time());
+        assert!(puts.iter().all(Result::is_ok));
         Ok(())
     });
 }

@@ -4,15 +4,13 @@
 
 use std::fmt;
 use std::panic::AssertUnwindSafe;
-use std::pin::pin;
 use std::time::Duration;
 
 use super::clock::AnyClock;
 use super::error::{Unavailable, WatchError};
 use super::permit::{Permit, Permits};
 use super::transaction::{Operation, Transaction};
-use crate::runtime::{Clock, Timestamp, timeout};
-use crate::sync::Mutex;
+use crate::runtime::{Clock, timeout};
 
 /// The smallest number of concurrent renewals and queries of leases. A low limit on requests must
 /// not make leases expire.
@@ -20,18 +18,6 @@ const LEASE_CALLS_MIN: usize = 512;
 
 /// The limit on requests, divided by this, is the number of further deletions and revocations.
 const REQUESTS_PER_RELEASE: usize = 4;
-
-/// The size above which a write counts towards [`LARGE_BYTES_MAX`]. The limit on requests bounds the
-/// smaller ones.
-pub(super) const SMALL_WRITE_LEN_MAX: usize = 4 << 10;
-
-/// The size of the application's large writes in flight. All parties share one log, so a larger
-/// backlog would make the library's writes time out. Raft sends a fraction of this per round trip.
-pub(super) const LARGE_BYTES_MAX: usize = 1 << 20;
-
-/// The time without an admission after which one large write goes ahead regardless, because those in
-/// flight may no longer be polled.
-const STALL: Duration = Duration::from_secs(1);
 
 const CLASSES: usize = 3;
 
@@ -84,8 +70,6 @@ pub struct Budgets {
     requests_max: usize,
     watches_max: usize,
     classes: [ClassPermits; CLASSES],
-    large_writes: Permits,
-    last_large_write: Mutex<Timestamp>,
 }
 
 impl Budgets {
@@ -95,8 +79,6 @@ impl Budgets {
             requests_max,
             watches_max,
             classes: Default::default(),
-            large_writes: Permits::default(),
-            last_large_write: Mutex::new(Timestamp::ZERO),
         }
     }
 
@@ -144,41 +126,11 @@ impl Budgets {
             return Ok((permit, limit));
         }
         let deadline = self.clock.now() + limit;
-        let permit = timeout(&*self.clock, limit, permits.acquire(1, held_max)).await;
+        let permit = timeout(&*self.clock, limit, permits.acquire(held_max)).await;
         let remaining = deadline.since(self.clock.now());
         match permit {
             Ok(permit) if !remaining.is_zero() => Ok((permit, remaining)),
             Ok(_) | Err(_) => Err(Unavailable::TimedOut { limit }),
-        }
-    }
-
-    /// Waits until a write of `len` bytes may be sent. Also returns the rest of the timeout.
-    pub(super) async fn admit_large_write(
-        &self,
-        len: usize,
-        limit: Duration,
-    ) -> Result<(Option<Permit>, Duration), Unavailable> {
-        let started_at = self.clock.now();
-        // A write that starts just before its timeout would only add to the backlog.
-        let latest = started_at + limit.saturating_sub(limit / 5);
-        let mut permit = self.large_writes.try_acquire_weighted(len, LARGE_BYTES_MAX);
-        let mut waiting = pin!(self.large_writes.acquire(len, LARGE_BYTES_MAX));
-        let mut now = started_at;
-        loop {
-            let stalled_at = {
-                let mut last = self.last_large_write.lock();
-                if permit.is_some() || now >= *last + STALL {
-                    *last = now;
-                    return Ok((permit, limit.saturating_sub(now.since(started_at))));
-                }
-                *last + STALL
-            };
-            if now >= latest {
-                return Err(Unavailable::TimedOut { limit });
-            }
-            let wait = stalled_at.min(latest).since(now);
-            permit = timeout(&*self.clock, wait, waiting.as_mut()).await.ok();
-            now = self.clock.now();
         }
     }
 }

@@ -36,8 +36,8 @@ pub(super) fn range(limits: &Limits, range: &KeyRange) -> Result<(), Invalid> {
     }
 }
 
-/// Checks a transaction, and returns its size in bytes.
-pub(super) fn transaction(limits: &Limits, transaction: &Transaction) -> Result<usize, Invalid> {
+/// Checks a transaction.
+pub(super) fn transaction(limits: &Limits, transaction: &Transaction) -> Result<(), Invalid> {
     let Transaction {
         compares,
         success,
@@ -66,7 +66,7 @@ pub(super) fn transaction(limits: &Limits, transaction: &Transaction) -> Result<
     if bytes > bytes_max {
         return Err(Invalid::TransactionTooLarge { bytes, bytes_max });
     }
-    Ok(bytes)
+    Ok(())
 }
 
 /// Checks a grant.

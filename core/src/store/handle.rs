@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use tracing::Instrument as _;
 
-use super::budgets::{Budgets, Class, Demand, LARGE_BYTES_MAX, SMALL_WRITE_LEN_MAX};
+use super::budgets::{Class, Demand};
 use super::bytes::{Key, Value};
 use super::check;
 use super::engine::{Engine, EngineKind, Pending, Usage};
@@ -241,19 +241,6 @@ impl Store {
         Ok((Some(permit), limit))
     }
 
-    async fn admit_large_write(
-        &self,
-        budgets: &Budgets,
-        len: usize,
-    ) -> Result<(Option<Permit>, Duration), Unavailable> {
-        let admitted = budgets.admit_large_write(len, self.limit).await;
-        admitted.inspect_err(|_| {
-            let problem =
-                format_args!("a write timed out behind {LARGE_BYTES_MAX} bytes in flight");
-            self.refuse("large writes", problem);
-        })
-    }
-
     /// Sends a request to the engine, within a tracing span. Not `async`, so that the future does
     /// not contain the request.
     fn request<'a, T, E: StoreError + From<Unavailable>>(
@@ -398,14 +385,7 @@ impl Store {
     /// Returns [`TransactError`] if the transaction is rejected, the store is unavailable,
     /// or the outcome is unknown.
     pub async fn transact(&self, transaction: Transaction) -> Result<Transacted, TransactError> {
-        let len = check::transaction(self.limits(), &transaction)?;
-        let is_paced = len > SMALL_WRITE_LEN_MAX
-            && self.class == Class::Application
-            && self.engine_kind() == EngineKind::Raft;
-        let (_permit, limit) = match self.engine.budgets().filter(|_| is_paced) {
-            Some(budgets) => Box::pin(self.admit_large_write(budgets, len)).await?,
-            None => (None, self.limit),
-        };
+        check::transaction(self.limits(), &transaction)?;
         self.attest_deletions(&transaction);
         let call = Call::transact(&*self.engine, &transaction);
         let result = if let Some(late) = &self.late
@@ -414,7 +394,7 @@ impl Store {
             Err(TransactError::from(unknown))
         } else {
             let demand = Demand::of(&transaction);
-            let send = || self.engine.transact(transaction, limit);
+            let send = || self.engine.transact(transaction, self.limit);
             self.write("transact", demand, send).await
         };
         if let Some(mut call) = call {

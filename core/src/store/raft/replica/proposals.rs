@@ -3,6 +3,9 @@
 //! Every entry, however small, costs a write, an fsync and a message to every other node,
 //! so concurrently queued proposals share one. A proposal is never delayed to fill a batch:
 //! the first is written immediately, and those that arrive meanwhile share the next entry.
+//!
+//! Behind a backlog of large proposals, every other entry takes small ones first. Otherwise
+//! one client's upload would make the writes of all locks and registries time out.
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
@@ -41,6 +44,12 @@ const ENTRIES_MAX: usize = 3;
 /// bytes. On a slow link, the copies would pile up faster than they are replicated.
 const DEDUPLICATED_FROM: usize = 1 << 10;
 
+/// The size above which a proposal is large, in bytes.
+const SMALL_BYTES_MAX: usize = 16 << 10;
+
+/// The total size of the queued large proposals above which small ones overtake them.
+const BACKLOG_BYTES: usize = 1 << 20;
+
 /// The session and serial number of a proposal.
 type Id = (SessionId, u64);
 
@@ -51,6 +60,13 @@ struct QueuedStep {
     step: Step,
     bytes: usize,
     sender: ReplySender<Outcome>,
+}
+
+impl QueuedStep {
+    /// Returns `true` if it may be overtaken. Control commands depend on their order.
+    const fn is_large(&self) -> bool {
+        self.bytes > SMALL_BYTES_MAX && !matches!(self.step, Step::Control(_))
+    }
 }
 
 /// The receiver of a proposal's outcome. Dropping it withdraws the proposal if that is still
@@ -89,7 +105,26 @@ struct Queue {
     in_flight: SortedMap<Id, Vec<ReplySender<Outcome>>>,
     /// Whether this run has reported that the store is full.
     is_full_reported: bool,
+    /// Whether the last entry has taken small proposals first.
+    has_overtaken: bool,
     writer: Option<Waker>,
+}
+
+impl Queue {
+    /// Returns `true` if the next entry takes small proposals first.
+    fn begin_entry(&mut self) -> bool {
+        let large = self.waiting.iter().filter(|queued| queued.is_large());
+        let is_backlog = large.map(|queued| queued.bytes).sum::<usize>() > BACKLOG_BYTES;
+        self.has_overtaken = is_backlog && !self.has_overtaken;
+        self.has_overtaken
+    }
+
+    /// Removes the oldest proposal, or the oldest small one if it has priority and exists.
+    fn pop(&mut self, prefers_small: bool) -> Option<QueuedStep> {
+        let mut waiting = self.waiting.iter();
+        let position = waiting.position(|queued| !(prefers_small && queued.is_large()));
+        self.waiting.remove(position.unwrap_or(0))
+    }
 }
 
 /// The proposal queue. Shared by the processes of one run.
@@ -104,11 +139,12 @@ impl Proposals {
             waiting: VecDeque::new(),
             in_flight: SortedMap::new(),
             is_full_reported: false,
+            has_overtaken: false,
             writer: None,
         })))
     }
 
-    /// Queues a step. Steps are written in the order in which they are queued.
+    /// Queues a step. Steps are written in order, except that others can overtake a large proposal.
     pub(crate) fn enqueue(&self, step: Step) -> Result<PendingProposal, RpcError> {
         let bytes = encoded_len(&step);
         let (sender, receiver) = reply();
@@ -154,7 +190,8 @@ impl Proposals {
         let mut entry = NextEntry::default();
         let mut repeated = Vec::new();
         let mut bytes = 0;
-        while let Some(next) = queue.waiting.pop_front() {
+        let prefers_small = queue.begin_entry();
+        while let Some(next) = queue.pop(prefers_small) {
             // A proposal whose receiver was dropped has been withdrawn.
             if !next.sender.is_awaited() {
                 continue;
