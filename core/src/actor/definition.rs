@@ -124,7 +124,7 @@ pub trait Actor: Sized + Send + 'static {
     ///
     /// A message is instead dropped and reported if it cannot be encoded or decoded, if it exceeds a
     /// total of 128 KiB, while a node runs Steadfast 0.1.5 or earlier, or if `stop_child` or a repair
-    /// ends the attempts. So is one whose node is lost during a later start, and one that exceeds
+    /// ends the attempts. So is a stored one whose node is lost during a later start, and one that exceeds
     /// the store's quota or the eighth of it that all stored messages share. Steadfast 0.1.5
     /// drops stored messages without a report. 0.1.6 drops and reports those of more than 1 KiB in
     /// total, unless a later node with the type is still running when it joins.

@@ -169,12 +169,14 @@ fn only_host_of_a_type_keeps_large_sends_in_the_record_and_deletes_a_leftover_ke
         await_give_up(&world, &system).await;
         let stored = store.get(BACKLOG).await?.unwrap();
         // A host of this release that does not run the type.
-        announce_host(store, vec![1, 9, 0, 0, 0, 1, 0, 1, 0, 1, 1]).await?;
-        world.sleep(SECOND * 15).await;
+        let host = vec![1, 9, 0, 0, 0, 1, 0, 1, 0, 1, 1];
+        announce_host(store, host.clone()).await?;
+        world.sleep(SECOND * 9).await;
         assert_eq!(store.get(BACKLOG).await?, None);
         script_starts(&world, &[1], Start::Succeeds);
+        announce_host(store, host).await?;
         store.put(BACKLOG, stored.value).await?;
-        world.sleep(SECOND * 30).await;
+        world.sleep(SECOND * 9).await;
         assert_eq!(counter.call(Job::Read).await?.count, 3);
         assert_eq!(store.get(BACKLOG).await?, None);
         Ok(())
