@@ -76,6 +76,13 @@ pub enum ExtendedEvidence {
         /// The parts, each with a value in MessagePack, which may be empty.
         parts: Vec<(StepPart, Vec<u8>)>,
     },
+    /// A host has changed its request that a cluster child hand over.
+    Rebalancing {
+        /// The child's instance.
+        process: ProcessId,
+        /// Whether a request is pending whose only purpose is to even out the load.
+        is_requested: bool,
+    },
 }
 
 /// A part of an actor's step.

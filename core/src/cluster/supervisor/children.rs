@@ -3,7 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use super::activity::{Messages, Packer};
+use super::activity::{Messages, Packer, Terms};
 use super::child::ChildType;
 use super::exit::Problem;
 use super::instances::{Instance, Parent};
@@ -22,8 +22,8 @@ use crate::cluster::messaging::Policy;
 use crate::collections::{SortedMap, SortedSet};
 use crate::failure::Severity;
 use crate::process::{ExitReason, Loss, ProcessId};
-use crate::runtime::audit::Concern;
-use crate::runtime::{Identity as _, NodeId, Observer as _, Timestamp, panic_text};
+use crate::runtime::audit::{Concern, ExtendedEvidence};
+use crate::runtime::{AnyRuntime, Identity as _, NodeId, Observer as _, Timestamp, panic_text};
 use crate::store::Revision;
 use crate::telemetry::ChildChange;
 use crate::types::Key;
@@ -366,6 +366,7 @@ impl<'a> Children<'a> {
             mode.record_progress(now);
         }
         let instance = self.entries.get(key).and_then(|it| it.instance.as_ref());
+        attest_rebalancing(hub.runtime(), &effect, instance);
         match (effect, instance) {
             (Effect::Request { terms }, Some(instance)) => {
                 instance.request_handover(hub, terms, child_type.is_passive);
@@ -439,6 +440,17 @@ impl<'a> Children<'a> {
             }
         }
         runtime.sometimes("steadfast.cluster.children_are_rebalanced", has_moves);
+    }
+}
+
+/// Attests whether an instance is being rebalanced, if `effect` can change that.
+fn attest_rebalancing(runtime: &AnyRuntime, effect: &Effect, instance: Option<&Instance>) {
+    use Effect::{Declined, Insist, Request, Withdraw};
+    if let (Request { .. } | Insist | Withdraw | Declined, Some(instance)) = (effect, instance) {
+        runtime.attest_extended(|| ExtendedEvidence::Rebalancing {
+            process: instance.process(),
+            is_requested: matches!(effect, Request { terms } if *terms == Terms::Optional),
+        });
     }
 }
 

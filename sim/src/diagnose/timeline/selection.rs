@@ -514,6 +514,7 @@ impl Focus {
             | ProgramEvent::Crashed(_)
             | ProgramEvent::Count { .. }
             | ProgramEvent::Caller(_)
+            | ProgramEvent::Rebalancing { .. }
             | ProgramEvent::ActorStep(_)
             | ProgramEvent::Started => return None,
             _ if is_subject => Class::Subject,

@@ -8,6 +8,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
+use steadfast::process::ProcessId;
 use steadfast::runtime::NodeId;
 
 use super::render::{OneLine, Style};
@@ -127,6 +128,11 @@ pub(crate) enum ProgramEvent {
     Caller(Label),
     /// Collected only for snapshots, in place of `Actor`.
     ActorStep(ActorStep),
+    /// A host has begun or ceased to move a cluster child for load. Collected only for snapshots.
+    Rebalancing {
+        process: ProcessId,
+        is_requested: bool,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -144,6 +150,11 @@ pub(crate) enum ActorAction {
     Saved(String),
     Deleted,
     RequestFailed,
+    SaveFailed,
+    Starts(String),
+    Stops(String),
+    /// The actor takes a message or a reminder.
+    Takes(String),
     Other(String),
 }
 
@@ -282,7 +293,11 @@ impl ProgramEvent {
     pub(crate) const fn has_line(&self) -> bool {
         !matches!(
             self,
-            Self::Crashed(_) | Self::Count { .. } | Self::Caller(_) | Self::ActorStep(_)
+            Self::Crashed(_)
+                | Self::Count { .. }
+                | Self::Caller(_)
+                | Self::ActorStep(_)
+                | Self::Rebalancing { .. }
         )
     }
 }
@@ -389,6 +404,7 @@ impl Annotation {
             ProgramEvent::Crashed(_)
             | ProgramEvent::Count { .. }
             | ProgramEvent::Caller(_)
+            | ProgramEvent::Rebalancing { .. }
             | ProgramEvent::ActorStep(_) => Ok(()),
         }
     }

@@ -174,7 +174,9 @@ const fn program_domain(event: &ProgramEvent) -> &'static str {
         | ProgramEvent::Read { .. } => "tcp",
         ProgramEvent::TimedOut { .. } => "timeout",
         ProgramEvent::Task(_) | ProgramEvent::Count { .. } | ProgramEvent::Caller(_) => "task",
-        ProgramEvent::Actor { .. } | ProgramEvent::ActorStep(_) => "actor",
+        ProgramEvent::Actor { .. }
+        | ProgramEvent::ActorStep(_)
+        | ProgramEvent::Rebalancing { .. } => "actor",
         ProgramEvent::Lost { .. }
         | ProgramEvent::Survived { .. }
         | ProgramEvent::Undone(_)

@@ -1,12 +1,16 @@
 //! The text of a [`Snapshot`](crate::Snapshot): the actions of the user's processes, by object.
 //!
 //! `reader` and `coordination` translate events into an `outline`, which orders and prints them.
+//! `moves` and `retries` recognize the steps that depend on the library's timing.
 //! Users store the result, so its wording is a stored format.
 
 mod coordination;
+mod moves;
 mod outline;
 mod reader;
+mod retries;
 
+use regex_lite::Regex;
 use steadfast::__private::collections::SortedSet;
 
 use self::outline::Kind;
@@ -24,6 +28,9 @@ pub(crate) struct Selection {
     pub(crate) subjects: Vec<String>,
     pub(crate) log_targets: Vec<String>,
     pub(crate) node_names: NodeNames,
+    pub(crate) shows_waits: bool,
+    /// Patterns in the text, each with its replacement.
+    pub(crate) filters: Vec<(Regex, String)>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -33,6 +40,8 @@ pub(crate) enum SelectionError {
          select its `tracing` events with `.snapshot().logs(…)`"
     )]
     Empty,
+    #[error("its filters remove the whole text")]
+    Filtered,
     #[error(transparent)]
     Subject(FilterError),
     #[error("no `tracing` event has the target {0:?}")]
@@ -47,7 +56,7 @@ impl Selection {
         records: &[Record],
         annotations: &[Annotation],
     ) -> Result<String, SelectionError> {
-        let mut reader = Reader::new(annotations);
+        let mut reader = Reader::new(annotations, self.shows_waits);
         let mut unused_targets: Vec<&String> = self.log_targets.iter().collect();
         let mut annotations = annotations.iter().peekable();
         for record in records {
@@ -59,6 +68,12 @@ impl Selection {
                     caller = Some(task);
                 } else if let ProgramEvent::ActorStep(step) = event {
                     reader.actor_step(source.node, step);
+                } else if let ProgramEvent::Rebalancing {
+                    process,
+                    is_requested,
+                } = event
+                {
+                    reader.rebalancing(*process, *is_requested);
                 } else if let ProgramEvent::Truncated(reason) = event {
                     return Err(SelectionError::Truncated(reason.clone()));
                 } else if let ProgramEvent::Log(log) = event
@@ -78,7 +93,7 @@ impl Selection {
             return Err(SelectionError::Target((*target).clone()));
         }
 
-        let sections = reader.outline.sections;
+        let sections = std::mem::take(&mut reader.outline.sections);
         let objects = sections.keys().filter(|(kind, _)| *kind != Kind::Logs);
         let names: SortedSet<String> = objects.map(|(_, name)| name.clone()).collect();
         let is_unknown = |subject: &&String| !names.iter().any(|name| is_part(subject, name));
@@ -90,11 +105,23 @@ impl Selection {
         if sections.is_empty() {
             return Err(SelectionError::Empty);
         }
-        Ok(sections
+        let mask = |text: &str| self.filter(reader.name_processes(text.to_owned()));
+        let text: String = sections
             .into_iter()
             .filter(|((kind, name), _)| *kind == Kind::Logs || self.includes(name))
-            .map(|((kind, name), section)| section.render(kind, &name, self.node_names))
-            .collect())
+            .map(|((kind, name), section)| section.render(kind, &name, self.node_names, mask))
+            .collect();
+        match mask(&text) {
+            text if text.trim().is_empty() => Err(SelectionError::Filtered),
+            text => Ok(text),
+        }
+    }
+
+    fn filter(&self, mut text: String) -> String {
+        for (pattern, replacement) in &self.filters {
+            text = pattern.replace_all(&text, replacement).into_owned();
+        }
+        text
     }
 
     fn includes(&self, name: &str) -> bool {

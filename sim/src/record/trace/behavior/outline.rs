@@ -7,6 +7,7 @@ use steadfast::process::ProcessId;
 use steadfast::runtime::NodeId;
 use steadfast::store::{LeaseId, Revision};
 
+use super::retries::Worker;
 use crate::trace::render::OneLine;
 
 /// The kinds of section, in their printed order.
@@ -57,6 +58,25 @@ pub(super) struct Owner {
     pub(super) name: String,
     /// `None` if the name implies the node, or the library chooses it.
     pub(super) node: Option<NodeId>,
+    /// The full path, which also distinguishes the children of a dynamic supervisor.
+    pub(super) path: Option<Label>,
+}
+
+impl Owner {
+    pub(super) fn worker(&self) -> Option<Worker> {
+        Some((self.node, self.path.clone()?))
+    }
+}
+
+/// The result of an entry's request or registration.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Status {
+    Pending,
+    /// It has failed when the section had this number of entries.
+    Failed {
+        entries: usize,
+    },
+    Succeeded,
 }
 
 /// Identifies the entry that an event continues. It is never printed.
@@ -74,6 +94,14 @@ pub(super) enum EntryKey {
 /// A sequence of steps whose order does not depend on the schedule.
 pub(super) struct Entry {
     owner: Owner,
+    pub(super) status: Status,
+    /// The time at which a request was queued behind another one.
+    pub(super) queued_at: Option<u64>,
+    /// The process of a registration.
+    pub(super) process: Option<ProcessId>,
+    is_hidden: bool,
+    /// Whether the order is that of a later entry.
+    precedes: bool,
     epoch: u64,
     /// The position among the section's entries, if they have a meaningful order.
     pub(super) order: Option<u64>,
@@ -82,6 +110,15 @@ pub(super) struct Entry {
     pub(super) held_on: Option<NodeId>,
     /// The node of a request that has not ended.
     pub(super) active_on: Option<NodeId>,
+}
+
+impl Entry {
+    /// Adds a step, unless it repeats the last one.
+    pub(super) fn push_once(&mut self, step: &str) {
+        if self.steps.last().is_none_or(|last| last != step) {
+            self.steps.push(step.to_owned());
+        }
+    }
 }
 
 #[derive(Default)]
@@ -103,15 +140,45 @@ pub(super) struct Section {
 
 impl Section {
     /// Adds an entry that no later event continues.
-    pub(super) fn add(&mut self, owner: Owner, order: Option<u64>, steps: Vec<String>) {
-        self.entries.push(Entry {
+    pub(super) fn add(
+        &mut self,
+        owner: Owner,
+        order: Option<u64>,
+        steps: Vec<String>,
+    ) -> &mut Entry {
+        self.entries.push_mut(Entry {
             owner,
+            status: Status::Pending,
+            queued_at: None,
+            process: None,
+            is_hidden: false,
+            precedes: false,
             epoch: self.epoch,
             order,
             steps,
             held_on: None,
             active_on: None,
-        });
+        })
+    }
+
+    /// Returns the status of a request that fails now.
+    pub(super) const fn failure(&self) -> Status {
+        Status::Failed {
+            entries: self.entries.len(),
+        }
+    }
+
+    /// Hides the registrations of a worker's instances that `is_hidden` selects.
+    pub(super) fn hide_registrations(
+        &mut self,
+        worker: &Worker,
+        is_hidden: impl Fn(ProcessId) -> bool,
+    ) {
+        for entry in &mut self.entries {
+            entry.is_hidden |= entry.status == Status::Succeeded
+                && entry.process.is_some_and(&is_hidden)
+                && entry.owner.worker().as_ref() == Some(worker);
+        }
     }
 
     /// Returns the open entry with this key, or a new one of `owner`.
@@ -164,16 +231,68 @@ impl Section {
         self.holders_max = self.holders_max.max(holders);
     }
 
-    pub(super) fn render(mut self, kind: Kind, name: &str, names: NodeNames) -> String {
+    /// Reduces each worker's retries to its first attempt, and gives a failed attempt without an order
+    /// that of the worker's next success.
+    fn fold_retries(&mut self) {
+        let mut streaks = SortedMap::<Worker, Vec<usize>>::new();
+        for position in 0..self.entries.len() {
+            let entry = &self.entries[position];
+            let Some(worker) = entry.owner.worker() else {
+                continue;
+            };
+            let streak = streaks.entry(worker).or_default();
+            if entry.status != Status::Succeeded {
+                streak.push(position);
+            } else if !entry.is_hidden {
+                let (epoch, order) = (entry.epoch, entry.order);
+                self.hide_retries(streak);
+                for attempt in streak.drain(..) {
+                    let attempt = &mut self.entries[attempt];
+                    if attempt.order.is_none() && matches!(attempt.status, Status::Failed { .. }) {
+                        (attempt.epoch, attempt.order) = (epoch, order);
+                        attempt.precedes = order.is_some();
+                    }
+                }
+            }
+        }
+        for streak in streaks.values() {
+            self.hide_retries(streak);
+        }
+        self.entries.retain(|entry| !entry.is_hidden);
+    }
+
+    /// Hides all but the first of a worker's unsuccessful `attempts`, if they come from a loop: one
+    /// begins after the previous one has failed, and fails in the same way.
+    fn hide_retries(&mut self, attempts: &[usize]) {
+        let is_loop = attempts.array_windows().any(|&[earlier, later]| {
+            let (first, second) = (&self.entries[earlier], &self.entries[later]);
+            let is_after = matches!(first.status, Status::Failed { entries } if entries <= later);
+            is_after && first.steps == second.steps
+        });
+        for attempt in attempts.iter().skip(1).filter(|_| is_loop) {
+            self.entries[*attempt].is_hidden = true;
+        }
+    }
+
+    /// Returns the section's text. Entries without an order are sorted by their steps after `mask`.
+    pub(super) fn render(
+        mut self,
+        kind: Kind,
+        name: &str,
+        names: NodeNames,
+        mask: impl Fn(&str) -> String,
+    ) -> String {
+        self.fold_retries();
         self.entries.sort_by_cached_key(|entry| {
             let order = entry.order.map(|order| (entry.epoch, order));
             let node = entry.owner.node.filter(|_| names == NodeNames::Kept);
             (
                 order.is_none(),
                 order,
+                !entry.precedes,
                 entry.owner.name.clone(),
                 node,
-                entry.steps.clone(),
+                Vec::from_iter(entry.steps.iter().map(|step| mask(step))),
             )
         });
         let has_line_per_step = matches!(kind, Kind::Actor | Kind::Process | Kind::Logs);

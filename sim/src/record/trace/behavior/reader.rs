@@ -5,16 +5,18 @@ use steadfast::Label;
 use steadfast::event::{
     CoordinationEvent, Event, ProcessEvent, RegistryEvent, SessionEvent, SupervisionEvent,
 };
-use steadfast::process::ProcessId;
+use steadfast::process::{ExitReason, ProcessId};
 use steadfast::registry::{Cause, Keys, Metadata};
 use steadfast::runtime::NodeId;
 
 use super::coordination::Call;
-use super::outline::{EntryKey, Kind, Outline, Owner};
+use super::moves::Moves;
+use super::outline::{Entry, EntryKey, Kind, Outline, Owner, Status};
+use super::retries::{Retries, Worker};
 use crate::trace::annotation::{ActorAction, ActorStep, Annotation, Log, ProgramEvent, Source};
 use crate::trace::conventions::{CLUSTER_CHILDREN, user_path};
 use crate::trace::subject::{subject, without_counters};
-use crate::trace::{NodeEvent, Record, TraceEvent};
+use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
 
 /// The path of a `System`'s top-level supervisor.
 const APPLICATION: &str = "app";
@@ -30,6 +32,9 @@ fn cluster_actor(step: &ActorStep) -> Option<&str> {
 #[derive(Default)]
 pub(super) struct Reader {
     pub(super) outline: Outline,
+    shows_waits: bool,
+    retries: Retries,
+    moves: Moves,
     running: SortedSet<NodeId>,
     paths: SortedMap<ProcessId, Label>,
     /// The registries and scopes whose names can have several holders.
@@ -43,8 +48,11 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    pub(super) fn new(annotations: &[Annotation]) -> Self {
-        let mut reader = Self::default();
+    pub(super) fn new(annotations: &[Annotation], shows_waits: bool) -> Self {
+        let mut reader = Self {
+            shows_waits,
+            ..Self::default()
+        };
         for annotation in annotations {
             if let ProgramEvent::ActorStep(step) = &annotation.event
                 && let Some(name) = cluster_actor(step)
@@ -58,10 +66,12 @@ impl Reader {
     /// Returns the user's name for the process at `path`, or `None` if it is the library's.
     fn user_process(&self, path: &str, node: Option<NodeId>) -> Option<Owner> {
         let name = user_path(path)?;
+        let full_path = Some(path.to_owned().into());
         if path.starts_with(CLUSTER_CHILDREN) {
             return Some(Owner {
                 name: name.to_owned(),
                 node: None,
+                path: full_path,
             });
         }
         let mut start = path.len() - name.len();
@@ -75,7 +85,15 @@ impl Reader {
             }
         });
         let name = Vec::from_iter(segments).join("/");
-        Some(Owner { name, node })
+        Some(Owner {
+            name,
+            node,
+            path: full_path,
+        })
+    }
+
+    fn worker(&self, path: &str, node: NodeId) -> Option<Worker> {
+        self.user_process(path, Some(node))?.worker()
     }
 
     /// Returns the owner of a call by `task`. The test's workload is not a task of any node.
@@ -84,8 +102,8 @@ impl Reader {
             .unwrap_or_default()
     }
 
-    /// Replaces process IDs with names. The library's errors contain IDs, which any new worker shifts.
-    fn name_processes(&self, mut text: String) -> String {
+    /// Replaces process IDs with names, because any new worker shifts the IDs.
+    pub(super) fn name_processes(&self, mut text: String) -> String {
         for (process, path) in &self.paths {
             if !text.contains("<n") {
                 break;
@@ -101,12 +119,16 @@ impl Reader {
     pub(super) fn record(&mut self, record: &Record, task: Option<&Label>) {
         if let (TraceEvent::Node(event), Some(node)) = (&record.event, record.node) {
             self.node(event, node);
+        } else if let TraceEvent::Fault(FaultEvent::Fired { episode, .. }) = record.event {
+            self.retries.start_fault(episode);
+        } else if let TraceEvent::Fault(FaultEvent::Healed { episode, .. }) = record.event {
+            self.retries.end_fault(episode);
         }
         let TraceEvent::Core(event) = &record.event else {
             return;
         };
         match event {
-            Event::Coordination(event) => self.coordination(event, record.node, task),
+            Event::Coordination(event) => self.coordination(event, record, task),
             Event::Registry(event) => self.registry(event, record),
             Event::Process(event) => self.process(event),
             Event::Supervision(event) => self.supervision(event),
@@ -122,6 +144,7 @@ impl Reader {
                 }
                 self.running.insert(node);
                 self.stopping_nodes.remove(&node);
+                self.retries.start_node(node);
             }
             NodeEvent::Crashed { .. } => {
                 self.running.remove(&node);
@@ -137,16 +160,14 @@ impl Reader {
         }
     }
 
-    fn coordination(
-        &mut self,
-        event: &CoordinationEvent,
-        node: Option<NodeId>,
-        task: Option<&Label>,
-    ) {
-        let owner = self.caller(task, node);
+    fn coordination(&mut self, event: &CoordinationEvent, record: &Record, task: Option<&Label>) {
+        let owner = self.caller(task, record.node);
         let call = Call {
             outline: &mut self.outline,
-            node,
+            retries: &mut self.retries,
+            node: record.node,
+            time: record.time,
+            shows_waits: self.shows_waits,
             owner,
         };
         match event {
@@ -191,11 +212,27 @@ impl Reader {
         };
         let is_group = self.groups.contains(&(registry.clone(), key.scope.clone()));
         let kind = if is_group { Kind::Group } else { Kind::Name };
-        let section = self.outline.section(kind, &key.to_string());
+        let name = key.to_string();
+        let section = self.outline.section(kind, &name);
+        let Some(worker) = owner.worker() else { return };
+        let failure = section.failure();
+        if let E::NameRegistered { .. } = event {
+            section.hide_registrations(&worker, |earlier| self.moves.departed.contains(&earlier));
+        }
         let key = EntryKey::Registration(*process);
         let entry = section.entry(key.clone(), owner);
+        entry.process = Some(*process);
+        if let E::NameRefused { .. } = event {
+            self.retries.update(&worker, |instance| instance.was_obstructed = true);
+            if entry.status == Status::Pending {
+                entry.status = failure;
+            }
+            return entry.push_once(&step);
+        }
         entry.steps.push(step);
         if let E::NameRegistered { .. } = event {
+            self.retries.update(&worker, |instance| _ = instance.names.insert(name.clone()));
+            entry.status = Status::Succeeded;
             entry.held_on = record.node;
             entry.order = (!is_group).then_some(record.index);
         } else if let E::NameUnregistered { .. } = event {
@@ -205,34 +242,56 @@ impl Reader {
     }
 
     fn process(&mut self, event: &ProcessEvent) {
-        let (process, step) = match event {
+        match event {
             ProcessEvent::Spawned { process, path, .. } => {
                 self.paths.insert(*process, path.clone());
+                if let Some(worker) = self.worker(path, process.node) {
+                    self.retries.spawn(worker);
+                }
                 // Cluster children start on demand and on failover, and workers with their node.
-                if !path.starts_with(CLUSTER_CHILDREN) {
-                    return;
+                if path.starts_with(CLUSTER_CHILDREN) && !self.moves.spawn(path) {
+                    self.start_step(path.clone(), process.node, "started");
                 }
-                (process, "started".to_owned())
             }
-            ProcessEvent::Exited { process, reason } if reason.is_abnormal() => {
-                (process, self.name_processes(format!("exited: {reason}")))
-            }
-            ProcessEvent::Exited { process, .. } => {
-                // No supervision event reports these exits.
-                let path = self.paths.get(process).map_or("", Label::as_str);
-                let has_stopped_itself =
-                    path == APPLICATION && !self.stopping_nodes.contains(&process.node);
-                if !has_stopped_itself && !path.starts_with(CLUSTER_CHILDREN) {
-                    return;
-                }
-                (process, "exited".to_owned())
-            }
+            ProcessEvent::Exited { process, reason } => self.exit(*process, reason),
             ProcessEvent::MessageDiscarded { process, .. } => {
-                (process, "discarded a message".to_owned())
+                if let Some(path) = self.paths.get(process).cloned() {
+                    self.process_step(path, process.node, "discarded a message".to_owned());
+                }
             }
+        }
+    }
+
+    fn exit(&mut self, process: ProcessId, reason: &ExitReason) {
+        let Some(path) = self.paths.get(&process).cloned() else {
+            return;
         };
-        if let Some(path) = self.paths.get(process).cloned() {
+        if self.moves.exit(&path, process, reason.is_abnormal()) {
+            return;
+        }
+        if let ExitReason::Error(_) = reason
+            && let Some(worker) = self.worker(&path, process.node)
+            && self.retries.fail(&worker)
+        {
+            for section in self.outline.sections.values_mut() {
+                section.hide_registrations(&worker, |holder| holder == process);
+            }
+            return;
+        }
+        let has_stopped_itself =
+            path.as_str() == APPLICATION && !self.stopping_nodes.contains(&process.node);
+        if reason.is_abnormal() {
+            let step = self.name_processes(format!("exited: {reason}"));
             self.process_step(path, process.node, step);
+        } else if has_stopped_itself || path.starts_with(CLUSTER_CHILDREN) {
+            // No supervision event reports these exits.
+            self.process_step(path, process.node, "exited".to_owned());
+        }
+    }
+
+    pub(super) fn rebalancing(&mut self, process: ProcessId, is_requested: bool) {
+        if let Some(path) = self.paths.get(&process) {
+            self.moves.request(path, is_requested);
         }
     }
 
@@ -270,28 +329,59 @@ impl Reader {
             | E::RestartScheduled { .. } | E::RestartCancelled { .. } | E::ChildStopping { .. }
             | E::ChildKilled { .. } => return,
         };
-        if let Some(parent) = self.paths.get(&supervisor) {
-            self.process_step(format!("{parent}/{child}").into(), supervisor.node, step.to_owned());
+        let Some(parent) = self.paths.get(&supervisor) else {
+            return;
+        };
+        let path = format!("{parent}/{child}").into();
+        if let E::ChildStarted { .. } | E::ChildStartFailed { .. } = event {
+            self.start_step(path, supervisor.node, step);
+        } else {
+            self.process_step(path, supervisor.node, step.to_owned());
         }
     }
 
+    fn process_entry(&mut self, path: Label, node: NodeId) -> Option<&mut Entry> {
+        let Owner { name, node, .. } = self.user_process(&path, Some(node))?;
+        let owner = Owner {
+            node,
+            ..Owner::default()
+        };
+        let section = self.outline.section(Kind::Process, &name);
+        Some(section.entry(EntryKey::Task(node, path), owner))
+    }
+
     fn process_step(&mut self, path: Label, node: NodeId, step: String) {
-        if let Some(Owner { name, node }) = self.user_process(&path, Some(node)) {
-            let owner = Owner {
-                name: String::new(),
-                node,
-            };
-            let section = self.outline.section(Kind::Process, &name);
-            section
-                .entry(EntryKey::Task(node, path), owner)
-                .steps
-                .push(step);
+        if let Some(entry) = self.process_entry(path, node) {
+            entry.steps.push(step);
+        }
+    }
+
+    /// Adds the result of a start, but only once for a series of retries.
+    fn start_step(&mut self, path: Label, node: NodeId, step: &str) {
+        let worker = self.worker(&path, node);
+        if !worker.is_some_and(|worker| self.retries.is_retrying(&worker)) {
+            self.process_step(path, node, step.to_owned());
+        } else if let Some(entry) = self.process_entry(path, node) {
+            entry.push_once(step);
         }
     }
 
     pub(super) fn actor_step(&mut self, node: Option<NodeId>, step: &ActorStep) {
         let task = step.task.clone().unwrap_or_else(|| "test".into());
+        if self.moves.step(&task, &step.action) {
+            return;
+        }
         let mut owner = self.caller(Some(&task), node);
+        let has_failed = matches!(
+            step.action,
+            ActorAction::RequestFailed | ActorAction::SaveFailed
+        );
+        if let Some(worker) = owner.worker() {
+            self.retries.update(&worker, |instance| {
+                instance.was_obstructed |= has_failed;
+                instance.has_acted |= !has_failed;
+            });
+        }
         let by_type = self.actors.get(&step.actor).unwrap_or(&step.actor);
         let name = cluster_actor(step).unwrap_or(by_type);
         let section = self.outline.section(Kind::Actor, name);
@@ -305,7 +395,11 @@ impl Reader {
                 "has deleted its state"
             }
             ActorAction::RequestFailed => "request failed",
-            ActorAction::Other(text) => text,
+            ActorAction::SaveFailed => "cannot save",
+            ActorAction::Starts(text)
+            | ActorAction::Stops(text)
+            | ActorAction::Takes(text)
+            | ActorAction::Other(text) => text,
         };
         let entry =
             if task.starts_with(CLUSTER_CHILDREN) && step.action != ActorAction::RequestFailed {
@@ -316,7 +410,12 @@ impl Reader {
                 }
                 section.entry(EntryKey::Task(owner.node, task), owner)
             };
-        entry.steps.push(text.to_owned());
+        // Without a fault, each failure is the program's own doing.
+        if has_failed && self.retries.has_met_fault {
+            entry.push_once(text);
+        } else {
+            entry.steps.push(text.to_owned());
+        }
     }
 
     pub(super) fn log(&mut self, source: &Source, log: &Log) {
@@ -328,7 +427,14 @@ impl Reader {
         let key = EntryKey::Task(node, source.name.clone());
         let section = self.outline.section(Kind::Logs, "");
         section
-            .entry(key, Owner { name, node })
+            .entry(
+                key,
+                Owner {
+                    name,
+                    node,
+                    path: None,
+                },
+            )
             .steps
             .push(log.to_string());
     }

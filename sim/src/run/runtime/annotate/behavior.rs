@@ -2,6 +2,8 @@
 
 use rmpv::Value;
 use steadfast::__private::audit::StepPart;
+use steadfast::process::ProcessId;
+use steadfast::runtime::{Incarnation, NodeId};
 
 use super::{Scope, annotate};
 use crate::run::runtime::{NodeInstance, State};
@@ -25,6 +27,21 @@ pub(crate) fn annotate_caller(instance: &NodeInstance) {
     }
 }
 
+/// Annotates a request to move a cluster child, which the trace does not tell from other handovers.
+pub(crate) fn annotate_rebalancing(
+    state: &mut State,
+    now: u64,
+    process: ProcessId,
+    is_requested: bool,
+) {
+    if is_wanted(state) {
+        annotate(state, now, process.node, || ProgramEvent::Rebalancing {
+            process,
+            is_requested,
+        });
+    }
+}
+
 /// Annotates the step of an actor with its complete values, which a report would shorten.
 pub(crate) fn annotate_step(
     state: &mut State,
@@ -34,6 +51,10 @@ pub(crate) fn annotate_step(
     key: &str,
     parts: &[(StepPart, Vec<u8>)],
 ) {
+    use StepPart::{
+        FiresReminder, Handles, StartsFromCheckpoint, StartsFromHandover, StartsNew, Stops,
+        StopsWithTimers,
+    };
     if !is_wanted(state) {
         return;
     }
@@ -42,13 +63,13 @@ pub(crate) fn annotate_step(
         [(StepPart::Deleted, _)] => ActorAction::Deleted,
         // The library's error messages name nodes and processes.
         [(StepPart::RequestFailed, _)] => ActorAction::RequestFailed,
-        [(StepPart::SaveFailed, _)] => ActorAction::Other("cannot save".to_owned()),
-        parts => {
-            let words = parts
-                .iter()
-                .flat_map(|(part, value)| [Some(part.phrase().to_owned()), decode(value)]);
-            ActorAction::Other(Vec::from_iter(words.flatten()).join(" "))
+        [(StepPart::SaveFailed, _)] => ActorAction::SaveFailed,
+        [(StartsNew | StartsFromHandover | StartsFromCheckpoint, _)] => {
+            ActorAction::Starts(describe(parts))
         }
+        [(Stops | StopsWithTimers, _)] => ActorAction::Stops(describe(parts)),
+        [(Handles | FiresReminder, _)] => ActorAction::Takes(describe(parts)),
+        _ => ActorAction::Other(describe(parts)),
     };
     let path = actor.split('<').next().unwrap_or(actor);
     let name = path.rsplit("::").next().unwrap_or(path);
@@ -64,20 +85,43 @@ pub(crate) fn annotate_step(
     annotate(state, now, instance.node, || ProgramEvent::ActorStep(step));
 }
 
+fn describe(parts: &[(StepPart, Vec<u8>)]) -> String {
+    let words = parts
+        .iter()
+        .flat_map(|(part, value)| [Some(part.phrase().to_owned()), decode(value)]);
+    Vec::from_iter(words.flatten()).join(" ")
+}
+
 fn decode(mut bytes: &[u8]) -> Option<String> {
     let mut value = rmpv::decode::read_value(&mut bytes).ok()?;
-    sort_maps(&mut value);
+    normalize(&mut value);
     Some(value.to_string())
 }
 
-/// Sorts maps by key, because the order of a `HashMap` depends on the seed. The decoder bounds the depth.
-fn sort_maps(value: &mut Value) {
-    if let Value::Map(entries) = value {
+/// Sorts maps by key, because the order of a `HashMap` depends on the seed. Gives process IDs the form
+/// that they have in errors and logs, which a snapshot replaces with names. The decoder bounds the depth.
+fn normalize(value: &mut Value) {
+    if let Some(process) = process_id(value) {
+        *value = process.to_string().into();
+    } else if let Value::Map(entries) = value {
         entries.sort_by_cached_key(|(key, _)| key.to_string());
-        for (_, value) in entries {
-            sort_maps(value);
+        for (key, value) in entries {
+            if let Some(process) = process_id(key) {
+                *key = process.to_string().into();
+            }
+            normalize(value);
         }
     } else if let Value::Array(items) = value {
-        items.iter_mut().for_each(sort_maps);
+        items.iter_mut().for_each(normalize);
     }
+}
+
+fn process_id(value: &Value) -> Option<ProcessId> {
+    let field = |name: &str| value[name].as_u64();
+    let process = ProcessId {
+        node: NodeId(field("node")?.try_into().ok()?),
+        incarnation: Incarnation(field("incarnation")?.try_into().ok()?),
+        local: field("local")?,
+    };
+    (value.as_map()?.len() == 3).then_some(process)
 }

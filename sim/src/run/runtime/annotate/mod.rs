@@ -19,7 +19,7 @@ use super::{SimRuntime, State};
 use crate::run::os::SharedList;
 use crate::trace::annotation::{Annotation, ProgramEvent, Source};
 
-pub(super) use behavior::{annotate_caller, annotate_step};
+pub(super) use behavior::{annotate_caller, annotate_rebalancing, annotate_step};
 
 /// The size of a run's annotations, in bytes, from which details are omitted.
 const DETAILS_BYTES_MAX: usize = 24 << 20;
@@ -63,7 +63,10 @@ impl Scope {
             Self::WithoutDetails => !event.is_detail(),
             Self::Behavior => matches!(
                 event,
-                ProgramEvent::Log(_) | ProgramEvent::Caller(_) | ProgramEvent::ActorStep(_)
+                ProgramEvent::Log(_)
+                    | ProgramEvent::Caller(_)
+                    | ProgramEvent::ActorStep(_)
+                    | ProgramEvent::Rebalancing { .. }
             ),
             Self::Nothing => false,
         }

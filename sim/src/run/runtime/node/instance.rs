@@ -18,7 +18,7 @@ use crate::run::os::record_assertion;
 use crate::run::panic::unseen_panic;
 use crate::run::runtime::annotate::library::on_mode;
 use crate::run::runtime::annotate::store_calls::on_store_call;
-use crate::run::runtime::annotate::{annotate_caller, annotate_step};
+use crate::run::runtime::annotate::{annotate_caller, annotate_rebalancing, annotate_step};
 use crate::run::runtime::faults::fault_point;
 use crate::run::runtime::ownership::on_evidence;
 use crate::run::runtime::task::{TokioRuntime, current, start_tokio};
@@ -335,6 +335,12 @@ impl Observer for SimRuntime {
                 on_mode(&mut state, now, self.0.node, mode);
             } else if let ExtendedEvidence::ActorStep { actor, key, parts } = evidence {
                 annotate_step(&mut state, now, &self.0, actor, key, parts);
+            } else if let ExtendedEvidence::Rebalancing {
+                process,
+                is_requested,
+            } = evidence
+            {
+                annotate_rebalancing(&mut state, now, *process, *is_requested);
             } else if let ExtendedEvidence::StoreCall {
                 key,
                 text,
