@@ -6,8 +6,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor};
 use steadfast::cluster::{Child, ChildType};
-use steadfast::coordination::{Barrier, Semaphore};
+use steadfast::coordination::{Barrier, Election, Semaphore};
+use steadfast::process::ProcessId;
 use steadfast::registry::{Metadata, Registration};
+use steadfast::runtime::Entropy as _;
 use steadfast::{Context, SystemBuilder};
 use steadfast_sim::trace::StableTrace;
 use steadfast_sim::{NodeId, Test, assert_behavior, this_test};
@@ -66,7 +68,7 @@ fn holders_are_named_in_their_order() {
 
 #[test]
 fn race_between_workers_fails_with_several_seeds() {
-    assert_fails("the snapshot depends on the seed", || {
+    assert_fails("@@ lock \"printer\"\n lock \"printer\"\n", || {
         drop(printers(SECOND, SECOND).snapshot().seeds(0..30).render());
     });
 }
@@ -385,4 +387,179 @@ fn concurrent_requests_of_a_session_have_separate_entries() {
     }
     let test = cluster(3, |system| system.store().worker("upload", upload));
     assert_shows(test, ": requested 1 of 9 permits, acquired\n");
+}
+
+/// Returns a test in which `n1` runs `job` as `primary`, and `n2` runs it a second later as `standby`.
+fn failover<F>(job: impl Fn(Context) -> F + Copy + Send + Sync + 'static) -> Test
+where
+    F: Future<Output = ActorResult> + Send + 'static,
+{
+    let test = this_test().seeds(0..3).duration(SECOND * 25);
+    test.system_per_node(move |node, system| {
+        let system = system.store().names("api");
+        let Some(name) = ["primary", "standby"].get(node.0 as usize - 1) else {
+            return system;
+        };
+        system.worker(*name, move |context: Context| async move {
+            context.sleep(SECOND * node.0).await;
+            job(context).await
+        })
+    })
+}
+
+#[test]
+fn retries_in_a_loop_are_shown_once_before_their_success() {
+    async fn poll(context: Context) -> ActorResult {
+        let system = context.system()?;
+        loop {
+            if let Ok(_held) = system.lock("door", SECOND).await {
+                while context.register("api", "live").await.is_err() {
+                    context.sleep(SECOND / 10).await;
+                }
+                pending::<()>().await;
+            }
+        }
+    }
+    assert_behavior!(failover(poll).crash("n1", SECOND * 5..SECOND * 60), @r#"
+    lock "door"
+      primary: requested, acquired, node crashed
+      standby: requested, refused, withdrawn
+      standby: requested, acquired
+    name "api:live"
+      primary: registered, node crashed
+      standby: registered
+    "#);
+}
+
+#[test]
+fn retries_by_a_supervisor_are_shown_once_before_their_success() {
+    async fn serve(context: Context) -> ActorResult {
+        context
+            .register("api", context.id().node.to_string())
+            .await?;
+        context.register("api", "live").await?;
+        pending().await
+    }
+    assert_behavior!(failover(serve).crash("n1", SECOND * 5..SECOND * 60), @r#"
+    name "api:live"
+      primary: registered, node crashed
+      standby: refused
+      standby: registered
+    name "api:n1"
+      primary: registered, node crashed
+    name "api:n2"
+      standby: registered, exited
+      standby: registered
+    process "standby"
+      exited: error: api:live is held by <primary>: the name is unavailable for now
+      restarted
+    "#);
+}
+
+#[test]
+fn timeouts_of_a_partitioned_leader_are_omitted() {
+    async fn lead(context: Context) -> ActorResult {
+        let session = context.system()?.session().await?;
+        let election = Election::new(&session, "lead");
+        election.campaign("me", Duration::MAX).await?.lost().await;
+        Err("lost the leadership".into())
+    }
+    let test = failover(lead).partition("n1", SECOND * 3..SECOND * 22);
+    assert_behavior!(test.duration(SECOND * 35).snapshot().show_waits(), @r#"
+    election "lead"
+      primary: campaigned, elected, lost
+      standby: campaigned, waited, elected
+      primary: campaigned
+    process "primary"
+      exited: error: lost the leadership
+      restarted
+    "#);
+}
+
+#[test]
+fn failures_without_a_fault_or_refusal_are_all_shown() {
+    async fn feed(context: Context) -> ActorResult {
+        context.sleep(SECOND).await;
+        Err("no input".into())
+    }
+    let test = cluster(1, |system| system.worker("feed", feed));
+    assert_shows(test, &"  exited: error: no input\n  restarted\n".repeat(2));
+}
+
+#[test]
+fn only_a_holder_that_was_blocked_has_waited() {
+    async fn upload(context: Context, start: u32) -> ActorResult {
+        context.sleep(SECOND * start / 4).await;
+        let session = context.system()?.session().await?;
+        let slots = Semaphore::new(&session, "slots", 2);
+        let held = slots.acquire(1, SECOND * 2).await?;
+        context.sleep(SECOND).await;
+        held.release().await?;
+        pending().await
+    }
+    let test = cluster(1, |system| {
+        let names = ["first", "second", "third"].into_iter().zip(1..);
+        names.fold(system.store(), |system, (name, start)| {
+            system.worker(name, move |context| upload(context, start))
+        })
+    });
+    assert_behavior!(test.snapshot().show_waits(), @r#"
+    lock "slots"
+      first: requested 1 of 2 permits, acquired, released
+      second: requested 1 of 2 permits, acquired, released
+      third: requested 1 of 2 permits, waited, acquired, released
+      up to 2 holders at once
+    "#);
+}
+
+#[test]
+fn rebalancing_is_omitted_and_a_graceful_restart_is_not() {
+    let text = |test: Test| {
+        let snapshot = test.duration(SECOND * 12).snapshot();
+        let snapshot = snapshot.drive(|world| async move {
+            let system = world.system(NodeId(1)).await;
+            for key in 0..6 {
+                system.actor::<Stock>(key.to_string())?.call(1).await?;
+            }
+            Ok(())
+        });
+        snapshot.render()
+    };
+    let test = || cluster(3, SystemBuilder::actors::<Stock>);
+    // The late node receives its share of the actors.
+    let moved = text(test().crash("n3", Duration::ZERO..SECOND * 3));
+    assert_eq!(moved, text(test().nodes(1)));
+    let restarted = text(test().nodes(1).restart("n1", SECOND..SECOND * 2));
+    assert!(restarted.contains("  stops\n"), "{restarted}");
+}
+
+#[test]
+fn process_ids_become_names_and_filters_precede_the_comparison_of_seeds() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Room(Option<(ProcessId, u64)>);
+    impl Actor for Room {
+        type Message = (ProcessId, u64);
+        type Reply = ();
+
+        async fn handle(
+            &mut self,
+            guest: Self::Message,
+            _: &mut ActorContext<Self>,
+        ) -> ActorResult {
+            self.0 = Some(guest);
+            Ok(())
+        }
+    }
+    impl ClusterActor for Room {
+        const NAME: &str = "room";
+    }
+    async fn visit(context: Context) -> ActorResult {
+        let room = context.system()?.actor::<Room>("hall")?;
+        room.call((context.id(), context.runtime().stream("ticket").next_u64()))
+            .await?;
+        pending().await
+    }
+    let test = cluster(1, |system| system.actors::<Room>().worker("guest", visit));
+    let text = test.snapshot().seeds(0..2).filter(r"\d+\]", "_]").render();
+    assert!(text.contains(r#"handles ["<guest>", _]"#), "{text}");
 }

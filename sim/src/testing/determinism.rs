@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::runs::Runs;
 use crate::record::Outcome;
+use crate::report::headline;
 use crate::run::Scenario;
 use crate::run::isolation::{OTHER_ENVIRONMENT, Separation, relay_with_digest, with_environment};
 use crate::run::runtime::noting_payloads;
@@ -21,8 +22,32 @@ const RDRAND: &str = "  on a process host, the usual cause is the `rdrand` or `r
                       configure the library that uses it to take its randomness from the \
                       operating system. OpenSSL and aws-lc do unless `OPENSSL_ia32cap` is changed";
 
-/// Runs every seed in two processes and returns a report of the first divergence, if any.
-pub(super) fn first_difference(runs: &Runs, digest: u128) -> Result<Option<String>, String> {
+/// A check that has found no difference, because a run has no trace to compare.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot check determinism, because a run has no verdict: {0}")]
+pub(super) struct Undecided(String);
+
+/// Runs every seed in two processes if the test requests that.
+///
+/// # Panics
+///
+/// Panics with a report of the first divergence.
+#[track_caller]
+pub(super) fn check_determinism(runs: &Runs) -> Result<(), Undecided> {
+    if !runs.checks.check_determinism {
+        return Ok(());
+    }
+    let unused = [("check_determinism", runs.checks.seeds.is_none())];
+    runs.test.refuse("the replay of a capsule", &unused);
+    match compare_seeds(runs) {
+        Ok(result) => result,
+        Err(error) => panic!("the seeds could not be run twice: {error}"),
+    }
+}
+
+#[track_caller]
+fn compare_seeds(runs: &Runs) -> Result<Result<(), Undecided>, String> {
+    let digest = runs.digest();
     let repeat = || -> Result<Vec<PlannedRun>, String> {
         let relayed = relay_with_digest(digest, |separation| {
             with_payloads(separation, || runs.run_all(separation))
@@ -32,11 +57,16 @@ pub(super) fn first_difference(runs: &Runs, digest: u128) -> Result<Option<Strin
     let first = repeat()?;
     let second = with_environment(OTHER_ENVIRONMENT, repeat)?;
     for (left, right) in first.iter().zip(&second) {
+        let is_lost = |run: &&PlannedRun| run.run.report.known_digest().is_none();
+        if let Some(lost) = [left, right].into_iter().find(is_lost) {
+            return Ok(Err(Undecided(headline(lost))));
+        }
         if let Some(difference) = compare(left, right) {
-            return describe(runs, digest, left.plan.seed, difference).map(Some);
+            let text = describe(runs, digest, left.plan.seed, difference)?;
+            panic!("\n{text}\n");
         }
     }
-    Ok(None)
+    Ok(Ok(()))
 }
 
 /// Runs `work` with traces that also cover the packets of clients and those within a host.
@@ -77,7 +107,10 @@ fn describe(
         unreachable!("a comparison only returns `Outcome::Diverged`");
     };
     let mut lines = vec![
-        format!("{} seed {seed}: not deterministic", runs.scenario.name()),
+        format!(
+            "{} seed {seed}: not deterministic",
+            runs.test.scenario.name()
+        ),
         format!("  the traces of two processes diverge at record {index}"),
         format!("  first process:  {expected}").replace('\n', "\n  "),
         format!("  second process: {found}").replace('\n', "\n  "),
@@ -91,17 +124,17 @@ fn describe(
          process id, an environment variable, a file or a thread"
             .to_owned(),
     );
-    if runs.policy.has_processes {
+    if runs.test.policy.has_processes {
         lines.push(RDRAND.to_owned());
     }
     lines.push("reproduce with:".to_owned());
-    lines.push(runs.id.command(Some(seed)));
+    lines.push(runs.test.id.command(Some(seed)));
     Ok(lines.join("\n"))
 }
 
 /// Runs one seed in its own process and captures its trace.
 fn traced(runs: &Runs, digest: u128, seed: u64) -> Result<PlannedRun, String> {
-    let scenario: Arc<dyn Scenario> = runs.scenario.clone();
+    let scenario: Arc<dyn Scenario> = runs.test.scenario.clone();
     let watchdog = runs.watchdog;
     let run = relay_with_digest(digest, |separation: Separation| {
         let watchdog = watchdog.with_separation(separation);

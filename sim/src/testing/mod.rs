@@ -24,6 +24,7 @@ mod tests;
 #[cfg(not(steadfast_minimal))]
 mod upgrade;
 mod variables;
+mod ways;
 
 pub use clients::{Client, ClientCall, Clients, NotDone};
 pub use programs::ProgramEnd;

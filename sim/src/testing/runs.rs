@@ -1,21 +1,28 @@
 //! The runs of one test: stored plans, then seeds, up to the first failure.
 
+use std::backtrace::Backtrace;
 use std::ops::ControlFlow;
+use std::panic::resume_unwind;
 use std::sync::Arc;
+use std::thread;
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::clients::Tally;
+use super::determinism::check_determinism;
 use super::failovers;
 use super::failure::{Failure, describe};
-use super::summary::Summary;
+use super::summary::{Summary, warn_if_not_isolated};
 use super::test_id::TestId;
+use super::ways::Purpose;
 use crate::record::Outcome;
 use crate::run::Scenario;
-use crate::run::isolation::{Monitor, Separation, notify};
+use crate::run::isolation::{Monitor, RelayError, Separation, notify, relay_with_digest};
 use crate::run::os::OperationLog;
+use crate::run::runtime::check_std_clocks;
 use crate::run::runtime::ownership::{Policy, Site, is_orphan};
 use crate::search::capsule::StoredRun;
 use crate::search::examination::{Examiner, first_findings, for_census};
@@ -26,54 +33,202 @@ use crate::sweep::{PlannedRun, Reachability, Seeds, Source, Sweep, Watchdog, run
 /// The maximum number of findings that the report of another failure mentions.
 const FINDINGS_MAX: usize = 2;
 
-/// The runs of a test and their settings.
-pub(super) struct Runs {
+/// The scenario of a test, and the state that its runs share with it.
+pub(super) struct Prepared {
     pub(super) scenario: Arc<dyn Scenario>,
-    /// Plans that are run before any seed.
-    pub(super) stored: Vec<StoredRun>,
-    pub(super) seeds: Option<Seeds>,
-    /// The number of parallel runs.
-    pub(super) jobs: usize,
-    pub(super) watchdog: Watchdog,
-    /// The time limit for shrinking a failed run, unless it is the default.
-    pub(super) shrink: Option<Duration>,
+    pub(super) id: TestId,
+    pub(super) purpose: Purpose,
+    pub(super) hosts: Vec<&'static str>,
+    pub(super) nodes: u32,
     pub(super) tally: Option<Arc<Tally>>,
     pub(super) monitor: Arc<Monitor>,
-    pub(super) id: TestId,
     pub(super) policy: Arc<Policy>,
     /// The kinds and starts of the faults that the test scheduled by name.
     pub(super) scheduled: Vec<(&'static str, Duration)>,
 }
 
+/// The runs to make, and their limits. `None` selects a limit's default.
+pub(super) struct Checks {
+    /// Plans that are run before any seed.
+    pub(super) stored: Vec<StoredRun>,
+    pub(super) seeds: Option<Seeds>,
+    /// The number of parallel runs.
+    pub(super) jobs: Option<usize>,
+    /// The time limit for shrinking a failed run.
+    pub(super) shrink: Option<Duration>,
+    pub(super) check_determinism: bool,
+    pub(super) watchdog: Option<Watchdog>,
+}
+
+impl Prepared {
+    pub(super) fn into_runs(self, mut checks: Checks) -> Runs {
+        let stored = checks.stored.into_iter();
+        checks.stored = Vec::from_iter(stored.map(|run| run.for_hosts(&self.hosts, self.nodes)));
+        Runs {
+            watchdog: checks.watchdog.unwrap_or_default(),
+            test: self,
+            checks,
+        }
+    }
+}
+
+/// The runs of a test.
+pub(super) struct Runs {
+    pub(super) test: Prepared,
+    pub(super) checks: Checks,
+    pub(super) watchdog: Watchdog,
+}
+
+/// The reason why a test's runs have ended early.
+enum Stop {
+    /// Holds the failure report.
+    Failed(String),
+    /// The runs must start again, and read their logs.
+    NeedsLogs,
+}
+
 /// The result of a test's runs.
 #[derive(Serialize, Deserialize)]
-pub(super) enum TestResult {
-    /// All runs passed.
-    Passed(Box<Summary>),
+pub(super) enum TestResult<T = ()> {
+    /// All runs passed, with this output.
+    Passed(Box<Summary>, T),
     /// A run failed. Holds the failure report.
     Failed(String),
 }
 
+impl TestResult {
+    /// Gives a test that has passed its output, or fails it with the error.
+    pub(super) fn with_output<T>(
+        self,
+        output: impl FnOnce() -> Result<T, String>,
+    ) -> TestResult<T> {
+        match self {
+            Self::Passed(summary, ()) => match output() {
+                Ok(output) => TestResult::Passed(summary, output),
+                Err(text) => TestResult::Failed(text),
+            },
+            Self::Failed(text) => TestResult::Failed(text),
+        }
+    }
+}
+
 impl Runs {
-    /// Returns a digest of the first seed's plan.
-    pub(super) fn digest(&self) -> u128 {
-        let first = self.seeds.map_or(0, |seeds| seeds.range().start);
-        plan_digest(&*self.scenario, first)
+    /// Calls `run` in a process that can fork, checks determinism if requested, and prints the warnings.
+    /// Returns the output of a test that has passed.
+    #[track_caller]
+    pub(super) fn check<T: Serialize + DeserializeOwned + Send>(
+        &self,
+        run: impl FnOnce(Watchdog) -> Result<TestResult<T>, String>,
+    ) -> T {
+        let undecided = check_determinism(self);
+        let result = relay_with_digest(self.digest(), |separation| {
+            if separation == Separation::Thread {
+                self.warn_on_thread();
+            }
+            run(self.watchdog.with_separation(separation))
+        });
+        match result {
+            Ok(Ok(TestResult::Passed(summary, output))) => {
+                // The report of a run that is killed again says more, so this comes second.
+                if let Err(undecided) = undecided {
+                    panic!("{undecided}");
+                }
+                self.print(&summary);
+                output
+            }
+            // Skip the panic hook: proptest prints the message of the minimal case, and the
+            // intermediate ones are noise.
+            Ok(Ok(TestResult::Failed(text))) if is_in_property() => {
+                resume_unwind(Box::new(format!("\n{text}\n")))
+            }
+            Ok(Ok(TestResult::Failed(text))) => panic!("\n{text}\n"),
+            Ok(Err(error)) => panic!("a seed could not be run: {error}"),
+            Err(error @ RelayError::OtherCase { .. }) => panic!("{error}"),
+            Err(error) => panic!("the seeds could not be run: {error}"),
+        }
     }
 
-    pub(super) fn run(&self, separation: Separation) -> Result<TestResult, String> {
-        let seeds = self.seeds.iter().flat_map(Seeds::range);
-        crate::run::runtime::check_std_clocks(seeds.map(|seed| self.scenario.plan(seed)))?;
-        let watchdog = self.watchdog.with_separation(separation);
-        let mut summary = Summary::new(self.scenario.name(), separation);
-        // On threads, the process is shared with other tests.
-        let reachability = (separation == Separation::Process).then(Reachability::collect);
-        let mut log =
-            (reachability.is_some() && self.policy.has_processes).then(OperationLog::collect);
-        let needs_logs = |it: &PlannedRun| self.policy.starts_reading_logs(&it.run.report.outcome);
-        for stored in &self.stored {
+    /// Warns about the checks and options that need a process for each run.
+    fn warn_on_thread(&self) {
+        if warn_if_not_isolated(self.test.scenario.name(), self.test.policy.checks_tasks) {
+            let shrinks = self.checks.shrink.is_some_and(|limit| !limit.is_zero());
+            let unused = [
+                ("watchdog", self.checks.watchdog.is_some()),
+                ("shrink", shrinks),
+            ];
+            self.test.refuse("runs on threads", &unused);
+        }
+    }
+
+    fn print(&self, summary: &Summary) {
+        if self.test.purpose == Purpose::Verdict {
+            summary.print();
+        }
+        let seeds = self.checks.seeds.map_or(0, |seeds| seeds.count());
+        let is_single_run = self.checks.stored.len() as u64 + seeds == 1;
+        // One run need not exercise random faults, but must exercise the others.
+        let names_faults = !summary.scheduled.is_empty() || summary.called > 0;
+        summary.warn(!is_single_run || names_faults);
+    }
+
+    /// Returns a digest of the first seed's plan.
+    pub(super) fn digest(&self) -> u128 {
+        let first = self.checks.seeds.map_or(0, |seeds| seeds.range().start);
+        // A panic during plan generation is reported by the run itself.
+        let plan = plan_of_seed(&*self.test.scenario, first);
+        postcard::to_stdvec(&plan).map_or(0, |bytes| xxh3_128(&bytes))
+    }
+
+    /// Makes all runs up to the first failure. `traced` is the run of the only seed, if it exists already.
+    pub(super) fn run(
+        &self,
+        watchdog: Watchdog,
+        traced: Option<&PlannedRun>,
+    ) -> Result<TestResult, String> {
+        let Prepared {
+            scenario, policy, ..
+        } = &self.test;
+        let is_isolated = watchdog.separation == Separation::Process;
+        let mut summary = Summary::new(scenario.name(), watchdog.separation);
+        let seeds = self.checks.seeds.iter().flat_map(Seeds::range);
+        match check_std_clocks(seeds.map(|seed| scenario.plan(seed))) {
+            // Snapshots with such faults may already be stored.
+            Err(error) if self.test.purpose == Purpose::Snapshot => {
+                summary.run_warnings.push(error)
+            }
+            result => result?,
+        }
+        // On threads, the process is shared with other tests. A snapshot shows one course of events,
+        // which need not reach every assertion.
+        let counts_assertions = is_isolated && self.test.purpose == Purpose::Verdict;
+        let reachability = counts_assertions.then(Reachability::collect);
+        let mut log = (counts_assertions && policy.has_processes).then(OperationLog::collect);
+        let failure = match self.replay_stored(watchdog, &mut log, &mut summary)? {
+            Some(failure) => Some(failure),
+            None => self.run_own_seeds(watchdog, traced, log, &mut summary)?,
+        };
+        match failure {
+            Some(Stop::Failed(text)) => Ok(TestResult::Failed(text)),
+            Some(Stop::NeedsLogs) => self.run(watchdog, traced),
+            None => self.conclude(summary, reachability.as_ref(), watchdog),
+        }
+    }
+
+    /// Returns `true` if a failed run must be repeated with its logs, which later runs then read.
+    pub(super) fn needs_logs(&self, planned: &PlannedRun) -> bool {
+        let outcome = &planned.run.report.outcome;
+        self.test.policy.starts_reading_logs(outcome)
+    }
+
+    fn replay_stored(
+        &self,
+        watchdog: Watchdog,
+        log: &mut Option<OperationLog>,
+        summary: &mut Summary,
+    ) -> Result<Option<Stop>, String> {
+        for stored in &self.checks.stored {
             let changes = stored.changed_files();
-            let replayed = replay_stored(&*self.scenario, stored, watchdog);
+            let replayed = replay_stored(&*self.test.scenario, stored, watchdog);
             summary.add_counts(log.as_mut().and_then(|log| log.take(stored.plan.seed)));
             match replayed.map_err(|error| error.to_string())? {
                 Replayed::Passed {
@@ -87,13 +242,13 @@ impl Runs {
                     summary.warnings.extend(warnings.into_iter().chain(changes));
                     match note {
                         // The user is checking a fix, and the harness would hide the summary.
-                        Some(note) if self.seeds.is_none() => notify(&note),
+                        Some(note) if self.checks.seeds.is_none() => notify(&note),
                         note => summary.notes.extend(note),
                     }
                 }
-                Replayed::Unreached(text) => return Ok(TestResult::Failed(text)),
-                Replayed::Failed { planned, .. } if needs_logs(&planned) => {
-                    return self.run(separation);
+                Replayed::Unreached(text) => return Ok(Some(Stop::Failed(text))),
+                Replayed::Failed { planned, .. } if self.needs_logs(&planned) => {
+                    return Ok(Some(Stop::NeedsLogs));
                 }
                 Replayed::Failed { planned, remarks } => {
                     let is_shrunk = stored.is_shrunk()
@@ -106,31 +261,40 @@ impl Runs {
                     failure.stored = Some(stored);
                     failure.remarks.extend(remarks.into_iter().chain(changes));
                     failure.remarks.extend(summary.describe_printed());
-                    return Ok(TestResult::Failed(describe(&failure)));
+                    return Ok(Some(Stop::Failed(describe(&failure))));
                 }
             }
         }
-        self.policy.set_kept(None);
-        if let Some(seeds) = self.seeds
-            && let Some(planned) = self.first_failure(seeds, watchdog, log, &mut summary)?
-        {
-            if needs_logs(&planned) {
-                return self.run(separation);
-            }
-            // The remedy for a single orphan, such as keepalive, would leave a leak in place.
-            if is_orphan(&planned.run.report.outcome)
-                && separation == Separation::Process
-                && !self.policy.skips_census
-                && let Some(leak) = self.examine(watchdog, |it| it.leak_of(&planned.plan))?
-            {
-                return Ok(self.leak_failure(leak, watchdog));
-            }
-            let seed = planned.plan.seed;
-            let mut failure = self.failure(planned, Some(seed), watchdog);
-            failure.remarks.extend(summary.describe_printed());
-            return Ok(TestResult::Failed(describe(&failure)));
+        self.test.policy.set_kept(None);
+        Ok(None)
+    }
+
+    fn run_own_seeds(
+        &self,
+        watchdog: Watchdog,
+        traced: Option<&PlannedRun>,
+        log: Option<OperationLog>,
+        summary: &mut Summary,
+    ) -> Result<Option<Stop>, String> {
+        let Some(planned) = self.first_failure(watchdog, traced, log, summary)? else {
+            return Ok(None);
+        };
+        if self.needs_logs(&planned) {
+            return Ok(Some(Stop::NeedsLogs));
         }
-        self.conclude(summary, reachability.as_ref(), watchdog)
+        // The remedy for a single orphan, such as keepalive, would leave a leak in place.
+        if is_orphan(&planned.run.report.outcome)
+            && watchdog.separation == Separation::Process
+            && !self.test.policy.skips_census
+            && let Some(leak) =
+                self.examine(watchdog, |examiner| examiner.leak_of(&planned.plan))?
+        {
+            return Ok(Some(Stop::Failed(self.describe_leak(leak, watchdog))));
+        }
+        let seed = planned.plan.seed;
+        let mut failure = self.failure(planned, Some(seed), watchdog);
+        failure.remarks.extend(summary.describe_printed());
+        Ok(Some(Stop::Failed(describe(&failure))))
     }
 
     /// Completes the summary of runs that have all passed, and examines them for leaks and orphans.
@@ -140,12 +304,12 @@ impl Runs {
         reachability: Option<&Reachability>,
         watchdog: Watchdog,
     ) -> Result<TestResult, String> {
-        if let Some(tally) = &self.tally {
+        if let Some(tally) = &self.test.tally {
             summary.operations = tally.totals();
         }
         let names = summary.operations.keys().cloned();
         summary.may_fail = names
-            .filter(|name| self.policy.allows(&Site::named(name.clone())))
+            .filter(|name| self.test.policy.allows(&Site::named(name.clone())))
             .collect();
         summary.never_held = reachability
             .into_iter()
@@ -155,49 +319,64 @@ impl Runs {
         summary.warnings.extend(
             unmet
                 .filter_map(|it| failovers::warning(it))
-                .map(|it| format!("{} passed, but {it}", self.scenario.name())),
+                .map(|it| format!("{} passed, but {it}", self.test.scenario.name())),
         );
-        summary.scheduled = self.scheduled.iter().map(|it| it.0.to_owned()).collect();
-        summary.run_warnings = self.monitor.warnings();
+        summary.scheduled = self
+            .test
+            .scheduled
+            .iter()
+            .map(|it| it.0.to_owned())
+            .collect();
+        summary.run_warnings.extend(self.test.monitor.warnings());
         // A kept failure must fail again, even if it was recorded as a single orphan.
-        let kept = self.stored.iter().filter(|_| self.policy.checks_tasks);
+        let kept = self
+            .checks
+            .stored
+            .iter()
+            .filter(|_| self.test.policy.checks_tasks);
         let kept = kept.map(|stored| stored.plan.clone()).collect();
-        let first = self.seeds.map(|seeds| seeds.range().start);
-        let first = first.or(self.stored.first().map(|it| it.plan.seed));
+        let first = self.checks.seeds.map(|seeds| seeds.range().start);
+        let first = first.or(self.checks.stored.first().map(|it| it.plan.seed));
         let examined = self.examine(watchdog, |it| it.examine(first.unwrap_or(0), kept))?;
         if let Some(leak) = examined.leak {
-            return Ok(self.leak_failure(leak, watchdog));
+            return Ok(TestResult::Failed(self.describe_leak(leak, watchdog)));
         }
         summary.run_warnings.extend(examined.warnings);
         summary.notes.extend(examined.notes);
-        Ok(TestResult::Passed(Box::new(summary)))
+        Ok(TestResult::Passed(Box::new(summary), ()))
     }
 
     fn examine<T>(&self, watchdog: Watchdog, work: impl FnOnce(Examiner<'_>) -> T) -> T {
         work(Examiner {
-            scenario: &*self.scenario,
-            policy: &self.policy,
+            scenario: &*self.test.scenario,
+            policy: &self.test.policy,
             watchdog,
             source: &|seed| self.source(seed),
             is_interrupted: &|| false,
         })
     }
 
-    fn leak_failure(&self, planned: PlannedRun, watchdog: Watchdog) -> TestResult {
+    fn describe_leak(&self, planned: PlannedRun, watchdog: Watchdog) -> String {
         let seed = planned.plan.seed;
         let seed = matches!(self.source(seed), Source::Seed(_)).then_some(seed);
         let mut failure = self.failure(planned, seed, for_census(watchdog));
         // Census runs are long, and most have no faults to remove.
         failure.shrink = Some(Duration::ZERO);
-        TestResult::Failed(describe(&failure))
+        describe(&failure)
     }
 
     /// Returns a seed of the test, or else the stored plan with that seed.
     fn source(&self, seed: u64) -> Source<'_> {
         let is_own = self
+            .checks
             .seeds
             .is_some_and(|seeds| seeds.range().contains(&seed));
-        match self.stored.iter().find(|stored| stored.plan.seed == seed) {
+        match self
+            .checks
+            .stored
+            .iter()
+            .find(|stored| stored.plan.seed == seed)
+        {
             Some(stored) if !is_own => Source::Plan(&stored.plan),
             Some(_) | None => Source::Seed(seed),
         }
@@ -207,53 +386,60 @@ impl Runs {
     pub(super) fn run_all(&self, separation: Separation) -> Result<Vec<PlannedRun>, String> {
         let watchdog = self.watchdog.with_separation(separation);
         let mut all = Vec::new();
-        if let Some(seeds) = self.seeds {
-            self.run_seeds(seeds, watchdog, |planned| {
-                all.push(planned);
-                ControlFlow::Continue(())
-            })?;
-        }
+        self.run_seeds(watchdog, |planned| {
+            all.push(planned);
+            ControlFlow::Continue(())
+        })?;
         Ok(all)
     }
 
     /// Returns the run of the lowest failing seed, regardless of the number of jobs.
     fn first_failure(
         &self,
-        seeds: Seeds,
         watchdog: Watchdog,
+        traced: Option<&PlannedRun>,
         mut log: Option<OperationLog>,
         summary: &mut Summary,
     ) -> Result<Option<PlannedRun>, String> {
         let mut failed = None;
-        self.run_seeds(seeds, watchdog, |planned| {
+        let mut on_run = |planned: PlannedRun| {
             summary.add(&planned.run.report);
-            summary.add_starts(&self.scheduled, &planned);
+            summary.add_starts(&self.test.scheduled, &planned);
             summary.add_counts(log.as_mut().and_then(|log| log.take(planned.plan.seed)));
             if planned.run.report.outcome == Outcome::Passed {
                 return ControlFlow::Continue(());
             }
             failed = Some(planned);
             ControlFlow::Break(())
-        })?;
+        };
+        match traced {
+            Some(planned) => _ = on_run(planned.clone()),
+            None => self.run_seeds(watchdog, on_run)?,
+        }
         Ok(failed)
     }
 
     /// Runs the seeds and passes each run to `on_run` in seed order.
     fn run_seeds(
         &self,
-        seeds: Seeds,
         watchdog: Watchdog,
         mut on_run: impl FnMut(PlannedRun) -> ControlFlow<()>,
     ) -> Result<(), String> {
+        let Some(seeds) = self.checks.seeds else {
+            return Ok(());
+        };
+        // The default is also cargo's number of parallel tests.
+        let cpus = || thread::available_parallelism().map_or(1, usize::from);
         let count = usize::try_from(seeds.count()).unwrap_or(usize::MAX);
+        let jobs = self.checks.jobs.unwrap_or_else(cpus).min(count);
         // Parallel runs need separate processes: threads would share process-wide state.
-        if self.jobs.min(count) > 1 && watchdog.separation == Separation::Process {
-            return Sweep::new(vec![self.scenario.clone()], self.jobs.min(count), watchdog)
+        if jobs > 1 && watchdog.separation == Separation::Process {
+            return Sweep::new(vec![self.test.scenario.clone()], jobs, watchdog)
                 .run(seeds, |_| (), |result| on_run(result.planned))
                 .map_err(|error| error.to_string());
         }
         for seed in seeds.range() {
-            let planned = run_seed(&*self.scenario, seed, watchdog);
+            let planned = run_seed(&*self.test.scenario, seed, watchdog);
             if on_run(planned.map_err(|error| error.to_string())?).is_break() {
                 break;
             }
@@ -263,11 +449,11 @@ impl Runs {
 
     fn failure(&self, planned: PlannedRun, seed: Option<u64>, watchdog: Watchdog) -> Failure<'_> {
         let mut remarks = Vec::new();
-        for text in self.monitor.warnings() {
+        for text in self.test.monitor.warnings() {
             remarks.extend(format!("warning: {text}").lines().map(str::to_owned));
         }
         let findings =
-            first_findings(&self.policy, |seed| seed == planned.plan.seed).unwrap_or_default();
+            first_findings(&self.test.policy, |seed| seed == planned.plan.seed).unwrap_or_default();
         remarks.extend(
             findings
                 .iter()
@@ -275,22 +461,22 @@ impl Runs {
                 .map(|(_, finding)| format!("warning: {}", finding.heading())),
         );
         Failure {
-            scenario: &*self.scenario,
+            scenario: &*self.test.scenario,
             planned,
             stored: None,
-            command: self.id.command(seed),
-            id: &self.id,
-            monitor: &self.monitor,
+            command: self.test.id.command(seed),
+            id: &self.test.id,
+            monitor: &self.test.monitor,
             remarks,
-            shrink: self.shrink,
+            shrink: self.checks.shrink,
             watchdog,
         }
     }
 }
 
-/// Returns a digest of the seed's plan.
-pub(super) fn plan_digest(scenario: &dyn Scenario, seed: u64) -> u128 {
-    // A panic during plan generation is reported by the run itself.
-    let plan = plan_of_seed(scenario, seed);
-    postcard::to_stdvec(&plan).map_or(0, |bytes| xxh3_128(&bytes))
+/// Returns whether the test is called by proptest, which calls it repeatedly while
+/// shrinking.
+fn is_in_property() -> bool {
+    let callers = Backtrace::force_capture().to_string();
+    callers.contains("proptest::test_runner")
 }

@@ -3,27 +3,24 @@
 use std::fmt;
 use std::ops::Range;
 
+use regex_lite::Regex;
+use similar::TextDiff;
+
 use super::Test;
-use super::failure::failure_text;
-use super::runs::{Runs, plan_digest};
-use super::summary::warn;
-use super::test_id::TestId;
+use super::runs::{Checks, Prepared, Runs};
+use super::ways::{Drive, Purpose, RunOptions, Way, assert_not_empty, boxed};
 use crate::fault::{Episode, Fault};
 use crate::plan::SimulationModel;
 use crate::record::Outcome;
-use crate::run::isolation::relay_with_digest;
 use crate::run::runtime::Verbosity;
-use crate::run::{BoxFuture, Scenario, TestError, World, run_annotated};
+use crate::run::{Scenario, TestError, World, run_annotated};
 use crate::search::AnnotatedRun;
-use crate::search::examination::warnings;
 use crate::search::kept::plan_of_seed;
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 use crate::trace::StableTrace;
 use crate::trace::annotation::{Annotation, ProgramEvent};
 use crate::trace::behavior::{NodeNames, Selection};
 use crate::trace::render::{Options, render};
-
-type Drive = dyn Fn(World) -> BoxFuture<'static, Result<(), TestError>> + Send + Sync;
 
 /// A test together with the options of its snapshot, for [`assert_behavior!`](crate::assert_behavior).
 /// Created by [`Test::snapshot`].
@@ -42,8 +39,21 @@ type Drive = dyn Fn(World) -> BoxFuture<'static, Result<(), TestError>> + Send +
 ///   cluster children. An idle worker adds nothing.
 ///
 /// Times, nodes, sessions, tokens, the library's processes and the shutdown at the end of the run
-/// are omitted. Your names, values and error messages are unchanged, except that maps are sorted
-/// and control characters are escaped.
+/// are omitted. Your names, values and error messages are unchanged, except that maps are sorted,
+/// control characters are escaped, and a process's ID becomes its name, as in `<till>`.
+///
+/// # Retries and rebalancing
+///
+/// The library's timing decides how often a program retries during a failover, and whether a cluster
+/// child is rebalanced. A snapshot therefore omits:
+///
+/// - A worker's further attempts at a name, lock, election, barrier, counter or proposal, if it fails
+///   twice in a row in the same way. The first attempt remains, before the worker's next success.
+/// - The error and restart of an instance that follows a failed one and achieves nothing that the
+///   snapshot shows, if one of its requests has failed or a fault was active. Panics are always shown.
+/// - After a fault has started, the repetitions of `request failed` and `cannot save`.
+/// - The stop and start of a child that is rebalanced, with the steps of an actor's hooks. Its moves
+///   for a stop, a drain or `move_child` are shown.
 ///
 /// # Limits
 ///
@@ -55,27 +65,24 @@ type Drive = dyn Fn(World) -> BoxFuture<'static, Result<(), TestError>> + Send +
 ///   margin between the competing times.
 /// - The node of a cluster actor or singleton can depend on the seed, and so can whether a fault
 ///   on one node restarts it.
-/// - Ports and durations in logs or errors, process IDs in logs, and the order of a `HashSet`, can
-///   depend on the seed.
+/// - Times, tokens and ports in your values, logs or errors can depend on the seed. Mask them with
+///   [`filter`](Self::filter). The order of a `HashSet` can depend on it too.
 /// - Snapshots come from a replay that evaluates every `tracing` call. A call that draws a random
 ///   number therefore shifts later ones, even if it is not selected.
 #[must_use = "a snapshot runs in `assert_behavior!` or `render`"]
 #[non_exhaustive]
 pub struct Snapshot {
     test: Test,
-    selection: Selection,
-    seeds: Range<u64>,
+    behavior: Behavior,
     workloads: Vec<Box<Drive>>,
 }
 
 impl Test {
-    /// Returns the default snapshot of this test, whose methods change its options. They replace
-    /// [`shows`](Self::shows) and [`stable`](Self::stable).
+    /// Returns the default snapshot of this test, whose methods change its options.
     pub fn snapshot(self) -> Snapshot {
         Snapshot {
-            seeds: self.seeds.clone().unwrap_or(0..1),
             test: self,
-            selection: Selection::default(),
+            behavior: Behavior::default(),
             workloads: Vec::new(),
         }
     }
@@ -91,27 +98,57 @@ impl Snapshot {
     /// Keeps only the sections with this name, such as a lock, a registered name, an actor or a
     /// worker. Whole segments also match: `account` selects `account/ada`. Repeat it to add more.
     pub fn subject(mut self, name: impl Into<String>) -> Self {
-        self.selection.subjects.push(name.into());
+        self.behavior.selection.subjects.push(name.into());
         self
     }
 
     /// Adds the program's `tracing` events whose target is `target` or a module within it, in
     /// each host's order. Repeat it to add more.
     pub fn logs(mut self, target: impl Into<String>) -> Self {
-        self.selection.log_targets.push(target.into());
+        self.behavior.selection.log_targets.push(target.into());
         self
     }
 
     /// Adds the node to each entry, as in `archiver on n2`. Use it if nodes have different roles.
     pub const fn keep_node_names(mut self) -> Self {
-        self.selection.node_names = NodeNames::Kept;
+        self.behavior.selection.node_names = NodeNames::Kept;
+        self
+    }
+
+    /// Adds the step `waited` to each request for a lock or leadership that was granted only after
+    /// another holder or candidate had left. Use it to show that a lock excludes.
+    pub const fn show_waits(mut self) -> Self {
+        self.behavior.selection.shows_waits = true;
+        self
+    }
+
+    /// Replaces all matches of a [regular expression](https://docs.rs/regex-lite) in the text, as a
+    /// [filter of insta](https://insta.rs/docs/filters/) does. Unlike that, it applies before the seeds
+    /// are compared. `$1` in the `replacement` stands for the first group. Repeat it to add more.
+    ///
+    /// ```
+    /// let snapshot = steadfast_sim::test("orders").snapshot();
+    /// let snapshot = snapshot.filter(r#""deadline": \d+"#, r#""deadline": [time]"#);
+    /// ```
+    ///
+    /// # Panics
+    ///
+    /// Panics if `pattern` is invalid.
+    #[track_caller]
+    pub fn filter(mut self, pattern: &str, replacement: impl Into<String>) -> Self {
+        let regex = match Regex::new(pattern) {
+            Ok(regex) => regex,
+            Err(error) => panic!("invalid pattern {pattern:?} in a snapshot's filter: {error}"),
+        };
+        let filters = &mut self.behavior.selection.filters;
+        filters.push((regex, replacement.into()));
         self
     }
 
     /// Runs these seeds and requires the same text from all of them. Defaults to the
     /// [seeds of the test](Test::seeds) if it sets any, and otherwise to seed 0.
     pub const fn seeds(mut self, seeds: Range<u64>) -> Self {
-        self.seeds = seeds;
+        self.behavior.seeds = Some(seeds);
         self
     }
 
@@ -120,8 +157,7 @@ impl Snapshot {
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static,
     {
-        self.workloads
-            .push(Box::new(move |world| Box::pin(drive(world))));
+        self.workloads.push(boxed(drive));
         self
     }
 
@@ -134,14 +170,8 @@ impl Snapshot {
     #[must_use]
     #[track_caller]
     pub fn render(self) -> String {
-        let Self {
-            test,
-            selection,
-            seeds,
-            workloads,
-        } = self;
-        assert!(!seeds.is_empty(), "the seed range {seeds:?} is empty");
-        let mut test = test.driven(move |world| {
+        let workloads = self.workloads;
+        let drive = boxed(move |world| {
             let workloads = Vec::from_iter(workloads.iter().map(|drive| drive(world.clone())));
             async move {
                 for workload in workloads {
@@ -150,149 +180,229 @@ impl Snapshot {
                 Ok(())
             }
         });
-        test.services.is_snapshot = true;
-        let id = TestId::current(test.location);
-        let runs = test.into_runs(id, Vec::new(), None);
-        relayed(&runs, seeds.start, |watchdog| {
-            let first = seeds.start;
-            let (expected, warnings) = behavior(&runs, first, &selection, watchdog)?;
-            for seed in first + 1..seeds.end {
-                let (text, _) = behavior(&runs, seed, &selection, watchdog)?;
-                if text != expected {
-                    return Err(format!(
-                        "the snapshot depends on the seed: remove the race, or select other \
-                         subjects\n\nseed {first}:\n{expected}\nseed {seed}:\n{text}"
-                    ));
-                }
-            }
-            Ok((expected, warnings))
-        })
+        self.test.execute(self.behavior, drive)
     }
 }
 
 impl fmt::Debug for Snapshot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Snapshot")
-            .field("selection", &self.selection)
-            .field("seeds", &self.seeds)
+            .field("selection", &self.behavior.selection)
+            .field("seeds", &self.behavior.seeds)
             .finish_non_exhaustive()
     }
 }
 
-/// Checks one seed, and renders a replay of it that has the annotations of a snapshot.
-fn behavior(
-    runs: &Runs,
-    seed: u64,
-    selection: &Selection,
-    watchdog: Watchdog,
-) -> Result<(String, Warnings), String> {
-    let (planned, warnings) = passing_run(runs, seed, watchdog)?;
-    let (replay, annotations) = run_annotated(
-        &*runs.scenario,
-        &planned.plan,
-        Verbosity::Behavior,
-        watchdog.silent(),
-    )
-    .map_err(|error| not_run(seed, &error))?;
-    if replay.run.report.outcome != Outcome::Passed {
-        return Err(format!(
-            "cannot snapshot seed {seed}: it fails when its `tracing` calls are evaluated"
-        ));
-    }
-    match selection.render(&replay.run.trace, &annotations) {
-        Ok(text) => Ok((text, warnings)),
-        Err(error) => Err(format!("cannot snapshot seed {seed}: {error}")),
+/// Checks the seeds, and returns the text that they have in common.
+#[derive(Default)]
+struct Behavior {
+    selection: Selection,
+    seeds: Option<Range<u64>>,
+}
+
+impl Way for Behavior {
+    type Output = String;
+
+    const PURPOSE: Purpose = Purpose::Snapshot;
+
+    fn run(self, test: Prepared, options: RunOptions) -> String {
+        let RunOptions {
+            stored,
+            seeds,
+            jobs,
+            shrink,
+            check_determinism,
+            watchdog,
+            shows,
+            stable,
+        } = options;
+        let unused = [("shows", shows.is_some()), ("stable", stable.is_some())];
+        test.refuse("a snapshot of its behavior", &unused);
+        let range = self.seeds.clone().or(seeds).unwrap_or(0..1);
+        assert_not_empty(&range);
+        let (stored, seeds) = test.with_fixed_seeds(stored, range.clone());
+        let runs = test.into_runs(Checks {
+            stored,
+            seeds,
+            jobs,
+            shrink,
+            check_determinism,
+            watchdog,
+        });
+        runs.check(|watchdog| {
+            let result = runs.run(watchdog, None)?;
+            Ok(result.with_output(|| self.common_text(&*runs.test.scenario, range, watchdog)))
+        })
     }
 }
 
-/// Runs one seed and returns its event log, as described in [`Test::trace`](crate::Test::trace).
-#[track_caller]
-pub(super) fn event_log(
-    runs: &Runs,
-    seed: u64,
-    stable: Option<&StableTrace>,
-    options: Options,
-) -> String {
-    let scenario = &*runs.scenario;
-    // Stored snapshots of these forms depend on the schedule, and therefore on the model.
-    let model = match stable {
-        Some(_) => SimulationModel::V3,
-        None => exact_snapshot_model(scenario, seed),
-    };
-    relayed(runs, seed, |watchdog| {
-        let watchdog = watchdog.with_model(model);
-        let (planned, warnings) = passing_run(runs, seed, watchdog)?;
-        let Some(stable) = stable else {
-            return Ok((render(&planned.run.trace, options), warnings));
-        };
-        let text = if stable.log_targets().is_empty() {
-            stable.render(&planned.run.trace)
-        } else {
-            let replay = AnnotatedRun::replay(scenario, &planned, watchdog)
-                .map_err(|error| not_run(seed, &error))?;
-            check_logs(stable, &replay)
-                .map_err(|error| format!("cannot select the logs of seed {seed}: {error}"))?;
-            stable.render_annotated(&replay.planned.run.trace, &replay.annotations)
-        };
-        match text {
-            Ok(text) if !text.is_empty() => Ok((text, warnings)),
-            Ok(_) => Err(format!("the stable trace of seed {seed} selects no event")),
-            Err(error) => Err(format!(
-                "cannot select the stable trace of seed {seed}: {error}"
-            )),
-        }
-    })
-}
-
-type Warnings = Vec<String>;
-
-/// Calls `render` in a process that can fork, prints its warnings and returns its text.
-#[track_caller]
-fn relayed(
-    runs: &Runs,
-    seed: u64,
-    render: impl Fn(Watchdog) -> Result<(String, Warnings), String> + Sync,
-) -> String {
-    let text = relay_with_digest(plan_digest(&*runs.scenario, seed), |separation| {
-        render(runs.watchdog.with_separation(separation))
-    });
-    match text {
-        Ok(Ok((text, warnings))) => {
-            for warning in warnings {
-                warn(&format!("{}: {warning}", runs.scenario.name()));
+impl Behavior {
+    fn common_text(
+        &self,
+        scenario: &dyn Scenario,
+        seeds: Range<u64>,
+        watchdog: Watchdog,
+    ) -> Result<String, String> {
+        let first = seeds.start;
+        let expected = self.text(scenario, first, watchdog)?;
+        for seed in first + 1..seeds.end {
+            let text = self.text(scenario, seed, watchdog)?;
+            if text != expected {
+                return Err(format!(
+                    "the snapshot depends on the seed: remove the race, mask the values with \
+                     `.filter(…)`, or select other subjects\n\n--- seed {first}\n+++ seed {seed}\n{}",
+                    difference(&expected, &text)
+                ));
             }
-            text
         }
-        Ok(Err(error)) => panic!("{error}"),
-        Err(error) => panic!("{}", not_run(seed, &error)),
+        Ok(expected)
+    }
+
+    /// Renders a replay of a seed that has the annotations of a snapshot.
+    fn text(
+        &self,
+        scenario: &dyn Scenario,
+        seed: u64,
+        watchdog: Watchdog,
+    ) -> Result<String, String> {
+        let plan = scenario.plan(seed);
+        let (replay, annotations) =
+            run_annotated(scenario, &plan, Verbosity::Behavior, watchdog.silent())
+                .map_err(|error| not_run(seed, &error))?;
+        if replay.run.report.outcome != Outcome::Passed {
+            return Err(format!(
+                "cannot snapshot seed {seed}: it fails when its `tracing` calls are evaluated"
+            ));
+        }
+        let text = self.selection.render(&replay.run.trace, &annotations);
+        text.map_err(|error| format!("cannot snapshot seed {seed}: {error}"))
     }
 }
 
-/// Runs one seed. The error is the report of its failure.
-fn passing_run(
+/// Returns a unified diff of two snapshots. Each hunk starts with the title of its section.
+fn difference(old: &str, new: &str) -> String {
+    let diff = TextDiff::from_lines(old, new);
+    let mut text = String::new();
+    for hunk in diff.unified_diff().iter_hunks() {
+        let start = hunk
+            .ops()
+            .first()
+            .map_or(0, |change| change.old_range().start);
+        let titles = old
+            .lines()
+            .take(start + 1)
+            .filter(|line| !line.starts_with(' '));
+        text += &format!("@@ {}\n", titles.last().unwrap_or_default());
+        text.extend(
+            hunk.iter_changes()
+                .map(|change| format!("{}{change}", change.tag())),
+        );
+    }
+    text
+}
+
+/// Checks one seed and returns its event log, as described in [`Test::trace`].
+pub(super) struct EventLog {
+    pub(super) seed: u64,
+}
+
+impl Way for EventLog {
+    type Output = String;
+
+    const PURPOSE: Purpose = Purpose::Snapshot;
+
+    fn run(self, test: Prepared, options: RunOptions) -> String {
+        let RunOptions {
+            stored,
+            seeds,
+            jobs,
+            shrink,
+            check_determinism,
+            watchdog,
+            shows,
+            stable,
+        } = options;
+        let seed = self.seed;
+        let range = seed..seed.saturating_add(1);
+        let unused = [("seeds", seeds.is_some_and(|seeds| seeds != range))];
+        test.refuse(&format!("the trace of seed {seed}"), &unused);
+        let unused = [("shows", shows.is_some() && stable.is_some())];
+        test.refuse("a stable trace", &unused);
+        // Stored snapshots of these forms depend on the schedule, and therefore on the model.
+        let model = match stable {
+            Some(_) => SimulationModel::V3,
+            None => exact_snapshot_model(&*test.scenario, seed),
+        };
+        let (stored, seeds) = test.with_fixed_seeds(stored, range);
+        let mut runs = test.into_runs(Checks {
+            stored,
+            seeds,
+            jobs,
+            shrink,
+            check_determinism,
+            watchdog,
+        });
+        runs.watchdog = runs.watchdog.with_model(model);
+        runs.check(|watchdog| {
+            let (planned, watchdog) = traced_run(&runs, seed, watchdog)?;
+            let result = runs.run(watchdog, Some(&planned))?;
+            Ok(result.with_output(|| match (&stable, shows) {
+                (Some(stable), _) => stable_text(&*runs.test.scenario, &planned, stable, watchdog),
+                (None, Some(shows)) => Ok(render(&planned.run.trace, Options::STORY.only(shows))),
+                (None, None) => Ok(render(&planned.run.trace, Options::STORY)),
+            }))
+        })
+    }
+}
+
+/// Runs one seed with its trace, and also returns the watchdog with the model of that run.
+fn traced_run(
     runs: &Runs,
     seed: u64,
     watchdog: Watchdog,
-) -> Result<(PlannedRun, Warnings), String> {
-    let scenario = &*runs.scenario;
-    let planned = run_isolated(scenario, Source::Seed(seed), Keep::Trace, watchdog)
-        .map_err(|error| not_run(seed, &error))?;
+) -> Result<(PlannedRun, Watchdog), String> {
+    let planned = run_isolated(
+        &*runs.test.scenario,
+        Source::Seed(seed),
+        Keep::Trace,
+        watchdog,
+    )
+    .map_err(|error| error.to_string())?;
     // `exact_snapshot_model` cannot see the crashes of calls.
     let crash = Fault::Crash { wipe_disk: false }.word();
     let mut episodes = planned.run.report.episodes.iter();
     if watchdog.model == SimulationModel::V1 && episodes.any(|episode| episode.fault == crash) {
-        return passing_run(runs, seed, watchdog.with_model(SimulationModel::V3));
+        return traced_run(runs, seed, watchdog.with_model(SimulationModel::V3));
     }
-    if planned.run.report.outcome != Outcome::Passed {
-        let replay = AnnotatedRun::replay(scenario, &planned, watchdog).ok();
-        let command = runs.id.command(Some(seed));
-        let text = failure_text(&planned, replay.as_ref(), &[], &command);
-        return Err(format!("\n{text}\n"));
+    if runs.needs_logs(&planned) {
+        return traced_run(runs, seed, watchdog);
     }
-    Ok((
-        planned,
-        [runs.monitor.warnings(), warnings(&runs.policy)?].concat(),
-    ))
+    Ok((planned, watchdog))
+}
+
+fn stable_text(
+    scenario: &dyn Scenario,
+    planned: &PlannedRun,
+    stable: &StableTrace,
+    watchdog: Watchdog,
+) -> Result<String, String> {
+    let seed = planned.plan.seed;
+    let text = if stable.log_targets().is_empty() {
+        stable.render(&planned.run.trace)
+    } else {
+        let replay = AnnotatedRun::replay(scenario, planned, watchdog)
+            .map_err(|error| not_run(seed, &error))?;
+        check_logs(stable, &replay)
+            .map_err(|error| format!("cannot select the logs of seed {seed}: {error}"))?;
+        stable.render_annotated(&replay.planned.run.trace, &replay.annotations)
+    };
+    match text {
+        Ok(text) if !text.is_empty() => Ok(text),
+        Ok(_) => Err(format!("the stable trace of seed {seed} selects no event")),
+        Err(error) => Err(format!(
+            "cannot select the stable trace of seed {seed}: {error}"
+        )),
+    }
 }
 
 fn not_run(seed: u64, error: &dyn fmt::Display) -> String {

@@ -108,17 +108,21 @@ impl Summary {
         Some(format!("operations of all runs: {}", self.printed?))
     }
 
-    /// Prints the summary to stdout, which the harness captures. Prints warnings directly to
-    /// stderr, but those about faults and assertions only if `with_coverage` is set.
+    /// Prints the summary to stdout, which the harness captures.
     #[expect(
         clippy::print_stdout,
         reason = "the output of a test belongs to its harness"
     )]
-    pub(super) fn print(&self, with_coverage: bool) {
+    pub(super) fn print(&self) {
         // A property test would print it once per case.
         if self.is_whole_test && !is_echo() {
             println!("{self}");
         }
+    }
+
+    /// Prints the warnings directly to stderr, but those about faults and assertions only if
+    /// `with_coverage` is set.
+    pub(super) fn warn(&self, with_coverage: bool) {
         let warnings = if with_coverage {
             self.coverage_warnings()
         } else {
@@ -220,16 +224,15 @@ impl Summary {
     }
 }
 
-/// Warns once if a test's runs share its process. Those of a property test always do, so it gets a
-/// warning only if it `checks_tasks`.
-pub(super) fn warn_if_not_isolated(name: &str, separation: Separation, checks_tasks: bool) {
+/// Warns that a test's runs share its process. Those of a property test always do, so it gets a
+/// warning only if it `checks_tasks`. Returns `false` and does nothing after the test's first call.
+pub(super) fn warn_if_not_isolated(name: &str, checks_tasks: bool) -> bool {
     thread_local! {
         static WAS_CHECKED: Cell<bool> = const { Cell::new(false) };
     }
-    if separation != Separation::Thread || WAS_CHECKED.get() {
-        return;
+    if WAS_CHECKED.replace(true) {
+        return false;
     }
-    WAS_CHECKED.set(true);
     if checks_tasks {
         warn(&format!(
             "{name} runs on threads, where `.check_tasks()` finds orphans and swallowed errors, but counts no leaks"
@@ -243,6 +246,7 @@ pub(super) fn warn_if_not_isolated(name: &str, separation: Separation, checks_ta
              the same cases in every execution"
         ));
     }
+    true
 }
 
 /// Prints a warning directly to stderr, which the test harness does not capture.

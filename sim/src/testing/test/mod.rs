@@ -6,7 +6,6 @@ use std::fmt;
 use std::ops::Range;
 use std::panic::Location;
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
 
 #[cfg(not(steadfast_minimal))]
@@ -18,7 +17,7 @@ use steadfast::runtime::NodeId;
 
 #[cfg(not(steadfast_minimal))]
 use super::actors;
-use super::clients::{ClientWorkload, Clients, Tally};
+use super::clients::{ClientWorkload, Clients};
 use super::failovers::as_workload;
 use super::programs::Programs;
 use super::scheduled::ScheduledFault;
@@ -27,6 +26,7 @@ use super::specification::Settings;
 use super::summary::warn;
 #[cfg(not(steadfast_minimal))]
 use super::systems::{Configure, start};
+use super::ways::RunOptions;
 use crate::check::Checker;
 use crate::fault::{Episode, ExtendedFault, Fault, Swarm};
 use crate::plan::Plan;
@@ -37,7 +37,7 @@ use crate::run::{ScenarioBuilder, TestError, World};
 use crate::search::capsule::StoredRun;
 use crate::sweep::Watchdog;
 use crate::trace::StableTrace;
-use crate::trace::render::{Domain, Options};
+use crate::trace::render::Domain;
 
 /// The settings that replace each other as the code of all nodes.
 const SERVICE: &str = "`system`, `app` or `boot`";
@@ -55,6 +55,9 @@ type ClientsFn = dyn FnOnce(u32) -> ClientWorkload;
 ///
 /// Calls of `swarm`, `checker`, `replay` and the scheduled faults accumulate. A second `faults`,
 /// `plan`, `clients`, `checkers`, `settle` or service replaces the first, with a warning.
+///
+/// [Snapshots](Self::snapshot) and [traces](Self::trace) make the same checks as `run`. A method that
+/// cannot honour an option, as `run` cannot honour [`shows`](Self::shows), prints a warning.
 ///
 /// # Examples
 ///
@@ -82,7 +85,7 @@ type ClientsFn = dyn FnOnce(u32) -> ClientWorkload;
 pub struct Test {
     name: &'static str,
     /// The source location of the test.
-    pub(super) location: &'static Location<'static>,
+    location: &'static Location<'static>,
     scenario: ScenarioBuilder,
     pub(super) settings: Settings,
     /// The settings so far that a second call would replace.
@@ -92,15 +95,7 @@ pub struct Test {
     pub(super) policy: Policy,
     ends_early: bool,
     clients: Option<Box<ClientsFn>>,
-    tally: Option<Arc<Tally>>,
-    stored: Vec<StoredRun>,
-    pub(super) seeds: Option<Range<u64>>,
-    jobs: usize,
-    shrink: Option<Duration>,
-    check_determinism: bool,
-    watchdog: Watchdog,
-    render_options: Options,
-    stable: Option<StableTrace>,
+    options: RunOptions,
     real_io: RealIo,
     file_system: FileSystem,
 }
@@ -158,15 +153,7 @@ pub fn test(name: &'static str) -> Test {
         policy: Policy::default(),
         ends_early: false,
         clients: None,
-        tally: None,
-        stored: Vec::new(),
-        seeds: None,
-        jobs: jobs_default(),
-        shrink: None,
-        check_determinism: false,
-        watchdog: Watchdog::default(),
-        render_options: Options::STORY,
-        stable: None,
+        options: RunOptions::default(),
         real_io: RealIo::default(),
         file_system: FileSystem::default(),
     }
@@ -229,7 +216,7 @@ impl Test {
 
     /// Sets the seeds to run.
     pub fn seeds(mut self, seeds: Range<u64>) -> Self {
-        self.seeds = Some(seeds);
+        self.options.seeds = Some(seeds);
         self
     }
 
@@ -622,7 +609,7 @@ impl Test {
     /// Sets the number of parallel runs. Defaults to the number of CPUs. The result does
     /// not depend on it.
     pub fn jobs(mut self, jobs: usize) -> Self {
-        self.jobs = jobs.max(1);
+        self.options.jobs = Some(jobs.max(1));
         self
     }
 
@@ -633,7 +620,7 @@ impl Test {
     ///
     /// Shrinking keeps the nodes, the duration and the [scheduled faults](Self::inject).
     pub fn shrink(mut self, limit: Duration) -> Self {
-        self.shrink = Some(limit);
+        self.options.shrink = Some(limit);
         self
     }
 
@@ -650,7 +637,7 @@ impl Test {
     /// test.check_determinism().run(|_world| async { Ok(()) });
     /// ```
     pub fn check_determinism(mut self) -> Self {
-        self.check_determinism = true;
+        self.options.check_determinism = true;
         self
     }
 
@@ -684,7 +671,7 @@ impl Test {
     #[track_caller]
     pub fn replay(mut self, capsule: &str) -> Self {
         match StoredRun::parse(capsule) {
-            Ok(plan) => self.stored.push(plan),
+            Ok(plan) => self.options.stored.push(plan),
             Err(error) => panic!("invalid stored run of {}: {error}", self.name),
         }
         self
@@ -694,14 +681,14 @@ impl Test {
     /// count. The [default](Watchdog::default) is 60 seconds, or up to 10 minutes while simulated
     /// time advances.
     pub fn watchdog(mut self, limit: Duration) -> Self {
-        self.watchdog = Watchdog::new(limit);
+        self.options.watchdog = Some(Watchdog::new(limit));
         self
     }
 
     /// Sets the event domains that [`trace`](Self::trace) shows. Defaults to the high-level
     /// events of the event log.
     pub fn shows(mut self, domains: impl IntoIterator<Item = Domain>) -> Self {
-        self.render_options = self.render_options.only(domains.into_iter().collect());
+        self.options.shows = Some(domains.into_iter().collect());
         self
     }
 
@@ -709,12 +696,7 @@ impl Test {
     /// use the stable form, which unrelated changes to the program do not affect. `form`
     /// selects the events, in place of [`shows`](Self::shows). The test fails if it selects none.
     pub fn stable(mut self, form: StableTrace) -> Self {
-        self.stable = Some(form);
+        self.options.stable = Some(form);
         self
     }
-}
-
-/// Returns the number of CPUs, which is also cargo's default number of parallel tests.
-fn jobs_default() -> usize {
-    thread::available_parallelism().map_or(1, usize::from)
 }

@@ -1,30 +1,24 @@
 //! The methods that run a configured test.
 
-use std::backtrace::Backtrace;
-use std::ops::Range;
-use std::panic::resume_unwind;
 use std::sync::Arc;
 
 use super::Test;
 use crate::record::Syntax;
-use crate::run::isolation::{Monitor, RelayError, relay_with_digest};
+use crate::run::isolation::Monitor;
 use crate::run::runtime::ownership::Policy;
 use crate::run::runtime::{FileSystem, SimRuntime};
-use crate::run::{BoxFuture, Scenario, SharedList, TestError, World};
-use crate::search::capsule::StoredRun;
-use crate::sweep::Seeds;
-use crate::testing::determinism::first_difference;
+use crate::run::{BoxFuture, Scenario, ScenarioBuilder, SharedList, TestError, World};
 use crate::testing::failovers::{Failovers, as_workload};
-use crate::testing::programs::both;
-use crate::testing::runs::{Runs, TestResult};
-use crate::testing::snapshot;
-use crate::testing::summary::{warn, warn_if_not_isolated};
+use crate::testing::programs::{Programs, both};
+use crate::testing::runs::Prepared;
+use crate::testing::services::Services;
+use crate::testing::snapshot::EventLog;
+use crate::testing::specification::Settings;
+#[cfg(not(steadfast_minimal))]
+use crate::testing::summary::warn;
 use crate::testing::test_id::TestId;
-use crate::testing::variables::{named_capsule, named_seed};
+use crate::testing::ways::{Digests, Drive, Purpose, RunOptions, TestFile, Verdict, Way, boxed};
 use crate::trace::Digest;
-
-/// The default seeds.
-const SEEDS: Range<u64> = 0..100;
 
 impl Test {
     /// Runs the seeds until one fails. `drive` is the test body, and runs outside the
@@ -44,118 +38,7 @@ impl Test {
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static,
     {
-        self.driven(drive).run_seeds();
-    }
-
-    /// Installs the workload that runs outside the nodes.
-    pub(in crate::testing) fn driven<F>(
-        mut self,
-        drive: impl Fn(World) -> F + Send + Sync + 'static,
-    ) -> Self
-    where
-        F: Future<Output = Result<(), TestError>> + Send + 'static,
-    {
-        let programs = self.programs.clients();
-        let has_programs = programs.is_some();
-        let drive = move |world| -> BoxFuture<'static, Result<(), TestError>> {
-            let driving = Box::pin(drive(world));
-            match &programs {
-                Some(programs) => Box::pin(both(programs(), driving)),
-                None => driving,
-            }
-        };
-        let ends_early = has_programs || self.ends_early;
-        #[cfg(not(steadfast_minimal))]
-        let ends_early = ends_early && !self.settings.upgrade.needs_whole_duration();
-        self.scenario = self.scenario.ends_with_drive(ends_early);
-        let Some(clients) = self.clients.take() else {
-            self.scenario = self.scenario.drive(move |world| as_workload(drive(world)));
-            return self;
-        };
-        let clients = clients(self.node_count());
-        let run = clients.run;
-        self.scenario = (clients.check)(self.scenario)
-            .drive(move |world| as_workload(both(run(world.clone()), drive(world))));
-        self.tally = clients.tally;
-        self.settings.operations = Some(clients.mix);
-        self
-    }
-
-    #[track_caller]
-    fn run_seeds(mut self) {
-        self.scenario = self.scenario.checker(Failovers::default);
-        let id = TestId::current(self.location);
-        let named = (named_capsule(self.name), named_seed());
-        let (stored, seeds) = match named {
-            (Some(plan), _) => (vec![plan], None),
-            (None, Some(seed)) => (Vec::new(), Some(seed..seed + 1)),
-            (None, None) => (
-                self.stored.clone(),
-                Some(self.seeds.clone().unwrap_or(SEEDS)),
-            ),
-        };
-        let seeds = seeds.map(|seeds| Seeds::new(seeds).unwrap_or_else(|error| panic!("{error}")));
-        let is_single_run = stored.len() + seeds.map_or(0, |seeds| seeds.count() as usize) == 1;
-        let check_determinism = self.check_determinism;
-        let runs = self.into_runs(id, stored, seeds);
-        let digest = runs.digest();
-        if check_determinism {
-            match first_difference(&runs, digest) {
-                Ok(None) => {}
-                Ok(Some(text)) => panic!("\n{text}\n"),
-                Err(error) => panic!("the seeds could not be run twice: {error}"),
-            }
-        }
-        let run = |separation| {
-            warn_if_not_isolated(runs.scenario.name(), separation, runs.policy.checks_tasks);
-            runs.run(separation)
-        };
-        match relay_with_digest(digest, run) {
-            Ok(Ok(TestResult::Passed(summary))) => {
-                // One run need not exercise random faults, but must exercise the others.
-                let names_faults = !summary.scheduled.is_empty() || summary.called > 0;
-                summary.print(!is_single_run || names_faults);
-            }
-            // Skip the panic hook: proptest prints the message of the minimal case, and the
-            // intermediate ones are noise.
-            Ok(Ok(TestResult::Failed(text))) if is_in_property() => {
-                resume_unwind(Box::new(format!("\n{text}\n")))
-            }
-            Ok(Ok(TestResult::Failed(text))) => panic!("\n{text}\n"),
-            Ok(Err(error)) => panic!("a seed could not be run: {error}"),
-            Err(error @ RelayError::OtherCase { .. }) => panic!("{error}"),
-            Err(error) => panic!("the seeds could not be run: {error}"),
-        }
-    }
-
-    pub(in crate::testing) fn into_runs(
-        mut self,
-        id: TestId,
-        stored: Vec<StoredRun>,
-        seeds: Option<Seeds>,
-    ) -> Runs {
-        let monitor = Monitor::new(self.real_io);
-        let policy = self.take_policy();
-        let hosts = self.programs.host_names();
-        let nodes = self.settings.node_count(hosts.len() as u32);
-        Runs {
-            stored: Vec::from_iter(stored.into_iter().map(|it| it.for_hosts(&hosts, nodes))),
-            seeds,
-            jobs: self.jobs,
-            watchdog: self.watchdog,
-            shrink: self.shrink,
-            tally: self.tally.clone(),
-            id,
-            scheduled: self
-                .settings
-                .scheduled
-                .iter()
-                .map(|it| (it.fault.word(), it.time.start))
-                .collect(),
-            scenario: self.into_scenario(monitor.clone(), policy.clone()),
-            policy,
-            monitor,
-        }
+        self.execute(Verdict, boxed(drive));
     }
 
     /// Runs every seed, continuing after failures, and returns the trace digests in seed
@@ -163,25 +46,14 @@ impl Test {
     ///
     /// # Panics
     ///
-    /// Panics if the seed range is empty or a process cannot be spawned.
+    /// Panics if the seed range is empty, a process cannot be spawned, or a run has no digest because
+    /// its process was killed or has crashed.
     #[track_caller]
     pub fn digests<F>(self, drive: impl Fn(World) -> F + Send + Sync + 'static) -> Vec<Digest>
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static,
     {
-        let id = TestId::current(self.location);
-        let seeds = Seeds::new(self.seeds.clone().unwrap_or(SEEDS))
-            .unwrap_or_else(|error| panic!("{error}"));
-        let runs = self.driven(drive).into_runs(id, Vec::new(), Some(seeds));
-        let digests = relay_with_digest(runs.digest(), |separation| -> Result<Vec<_>, String> {
-            let runs = runs.run_all(separation)?;
-            Ok(runs.iter().map(|run| run.run.report.digest).collect())
-        });
-        match digests {
-            Ok(Ok(digests)) => digests,
-            Ok(Err(error)) => panic!("a seed could not be run: {error}"),
-            Err(error) => panic!("the seeds could not be run: {error}"),
-        }
+        self.execute(Digests, boxed(drive))
     }
 
     /// Runs one seed without a workload and returns its event log, one line per event.
@@ -219,99 +91,170 @@ impl Test {
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static,
     {
-        self.driven(drive).trace_seed(seed)
-    }
-
-    #[track_caller]
-    fn trace_seed(mut self, seed: u64) -> String {
-        self.services.is_snapshot = true;
-        let options = self.render_options;
-        let stable = self.stable.take();
-        let id = TestId::current(self.location);
-        snapshot::event_log(
-            &self.into_runs(id, Vec::new(), None),
-            seed,
-            stable.as_ref(),
-            options,
-        )
-    }
-
-    fn take_policy(&mut self) -> Arc<Policy> {
-        if self.policy.checks_tasks && self.services.is_snapshot {
-            let name = self.name;
-            warn(&format!(
-                "{name} takes a snapshot, for which `.check_tasks()` counts no leaks"
-            ));
-        }
-        self.policy.observations = SharedList::new().ok();
-        self.policy.has_processes = self.services.has_processes;
-        Arc::new(std::mem::take(&mut self.policy))
+        self.execute(EventLog { seed }, boxed(drive))
     }
 
     /// Returns the scenario that [`run_programs`](Self::run_programs) runs.
     pub(crate) fn into_program_scenario(self) -> Arc<dyn Scenario> {
-        let mut test = self.driven(|_world| async { Ok(()) });
-        let monitor = Monitor::new(test.real_io);
-        test.policy.syntax = Syntax::TestFile;
-        // The output of a process is always read.
-        test.policy.reads_logs = true.into();
-        let policy = test.take_policy();
-        let shared = monitor.clone();
-        test.scenario = test.scenario.hints(move || shared.take_remarks());
-        test.into_scenario(monitor, policy)
+        self.execute(TestFile, boxed(|_world| async { Ok(()) }))
     }
 
-    fn into_scenario(mut self, monitor: Arc<Monitor>, policy: Arc<Policy>) -> Arc<dyn Scenario> {
-        let name = self.name;
+    /// Runs the test in one way. All methods that run it end here.
+    #[track_caller]
+    pub(in crate::testing) fn execute<W: Way>(self, way: W, drive: Box<Drive>) -> W::Output {
+        let (test, options) = self.prepare(W::PURPOSE, drive);
+        way.run(test, options)
+    }
+
+    /// Builds the scenario from all settings but the options, which each way must consume.
+    fn prepare(self, purpose: Purpose, drive: Box<Drive>) -> (Prepared, RunOptions) {
+        // Without a rest pattern, a new field does not compile until it is used here.
+        let Self {
+            name,
+            location,
+            mut scenario,
+            mut settings,
+            given: _,
+            programs,
+            mut services,
+            mut policy,
+            ends_early,
+            clients,
+            options,
+            real_io,
+            file_system,
+        } = self;
+        let hosts = programs.host_names();
+        let nodes = settings.node_count(programs.nodes());
+        let ends_early = ends_early || programs.clients().is_some();
         #[cfg(not(steadfast_minimal))]
-        let upgrade = self.settings.upgrade;
-        #[cfg(not(steadfast_minimal))]
-        if self.settings.drops_upgrade_faults() {
-            warn(&format!(
-                "{name} schedules a fault, so `rolling_upgrade` adds no random ones: add a `.swarm(…)`, \
-                 or `.faults(|_| Vec::new())` if that is intended"
-            ));
+        let ends_early = ends_early && !settings.upgrade.needs_whole_duration();
+        let mut drive = with_programs(&programs, drive);
+        let mut tally = None;
+        if let Some(clients) = clients.map(|build| build(nodes)) {
+            scenario = (clients.check)(scenario);
+            tally = clients.tally;
+            settings.operations = Some(clients.mix);
+            drive = boxed(move |world| both((clients.run)(world.clone()), drive(world)));
         }
-        self.settings.is_snapshot = self.services.is_snapshot;
-        let start = self.programs.starter();
-        let host_names = self.programs.host_names();
-        let specification = Arc::new(
-            self.settings
-                .validate(host_names.clone(), self.services.has_processes),
-        );
-        let nodes = specification.nodes;
-        let (planner, files) = (specification.clone(), monitor.clone());
-        let scenario = self
-            .scenario
-            .plan(move |plan| planner.complete(plan))
-            .premises(move |seed| specification.premises(name, seed))
-            .nodes_min(nodes)
-            .policy(policy)
-            .read_files(move || {
-                let read = files.installed_files();
-                files.forget_installed_files();
-                read
-            });
-        let scenario = scenario.controls_faults(self.services.controls_faults);
-        #[cfg(not(steadfast_minimal))]
-        let scenario = upgrade.check_in(scenario);
-        let install = self.services.installer(host_names, nodes);
-        let file_system = self.file_system;
-        let prepare = move |runtime: &SimRuntime| {
+        scenario = scenario
+            .ends_with_drive(ends_early)
+            .drive(move |world| as_workload(drive(world)));
+        let monitor = Monitor::new(real_io);
+        scenario = purpose.adapt(scenario, &mut policy, &monitor);
+        settings.is_snapshot = purpose == Purpose::Snapshot;
+        services.is_snapshot = settings.is_snapshot;
+        policy.observations = SharedList::new().ok();
+        policy.has_processes = services.has_processes;
+        let policy = Arc::new(policy);
+        let scheduled = settings.scheduled.iter();
+        let scheduled =
+            Vec::from_iter(scheduled.map(|fault| (fault.fault.word(), fault.time.start)));
+        scenario = with_plans(scenario, name, settings, &hosts, &services).policy(policy.clone());
+        scenario = with_nodes(scenario, nodes, &programs, services, file_system, &monitor);
+        let test = Prepared {
+            scenario: scenario.build(),
+            id: TestId::current(location),
+            purpose,
+            hosts,
+            nodes,
+            tally,
+            monitor,
+            policy,
+            scheduled,
+        };
+        (test, options)
+    }
+}
+
+impl Purpose {
+    /// Adds the checks that only this purpose has, and removes those that it lacks.
+    fn adapt(
+        self,
+        scenario: ScenarioBuilder,
+        policy: &mut Policy,
+        monitor: &Arc<Monitor>,
+    ) -> ScenarioBuilder {
+        match self {
+            Self::Verdict => scenario.checker(Failovers::default),
+            Self::Digests => scenario,
+            Self::Snapshot => {
+                // A census takes several times as long as the snapshot, so it runs only on request.
+                policy.skips_census |= !policy.checks_tasks;
+                scenario
+            }
+            Self::TestFile => {
+                policy.syntax = Syntax::TestFile;
+                // The output of a process is always read.
+                policy.reads_logs = true.into();
+                let monitor = monitor.clone();
+                scenario.hints(move || monitor.take_remarks())
+            }
+        }
+    }
+}
+
+/// Returns a workload that runs the test's client programs beside `drive`.
+fn with_programs(programs: &Programs, drive: Box<Drive>) -> Box<Drive> {
+    let Some(clients) = programs.clients() else {
+        return drive;
+    };
+    Box::new(move |world| -> BoxFuture<'static, Result<(), TestError>> {
+        let driving = drive(world);
+        Box::pin(both(clients(), driving))
+    })
+}
+
+/// Makes the scenario generate its plans from the settings.
+fn with_plans(
+    scenario: ScenarioBuilder,
+    name: &'static str,
+    settings: Settings,
+    hosts: &[&'static str],
+    services: &Services,
+) -> ScenarioBuilder {
+    #[cfg(not(steadfast_minimal))]
+    let scenario = settings.upgrade.check_in(scenario);
+    #[cfg(not(steadfast_minimal))]
+    if settings.drops_upgrade_faults() {
+        warn(&format!(
+            "{name} schedules a fault, so `rolling_upgrade` adds no random ones: add a `.swarm(…)`, \
+             or `.faults(|_| Vec::new())` if that is intended"
+        ));
+    }
+    let specification = Arc::new(settings.validate(hosts.to_vec(), services.has_processes));
+    let planner = specification.clone();
+    scenario
+        .nodes_min(specification.nodes)
+        .controls_faults(services.controls_faults)
+        .plan(move |plan| planner.complete(plan))
+        .premises(move |seed| specification.premises(name, seed))
+}
+
+/// Makes the scenario set up each node, and start its program.
+fn with_nodes(
+    scenario: ScenarioBuilder,
+    nodes: u32,
+    programs: &Programs,
+    services: Services,
+    file_system: FileSystem,
+    monitor: &Arc<Monitor>,
+) -> ScenarioBuilder {
+    let start = programs.starter();
+    let install = services.installer(programs.host_names(), nodes);
+    let (monitor, files) = (monitor.clone(), monitor.clone());
+    scenario
+        .read_files(move || {
+            let read = files.installed_files();
+            files.forget_installed_files();
+            read
+        })
+        .after_boot(move |runtime: &SimRuntime| {
             monitor.install();
             if file_system != FileSystem::default() {
                 runtime.files().set_file_system(file_system);
             }
             install(runtime);
             start(runtime)
-        };
-        scenario.after_boot(prepare).build()
-    }
-}
-
-/// Returns whether the test is called by proptest, which calls it repeatedly while
-/// shrinking.
-fn is_in_property() -> bool {
-    let callers = Backtrace::force_capture().to_string();
-    callers.contains("proptest::test_runner")
+        })
 }

@@ -9,6 +9,7 @@ mod production;
 mod recovery;
 mod shorthands;
 mod upgrade;
+mod ways;
 
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};

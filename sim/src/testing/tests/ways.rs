@@ -1,0 +1,149 @@
+//! Every way to run a test honours each option, or warns that it has no effect.
+
+use std::time::Duration;
+use std::{process, thread};
+
+use steadfast::Context;
+use steadfast::actor::{Actor, ActorContext, ActorResult};
+
+use super::{Test, assert_contains, failure_if_any, stderr_of, test};
+use crate::fault::{FaultKind, Swarm};
+use crate::plan::Plan;
+use crate::run::{TestError, World};
+use crate::trace::StableTrace;
+use crate::trace::render::Domain;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// The seed on which [`body`] fails without a fault.
+const BAD_SEED: u64 = 13;
+
+/// Each returns its output as text.
+const WAYS: [fn(Test) -> String; 5] = [
+    |test| {
+        test.run(body);
+        String::new()
+    },
+    |test| test.snapshot().drive(body).render(),
+    |test| test.trace(0, body),
+    |test| format!("{} digests", test.digests(body).len()),
+    |test| test.into_program_scenario().name().to_owned(),
+];
+
+#[derive(Clone, Copy, PartialEq)]
+enum Expected {
+    /// The output or the panic message contains this text.
+    Shows(&'static str),
+    Warns,
+    /// The option is honoured, but does not change the result.
+    Passes,
+}
+
+use Expected::{Passes, Shows, Warns};
+
+type Row = (&'static str, fn(Test) -> Test, [Expected; WAYS.len()]);
+
+const FAILS: Expected = Shows("the bad seed");
+const DIVERGES: Expected = Shows("not deterministic");
+const IS_KILLED: Expected = Shows("watchdog");
+const IS_NOT_SHRUNK: Expected = Shows("not shrunk within 1ns");
+const LEAKS: Expected = Shows("leak");
+
+#[rustfmt::skip]
+const OPTIONS: [Row; 9] = [
+    ("replay", replay, [FAILS, FAILS, FAILS, Warns, Warns]),
+    ("seeds", |test| test.seeds(12..15), [FAILS, FAILS, Warns, Shows("3 digests"), Warns]),
+    ("jobs", |test| test.jobs(2), [Passes, Passes, Passes, Passes, Warns]),
+    ("shrink", shrink, [IS_NOT_SHRUNK, IS_NOT_SHRUNK, IS_NOT_SHRUNK, Warns, Warns]),
+    ("check_determinism", Test::check_determinism, [DIVERGES, DIVERGES, DIVERGES, DIVERGES, Warns]),
+    ("watchdog", |test| test.watchdog(SECOND / 5), [IS_KILLED, IS_KILLED, IS_KILLED, Shows("has no digest"), Warns]),
+    ("check_tasks", Test::check_tasks, [LEAKS, LEAKS, LEAKS, Warns, Passes]),
+    ("shows", |test| test.shows([Domain::Task]), [Warns, Warns, Shows("task"), Warns, Warns]),
+    ("stable", |test| test.stable(StableTrace::new()), [Warns, Warns, Shows("name \""), Warns, Warns]),
+];
+
+async fn body(world: World) -> Result<(), TestError> {
+    world.sleep(SECOND).await;
+    if world.plan().seed == BAD_SEED || !world.plan().episodes.is_empty() {
+        return Err("the bad seed".into());
+    }
+    Ok(())
+}
+
+struct Idle;
+
+impl Actor for Idle {
+    type Message = ();
+    type Reply = ();
+
+    async fn handle(&mut self, (): (), _: &mut ActorContext<Self>) -> ActorResult {
+        Ok(())
+    }
+}
+
+/// A worker with the bug that `option` exists to find.
+async fn job(context: Context, option: &str) -> ActorResult {
+    context.register("jobs", "job").await?;
+    let mut actors = Vec::new();
+    loop {
+        match option {
+            "check_determinism" => return Err(process::id().to_string().into()),
+            "watchdog" => thread::park(),
+            "check_tasks" => actors.push(context.system()?.spawn(|| Idle).await?),
+            _ => {}
+        }
+        context.sleep(SECOND).await;
+    }
+}
+
+fn replay(test: Test) -> Test {
+    let plan = Plan::new("replay", BAD_SEED, 1);
+    test.replay(&serde_json::to_string(&plan).expect("a plan is serializable"))
+}
+
+fn shrink(test: Test) -> Test {
+    let swarm = Swarm::of(&[FaultKind::Slow]).intensity(20.0).calm(0.0);
+    test.swarm(swarm).shrink(Duration::from_nanos(1))
+}
+
+/// Runs the pairs that `is_selected` accepts, and checks their results.
+fn run_pairs(is_selected: fn(Expected) -> bool) {
+    for (option, set, row) in OPTIONS {
+        for (index, (way, expected)) in WAYS.into_iter().zip(row).enumerate() {
+            if !is_selected(expected) {
+                continue;
+            }
+            let base = test(format!("{option}_{index}").leak()).nodes(1);
+            let base = base.duration(2 * SECOND).system(move |system| {
+                system
+                    .names("jobs")
+                    .worker("job", move |context| job(context, option))
+            });
+            let mut output = String::new();
+            let failure = failure_if_any(|| output = way(set(base.seeds(0..1))));
+            match expected {
+                Shows(text) => assert_contains(&failure.unwrap_or(output), &[text]),
+                Warns | Passes => assert_eq!(failure, None, "{option} in way {index}"),
+            }
+        }
+    }
+}
+
+#[test]
+fn refused_option_does_not_fail_the_test() {
+    run_pairs(|expected| expected == Warns);
+}
+
+#[test]
+fn each_way_honours_or_refuses_each_option() {
+    run_pairs(|expected| expected != Warns);
+    let warnings = stderr_of("refused_option_does_not_fail_the_test");
+    for (option, _, row) in OPTIONS {
+        for index in (0..WAYS.len()).filter(|index| row[*index] == Warns) {
+            assert_contains(
+                &warnings,
+                &[&format!("{option}_{index} sets `.{option}(…)`")],
+            );
+        }
+    }
+}
