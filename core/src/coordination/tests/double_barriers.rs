@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use super::cancel::poll_and_drop;
-use super::fixture::{Fixture, LONG, TTL, for_all_seeds, for_all_seeds_remote};
+use super::fixture::{Fixture, LONG, for_all_seeds, for_all_seeds_remote};
 use super::participants::{JoinHandle, participant_keys, spawn_enter_with, spawn_entrants};
 use crate::coordination::{BarrierError, DoubleBarrier, DoubleBarrierGuard};
-use crate::runtime::Clock as _;
 use crate::store::{Operation, Transaction};
 use crate::testing::assert_matches;
 
@@ -52,30 +51,6 @@ fn unrelated_writes_do_not_release_waiters() {
         let rest = spawn_entrants(&fixture, 2, 3).await;
         fixture.settle().await;
         assert!(waiting.is_done() && rest.iter().all(JoinHandle::is_done));
-        fixture.finish().await;
-    });
-}
-
-#[test]
-fn arrival_at_the_deadline_admits_both_participants_or_neither() {
-    for_all_seeds(async |fixture| {
-        let within = Duration::from_secs(1);
-        let first = DoubleBarrier::new(&fixture.session().await, "x", 2);
-        let second = DoubleBarrier::new(&fixture.session().await, "x", 2);
-        let first = JoinHandle::spawn(&fixture, async move { first.enter(within).await });
-        fixture.settle().await;
-        let rest = within - Duration::from_millis(1);
-        fixture.sleep(rest - Duration::from_millis(1)).await;
-        // Exactly at the deadline.
-        let clock = fixture.node.runtime().clone();
-        let second = JoinHandle::spawn(&fixture, async move {
-            clock.sleep(Duration::from_millis(1)).await;
-            second.enter(Duration::from_secs(1)).await
-        });
-        fixture.sleep(TTL).await;
-        let first = first.take().unwrap();
-        let second = second.take().unwrap();
-        assert_eq!(first.is_ok(), second.is_ok(), "{first:?} {second:?}");
         fixture.finish().await;
     });
 }

@@ -14,7 +14,6 @@ macro_rules! events {
     }};
 }
 
-mod barriers;
 mod cancel;
 mod consensus;
 mod counters;

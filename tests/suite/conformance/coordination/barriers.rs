@@ -1,6 +1,6 @@
 //! Barriers that a session holds.
 
-use steadfast::coordination::{Barrier, BarrierError};
+use steadfast::coordination::{Barrier, BarrierError, SessionEnd};
 use steadfast::store::{KeyRange, Operation, Transaction};
 
 use super::coordination_cases;
@@ -29,6 +29,18 @@ async fn waiters_block_until_the_barrier_is_released(fixture: Fixture) {
         spawn_waiter(&fixture).await,
     ];
     Barrier::new(&holder, "y").wait(LONG).await.unwrap();
+    // A timeout, or the end of its session, fails only that waiter.
+    let session = fixture.session().await;
+    let failing = Barrier::new(&session, "x");
+    let (barrier, within) = ("x".into(), TTL / 8);
+    let waited = failing.wait(within).await;
+    assert_eq!(waited, Err(BarrierError::TimedOut { barrier, within }));
+    let failing = fixture.spawn(async move { failing.wait(LONG).await });
+    fixture.settle().await;
+    session.close().await.unwrap();
+    let (barrier, end) = ("x".into(), SessionEnd::Closed);
+    let ended = BarrierError::SessionEnded { barrier, end };
+    assert_eq!(fixture.join_all([failing]).await, [Err(ended)]);
     fixture.sleep(TTL * 2).await;
     assert!(!waiting.iter().any(JoinHandle::is_done));
     held.release().await.unwrap();

@@ -1,6 +1,6 @@
 //! Leader election, as candidates see it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use steadfast::coordination::{
     Coordinator, CoordinatorOptions, Election, ElectionError, FencingToken, ReleaseError, Session,
@@ -17,7 +17,6 @@ use crate::conformance::harness::assert_matches;
 coordination_cases! {
     next_candidate_is_elected_and_a_second_resign_has_no_effect,
     restarted_candidate_waits_for_its_old_lease_to_expire,
-    competing_candidates_all_lead_with_increasing_terms,
     candidate_is_elected_when_predecessors_close_concurrently,
     session_on_an_unavailable_store_fails_cleanly,
     election_events_never_show_two_leaders,
@@ -75,17 +74,6 @@ async fn take_turns(
     fixture.join_all(candidates).await
 }
 
-async fn competing_candidates_all_lead_with_increasing_terms(fixture: Fixture) {
-    let sessions = fixture.sessions().await;
-    let terms = take_turns(&fixture, sessions, 5).await;
-    let mut all: Vec<_> = terms.iter().flatten().collect();
-    all.sort_unstable();
-    all.dedup();
-    assert_eq!(all.len(), 15);
-    assert!(terms.iter().all(|terms| terms.is_sorted()));
-    fixture.assert_no_keys().await;
-}
-
 async fn candidate_is_elected_when_predecessors_close_concurrently(fixture: Fixture) {
     for _ in 0..3 {
         let [a, b, last] = fixture.sessions().await;
@@ -121,7 +109,10 @@ async fn session_on_an_unavailable_store_fails_cleanly(fixture: Fixture) {
 
 async fn election_events_never_show_two_leaders(fixture: Fixture) {
     let sessions = fixture.sessions().await;
-    take_turns(&fixture, sessions, 3).await;
+    let terms = take_turns(&fixture, sessions, 5).await;
+    assert_eq!(BTreeSet::from_iter(terms.iter().flatten()).len(), 15);
+    assert!(terms.iter().all(|terms| terms.is_sorted()));
+    fixture.assert_no_keys().await;
     let [dying, next] = fixture.sessions().await;
     let lost = elect(&dying, "dying").await;
     dying.orphan();
@@ -144,7 +135,7 @@ async fn election_events_never_show_two_leaders(fixture: Fixture) {
             assert_eq!(leading.remove(&session), Some(term));
         }
     }
-    assert_eq!((elected, leading.len()), (11, 0));
+    assert_eq!((elected, leading.len()), (17, 0));
 }
 
 async fn terms_increase_across_store_restarts(fixture: Fixture) {

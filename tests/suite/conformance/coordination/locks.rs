@@ -86,7 +86,8 @@ async fn closed_waiter_does_not_let_its_successor_overtake_the_holder(fixture: F
     let second = fixture.spawn(async move { on_c.lock(LONG).await });
     fixture.settle().await;
     b.close().await.unwrap();
-    fixture.sleep(TTL * 2).await;
+    fixture.sleep(TTL * 4).await;
+    assert!(a.is_alive());
     let ended = first.take();
     let ended = matches!(ended, Some(Err(LockError::SessionEnded { .. })));
     assert!(ended && !second.is_done() && held.is_held());

@@ -8,7 +8,6 @@ use super::{coordination_cases, coordination_events};
 
 coordination_cases! {
     close_releases_keys_immediately_and_orphan_at_expiry,
-    renewed_session_outlives_its_ttl,
     lock_delay_blocks_successors_after_a_lost_session,
     session_closes_when_its_last_handle_is_dropped,
 }
@@ -30,14 +29,6 @@ async fn close_releases_keys_immediately_and_orphan_at_expiry(fixture: Fixture) 
     fixture.sleep(TTL * 2).await;
     assert_eq!(fixture.keys().await.len(), 0);
     assert!(!held.0.is_held() && !held.1.is_held());
-}
-
-async fn renewed_session_outlives_its_ttl(fixture: Fixture) {
-    let session = fixture.session().await;
-    let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
-    fixture.sleep(TTL * 4).await;
-    assert!(session.is_alive() && held.is_held());
-    assert_eq!(held.release().await, Ok(()));
 }
 
 async fn lock_delay_blocks_successors_after_a_lost_session(fixture: Fixture) {
