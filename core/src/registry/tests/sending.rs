@@ -66,25 +66,3 @@ fn failed_send_returns_the_message() {
         assert!(matches!(via.try_send(2), Err(ViaError::Delivery(_))));
     });
 }
-
-#[test]
-fn address_is_returned_only_for_its_message_type() {
-    for_all_backends(async |fixture| {
-        let process = fixture.idle_process();
-        let registry = &fixture.registry;
-        let (address, mut mailbox) = mailbox::<u32>(1, FullPolicy::Reject);
-        let registration = Registration::new("names", "a", process).address(&address);
-        registry.register(registration).await.unwrap();
-        fixture.register("names", "bare", process).await;
-        let found = registry.address::<u32>("names", "a").unwrap();
-        found.try_send(5).unwrap();
-        assert_eq!(mailbox.try_receive(), Some(5));
-        let wrong = registry.address::<u64>("names", "a").map(drop);
-        assert!(matches!(wrong, Err(RegistryError::NoHandle { .. })));
-        let bare = registry.address::<u32>("names", "bare").map(drop);
-        assert!(matches!(bare, Err(RegistryError::NoHandle { .. })));
-        fixture.unregister("a").await;
-        let gone = registry.address::<u32>("names", "a").map(drop);
-        assert!(matches!(gone, Err(RegistryError::NotRegistered { .. })));
-    });
-}

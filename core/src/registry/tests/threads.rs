@@ -85,7 +85,7 @@ impl Follower {
 }
 
 /// Runs writers, short-lived watchers and switches concurrently.
-fn run_concurrently(fixture: &Fixture, switching: bool) {
+fn run_concurrently(fixture: &Fixture) {
     let processes: Vec<_> = (0..3).map(|_| fixture.idle_process()).collect();
     let registry = &fixture.registry;
     let done = &AtomicBool::new(false);
@@ -101,7 +101,7 @@ fn run_concurrently(fixture: &Fixture, switching: bool) {
         scope.spawn(move || {
             let kinds = [Kind::Memory, Kind::Partitioned, Kind::Faulty];
             for kind in kinds.into_iter().cycle() {
-                if !switching || done.load(Ordering::SeqCst) {
+                if done.load(Ordering::SeqCst) {
                     break;
                 }
                 let spec = fixture.spec(kind);
@@ -121,13 +121,8 @@ fn run_concurrently(fixture: &Fixture, switching: bool) {
 }
 
 #[test]
-fn watchers_see_no_gap_while_threads_write() {
-    for_seeds(12, async |fixture| run_concurrently(&fixture, false));
-}
-
-#[test]
 fn switches_lose_nothing_while_threads_write() {
-    for_seeds(12, async |fixture| run_concurrently(&fixture, true));
+    for_seeds(12, async |fixture| run_concurrently(&fixture));
 }
 
 #[test]

@@ -110,6 +110,11 @@ async fn via_resolves_the_name_on_each_send(fixture: Fixture) {
     let (p, mut first) = receiver(&fixture, "p", NAMES, "k").await;
     assert!(via.try_send(1).is_ok());
     assert_eq!(first.try_receive(), Some(1));
+    let address = fixture.registry.address::<u32>(NAMES, "k").unwrap();
+    address.try_send(5).unwrap();
+    assert_eq!(first.try_receive(), Some(5));
+    let other_type = fixture.registry.address::<u64>(NAMES, "k").err();
+    assert_matches!(other_type, Some(RegistryError::NoHandle { .. }));
     fixture.exit("p", p, ExitReason::Killed).await;
     assert!(via.try_send(2).is_err());
     let (_q, mut second) = receiver(&fixture, "q", NAMES, "k").await;

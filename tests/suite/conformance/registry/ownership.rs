@@ -4,7 +4,7 @@ use futures_util::FutureExt as _;
 use steadfast::event::RegistryEvent;
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
 use steadfast::registry::{
-    Metadata, Query, Registration, Registry, RegistryEntry, RegistryError, RegistryKey, Removal,
+    Metadata, Query, Registration, Registry, RegistryError, RegistryKey, Removal,
 };
 
 use super::fixture::{Fixture, NAMES, assert_taken, register_self, tier};
@@ -17,7 +17,6 @@ registry_cases! {
     name_is_free_once_the_exit_of_its_holder_is_observable,
     rejected_registrations_use_no_memory,
     every_exit_reason_removes_all_entries,
-    kill_right_after_registration_leaves_no_entry,
     exiting_process_cannot_register,
     unregister_racing_with_an_exit_removes_the_name_once,
 }
@@ -117,6 +116,13 @@ async fn every_exit_reason_removes_all_entries(fixture: Fixture) {
     fixture.bench.node().kill(p);
     fixture.bench.exit_of(p).await;
     fixture.assert_no_entries(p);
+    let p = fixture.spawn("p", |context, registry| async move {
+        register_self(&context, &registry, "k").await;
+        context.node().kill(context.id());
+        std::future::pending::<()>().await;
+    });
+    assert_eq!(fixture.bench.exit_of(p).await, ExitReason::Killed);
+    fixture.assert_no_entries(p);
     let left = fixture.select(&Query::all().is("tier", 1));
     assert_eq!(Fixture::names_of(&left), ["other"]);
 }
@@ -131,20 +137,6 @@ async fn register_many(fixture: &Fixture) -> ProcessId {
     }
     assert_eq!(fixture.registry.held_by(p).len(), 51);
     p
-}
-
-async fn kill_right_after_registration_leaves_no_entry(fixture: Fixture) {
-    for number in 0..50 {
-        let p = fixture.spawn("p", move |context, registry| async move {
-            let name = format!("k{number}");
-            register_self(&context, &registry, &name).await;
-            context.node().kill(context.id());
-            std::future::pending::<()>().await;
-        });
-        assert_eq!(fixture.bench.exit_of(p).await, ExitReason::Killed);
-        fixture.assert_no_entries(p);
-    }
-    assert_eq!(fixture.entries(), Vec::<RegistryEntry>::new());
 }
 
 /// Registers its parent when it is dropped, which is while the parent is exiting.

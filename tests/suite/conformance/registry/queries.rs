@@ -117,6 +117,7 @@ async fn every_call_rejects_an_unknown_scope(fixture: Fixture) {
         registry.names("nowhere").err(),
         registry.watch("nowhere", Query::all()).err(),
         registry.await_registered("nowhere", "k", LONG).await.err(),
+        registry.lock("nowhere", "k", LONG).await.err(),
         registry.close_scope("nowhere").await.err(),
     ];
     let unknown = RegistryError::UnknownScope {

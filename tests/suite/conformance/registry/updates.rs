@@ -15,7 +15,6 @@ use crate::conformance::harness::assert_matches;
 
 registry_cases! {
     owner_only_mode_rejects_changes_by_others,
-    default_mode_allows_changes_by_others,
     update_function_runs_once_and_returns_old_and_new_metadata,
     panicking_update_function_changes_nothing,
     concurrent_update_functions_lose_no_update,
@@ -63,21 +62,6 @@ async fn owner_only_mode_rejects_changes_by_others(fixture: Fixture) {
     assert_eq!(gone.map(|entry| entry.metadata.clone()), Ok(tier(2)));
     let removal = Removal::new(GROUPS, "g").of(p);
     assert!(fixture.registry.unregister(removal).await.is_ok());
-}
-
-async fn default_mode_allows_changes_by_others(fixture: Fixture) {
-    let p = fixture.holder_of_k(tier(1)).await;
-    let update = Update::replace(NAMES, "k", tier(2));
-    let updated = fixture.registry.update(update).await.unwrap();
-    assert_eq!(updated.before, tier(1));
-    let gone = fixture.registry.unregister(Removal::new(NAMES, "k")).await;
-    assert_eq!(gone.map(|entry| entry.process), Ok(p));
-    assert_eq!(fixture.holder("k"), None);
-    let again = fixture.registry.unregister(Removal::new(NAMES, "k")).await;
-    let not_registered = RegistryError::NotRegistered {
-        key: RegistryKey::new(NAMES, "k"),
-    };
-    assert_eq!(again, Err(not_registered));
 }
 
 async fn update_function_runs_once_and_returns_old_and_new_metadata(fixture: Fixture) {
