@@ -1,7 +1,5 @@
 //! Restarts along declared dependencies.
 
-use std::time::Duration;
-
 use super::fixture::*;
 use crate::process::ExitReason;
 use crate::supervision::error::CallError;
@@ -45,23 +43,6 @@ fn dependent_restarts_even_if_its_dependency_is_removed_during_backoff() {
             }
         });
     }
-}
-
-#[test]
-fn failed_start_delays_only_its_dependents() {
-    with_control(|node, control| async move {
-        // `c` needs `a` too, but not `b`, whose start fails once.
-        let spec = dependents_for_one()
-            .child(control.worker("a"))
-            .child(control.scripted("b").depends_on(["a"]))
-            .child(control.worker("c").depends_on(["a"]))
-            .child(control.worker("d").depends_on(["b"]));
-        control.plan("b", &[Start::Ready(Duration::ZERO), Start::Fail]);
-        let (_supervisor, mut cursor) = start_observed(&node, spec).await;
-        control.crash_and_sleep("a", &node, seconds(1)).await;
-        let summary = cursor.read();
-        assert!(summary.ends_with("+a !b xb ~b +c +b +d"), "{summary}");
-    });
 }
 
 #[test]
@@ -116,20 +97,22 @@ fn dependent_of_two_starts_once_both_have_restarted() {
 }
 
 #[test]
-fn failed_start_with_backoff_delays_only_its_dependents() {
-    with_control(|node, control| async move {
-        let spec = dependents_for_one()
-            .backoff(slow())
-            .child(control.worker("a"))
-            .child(control.scripted("b").depends_on(["a"]))
-            .child(idle("c").depends_on(["b"]))
-            .child(idle("d").depends_on(["a"]));
-        let (_supervisor, mut cursor) = start_observed(&node, spec).await;
-        control.plan("b", &[Start::Fail]);
-        control.crash_and_sleep("a", &node, seconds(1)).await;
-        let expected = "!a ~a .d -d .c -c .b -b +a !b xb ~b +d +b +c";
-        assert_eq!(cursor.read(), expected);
-    });
+fn failed_start_delays_only_its_dependents() {
+    for backoff in [None, Some(slow())] {
+        with_control(|node, control| async move {
+            let mut spec = dependents_for_one()
+                .child(control.worker("a"))
+                .child(control.scripted("b").depends_on(["a"]))
+                .child(idle("c").depends_on(["b"]))
+                .child(idle("d").depends_on(["a"]));
+            spec.flags.backoff = backoff;
+            let (_supervisor, mut cursor) = start_observed(&node, spec).await;
+            control.plan("b", &[Start::Fail]);
+            control.crash_and_sleep("a", &node, seconds(1)).await;
+            let expected = "!a ~a .d -d .c -c .b -b +a !b xb ~b +d +b +c";
+            assert_eq!(cursor.read(), expected);
+        });
+    }
 }
 
 #[test]

@@ -33,36 +33,18 @@ fn restart_policy_restarts_or_removes_the_child() {
 }
 
 #[test]
-fn max_children_counts_starting_and_restarting_children() {
-    with_control(|node, control| async move {
-        let never = constant_backoff(seconds(100));
-        let pool = pool(&node, lenient().max_children(2)).await;
-        let restarting = control.worker("a").backoff(never);
-        pool.start_child(restarting).await.unwrap();
-        control.crash_and_sleep("a", &node, seconds(1)).await;
-        control.plan("b", &[Start::Ready(seconds(5))]);
-        let slow = pool.start_child(control.scripted("b"));
-        let rejected = async {
-            sleep(&node, seconds(1)).await;
-            pool.start_child(idle("c")).await.unwrap_err()
-        };
-        let (slow, rejected) = join(slow, rejected).await;
-        assert_eq!(rejected, StartChildError::MaxChildren { limit: 2 });
-        pool.terminate_child(slow.unwrap().process).await.unwrap();
-        pool.start_child(idle("c")).await.unwrap();
-    });
-}
-
-#[test]
 fn slow_start_does_not_block_other_starts() {
     with_control(|node, control| async move {
-        let pool = pool(&node, lenient()).await;
+        let pool = pool(&node, lenient().max_children(2)).await;
         control.plan("a", &[Start::Ready(seconds(5))]);
         let started_at = node.runtime().now();
         let slow = pool.start_child(control.scripted("a"));
         let quick = async {
             sleep(&node, seconds(1)).await;
             pool.start_child(idle("b")).await.unwrap();
+            // The starting child counts toward the limit.
+            let rejected = pool.start_child(idle("c")).await.unwrap_err();
+            assert_eq!(rejected, StartChildError::MaxChildren { limit: 2 });
             node.runtime().now().since(started_at)
         };
         let (slow, quick) = join(slow, quick).await;

@@ -16,7 +16,6 @@ cases! {
     factor_one_keeps_the_delay_and_factor_zero_removes_it,
     jitter_only_shortens_the_delay,
     failed_start_increases_the_delay_and_uptime_resets_it,
-    uptime_below_the_threshold_does_not_reset_the_delay,
     child_backoff_overrides_supervisor_backoff,
     stop_interrupts_backoff_immediately,
     child_in_backoff_is_terminated_immediately,
@@ -110,17 +109,9 @@ async fn failed_start_increases_the_delay_and_uptime_resets_it(bench: Bench) {
     assert!(expected.contains(&waited), "{waited:?}");
     bench.sleep(60 * SECOND).await;
     assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
-    assert_eq!(crash_and_measure_delay(&bench).await, 2 * SECOND);
-}
-
-async fn uptime_below_the_threshold_does_not_reset_the_delay(bench: Bench) {
-    let spec = with_backoff(exponential(2.0, 0.0)).child(bench.worker("a"));
-    bench.supervise(spec).await;
-    assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
+    // An uptime below the threshold does not reset the delay.
     bench.sleep(60 * SECOND - STEP).await;
     assert_eq!(crash_and_measure_delay(&bench).await, 2 * SECOND);
-    bench.sleep(60 * SECOND).await;
-    assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
 }
 
 async fn child_backoff_overrides_supervisor_backoff(bench: Bench) {

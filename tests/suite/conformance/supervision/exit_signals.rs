@@ -19,10 +19,8 @@ cases! {
     panic_during_start_is_reported_with_its_message,
     panic_during_stop_is_reported_with_its_message,
     duplicate_link_delivers_one_signal,
-    one_unlink_removes_a_duplicate_link,
     exit_of_a_child_linked_to_its_supervisor_is_observed_once,
     moved_child_is_independent_of_its_old_supervisor,
-    demonitor_removes_a_queued_signal,
     each_monitor_delivers_its_own_signal,
     restart_sends_no_signal_to_peers,
     final_exit_signals_each_peer_once,
@@ -148,23 +146,8 @@ async fn duplicate_link_delivers_one_signal(bench: Bench) {
         context.link(target);
         context.link(first);
     });
-    bench.settle().await;
-    bench.crash("a");
-    bench.exit_of(target).await;
-    bench.settle().await;
-    let once = vec![link_exit(target, panicked("boom"))];
-    assert_eq!(signals.take(), once);
-    assert_eq!(other_signals.take(), once);
-
-    // The restarted child is a new process without links.
-    bench.crash_and_settle("a").await;
-    assert_eq!(signals.take(), []);
-}
-
-async fn one_unlink_removes_a_duplicate_link(bench: Bench) {
-    let top = bench.supervise_worker("a").await;
-    let target = process_of(&top, "a").await;
-    let (_, signals) = listener(&bench, move |context| {
+    // One unlink removes a duplicate link.
+    let (_, unlinked_signals) = listener(&bench, move |context| {
         context.link(target);
         context.link(target);
         context.unlink(target);
@@ -173,6 +156,13 @@ async fn one_unlink_removes_a_duplicate_link(bench: Bench) {
     bench.crash("a");
     bench.exit_of(target).await;
     bench.settle().await;
+    let once = vec![link_exit(target, panicked("boom"))];
+    assert_eq!(signals.take(), once);
+    assert_eq!(other_signals.take(), once);
+    assert_eq!(unlinked_signals.take(), []);
+
+    // The restarted child is a new process without links.
+    bench.crash_and_settle("a").await;
     assert_eq!(signals.take(), []);
 }
 
@@ -220,28 +210,6 @@ async fn moved_child_is_independent_of_its_old_supervisor(bench: Bench) {
     assert_eq!(new.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
 }
 
-async fn demonitor_removes_a_queued_signal(bench: Bench) {
-    let top = bench.supervise_worker("a").await;
-    let target = process_of(&top, "a").await;
-    let control = bench.clone();
-    let monitoring = move |context: Context| async move {
-        let kept = context.monitor(target);
-        let withdrawn = context.monitor(target);
-        control.command("a", Command::Panic("boom"));
-        control.exit_of(target).await;
-        // Both signals are queued by now.
-        context.demonitor(withdrawn);
-        let notice = Signal::Down {
-            monitor: kept,
-            process: target,
-            reason: panicked("boom"),
-        };
-        assert_eq!(context.signal().await, notice);
-        assert_eq!(context.try_signal(), None);
-    };
-    bench.run_process(monitoring).await;
-}
-
 async fn each_monitor_delivers_its_own_signal(bench: Bench) {
     let top = bench.supervise_worker("a").await;
     let target = process_of(&top, "a").await;
@@ -250,11 +218,19 @@ async fn each_monitor_delivers_its_own_signal(bench: Bench) {
         let mut monitors = vec![context.monitor(target), context.monitor(target)];
         // A cancelled monitor delivers none.
         context.demonitor(context.monitor(target));
+        let withdrawn = context.monitor(target);
         control.command("a", Command::Panic("boom"));
         control.exit_of(target).await;
         control.settle().await;
-        while let Some(Signal::Down { monitor, .. }) = context.try_signal() {
-            let index = monitors.iter().position(|known| *known == monitor);
+        // Its signal is queued by now, and is removed.
+        context.demonitor(withdrawn);
+        let down = |monitor| Signal::Down {
+            monitor,
+            process: target,
+            reason: panicked("boom"),
+        };
+        while let Some(signal) = context.try_signal() {
+            let index = monitors.iter().position(|known| down(*known) == signal);
             monitors.remove(index.unwrap());
         }
         assert!(monitors.is_empty());
