@@ -16,9 +16,10 @@ use crate::fault::{Fault, Swarm, Target};
 use crate::files::SimFile;
 use crate::sockets::TcpStream;
 use crate::sweep::Reachability;
+use crate::trace::Digest;
 use crate::{
-    BoxFuture, Capsule, CapsuleFolder, CapsuleWriteError, NodeId, Plan, Scenario, SimRuntime, Test,
-    World,
+    BoxFuture, Capsule, CapsuleFolder, CapsuleWriteError, NodeId, Outcome, Plan, RunReport,
+    Scenario, SimRuntime, Test, World,
 };
 
 // For `assert_trace_snapshot!`, whose callers need not depend on insta.
@@ -83,13 +84,24 @@ pub use crate::diagnose::explain::{Divergence, parting, story_between};
 pub use crate::diagnose::report::description::{all_names, describe_key};
 pub use crate::fault::names::{describe_left_out, kind_of};
 pub use crate::fault::swarm::{Shapes, Turn};
+pub use crate::record::LostRun;
 #[cfg(not(steadfast_minimal))]
 pub use crate::run::real;
 pub use crate::run::runtime::ownership::census_run::is_census;
 pub use crate::search::capsule::StoredRun;
 pub use crate::search::examination::{Examination, checks_tasks, examine, for_census};
 pub use crate::search::kept::{Replayed, check_as_recorded, replay_stored};
-pub use crate::search::{AnnotatedRun, CurvePoint, chance_after, curve, guided, steepest};
+pub use crate::search::{
+    AnnotatedRun, CurvePoint, chance_after, curve, guided, is_same_trace, steepest, try_compare,
+};
+
+pub fn has_timed_out(outcome: &Outcome) -> bool {
+    outcome.has_timed_out()
+}
+
+pub fn try_digest(report: &RunReport) -> Result<Digest, LostRun> {
+    report.try_digest()
+}
 
 pub fn into_program_scenario(test: Test) -> Arc<dyn Scenario> {
     test.into_program_scenario()

@@ -5,7 +5,8 @@ use std::fmt::Write as _;
 use std::io::{self, Write as _};
 use std::path::Path;
 
-use steadfast_sim::{Outcome, Plan};
+use steadfast_sim::__private::LostRun;
+use steadfast_sim::Plan;
 
 use crate::exit_code::ExitCode;
 
@@ -44,15 +45,11 @@ impl CommandError {
     }
 
     /// Creates an error for a run that produced no trace.
-    pub(crate) fn no_trace(plan: &Plan, outcome: &Outcome) -> Self {
+    pub(crate) fn no_trace(plan: &Plan, lost: LostRun) -> Self {
+        let Plan { scenario, seed, .. } = plan;
         Self {
-            code: ExitCode::of(outcome),
-            message: format!(
-                "{} seed {} produced no trace because its process terminated: {}",
-                plan.scenario,
-                plan.seed,
-                outcome.word()
-            ),
+            code: ExitCode::of_lost(lost),
+            message: format!("{scenario} seed {seed} produced no trace: {lost}"),
             hint: None,
         }
     }

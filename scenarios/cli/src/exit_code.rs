@@ -2,10 +2,11 @@
 
 use std::process;
 
+use steadfast_sim::__private::LostRun;
 use steadfast_sim::Outcome;
 use steadfast_sim::sweep::PlannedRun;
 
-use crate::test_file::is_undecided;
+use crate::test_file::inconclusive_run;
 
 /// The exit status of a command, ordered from least to most severe. If several apply, the
 /// most severe one is used. Divergence outranks all other run outcomes, because no verdict
@@ -49,7 +50,7 @@ Exit codes, from least to most severe (the most severe one applies):
   1   internal error";
 
     /// Returns the exit code for a run's outcome.
-    pub(crate) const fn of(outcome: &Outcome) -> Self {
+    const fn of(outcome: &Outcome) -> Self {
         match outcome {
             Outcome::Passed => Self::Passed,
             Outcome::Violated(_) => Self::Violated,
@@ -62,10 +63,19 @@ Exit codes, from least to most severe (the most severe one applies):
     /// Returns the exit code for a run of any scenario or test file.
     pub(crate) fn of_run(planned: &PlannedRun) -> Self {
         let outcome = &planned.run.report.outcome;
-        if is_undecided(&planned.plan.scenario, &outcome.key()) {
+        if inconclusive_run(&planned.plan.scenario, &outcome.key()).is_some() {
             return Self::Unknown;
         }
         Self::of(outcome)
+    }
+
+    /// Returns the exit code of a command that needs a trace, for a run without one.
+    pub(crate) const fn of_lost(lost: LostRun) -> Self {
+        match lost {
+            LostRun::TimedOut => Self::Stalled,
+            LostRun::Crashed => Self::Panicked,
+            LostRun::Empty => Self::Violated,
+        }
     }
 
     /// Returns the numeric exit code.

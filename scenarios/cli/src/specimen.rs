@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use steadfast_sim::__private::has_timed_out;
 use steadfast_sim::{Outcome, Scenario};
 
 /// A scenario with a planted bug, and the check that must detect it.
@@ -29,7 +30,8 @@ pub enum CaughtBy {
         /// The name of the invariant, as it appears in violations.
         invariant: &'static str,
     },
-    /// The run stalls.
+    /// The run stalls in simulated time. A run that the watchdog kills may only be slow, and does not
+    /// count.
     Stalled,
     /// The run panics.
     Panicked,
@@ -47,8 +49,8 @@ impl CaughtBy {
             (Self::Invariant { checker, invariant }, Outcome::Violated(violation)) => {
                 violation.checker == *checker && violation.invariant == *invariant
             }
-            (Self::Stalled, Outcome::Stalled { .. })
-            | (Self::Panicked, Outcome::Panicked { .. }) => true,
+            (Self::Stalled, Outcome::Stalled { .. }) => !has_timed_out(outcome),
+            (Self::Panicked, Outcome::Panicked { .. }) => true,
             (
                 Self::Checker(_)
                 | Self::OneOf(_)
@@ -107,6 +109,8 @@ mod tests {
             CaughtBy::Stalled,
             CaughtBy::Panicked,
         ];
+        let (bound, live) = (steadfast_sim::sweep::WALL_CLOCK.to_owned(), Vec::new());
+        assert!(!CaughtBy::Stalled.matches(&Outcome::Stalled { bound, live }));
         for other in others {
             assert!(!other.matches(&violated), "{other}");
             assert!(!other.matches(&Outcome::Passed), "{other}");

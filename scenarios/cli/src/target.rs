@@ -6,9 +6,10 @@ use std::io::BufReader;
 use std::path::Path;
 use std::sync::Arc;
 
-use steadfast_sim::__private::{AnnotatedRun, StoredRun, check_as_recorded};
+use steadfast_sim::__private::{AnnotatedRun, StoredRun, check_as_recorded, try_digest};
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
+use steadfast_sim::trace::Digest;
 use steadfast_sim::trace::file::{self, DecodedText, TraceFile};
 use steadfast_sim::{Capsule, CapsuleError, Run, RunReport, Scenario, SimulationModel};
 
@@ -178,6 +179,11 @@ pub(crate) fn run_once(
 ) -> Result<PlannedRun, CommandError> {
     run_isolated(scenario, source, keep, watchdog)
         .map_err(|error| CommandError::internal("cannot execute the run", &error))
+}
+
+/// Returns the digest of a run, for a command that cannot continue without its trace.
+pub(crate) fn require_trace(planned: &PlannedRun) -> Result<Digest, CommandError> {
+    try_digest(&planned.run.report).map_err(|lost| CommandError::no_trace(&planned.plan, lost))
 }
 
 /// A run with its programs' own events, and the differences from Linux that they have met.

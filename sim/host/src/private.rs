@@ -10,7 +10,7 @@ use crate::{Process, Workload, WorkloadError};
 
 pub use crate::invariants::HOST_NAMES;
 pub use crate::process::{first_executable, is_executable};
-pub use crate::workload::verdicts::{OVERLAPPED, RESUMED, UNDECIDED, describe_untested};
+pub use crate::workload::verdicts::{Inconclusive, OVERLAPPED, RESUMED, describe_untested};
 
 /// Returns whether `Process::fail_call` accepts this name.
 pub fn is_system_call(name: &str) -> bool {

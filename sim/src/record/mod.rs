@@ -25,5 +25,5 @@ pub use decode::DecodedText;
 pub(crate) use installed::{InstalledFiles, file_hash, target_directory};
 pub(crate) use outcome::{Origin, StallBound, Syntax, TaskLine};
 pub use outcome::{Outcome, Violation, WALL_CLOCK};
-pub use run_report::{EpisodeReport, PlannedRun, Run, RunReport};
+pub use run_report::{EpisodeReport, LostRun, PlannedRun, Run, RunReport};
 pub use subject::Subject;

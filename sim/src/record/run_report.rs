@@ -24,7 +24,8 @@ pub struct Run {
 pub struct RunReport {
     /// The outcome.
     pub outcome: Outcome,
-    /// The digest of the whole trace.
+    /// The digest of the whole trace, or zero if the run has none. To compare runs, use
+    /// [`known_digest`](Self::known_digest).
     pub digest: Digest,
     /// The number of trace records.
     pub records: u64,
@@ -65,8 +66,40 @@ impl RunReport {
     /// Returns the digest, or `None` if the run's process was killed or crashed.
     #[must_use]
     pub fn known_digest(&self) -> Option<Digest> {
-        (self.records > 0).then_some(self.digest)
+        self.try_digest().ok()
     }
+
+    /// Returns the digest, or the reason why the run has none. The released fields cannot express
+    /// that, so this is the only place that decodes the placeholders of [`lost`](Self::lost).
+    pub(crate) fn try_digest(&self) -> Result<Digest, LostRun> {
+        if self.records > 0 {
+            Ok(self.digest)
+        } else if self.outcome.has_timed_out() {
+            Err(LostRun::TimedOut)
+        } else if matches!(self.outcome, Outcome::Panicked { .. }) {
+            Err(LostRun::Crashed)
+        } else {
+            Err(LostRun::Empty)
+        }
+    }
+}
+
+/// The reason why a run has no trace, and so can neither pass nor equal another run. For
+/// `steadfast-cli`; not public API.
+///
+/// It does not implement `PartialEq`, so that two such runs cannot be compared by accident. A run that
+/// was killed from outside has no report at all, and is an `IsolationError`.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, thiserror::Error)]
+pub enum LostRun {
+    /// The watchdog killed it. That depends on the machine, so a repetition may finish.
+    #[error("the watchdog killed its process")]
+    TimedOut,
+    /// Its process aborted or exited, or it panicked before its first record.
+    #[error("its process crashed")]
+    Crashed,
+    /// It left no record for another reason, such as an invalid plan.
+    #[error("it recorded nothing")]
+    Empty,
 }
 
 /// The status of one fault episode at the end of a run.

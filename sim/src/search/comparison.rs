@@ -1,7 +1,7 @@
 //! Repeats failed runs, and checks whether two runs of one plan were identical.
 
 use super::capsule::Capsule;
-use crate::record::{Outcome, PlannedRun, StallBound};
+use crate::record::{LostRun, Outcome, PlannedRun};
 use crate::report::with_own_failure;
 use crate::run::isolation::{IsolationError, Separation};
 use crate::run::{Keep, Scenario, Source, Watchdog, run_isolated};
@@ -48,61 +48,89 @@ pub(super) fn repeat_failure(
         return Ok(first);
     }
     let mut second = run_isolated(scenario, source, Keep::Tail(TAIL_LINES), watchdog.silent())?;
-    // Capturing the trace takes time, so a timeout is no evidence of nondeterminism.
-    if second
-        .run
-        .report
-        .outcome
-        .is_stalled_on(StallBound::WallClock)
-    {
-        return Ok(first);
-    }
-    match compare(&first, &second) {
-        None => Ok(second),
+    match try_compare(&first, &second) {
+        Ok(None) => Ok(second),
+        // Capturing the trace takes time, so the repetition may time out.
+        Err(_) => Ok(first),
         // On threads, process-wide state may legitimately differ in the second run.
-        Some(_) if watchdog.separation == Separation::Thread => Ok(first),
-        Some(diverged) => {
+        Ok(Some(_)) if watchdog.separation == Separation::Thread => Ok(first),
+        Ok(Some(diverged)) => {
             second.run.report.outcome = diverged;
             Ok(second)
         }
     }
 }
 
+/// Returns whether two runs have the same trace, given their digests.
+///
+/// # Errors
+///
+/// Fails if the runs are no evidence either way: one has timed out, or neither has a trace.
+pub const fn is_same_trace(
+    left: Result<Digest, LostRun>,
+    right: Result<Digest, LostRun>,
+) -> Result<bool, LostRun> {
+    match (left, right) {
+        (Ok(left), Ok(right)) => Ok(left.0 == right.0),
+        (Err(LostRun::TimedOut), _) | (_, Err(LostRun::TimedOut)) => Err(LostRun::TimedOut),
+        (Err(lost), Err(_)) => Err(lost),
+        (Ok(_), Err(_)) | (Err(_), Ok(_)) => Ok(false),
+    }
+}
+
+/// Like [`compare`], but does not mistake a missing trace for a divergence.
+///
+/// # Errors
+///
+/// Fails if [`is_same_trace`] does.
+pub fn try_compare(expected: &PlannedRun, found: &PlannedRun) -> Result<Option<Outcome>, LostRun> {
+    let left = &expected.run.report;
+    let right = &found.run.report;
+    let is_same = is_same_trace(left.try_digest(), right.try_digest())?
+        && left.outcome.key() == right.outcome.key();
+    Ok((!is_same).then(|| divergence(expected, found)))
+}
+
 /// Compares two runs. Returns `None` if they have the same digest and outcome, and
 /// [`Outcome::Diverged`] otherwise. The outcome identifies the first differing event if
 /// both traces are available, or else the first differing block of records.
+///
+/// A run without a [digest](crate::RunReport::known_digest) equals no other run.
 #[must_use]
 pub fn compare(expected: &PlannedRun, found: &PlannedRun) -> Option<Outcome> {
-    let left = &expected.run.report;
-    let right = &found.run.report;
-    if left.known_digest() == right.known_digest() && left.outcome.key() == right.outcome.key() {
-        return None;
-    }
+    try_compare(expected, found).unwrap_or_else(|_| Some(divergence(expected, found)))
+}
 
+/// Returns the [`Outcome::Diverged`] of two runs that are not the same.
+fn divergence(expected: &PlannedRun, found: &PlannedRun) -> Outcome {
     if !expected.run.trace.is_empty()
         && !found.run.trace.is_empty()
         && let Some(difference) = first_difference(&expected.run.trace, &found.run.trace)
     {
-        return Some(Outcome::Diverged {
+        return Outcome::Diverged {
             index: difference.index,
             expected: with_own_failure(difference.expected, expected),
             found: with_own_failure(difference.found, found),
-        });
+        };
     }
-    Some(diverged(
+    diverged(
         &expected.run.prefix_digests,
         &found.run.prefix_digests,
-        left.records.min(right.records),
+        expected.run.report.records.min(found.run.report.records),
         summary(expected),
         summary(found),
-    ))
+    )
 }
 
-/// Compares a run with the one recorded in a capsule. Returns `None` if they are identical.
+/// Compares a run with the one recorded in a capsule. Returns `None` if they are identical,
+/// which requires that both have a digest.
 #[must_use]
 pub fn compare_with_capsule(capsule: &Capsule, found: &PlannedRun) -> Option<Outcome> {
     let report = &found.run.report;
-    if capsule.digest == report.known_digest() && capsule.outcome == report.outcome.key() {
+    if let (Some(recorded), Some(digest)) = (capsule.digest, report.known_digest())
+        && recorded == digest
+        && capsule.outcome == report.outcome.key()
+    {
         return None;
     }
     Some(diverged(

@@ -23,7 +23,7 @@ const TIME_MAX: Duration = Duration::from_secs(60);
 pub struct CurvePoint {
     /// The simulated time up to which the runs are identical.
     pub after: Duration,
-    /// Number of runs.
+    /// Number of runs, without those that the watchdog killed.
     pub runs: u32,
     /// Number of runs that failed in the same way as the original.
     pub failed: u32,
@@ -68,9 +68,12 @@ fn sample_point(
         runs: 0,
         failed: 0,
     };
-    while point.runs < runs && (point.runs == 0 || stopwatch.elapsed() < TIME_MAX) {
-        let reseed = Some(Reseed::new(after, point.runs));
+    for attempt in (0..runs).take_while(|attempt| *attempt == 0 || stopwatch.elapsed() < TIME_MAX) {
+        let reseed = Some(Reseed::new(after, attempt));
         let found = run_reseeded(scenario, &failed.plan, reseed, Keep::Report, watchdog)?;
+        if found.run.report.outcome.has_timed_out() {
+            continue;
+        }
         point.runs += 1;
         point.failed += u32::from(found.run.report.outcome.key() == key);
     }

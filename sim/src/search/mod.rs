@@ -30,5 +30,6 @@ pub mod sweep;
 mod work;
 
 pub use annotated::AnnotatedRun;
+pub use comparison::{is_same_trace, try_compare};
 pub use curve::{CurvePoint, chance_after, curve, steepest};
 pub use nearest::{Nearest, nearest_passing};

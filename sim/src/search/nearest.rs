@@ -84,7 +84,9 @@ pub fn nearest_passing(
         return Ok(None);
     };
     let planned = run(&candidate, Keep::Trace)?;
-    Ok(Some(Nearest {
+    // Capturing the trace takes time, so the watchdog may have killed the repetition.
+    let has_passed = planned.run.report.outcome == Outcome::Passed;
+    Ok(has_passed.then_some(Nearest {
         change: candidate.change,
         planned,
         runs: runs + 1,

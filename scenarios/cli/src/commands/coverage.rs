@@ -77,7 +77,7 @@ pub(super) fn coverage(
             let report = &covered.result.planned.run.report;
             coverage.add(names[covered.result.scenario], report, &covered.coverage);
             failures += u64::from(report.outcome != Outcome::Passed);
-            code = code.max(ExitCode::of(&report.outcome));
+            code = code.max(ExitCode::of_run(&covered.result.planned));
             ControlFlow::Continue(())
         },
     );

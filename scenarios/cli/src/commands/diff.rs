@@ -13,7 +13,7 @@ use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::WatchdogArguments;
 use crate::output::{Output, describe_outcome};
-use crate::target::{Target, read_trace, recorded_run, run_once};
+use crate::target::{Target, read_trace, recorded_run, require_trace, run_once};
 
 #[derive(Debug, Args)]
 pub(crate) struct DiffArguments {
@@ -80,12 +80,7 @@ fn load_side(name: &str, target: &Target, watchdog: Watchdog) -> Result<Side, Co
         Some((scenario, source)) => run_once(scenario, source, Keep::Trace, watchdog)?,
         None => recorded_run(read_trace(Path::new(name))?),
     };
-    if planned.run.trace.is_empty() {
-        return Err(CommandError::no_trace(
-            &planned.plan,
-            &planned.run.report.outcome,
-        ));
-    }
+    require_trace(&planned)?;
     let name = match target {
         Target::Seed { seed, .. } => format!("{name} seed {seed}"),
         Target::Stored { .. } | Target::TraceFile => name.to_owned(),

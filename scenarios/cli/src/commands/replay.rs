@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use clap::Args;
 use steadfast_sim::__private::{
-    CurvePoint, Replayed, StoredRun, chance_after, checks_tasks, curve, examine, is_census,
-    replay_stored, steepest, story_between,
+    CurvePoint, LostRun, Replayed, StoredRun, chance_after, checks_tasks, curve, examine,
+    is_census, replay_stored, steepest, story_between, try_compare, try_digest,
 };
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::sweep::{
-    Keep, PlannedRun, WALL_CLOCK, Watchdog, compare, compare_with_capsule, run_isolated,
+    Keep, PlannedRun, WALL_CLOCK, Watchdog, compare_with_capsule, run_isolated,
 };
 use steadfast_sim::trace::file;
 use steadfast_sim::{Build, Capsule, CapsuleOrigin, Outcome, Run, RunReport, Scenario};
@@ -24,7 +24,7 @@ use crate::exit_code::ExitCode;
 use crate::options::{WatchdogArguments, parse_timestamp};
 use crate::output::{Output, describe_outcome, note, warn};
 use crate::shell::{capsule_command, further_commands, program, shell_quote};
-use crate::target::{Replay, Target, annotate, recorded_run, run_once};
+use crate::target::{Replay, Target, annotate, recorded_run, require_trace, run_once};
 use crate::test_file;
 
 #[derive(Debug, Args)]
@@ -133,23 +133,18 @@ fn run_twice(
     arguments: &ReplayArguments,
     run: impl Fn() -> Result<PlannedRun, CommandError>,
 ) -> Result<(PlannedRun, Option<Outcome>), CommandError> {
-    let mut first = run()?;
-    let mut difference = None;
-    // A timeout depends on the machine, so it is no evidence of nondeterminism.
-    if !has_timed_out(&first) {
-        let second = match first.run.report.known_digest() {
-            Some(_) => run_in_new_process(&first, arguments)?,
-            // Without a trace, only the outcomes can be compared.
-            None => run()?,
-        };
-        if has_timed_out(&second) {
-            // There is nothing to compare, so the timeout is the result.
-            first = second;
-        } else {
-            difference = compare(&first, &second);
-        }
-    }
-    Ok((first, difference))
+    let first = run()?;
+    let second = match try_digest(&first.run.report) {
+        Ok(_) => run_in_new_process(&first, arguments)?,
+        // A repetition would take as long, and prove nothing.
+        Err(LostRun::TimedOut) => return Ok((first, None)),
+        Err(LostRun::Crashed | LostRun::Empty) => run()?,
+    };
+    Ok(match try_compare(&first, &second) {
+        Ok(difference) => (first, difference),
+        // The second run has no trace, so it is the result even if the first has passed.
+        Err(_) => (second, None),
+    })
 }
 
 /// Checks a stored run that seems to pass, as a test does. Returns an exit code if it has reported
@@ -274,10 +269,6 @@ fn report_neighbour(
 const TIMEOUT_NOTE: &str = "note: the watchdog killed the capsule's run, but this one has ended in \
                             time: that run was probably only slow, and needs a higher `--watchdog`";
 
-fn has_timed_out(planned: &PlannedRun) -> bool {
-    matches!(&planned.run.report.outcome, Outcome::Stalled { bound, .. } if bound == WALL_CLOCK)
-}
-
 /// Returns `true` if the watchdog has killed the capsule's run. Any other stall has a digest.
 fn is_of_timeout(capsule: &Capsule) -> bool {
     capsule.digest.is_none() && capsule.outcome == "stalled"
@@ -305,18 +296,27 @@ fn run_in_new_process(
         .take()
         .map(|stdout| file::read(BufReader::new(stdout)));
     let status = process.wait().map_err(|error| failed(&error))?;
-    let run = match trace {
-        Some(Ok(trace)) => recorded_run(trace).run,
-        Some(Err(_)) | None => Run {
-            report: RunReport::lost(Outcome::Panicked {
-                text: format!("the second process produced no trace ({status})"),
-                place: None,
-            }),
-            trace: Vec::new(),
-            prefix_digests: Vec::new(),
-        },
-    };
     let plan = first.plan.clone();
+    if let Some(Ok(trace)) = trace {
+        let run = recorded_run(trace).run;
+        return Ok(PlannedRun { plan, run });
+    }
+    let text = format!("the second process produced no trace ({status})");
+    let has_code = |lost| status.code() == Some(ExitCode::of_lost(lost).number().into());
+    let outcome = if has_code(LostRun::TimedOut) {
+        let (bound, live) = (WALL_CLOCK.to_owned(), Vec::new());
+        Outcome::Stalled { bound, live }
+    } else if has_code(LostRun::Crashed) {
+        Outcome::Panicked { text, place: None }
+    } else {
+        // For example, it was killed from outside, which is no evidence of nondeterminism.
+        return Err(failed(&std::io::Error::other(text)));
+    };
+    let run = Run {
+        report: RunReport::lost(outcome),
+        trace: Vec::new(),
+        prefix_digests: Vec::new(),
+    };
     Ok(PlannedRun { plan, run })
 }
 
@@ -359,13 +359,13 @@ fn write_result(
     let target = quoted_target(arguments);
     let command = format!("{program} replay {target}");
     let trace = format!("{program} trace {target} --numbers");
-    if is_same && !has_timed_out(first) {
-        output.line(match report.known_digest() {
-            Some(digest) => format!(
+    if is_same {
+        output.line(match try_digest(report) {
+            Ok(digest) => format!(
                 "same digest in two processes: {digest}, {} records",
                 report.records
             ),
-            None => "same outcome in two processes, neither of which produced a trace".to_owned(),
+            Err(lost) => format!("the run has no digest to compare: {lost}"),
         });
     }
     if report.outcome == Outcome::Passed {
@@ -412,6 +412,7 @@ fn reseed(
     let watchdog = arguments.watchdog.build().with_model(target.model());
     let failed = |error| CommandError::internal("cannot execute a run", &error);
     let first = run_isolated(scenario, source, Keep::Trace, watchdog).map_err(failed)?;
+    require_trace(&first)?;
     let report = &first.run.report;
     if report.outcome == Outcome::Passed {
         return Err(CommandError::usage(

@@ -1,14 +1,17 @@
 //! `steadfast selftest`: checks that scenarios are deterministic.
 
 use std::error::Error;
+use std::fmt;
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
 use clap::Args;
+use serde::{Deserialize, Serialize};
 use steadfast_sim::__private::isolation::OTHER_ENVIRONMENT;
+use steadfast_sim::__private::{LostRun, is_same_trace, try_digest};
 use steadfast_sim::sweep::{Keep, Seeds, Source, run_isolated};
-use steadfast_sim::trace::{file, first_difference};
+use steadfast_sim::trace::{Digest, Record, file, first_difference};
 use steadfast_sim::{Build, Scenario};
 
 use crate::catalogue::Catalogue;
@@ -33,20 +36,21 @@ pub(crate) struct SelftestArguments {
     digests: bool,
 }
 
-/// A line that a child process prints for one seed.
-#[derive(PartialEq, Eq)]
+/// A line that a child process prints for one seed, as JSON.
+#[derive(Serialize, Deserialize)]
 struct SeedDigest {
-    seed: String,
-    /// The outcome, the number of records and the digest. They are only compared and printed.
-    result: String,
+    seed: u64,
+    /// The key of the outcome.
+    outcome: String,
+    records: u64,
+    digest: Result<Digest, LostRun>,
 }
 
-impl SeedDigest {
-    fn parse(line: &str) -> Self {
-        let (seed, result) = line.split_once(' ').unwrap_or((line, ""));
-        Self {
-            seed: seed.to_owned(),
-            result: result.to_owned(),
+impl fmt::Display for SeedDigest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.digest {
+            Ok(digest) => write!(f, "{}, {} records, {digest}", self.outcome, self.records),
+            Err(lost) => write!(f, "{}: {lost}", self.outcome),
         }
     }
 }
@@ -75,16 +79,7 @@ pub(super) fn selftest(
         let mut second = spawn(&args, OTHER_ENVIRONMENT)?;
         let left = read_digests(&mut first)?;
         let right = read_digests(&mut second)?;
-        let differs = left.iter().zip(&right).find(|(left, right)| left != right);
-        if let Some((left, right)) = differs {
-            write_divergence(name, left, right, &watchdog, output)?;
-            worst = ExitCode::Diverged;
-        } else if left.len() == right.len() && left.len() as u64 == arguments.seeds.count() {
-            let count = left.len();
-            output.line(format!(
-                "{name}: {count} seeds, deterministic across two processes"
-            ));
-        } else {
+        if left.len() != right.len() || left.len() as u64 != arguments.seeds.count() {
             let found = format!(
                 "the processes reported {} and {} seeds",
                 left.len(),
@@ -92,6 +87,39 @@ pub(super) fn selftest(
             );
             return Err(comparison_error(&*Box::<dyn Error>::from(found)));
         }
+        worst = worst.max(compare_seeds(name, &left, &right, &watchdog, output)?);
+    }
+    Ok(worst)
+}
+
+/// Prints the result for one scenario. It is deterministic only if every seed has two equal traces.
+fn compare_seeds(
+    name: &str,
+    first: &[SeedDigest],
+    second: &[SeedDigest],
+    watchdog: &[String],
+    output: &mut Output,
+) -> Result<ExitCode, CommandError> {
+    let mut worst = ExitCode::Passed;
+    for (left, right) in first.iter().zip(second) {
+        match is_same_trace(left.digest, right.digest) {
+            Ok(true) if left.outcome == right.outcome => {}
+            Ok(_) => {
+                write_divergence(name, left, right, watchdog, output)?;
+                return Ok(ExitCode::Diverged);
+            }
+            Err(lost) => {
+                let seed = left.seed;
+                output.line(format!("{name} seed {seed}: no trace to compare: {lost}"));
+                worst = worst.max(ExitCode::of_lost(lost));
+            }
+        }
+    }
+    if worst == ExitCode::Passed {
+        let count = first.len();
+        output.line(format!(
+            "{name}: {count} seeds, deterministic across two processes"
+        ));
     }
     Ok(worst)
 }
@@ -122,12 +150,13 @@ fn print_digests(
             let planned = run_isolated(&**scenario, Source::Seed(seed), Keep::Report, watchdog)
                 .map_err(|error| comparison_error(&error))?;
             let report = planned.run.report;
-            let outcome = report.outcome.key();
-            let digest = report.digest;
-            output.line(format!(
-                "{seed} {outcome}, {} records, {digest}",
-                report.records
-            ));
+            let line = serde_json::to_string(&SeedDigest {
+                seed,
+                outcome: report.outcome.key(),
+                records: report.records,
+                digest: try_digest(&report),
+            });
+            output.line(line.map_err(|error| comparison_error(&error))?);
         }
     }
     Ok(ExitCode::Passed)
@@ -142,14 +171,15 @@ fn write_divergence(
     watchdog: &[String],
     output: &mut Output,
 ) -> Result<(), CommandError> {
-    let seed = &left.seed;
+    let seed = &left.seed.to_string();
     let mut args = vec!["trace", name, "--seed", seed, "--format", "json"];
     args.extend(watchdog.iter().map(String::as_str));
     let mut difference = None;
     for _ in 0..ATTEMPTS_MAX {
         let first = spawn(&args, &[])?;
         let second = spawn(&args, OTHER_ENVIRONMENT)?;
-        difference = first_difference(&trace(first)?, &trace(second)?);
+        let traces = trace(first)?.zip(trace(second)?);
+        difference = traces.and_then(|(first, second)| first_difference(&first, &second));
         if difference.is_some() {
             break;
         }
@@ -157,14 +187,14 @@ fn write_divergence(
     output.line(format!(
         "{name} seed {seed}: runs diverged between two processes"
     ));
-    let (first, second) = if let Some(difference) = &difference {
+    let (first, second) = if let Some(difference) = difference {
         output.line(format!("  first difference: record {}", difference.index));
-        (&difference.expected, &difference.found)
+        (difference.expected, difference.found)
     } else {
         output.line(format!(
-            "  first difference: unknown, because {ATTEMPTS_MAX} further pairs of runs agreed"
+            "  first difference: unknown, because {ATTEMPTS_MAX} further pairs of runs had no differing traces"
         ));
-        (&left.result, &right.result)
+        (left.to_string(), right.to_string())
     };
     output.line(format!("  first process:  {first}"));
     output.line(format!("  second process: {second}"));
@@ -192,14 +222,16 @@ fn read_digests(process: &mut Child) -> Result<Vec<SeedDigest>, CommandError> {
     let lines: Result<Vec<_>, _> = BufReader::new(stdout(process)).lines().collect();
     process.wait().map_err(|error| comparison_error(&error))?;
     let lines = lines.map_err(|error| comparison_error(&error))?;
-    Ok(lines.iter().map(|line| SeedDigest::parse(line)).collect())
+    // Any other line is output of the scenario itself. The caller checks that no seed is missing.
+    let parse = |line: &String| serde_json::from_str(line).ok();
+    Ok(lines.iter().filter_map(parse).collect())
 }
 
-fn trace(mut process: Child) -> Result<Vec<steadfast_sim::trace::Record>, CommandError> {
+fn trace(mut process: Child) -> Result<Option<Vec<Record>>, CommandError> {
     let trace = file::read(BufReader::new(stdout(&mut process)));
     process.wait().map_err(|error| comparison_error(&error))?;
     // A killed run has no trace. The difference in outcomes is still reported.
-    Ok(trace.map(|trace| trace.records).unwrap_or_default())
+    Ok(trace.ok().map(|trace| trace.records))
 }
 
 fn stdout(process: &mut Child) -> Box<dyn Read> {

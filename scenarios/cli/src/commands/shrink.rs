@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use steadfast_sim::__private::StoredRun;
+use steadfast_sim::__private::{StoredRun, try_compare};
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::shrink::{Shrunk, shrink as shrink_run};
-use steadfast_sim::sweep::{Keep, PlannedRun, Source, Watchdog, compare};
+use steadfast_sim::sweep::{Keep, PlannedRun, Source, Watchdog};
 use steadfast_sim::{Capsule, CapsuleOrigin, Outcome, Scenario};
 
 use crate::capsules::{capsule_error, current_build, open_folder, write_test};
@@ -101,7 +101,7 @@ fn failed_run(
     let report = &first.run.report;
     if report.outcome != Outcome::Passed
         && report.known_digest().is_some()
-        && let Some(diverged) = compare(&first, &run()?)
+        && let Ok(Some(diverged)) = try_compare(&first, &run()?)
     {
         first.run.report.outcome = diverged;
     }

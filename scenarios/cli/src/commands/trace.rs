@@ -21,7 +21,7 @@ use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::WatchdogArguments;
 use crate::output::{Output, describe_outcome, note};
-use crate::target::{Target, annotate, read_trace, run_once};
+use crate::target::{Target, annotate, read_trace, require_trace, run_once};
 
 #[derive(Debug, Args)]
 pub(crate) struct TraceArguments {
@@ -303,10 +303,8 @@ fn load<'a>(target: &Target, arguments: &'a TraceArguments) -> Result<Selection<
 }
 
 fn into_trace(planned: PlannedRun) -> Result<TraceFile, CommandError> {
+    let digest = require_trace(&planned)?;
     let report = planned.run.report;
-    let Some(digest) = report.known_digest() else {
-        return Err(CommandError::no_trace(&planned.plan, &report.outcome));
-    };
     Ok(TraceFile {
         header: Header::new(planned.plan, current_build()?.to_string()),
         records: planned.run.trace,

@@ -4,11 +4,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use steadfast_host::__private::Inconclusive;
 use steadfast_sim::shrink::{PlanSize, Shrunk};
 use steadfast_sim::sweep::PlannedRun;
 
 use crate::shell::{capsule_command, program, shell_quote};
 use crate::target::Replay;
+use crate::test_file::inconclusive_run;
 
 /// Maximum number of distinct failures that are listed.
 pub(super) const GROUPS_MAX: usize = 100;
@@ -188,6 +190,11 @@ impl FailureGroups {
 }
 
 impl FailureGroup {
+    /// Returns the reason why these runs have no verdict, unless they have failed.
+    pub(crate) fn inconclusive(&self) -> Option<Inconclusive> {
+        inconclusive_run(&self.scenario, &self.outcome)
+    }
+
     /// Returns the run that the report describes.
     pub(crate) fn reported(&self) -> Option<&PlannedRun> {
         match &self.shrunk {

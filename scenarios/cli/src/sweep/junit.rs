@@ -95,7 +95,9 @@ fn document(summary: &Summary) -> String {
     let inconclusive = summary
         .inconclusive
         .then(|| "INCONCLUSIVE: the runs do not support a verdict".to_owned());
-    let shortfall = inconclusive.or(summary.shortfall());
+    // An error after the last seed, such as a killed census run, leaves no run missing.
+    let error = (summary.has_error()).then(|| "the sweep itself FAILED".to_owned());
+    let shortfall = inconclusive.or(summary.shortfall()).or(error);
     let mut suites = String::new();
     let mut count = Count::default();
     for scenario in &summary.scenarios {

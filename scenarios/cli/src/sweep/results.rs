@@ -164,6 +164,7 @@ impl BatchBuilder {
     /// Adds the next run, with its details if it failed.
     pub(crate) fn add(&mut self, result: &SeedResult, failed: Option<FailedRun>) {
         self.figures.add(result);
+        // The format needs a digest for every run. One without a trace has zero, and is in `failed`.
         self.digests.push(result.planned.run.report.digest);
         self.failed.extend(failed);
     }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::builder::styling::{AnsiColor, Style};
 use serde::Serialize;
+use steadfast_host::__private::Inconclusive;
 use steadfast_sim::__private::host::{MomentCounts, OperationCounts};
 use steadfast_sim::__private::{describe_key, describe_left_out};
 use steadfast_sim::report::FailureReport;
@@ -21,7 +22,7 @@ use crate::output::rows::Rows;
 use crate::output::table::{Table, abbreviate, pluralize, with_separators};
 use crate::shell::{capsule_command, further_commands, program, shell_quote};
 use crate::target::Replay;
-use crate::test_file::{is_test_file, is_undecided};
+use crate::test_file::is_test_file;
 
 /// Maximum number of distinct failures that are shrunk and reported in full.
 pub(crate) const REPORTS_MAX: usize = 8;
@@ -113,6 +114,8 @@ pub(crate) struct Failure {
     /// The full failure report.
     #[serde(skip)]
     pub(crate) report: Option<String>,
+    #[serde(skip)]
+    inconclusive: Option<Inconclusive>,
 }
 
 /// A shrunk run.
@@ -152,13 +155,14 @@ impl Failure {
                     .map(|capsule| capsule_command("replay", capsule)),
             }),
             report: failure_report(group),
+            inconclusive: group.inconclusive(),
         }
     }
 
     /// Returns the report for text output, whose first line states if the run is shrunk.
     fn text(&self) -> Option<String> {
         let mut report = self.report.clone()?;
-        if is_undecided(&self.scenario, &self.outcome) {
+        if self.inconclusive.is_some() {
             report = report.replacen(": violated\n", ": inconclusive\n", 1);
         }
         Some(match self.shrunk {
@@ -230,11 +234,10 @@ impl Summary {
         }
     }
 
-    /// Returns the number of runs whose history was too hard to check.
+    /// Returns the number of runs that have finished without a verdict.
     fn undecided(&self) -> u64 {
         let failures = self.failures.iter();
-        let undecided =
-            failures.filter(|failure| is_undecided(&failure.scenario, &failure.outcome));
+        let undecided = failures.filter(|failure| failure.inconclusive.is_some());
         undecided.map(|failure| failure.count).sum()
     }
 
@@ -261,14 +264,18 @@ impl Summary {
             .unwrap_or(ExitCode::Passed)
     }
 
+    /// Returns whether an error has ended the sweep, as when a run was killed from outside.
+    pub(crate) const fn has_error(&self) -> bool {
+        self.options.error.is_some() && !self.inconclusive
+    }
+
     /// Describes how many runs completed, if the sweep is incomplete.
     pub(crate) fn shortfall(&self) -> Option<String> {
         let planned = self.interrupted_of.or(self
             .options
             .was_census_interrupted
             .then_some(self.total.runs))?;
-        let has_failed = self.options.error.is_some() && !self.inconclusive;
-        let word = if self.options.was_interrupted || has_failed {
+        let word = if self.options.was_interrupted || self.has_error() {
             "INTERRUPTED"
         } else {
             "stopped"

@@ -16,6 +16,7 @@ mod source;
 use std::path::Path;
 use std::sync::Arc;
 
+use steadfast_host::__private::Inconclusive;
 use steadfast_host::__private::{check_platform, randomization_warning};
 use steadfast_host::WorkloadError;
 use steadfast_sim::__private::into_program_scenario;
@@ -28,7 +29,6 @@ use crate::output::warn;
 use faults::Faults;
 pub(crate) use faults::{is_advisory, is_optional};
 use format::TestFile;
-pub(crate) use model::describe_undecided;
 use names::Names;
 use source::{Mistake, Source};
 
@@ -43,9 +43,9 @@ fn without_extension(name: &str) -> Option<&str> {
     extension.eq_ignore_ascii_case("toml").then_some(stem)
 }
 
-/// Returns whether the key of an outcome means that a test file's history has no verdict.
-pub(crate) fn is_undecided(name: &str, outcome: &str) -> bool {
-    describe_undecided(name, outcome).is_some()
+/// Returns the reason why a test file's run has no verdict, given the key of its outcome.
+pub(crate) fn inconclusive_run(name: &str, outcome: &str) -> Option<Inconclusive> {
+    Inconclusive::from_key(outcome).filter(|_| is_test_file(name))
 }
 
 /// Returns the digest of a test file's text.

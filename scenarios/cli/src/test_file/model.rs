@@ -1,6 +1,5 @@
 //! The model of a test file's history.
 
-use steadfast_host::__private::UNDECIDED;
 use steadfast_host::Workload;
 use steadfast_sim::check::linearizability::{Counter, Kv, Lock, Register};
 use toml::Spanned;
@@ -50,14 +49,4 @@ pub(super) fn add(workload: Workload, table: &WorkloadTable) -> Result<Workload,
 
 fn value<T: Copy>(key: Option<&Spanned<Keyword<T>>>) -> Option<T> {
     key.map(|value| value.get_ref().0)
-}
-
-/// Returns a description and a remedy if the key of a test file's outcome is no verdict.
-pub(crate) fn describe_undecided(
-    name: &str,
-    outcome: &str,
-) -> Option<(&'static str, &'static str)> {
-    let mut known = UNDECIDED.into_iter();
-    let (_, message, hint) = known.find(|(key, ..)| *key == outcome)?;
-    super::is_test_file(name).then_some((message, hint))
 }

@@ -43,6 +43,12 @@ impl Printed {
     }
 }
 
+/// The reason why the checker has not accepted a history, with the detail of the report.
+enum Refusal {
+    Rejected(String),
+    Inconclusive(String),
+}
+
 /// Runs the checker, and returns a violation if it rejects the history.
 pub(super) async fn run(
     runtime: &SimRuntime,
@@ -51,25 +57,29 @@ pub(super) async fn run(
     timeout: Duration,
 ) -> Result<(), Violation> {
     match decide(runtime, checker, history, timeout).await {
-        Err(violation) if violation.invariant == invariants::CHECKER_DECIDES => {
-            undecided::defer(runtime, &violation);
+        Ok(()) => Ok(()),
+        Err(Refusal::Inconclusive(detail)) => {
+            undecided::defer(runtime, &undecided(detail));
             Ok(())
         }
-        verdict => verdict,
+        Err(Refusal::Rejected(detail)) => Err(Violation {
+            invariant: invariants::CHECKER_ACCEPTS,
+            detail,
+        }),
     }
 }
 
-/// Returns a violation unless the checker accepts the history.
+/// Fails unless the checker accepts the history.
 async fn decide(
     runtime: &SimRuntime,
     checker: &Process,
     history: &Export,
     timeout: Duration,
-) -> Result<(), Violation> {
+) -> Result<(), Refusal> {
     let process = Arc::new(checker.clone().file(HISTORY_FILE, history.text()));
     let world = host::world(runtime);
     let Some(exit) = world.within(timeout, platform::run(CHECKER, process)).await else {
-        return Err(undecided(format!(
+        return Err(Refusal::Inconclusive(format!(
             "the checker had not exited {timeout:?} after its start\nif it is only slow, raise \
              `timeout`"
         )));
@@ -78,7 +88,7 @@ async fn decide(
     verdict(&String::from_utf8_lossy(&output), exit)
 }
 
-fn verdict(output: &str, exit: Result<(), String>) -> Result<(), Violation> {
+fn verdict(output: &str, exit: Result<(), String>) -> Result<(), Refusal> {
     let lines = output.lines().map(printable);
     let lines: Vec<String> = lines.filter(|line| !line.trim().is_empty()).collect();
     let word = lines.last().and_then(|line| line.split_whitespace().last());
@@ -88,12 +98,13 @@ fn verdict(output: &str, exit: Result<(), String>) -> Result<(), Violation> {
     let quoted: String = last.iter().map(quote).collect();
     match (word.map(str::to_ascii_lowercase).as_deref(), exit) {
         (Some("true"), Ok(())) => Ok(()),
-        (Some("false"), _) => Err(Violation {
-            invariant: invariants::CHECKER_ACCEPTS,
-            detail: format!("the checker rejected the history:{quoted}"),
-        }),
-        (_, Err(error)) => Err(undecided(format!("the checker failed: {error}{quoted}"))),
-        (_, Ok(())) => Err(undecided(format!(
+        (Some("false"), _) => Err(Refusal::Rejected(format!(
+            "the checker rejected the history:{quoted}"
+        ))),
+        (_, Err(error)) => Err(Refusal::Inconclusive(format!(
+            "the checker failed: {error}{quoted}"
+        ))),
+        (_, Ok(())) => Err(Refusal::Inconclusive(format!(
             "the checker's output does not end with `true` or `false`{quoted}"
         ))),
     }

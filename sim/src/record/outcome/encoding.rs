@@ -69,6 +69,11 @@ impl Outcome {
     pub(crate) fn is_stalled_on(&self, bound: StallBound) -> bool {
         self.stall_bound() == Some(bound)
     }
+
+    /// Returns `true` if the watchdog killed the run.
+    pub(crate) fn has_timed_out(&self) -> bool {
+        self.is_stalled_on(StallBound::WallClock)
+    }
 }
 
 /// A line of the live tasks in an [`Outcome::Stalled`].

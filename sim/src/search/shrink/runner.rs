@@ -12,8 +12,9 @@ use super::same_failure::Failure;
 use crate::plan::{Plan, Premises};
 use crate::run::Scenario;
 use crate::run::isolation::{IsolationError, Separation, Stopwatch};
+use crate::search::try_compare;
 use crate::search::work::{Budget, Work};
-use crate::sweep::{Keep, PlannedRun, Pool, Source, Watchdog, compare, run_isolated};
+use crate::sweep::{Keep, PlannedRun, Pool, Source, Watchdog, run_isolated};
 
 /// The number of explanation lines for the final failure.
 const TAIL_LINES: usize = 24;
@@ -126,7 +127,7 @@ impl<'a> Runner<'a> {
         let run = || run_isolated(self.scenario, Source::Plan(plan), keep, watchdog);
         let mut planned = run()?;
         if self.failure.is_divergence()
-            && let Some(diverged) = compare(&planned, &run()?)
+            && let Ok(Some(diverged)) = try_compare(&planned, &run()?)
         {
             planned.run.report.outcome = diverged;
         }

@@ -111,7 +111,7 @@ pub(super) fn run_real(
                 worst = worst.max(ExitCode::Interrupted);
                 break 'seeds;
             };
-            worst = worst.max(ExitCode::of(&planned.run.report.outcome));
+            worst = worst.max(ExitCode::of_run(&planned));
             runs.push(report_run(arguments, &planned, figures, output)?);
             let has_failed = planned.run.report.outcome != Outcome::Passed;
             if has_failed && arguments.fail_fast {

@@ -13,7 +13,7 @@ use crate::exit_code::ExitCode;
 use crate::output::{Output, warn};
 use crate::sweep::EMPTY_SHARD;
 use crate::sweep::results::{Findings, Totals, effects_by_kind};
-use crate::test_file::{describe_undecided, is_optional, is_test_file, is_undecided};
+use crate::test_file::{is_optional, is_test_file};
 
 /// The default for test files, whose runs take seconds.
 pub(super) const SEEDS: u64 = 20;
@@ -91,9 +91,8 @@ pub(super) fn run(
 pub(crate) fn inconclusive(totals: &mut Totals) -> Option<CommandError> {
     let (message, hint) = if totals.groups.len() == 0 {
         untested(totals).or(totals.findings.is_undecided.then_some(UNDECIDED_LEAKS))?
-    } else if (totals.groups.iter()).all(|group| is_undecided(&group.scenario, &group.outcome)) {
-        let group = totals.groups.iter().next()?;
-        describe_undecided(&group.scenario, &group.outcome)?
+    } else if (totals.groups.iter()).all(|group| group.inconclusive().is_some()) {
+        totals.groups.iter().next()?.inconclusive()?.describe()
     } else {
         return None;
     };
