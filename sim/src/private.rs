@@ -19,7 +19,7 @@ use crate::sweep::Reachability;
 use crate::trace::Digest;
 use crate::{
     BoxFuture, Capsule, CapsuleFolder, CapsuleWriteError, NodeId, Outcome, Plan, RunReport,
-    Scenario, SimRuntime, Test, World,
+    Scenario, ScenarioBuilder, SimRuntime, Test, World,
 };
 
 // For `assert_trace_snapshot!`, whose callers need not depend on insta.
@@ -88,6 +88,7 @@ pub use crate::record::LostRun;
 #[cfg(not(steadfast_minimal))]
 pub use crate::run::real;
 pub use crate::run::runtime::ownership::census_run::is_census;
+pub use crate::run::{UnknownAction, check_actions};
 pub use crate::search::capsule::StoredRun;
 pub use crate::search::examination::{Examination, checks_tasks, examine, for_census};
 pub use crate::search::kept::{Replayed, check_as_recorded, replay_stored};
@@ -158,6 +159,13 @@ pub mod notes {
         ServiceStateNote, StatusNote, SupervisorAnswer, SupervisorCall, SupervisorNote,
         SupervisorRefusal, SupervisorRules,
     };
+}
+
+pub fn with_actions(
+    scenario: ScenarioBuilder,
+    knows: impl Fn(&str) -> bool + Send + Sync + 'static,
+) -> ScenarioBuilder {
+    scenario.with_actions(knows)
 }
 
 pub const fn is_disruptive(fault: Fault) -> bool {

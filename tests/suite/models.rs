@@ -1,11 +1,13 @@
 //! Properties of the plans of all scenarios. As unit tests, they would compile every scenario again.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use steadfast_scenarios::catalogue;
+use steadfast_scenarios::{catalogue, specimens};
+use steadfast_sim::__private::check_actions;
 use steadfast_sim::__private::isolation::{Ending, on_fresh_thread};
 use steadfast_sim::trace::Capture;
-use steadfast_sim::{Outcome, run_plan};
+use steadfast_sim::{NodeId, Operation, Outcome, run_plan};
 
 /// Some models draw one action per seed, so a short sweep omits several.
 #[test]
@@ -35,6 +37,30 @@ fn first_plan_with_each_action_passes() {
                 "{name} seed {seed}"
             );
         }
+    }
+}
+
+#[test]
+fn every_scenario_accepts_its_own_actions_and_refuses_an_unknown_one() {
+    let specimens = specimens().into_iter().map(|specimen| specimen.scenario);
+    for scenario in catalogue().into_iter().chain(specimens) {
+        let name = scenario.name();
+        for seed in 0..50 {
+            let result = check_actions(&*scenario, &scenario.plan(seed));
+            assert!(result.is_ok(), "{name} seed {seed}: {result:?}");
+        }
+        let mut plan = scenario.plan(0);
+        let unknown = Operation {
+            at: Duration::ZERO,
+            node: NodeId(1),
+            action: "with.nothing".into(),
+            value: 0,
+        };
+        plan.operations.insert(0, unknown);
+        let report = run_plan(&*scenario, &plan, Capture::Nothing).report;
+        let refusal = report.violations.first().map(|violation| &violation.detail);
+        let is_named = refusal.is_some_and(|detail| detail.contains("\"with.nothing\""));
+        assert!(is_named, "{name}: {:?}", report.outcome);
     }
 }
 

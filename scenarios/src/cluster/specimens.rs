@@ -13,10 +13,10 @@ use steadfast::runtime::{
     Identity as _, Inbox, Incarnation, Network as _, NodeId, Observer as _, Port, timeout,
 };
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
 
 use crate::Specimen;
-use crate::common::{Rng, await_safety_end, specimen, violation};
+use crate::common::{Rng, await_safety_end, bare_builder, specimen, violation};
 
 const PORT: Port = Port(1);
 const TICK: Duration = Duration::from_millis(100);
@@ -167,7 +167,7 @@ fn scenario(name: &'static str, description: &'static str, bug: Bug) -> Arc<dyn 
         node.start(ProcessSpec::new("ticker"), tick)?;
         Ok(())
     };
-    ScenarioBuilder::new(name, description)
+    bare_builder(name, description)
         .plan(move |empty| plan(empty, bug))
         .nodes_min(2)
         .simulated_only("its checkers need evidence")

@@ -57,6 +57,11 @@ pub(crate) fn add_cues(plan: &mut Plan, events: &[&str]) {
     }
 }
 
+/// Extends the actions that a scenario knows by the cues, which it reads with [`planned`].
+pub(crate) fn or(is_known: fn(&str) -> bool) -> impl Fn(&str) -> bool {
+    move |action| action.starts_with(MARK) || is_known(action)
+}
+
 /// Returns a number of events to ignore, which selects a step of the procedure that emits them.
 pub(crate) fn skipped_events(rng: &mut Rng) -> u32 {
     let max = rng.one_of(&[0, 2, 8]);

@@ -1,6 +1,6 @@
 //! Code that several domains share.
 //!
-//! - `action` maps typed actions to their names in plans.
+//! - `action` maps typed actions to their names in plans, and declares those of a scenario.
 //! - `rng` and `fault_profiles` generate plans, and `uniform` disables their per-seed mix.
 //! - `cues` starts operations at protocol events, and `episodes` starts faults there.
 //! - `results` and `delivery` have the rules for every call and every message.
@@ -36,7 +36,7 @@ use steadfast_sim::{Scenario, SimRuntime, TestError, World};
 
 use crate::{CaughtBy, Specimen};
 
-pub(crate) use action::{PlanAction, actions};
+pub(crate) use action::{Accepts, PlanAction, actions, bare_builder};
 pub(crate) use cancellation::{Cancel, poll_at_most};
 pub(crate) use delivery::{Deliveries, Order};
 pub(crate) use episodes::{on_event, on_note};

@@ -6,7 +6,7 @@ use steadfast_sim::ScenarioBuilder;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{Record, TraceEvent};
 
-use crate::common::{checker_metadata, invariants};
+use crate::common::{bare_builder, checker_metadata, invariants};
 
 invariants! {
     NO_UNINTENDED_PANIC = "no_unintended_panic": "no process panics unintentionally";
@@ -17,7 +17,7 @@ const INTENDED: &str = "injected panic";
 
 /// Returns a scenario builder with the standard checkers and a check for unintended panics.
 pub(crate) fn builder(name: &'static str, description: &'static str) -> ScenarioBuilder {
-    ScenarioBuilder::new(name, description).checker(|| UnintendedPanics)
+    bare_builder(name, description).checker(|| UnintendedPanics)
 }
 
 /// A value whose destructor panics while it is armed.

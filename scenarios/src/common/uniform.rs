@@ -61,6 +61,10 @@ impl Scenario for Uniform {
         self.0.ends_with_drive()
     }
 
+    fn knows_action(&self, action: &str) -> bool {
+        self.0.knows_action(action)
+    }
+
     fn ignores_lost_panics(&self) -> bool {
         self.0.ignores_lost_panics()
     }

@@ -206,7 +206,7 @@ async fn run(world: World, context: Context) -> Checked {
         let coordinator = Coordinator::start(node, name, linked, options).await?;
         sites.push(Site { coordinator, link });
     }
-    for (number, (call, mut rng)) in WORKLOAD.steps(&world)?.enumerate() {
+    for (number, (call, mut rng)) in WORKLOAD.steps(&world).enumerate() {
         // The last round must have time to fail within the limit of the run.
         if world.time() > LONG / 4 {
             break;

@@ -17,7 +17,7 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{kill_child, one_for_one};
 use crate::common::{
-    Mutex, PlanAction, Rng, actions, cues, fault_profiles, generate_latency, panics,
+    Accepts as _, Mutex, PlanAction, Rng, actions, cues, fault_profiles, generate_latency, panics,
 };
 
 const DRIVER: &str = "membership";
@@ -149,6 +149,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     )
     .plan(plan)
     .boot(boot)
+    .accepts(cues::or(Action::is_known))
     .drive(drive)
     .settle(settle)
     .simulated_only("its final check compares the views of all nodes at a single instant")
@@ -220,11 +221,10 @@ async fn drive(world: World) -> Result<(), TestError> {
             continue;
         }
         view.check()?;
-        match Action::from_name(&operation.action) {
-            Some(Action::Leave) => leave(&world, &view).await?,
-            Some(Action::Join) => view.membership.join(NodeId(1 + operation.value as u32))?,
-            Some(Action::CrashDriver) => kill_child(&world, &view.supervisor, DRIVER).await,
-            None => return Err(format!("unknown action {}", operation.action).into()),
+        match Action::of(operation) {
+            Action::Leave => leave(&world, &view).await?,
+            Action::Join => view.membership.join(NodeId(1 + operation.value as u32))?,
+            Action::CrashDriver => kill_child(&world, &view.supervisor, DRIVER).await,
         }
     }
     Ok(())

@@ -15,10 +15,10 @@ use steadfast::runtime::{
 };
 use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 use steadfast_sim::check::builtin::Membership as MembershipChecker;
-use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::Specimen;
-use crate::common::{Rng, fault_profiles, specimen, violation};
+use crate::common::{Rng, bare_builder, fault_profiles, specimen, violation};
 
 const PORT: Port = Port(7);
 /// Heartbeat interval.
@@ -63,7 +63,7 @@ fn scenario(
     description: &'static str,
     bug: Option<MembershipBug>,
 ) -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(name, description)
+    bare_builder(name, description)
         .plan(plan)
         .boot(move |node, plan| boot(node, plan, bug))
         .settle(settle)

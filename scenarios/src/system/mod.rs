@@ -81,7 +81,7 @@ use steadfast_sim::Scenario;
 use self::oracle::{Oracle, Shares};
 use self::sources::Sources;
 use self::views::Views;
-use crate::common::{Mutex, panics};
+use crate::common::{Accepts as _, Mutex, cues, panics};
 use crate::store::workload::Recoverable;
 use crate::supervision::workload::programs::outcomes::Outcomes;
 
@@ -126,6 +126,7 @@ pub(crate) fn counting(shares: Arc<Mutex<Shares>>) -> Arc<dyn Scenario> {
     )
     .plan(plan::generate)
     .boot(node::boot).checker(Recoverable::default)
+    .accepts(cues::or(plan::is_known))
     .drive(driver::drive)
     .ends_with_drive(true)
     .drive_must_end(true)

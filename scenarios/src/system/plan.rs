@@ -101,6 +101,11 @@ pub(super) fn generate(plan: &mut Plan) {
     }
 }
 
+/// Returns whether an action is a call, a variation or the mark of a calm plan.
+pub(super) fn is_known(action: &str) -> bool {
+    operations::find(action).is_some() || Variation::is_known(action) || action == Kind::CALM_MARK
+}
+
 /// Adds calls at the times of others, which gather around the faults.
 fn add_reminders_and_names(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "reminders and names");

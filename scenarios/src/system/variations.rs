@@ -73,6 +73,14 @@ impl Variation {
         }
     }
 
+    /// Returns whether an action is that of a variation.
+    pub(super) fn is_known(action: &str) -> bool {
+        let mut names = Self::ALL
+            .into_iter()
+            .map(|variation| variation.definition().0);
+        names.any(|name| action.strip_prefix(MARK) == Some(name))
+    }
+
     /// Adds it to some plans.
     pub(super) fn draw(self, plan: &mut Plan) {
         let (name, share) = self.definition();

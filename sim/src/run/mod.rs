@@ -42,7 +42,7 @@ mod script;
 mod watchdog;
 mod world;
 
-pub use driver::run_plan;
+pub use driver::{UnknownAction, check_actions, run_plan};
 pub use history_recorder::{HistoryRecorder, RecordedCall};
 pub use incident::Incident;
 pub use invariants::RUN_NAMES;

@@ -100,6 +100,13 @@ pub trait Scenario: Send + Sync + 'static {
         None
     }
 
+    /// Returns whether the scenario performs operations with this action. A plan with any other is
+    /// invalid, because it could pass without being carried out.
+    #[doc(hidden)]
+    fn knows_action(&self, _action: &str) -> bool {
+        true
+    }
+
     /// Returns whether the run continues after a task panic that no other task can observe.
     fn ignores_lost_panics(&self) -> bool {
         false
@@ -225,6 +232,7 @@ pub(crate) struct ClosureScenario {
     take_read_files: Box<dyn Fn() -> BTreeSet<PathBuf> + Send + Sync>,
     premises: Option<Box<dyn Fn(u64) -> Premises + Send + Sync>>,
     policy: Option<Arc<Policy>>,
+    knows_action: Box<dyn Fn(&str) -> bool + Send + Sync>,
     ignores_lost_panics: bool,
     start_date: Option<Duration>,
     socket_settings: Option<SocketSettings>,
@@ -254,6 +262,7 @@ impl ScenarioBuilder {
             take_read_files: Box::new(BTreeSet::new),
             premises: None,
             policy: None,
+            knows_action: Box::new(|_| true),
             ignores_lost_panics: false,
             start_date: None,
             socket_settings: None,
@@ -335,6 +344,15 @@ impl ScenarioBuilder {
 
     pub(crate) fn policy(mut self, policy: Arc<Policy>) -> Self {
         self.0.policy = Some(policy);
+        self
+    }
+
+    /// See [`Scenario::knows_action`].
+    pub(crate) fn with_actions(
+        mut self,
+        knows: impl Fn(&str) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.0.knows_action = Box::new(knows);
         self
     }
 
@@ -499,6 +517,10 @@ impl Scenario for ClosureScenario {
 
     fn policy(&self) -> Option<Arc<Policy>> {
         self.policy.clone()
+    }
+
+    fn knows_action(&self, action: &str) -> bool {
+        (self.knows_action)(action)
     }
 
     fn ignores_lost_panics(&self) -> bool {

@@ -423,7 +423,7 @@ async fn run(world: World, context: Context) -> Checked {
         model,
     };
     world.sleep(ms(100)).await;
-    for (action, mut rng) in WORKLOAD.steps(&world)? {
+    for (action, mut rng) in WORKLOAD.steps(&world) {
         let stored_at = client.stored_at().await?;
         client.perform(action, &mut rng).await?;
         if rng.chance(0.3) {

@@ -505,7 +505,7 @@ async fn run(world: World, context: Context) -> Checked {
     }
     world.sleep(PROMPT).await;
     let mut queue_casts = None;
-    for (number, (action, mut rng)) in WORKLOAD.steps(&world)?.enumerate() {
+    for (number, (action, mut rng)) in WORKLOAD.steps(&world).enumerate() {
         client.key = format!("{number}-{}", rng.between(0, 99));
         match action {
             Action::HandOver => client.hand_over(&mut rng).await?,

@@ -374,7 +374,7 @@ async fn run(world: World, context: Context) -> Checked {
         systems.push(builder.start_on(&Host::new(&world, id)?.node).await?);
     }
     world.sleep(IDLE_MAX).await;
-    for (number, (action, mut rng)) in WORKLOAD.steps(&world)?.enumerate() {
+    for (number, (action, mut rng)) in WORKLOAD.steps(&world).enumerate() {
         let name = number.to_string();
         let system = &systems[rng.one_of(&[0, 1, 2])];
         let is_local = action != Action::Move && rng.chance(0.5);

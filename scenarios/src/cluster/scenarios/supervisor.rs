@@ -18,8 +18,8 @@ use steadfast_sim::trace::Record;
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::{
-    Checks as _, Handles, Order, Rng, await_safety_end, checker_metadata, fault_profiles,
-    generate_latency, invariants, panics, require, tree,
+    Accepts as _, Checks as _, Handles, Order, Rng, await_safety_end, checker_metadata,
+    fault_profiles, generate_latency, invariants, panics, require, tree,
 };
 
 invariants! {
@@ -306,6 +306,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     .nodes_min(3)
     .takes_any_nodes()
     .boot(boot)
+    .accepts(|action| action == "shut down")
     .drive(drive)
     .settle(settle)
     .checker(Starts::default)

@@ -89,6 +89,12 @@ mod tests {
         Checked, FaultyStore, LONG, Workload, builder, expect_emitted, expect_eq, operations,
     };
 
+    crate::common::actions! {
+        enum Action {
+            Lock = "lock",
+        }
+    }
+
     /// Takes a different lock in each operation, and has a wrong expectation in the second.
     async fn client(world: World, context: Context, counts_events: bool) -> Checked {
         let (_store, coordinator) = FaultyStore::start(&world, context.node()).await?;
@@ -108,11 +114,7 @@ mod tests {
 
     #[test]
     fn failure_names_the_operation_its_object_and_its_library_events() {
-        let workload = || Workload {
-            nodes: 1,
-            operations: 2,
-            actions: || vec!["lock"],
-        };
+        let workload = || Workload::<Action>::DEFAULT.operations(2);
         let wrong_value = builder("value", "", workload(), |world, context| {
             client(world, context, false)
         });

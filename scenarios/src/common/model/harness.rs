@@ -15,7 +15,7 @@ use steadfast_sim::{ScenarioBuilder, TestError, World};
 use super::attribution::Attributed;
 use super::expected_events::{ExpectedEvents, Step};
 use super::host::{Host, HostOrphans};
-use crate::common::{PlanAction, Rng, panics};
+use crate::common::{Accepts as _, PlanAction, Rng, panics};
 
 pub(crate) type Checked<T = ()> = Result<T, TestError>;
 
@@ -52,30 +52,25 @@ impl<A: PlanAction + Send> Workload<A> {
         Self { operations, ..self }
     }
 
-    /// Like [`operations`], but decodes the actions. Fails if the plan has an unknown one.
-    pub(crate) fn steps(self, world: &World) -> Checked<impl Iterator<Item = (A, Rng)> + Send> {
-        let mut actions = Vec::new();
-        for operation in &world.plan().operations {
-            let name = &operation.action;
-            actions.push(A::from_name(name).ok_or_else(|| format!("unknown action {name}"))?);
-        }
-        let arguments = operations(world).map(|(_, rng)| rng);
-        Ok(actions.into_iter().zip(arguments))
+    /// Like [`operations`], but decodes the actions.
+    pub(crate) fn steps(self, world: &World) -> impl Iterator<Item = (A, Rng)> + Send {
+        let actions = world.plan().operations.iter().map(A::of);
+        actions.zip(operations(world).map(|(_, rng)| rng))
     }
 }
 
 /// Returns a builder for a scenario whose client is a process on the first node.
-pub(crate) fn builder<F>(
+pub(crate) fn builder<A: PlanAction + 'static, F>(
     name: &'static str,
     description: &'static str,
-    workload: Workload<impl Copy + Into<&'static str>>,
+    workload: Workload<A>,
     client: fn(World, Context) -> F,
 ) -> ScenarioBuilder
 where
     F: Future<Output = Checked> + Send + 'static,
 {
     let client = move |world, context| Box::pin(client(world, context)) as BoxFuture<'static, _>;
-    let actions = (workload.actions)().into_iter().map(Into::into).collect();
+    let actions = (workload.actions)().into_iter().map(A::name).collect();
     boxed_builder(
         name,
         description,
@@ -84,6 +79,7 @@ where
         actions,
         Arc::new(client),
     )
+    .accepts(A::is_known)
 }
 
 type Client = Arc<dyn Fn(World, Context) -> BoxFuture<'static, Checked> + Send + Sync>;

@@ -293,7 +293,7 @@ async fn run(world: World, context: Context) -> Checked {
         count: 0,
         decisions: SortedMap::new(),
     };
-    for (action, mut rng) in WORKLOAD.steps(&world)? {
+    for (action, mut rng) in WORKLOAD.steps(&world) {
         model.store.arm_random_fault(&mut rng);
         match action {
             Action::Barrier => model.barrier(&mut rng).await?,

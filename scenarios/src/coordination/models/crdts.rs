@@ -39,7 +39,7 @@ struct Replica {
 
 fn run(world: &World) -> Checked {
     let mut replicas: [Replica; 3] = Default::default();
-    for (action, mut rng) in WORKLOAD.steps(world)? {
+    for (action, mut rng) in WORKLOAD.steps(world) {
         let other = replicas[rng.between(0, 2) as usize].clone();
         let id = rng.between(0, 2) as usize;
         let Replica {

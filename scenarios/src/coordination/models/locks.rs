@@ -531,7 +531,7 @@ async fn run(world: World, context: Context) -> Checked {
         sessions,
         queue: Vec::new(),
     };
-    for (action, mut rng) in WORKLOAD.steps(&world)? {
+    for (action, mut rng) in WORKLOAD.steps(&world) {
         model.perform(action, &mut rng).await?;
         model.settle_and_compare().await?;
         if model.queue.iter().all(|entry| entry.guard.is_some()) {

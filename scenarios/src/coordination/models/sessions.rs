@@ -549,7 +549,7 @@ async fn run(world: World, context: Context) -> Checked {
         coordinator,
     };
     expect_emitted(&world, 2, "coordination.session.opened");
-    let Some((action, mut rng)) = WORKLOAD.steps(&world)?.next() else {
+    let Some((action, mut rng)) = WORKLOAD.steps(&world).next() else {
         return Ok(());
     };
     match action {

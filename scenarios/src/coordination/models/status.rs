@@ -8,16 +8,20 @@ use steadfast::process::Context;
 use steadfast::status::QueuePlace;
 use steadfast_sim::{Scenario, World};
 
+use crate::common::actions;
 use crate::common::model::{Checked, LONG, Polled, Workload, builder, expect_eq, ms, operations};
 
 const CAPACITY: u64 = 3;
 
-/// Each operation requests permits from the semaphore named by its action.
-const WORKLOAD: Workload<&str> = Workload {
-    nodes: 1,
-    operations: 6,
-    actions: || vec!["left", "right"],
-};
+actions! {
+    /// The semaphore from which an operation requests permits.
+    enum Action {
+        Left = "left",
+        Right = "right",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.operations(6);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "a node's status lists the holders and waiters of each semaphore";

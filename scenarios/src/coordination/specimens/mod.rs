@@ -13,9 +13,9 @@ use std::time::Duration;
 use steadfast::process::Node;
 use steadfast::supervision::ChildSpec;
 use steadfast_sim::check::builtin::{Barriers, DoubleBarriers};
-use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
 
-use crate::common::{await_safety_end, fault_profiles, specimen, violation};
+use crate::common::{await_safety_end, bare_builder, fault_profiles, specimen, violation};
 use crate::coordination::scenarios::{with_consensus, with_counters, with_election, with_locks};
 use crate::coordination::workload::{
     ConsensusImpl, CounterImpl, ElectionImpl, Fixture, LockClient, LockImpl,
@@ -239,7 +239,7 @@ fn barrier_scenario(
     description: &'static str,
     broken: Broken,
 ) -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(name, description)
+    bare_builder(name, description)
         .plan(|plan| plan.episodes = fault_profiles::clocks(plan))
         .boot(move |node, plan| async move { boot(node, &plan, broken).await })
         .drive(await_safety_end)

@@ -40,7 +40,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 }
 
 async fn run(world: World, _: Context) -> Checked {
-    for (action, mut rng) in WORKLOAD.steps(&world)? {
+    for (action, mut rng) in WORKLOAD.steps(&world) {
         let mut cluster = Cluster::new(&world, &mut rng);
         match action {
             Action::Join => join(&mut cluster).await?,

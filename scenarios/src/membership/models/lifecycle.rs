@@ -364,7 +364,7 @@ impl<'a> Cluster<'a> {
 }
 
 async fn run(world: World, _: Context) -> Checked {
-    for (action, mut rng) in WORKLOAD.steps(&world)? {
+    for (action, mut rng) in WORKLOAD.steps(&world) {
         let mut cluster = Cluster::new(&world, &mut rng);
         match action {
             Action::Leave | Action::Stop => {

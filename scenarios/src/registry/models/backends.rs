@@ -251,7 +251,7 @@ async fn run(world: World, context: Context) -> Checked {
             model.write(&[Write::Batch(400)], &mut rng).await?;
         }
     }
-    for (action, mut rng) in WORKLOAD.steps(&world)? {
+    for (action, mut rng) in WORKLOAD.steps(&world) {
         let step = Box::pin(model.perform(action, &mut rng));
         promptly(&world, action.name(), ms(1_000), step).await??;
         model.compare(&model.owner, &mut rng)?;

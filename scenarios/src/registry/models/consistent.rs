@@ -397,7 +397,7 @@ impl Model<'_> {
 }
 
 async fn run(world: World, context: Context) -> Checked {
-    let Some((action, mut rng)) = WORKLOAD.steps(&world)?.next() else {
+    let Some((action, mut rng)) = WORKLOAD.steps(&world).next() else {
         return Ok(());
     };
     let store = FaultyStore::new(&world, context.node())?;

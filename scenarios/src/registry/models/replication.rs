@@ -402,7 +402,7 @@ async fn run(world: World, _: Context) -> Checked {
     expect_counts(&world, "registry", &[("started", 3), ("peer_synced", 6)]);
     // Wait until the snapshots made at startup are too old to be reused.
     world.sleep(ms(1_000)).await;
-    let Some((action, mut rng)) = WORKLOAD.steps(&world)?.next() else {
+    let Some((action, mut rng)) = WORKLOAD.steps(&world).next() else {
         return Ok(());
     };
     match action {

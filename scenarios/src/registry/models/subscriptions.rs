@@ -329,7 +329,7 @@ async fn start(context: &Context, rng: &mut Rng) -> Checked<Registry> {
 
 async fn run(world: World, context: Context) -> Checked {
     let registry = &start(&context, &mut Rng::new(world.plan().seed, "backend")).await?;
-    for (action, mut rng) in WORKLOAD.steps(&world)? {
+    for (action, mut rng) in WORKLOAD.steps(&world) {
         let holder = context
             .node()
             .start(ProcessSpec::new("holder").trap_exit(true), |_| {

@@ -10,8 +10,9 @@ use steadfast::runtime::{Clock as _, Entropy as _};
 use steadfast::store::{LocalOptions, LocalStore};
 use steadfast::supervision::{ChildSpec, Supervisor};
 use steadfast_sim::check::builtin::Exclusive;
-use steadfast_sim::{Scenario, ScenarioBuilder, SimRuntime, TestError};
+use steadfast_sim::{Scenario, SimRuntime, TestError};
 
+use crate::common::bare_builder;
 use crate::common::tree::one_for_one;
 
 const SCOPE: &str = "services";
@@ -36,7 +37,7 @@ async fn lead(
 
 /// Builds the scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(
+    bare_builder(
         "separate_stores",
         "each node backs its registry with a separate store, so all of them acquire the same name",
     )

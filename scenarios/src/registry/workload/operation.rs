@@ -3,7 +3,6 @@
 use steadfast_sim::Operation;
 
 use super::exerciser::Write;
-use crate::common::model::Checked;
 use crate::common::{PlanAction, Rng, actions};
 
 /// Exclusive upper bound of the operation values, each of which selects a client and seeds the
@@ -118,17 +117,16 @@ pub(super) enum Step {
 }
 
 impl Step {
-    /// Decodes an operation for a node with `clients` clients. Fails if its action is unknown.
-    pub(super) fn decode(operation: &Operation, clients: u64) -> Checked<Self> {
-        let (name, seed) = (&operation.action, operation.value);
-        let action = Action::from_name(name).ok_or_else(|| format!("unknown action {name}"))?;
+    /// Decodes an operation for a node with `clients` clients.
+    pub(super) fn decode(operation: &Operation, clients: u64) -> Self {
+        let (action, seed) = (Action::of(operation), operation.value);
         let mut rng = Rng::new(seed, "step");
         let client = seed % clients;
         let request = |command| Request::Execute { command, seed };
         let send = |command| Self::SendToClient(client, request(command));
         let write = |write| send(Command::Write(write));
 
-        Ok(match action {
+        match action {
             Action::Register => send(Command::Claim),
             Action::RegisterOnNode => Self::SendToNode(request(Command::Claim)),
             Action::RegisterEverywhere => Self::SendEverywhere(request(Command::Claim)),
@@ -162,6 +160,6 @@ impl Step {
             Action::SwitchBackend => Self::SwitchBackend(seed),
             Action::MarkUnhealthy => Self::SetUnhealthy(true),
             Action::MarkHealthy => Self::SetUnhealthy(false),
-        })
+        }
     }
 }

@@ -6,10 +6,10 @@ use steadfast_sim::check::builtin::{Agreement, Exclusive, Reports};
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
 use super::convergence::{converged, settled};
-use super::operation::Step;
+use super::operation::{Action, Step};
 use super::process_tree::{ProcessTree, perform};
 use super::setup::{Constructor, NAMES};
-use crate::common::{Rng, cues, generate_latency, panics};
+use crate::common::{Accepts as _, PlanAction as _, Rng, cues, generate_latency, panics};
 
 /// A registry scenario, with either an independent registry per node or one that all nodes
 /// share.
@@ -44,6 +44,7 @@ impl RegistryScenario {
                 self.tree.start(&node, &plan, self.open).await?;
                 Ok(())
             })
+            .accepts(cues::or(Action::is_known))
             .drive(move |world| drive(world, self.tree))
             .settle(move |world| settle(world, self.tree, self.shared))
             .single_threaded()
@@ -64,7 +65,7 @@ async fn drive(world: World, tree: ProcessTree) -> Result<(), TestError> {
     let clients = tree.shape(world.plan().seed).clients;
     for planned in cues::planned(world.plan()) {
         let operation = planned.due(&world).await;
-        let step = Step::decode(operation, clients)?;
+        let step = Step::decode(operation, clients);
         perform(&world, operation.node, step, clients).await;
     }
     Ok(())

@@ -38,7 +38,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 
 fn run(world: &World) -> Checked {
     WORKLOAD
-        .steps(world)?
+        .steps(world)
         .try_for_each(|(action, mut rng)| match action {
             Action::Inbox => inbox(&mut rng),
             Action::Task => task(&mut rng),

@@ -214,7 +214,7 @@ async fn run(world: World, _: Context) -> Checked {
             garbage: 0,
         },
     };
-    for (action, _) in WORKLOAD.steps(&world)? {
+    for (action, _) in WORKLOAD.steps(&world) {
         model.perform(action).await?;
         world.sleep(ms(30)).await;
         expect_eq!("counts", requester.counts(), model.counts)?;

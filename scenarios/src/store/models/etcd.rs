@@ -460,7 +460,7 @@ async fn run(world: World, context: Context) -> Checked {
         inner,
         restrictions,
     };
-    let Some((action, mut rng)) = WORKLOAD.steps(&world)?.next() else {
+    let Some((action, mut rng)) = WORKLOAD.steps(&world).next() else {
         return Ok(());
     };
     match action {

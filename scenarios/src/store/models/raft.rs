@@ -354,7 +354,7 @@ impl<'a> Model<'a> {
 async fn run(world: World, _: Context) -> Checked {
     RaftStore::bootstrap(node(&world, NODES[0])?.runtime(), &options()).await?;
     let mut model = Model::start(&world, options()).await?;
-    for (action, mut rng) in WORKLOAD.steps(&world)? {
+    for (action, mut rng) in WORKLOAD.steps(&world) {
         model.perform(action, &mut rng).await?;
         model.converge_and_read().await?;
     }

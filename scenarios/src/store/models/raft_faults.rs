@@ -63,7 +63,7 @@ async fn run(world: World, _: Context) -> Checked {
     for kind in ["opened", "voted", "led", "stored", "applied"] {
         expect_some(&world, &format!("store.{kind}"));
     }
-    let Some((action, mut rng)) = WORKLOAD.steps(&world)?.next() else {
+    let Some((action, mut rng)) = WORKLOAD.steps(&world).next() else {
         return Ok(());
     };
     let members = &[0, 1, 2].map(|index| model.members[index].clone());

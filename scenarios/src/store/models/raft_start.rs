@@ -81,7 +81,7 @@ async fn options(world: &World) -> Checked {
 }
 
 async fn run(world: World, _: Context) -> Checked {
-    let Some((action, _)) = WORKLOAD.steps(&world)?.next() else {
+    let Some((action, _)) = WORKLOAD.steps(&world).next() else {
         return Ok(());
     };
     let voter = |id| start(&world, id, RaftOptions::new(NODES));

@@ -48,7 +48,7 @@ async fn run(world: World, context: Context) -> Checked {
         (child, raft.store())
     };
     let top = supervise(context.node(), child).await?;
-    for (action, mut rng) in WORKLOAD.steps(&world)? {
+    for (action, mut rng) in WORKLOAD.steps(&world) {
         match action {
             Action::Restart => restart(&world, &top, &store, &mut rng).await?,
             Action::Stop => {

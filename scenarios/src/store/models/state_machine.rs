@@ -413,7 +413,7 @@ fn run(world: &World) -> Checked {
         sessions: Vec::new(),
         opened: 0,
     };
-    for (action, mut rng) in WORKLOAD.steps(world)? {
+    for (action, mut rng) in WORKLOAD.steps(world) {
         model.perform(action, &mut rng)?;
         model.compare(&mut rng)?;
     }

@@ -14,7 +14,9 @@ use steadfast_sim::fault::{Episode, Start};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::one_for_one;
-use crate::common::{Handles, PlanAction, Rng, await_safety_end, cues, fault_profiles, panics};
+use crate::common::{
+    Accepts as _, Handles, PlanAction, Rng, await_safety_end, cues, fault_profiles, panics,
+};
 use crate::store::workload::{
     CallTimeouts, Change, ClientBehavior, ClusterAdmin, HISTORY, LeaderCalls, QuorumProgress,
     Recoverable, register_client, with_short_history,
@@ -148,6 +150,7 @@ pub(crate) fn build(
         .checker(CallTimeouts::default)
         .checker(QuorumProgress::confirmations_only)
         .boot(move |node, _plan| boot(node, mode))
+        .accepts(cues::or(Change::is_known))
         .drive(drive)
         .settle(settle)
         .checker(|| Linearizable::new(HISTORY, Register))
@@ -181,8 +184,7 @@ async fn drive(world: World) -> Result<(), TestError> {
     let admin = ClusterAdmin::new(&world);
     for planned in cues::planned(world.plan()) {
         let operation = planned.due(&world).await;
-        let change = Change::from_name(&operation.action).unwrap_or(Change::RemoveLeader);
-        admin.perform(change, operation.node).await;
+        admin.perform(Change::of(operation), operation.node).await;
     }
     await_safety_end(world).await
 }

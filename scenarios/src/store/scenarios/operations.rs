@@ -13,8 +13,8 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{one_for_one, start_top, top_supervisor};
 use crate::common::{
-    Checks as _, Handles, Rng, await_safety_end, cues, fault_profiles, on_event, panics,
-    retry_start,
+    Accepts as _, Checks as _, Handles, Rng, await_safety_end, cues, fault_profiles, on_event,
+    panics, retry_start,
 };
 use crate::store::reference::{RESTARTS, StoreResponses};
 use crate::store::workload::{
@@ -33,6 +33,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Watch limit of the in-memory store: the clients' watches plus one on all keys.
 const WATCHES: usize = 3;
 
+/// The only action.
+const RESTART: &str = "restart";
+
 /// Builds the scenario.
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
@@ -43,6 +46,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     .plan(plan)
     .checker(Recoverable::default)
     .boot(|node, plan| async move { retry_start(&node, RETRY_DELAY, || start(&node, &plan)).await })
+    .accepts(cues::or(|action| action == RESTART))
     .drive(drive)
     .settle(|world| async move {
         let works = |_, (runtime, store)| lease_lifecycle_works(runtime, store);
@@ -67,7 +71,7 @@ fn plan(plan: &mut Plan) {
     fault_profiles::limit_drift(&mut plan.episodes);
     let restarts = rng.between(0, 4).saturating_sub(1);
     let until = plan.limits.safety;
-    plan.operations = rng.operations(restarts, until, plan.topology.nodes, &["restart"], 3);
+    plan.operations = rng.operations(restarts, until, plan.topology.nodes, &[RESTART], 3);
     cues::add_cues(plan, cues::STORE);
 }
 

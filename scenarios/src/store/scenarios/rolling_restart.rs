@@ -14,7 +14,7 @@ use steadfast_sim::check::linearizability::{Linearizable, Register};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::{Handles, Rng, await_safety_end, fault_profiles, panics, tree};
+use crate::common::{Accepts as _, Handles, Rng, await_safety_end, fault_profiles, panics, tree};
 use crate::coordination::workload::{
     ElectionImpl, FINAL_TIMEOUT, Fixture, LockClient, NODES, close, use_election,
 };
@@ -165,6 +165,7 @@ pub(crate) fn build(
         .checker(Recoverable::default)
         .checker(CallTimeouts::default)
         .boot(|node, plan| async move { boot(node, &plan).await })
+        .accepts(|action| action == RETIRE)
         .drive(drive)
         .settle(|world| async move { Fixture::settle(&world, can_lock).await })
         .checker(|| Availability::new(GAP_MAX))

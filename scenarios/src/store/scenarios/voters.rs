@@ -11,7 +11,7 @@ use steadfast::store::RaftOptions;
 use steadfast_sim::fault::{Episode, Start, Target, Trigger};
 use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::{Expected, PlanAction, Rng, actions, cues};
+use crate::common::{Accepts as _, Expected, PlanAction, Rng, actions, cues};
 use crate::store::workload::{
     AdminCall, CRASH, CUT, CallTimeouts, ClusterAdmin, LeaderCalls, Load, QuorumProgress, Replicas,
     SAFETY, boot_replica, scripted,
@@ -81,6 +81,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     )
     .plan(plan)
     .boot(|node, plan| boot(node, initial_voters(&plan)))
+    .accepts(cues::or(Action::is_known))
     .drive(drive)
     .checker(|| QuorumProgress::new(PROGRESS_MAX))
     .checker(CallTimeouts::default)
@@ -220,7 +221,7 @@ impl Step {
         let delays = CHANGE_TIMEOUTS[(value / 64) as usize % CHANGE_TIMEOUTS.len()];
         let delay = plan.topology.delay_max + Duration::from_millis(1);
         Self {
-            action: Action::from_name(&operation.action).unwrap_or(Action::Change),
+            action: Action::of(operation),
             node: operation.node,
             voters: select(plan, value % 32),
             prefers_new_voters: value & 32 != 0,

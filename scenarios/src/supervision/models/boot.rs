@@ -153,7 +153,7 @@ fn names(services: impl IntoIterator<Item = usize>) -> Vec<Label> {
 
 async fn run(world: World, context: Context) -> Checked {
     let node = context.node();
-    for (action, mut rng) in WORKLOAD.steps(&world)? {
+    for (action, mut rng) in WORKLOAD.steps(&world) {
         let mut graph = Graph::generate(&mut rng);
         let service = rng.between(0, 4) as usize;
         match action {

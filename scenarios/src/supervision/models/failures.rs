@@ -54,7 +54,7 @@ async fn hold(context: Context, action: Action) -> ExitReason {
 }
 
 async fn run(world: World, context: Context) -> Checked {
-    for (action, _) in WORKLOAD.steps(&world)? {
+    for (action, _) in WORKLOAD.steps(&world) {
         let spec = ProcessSpec::new("holder");
         let holder = context.spawn_child(spec, move |context| hold(context, action))?;
         context.sleep(ms(1)).await;

@@ -239,7 +239,7 @@ async fn run(world: World, context: Context) -> Checked {
         closed: false,
     };
     let mut lent = Some(mailbox);
-    for ((action, mut rng), message) in WORKLOAD.steps(&world)?.zip(0..) {
+    for ((action, mut rng), message) in WORKLOAD.steps(&world).zip(0..) {
         match (action, &mut lent) {
             (Action::Send, _) => {
                 model.send(message, rng.one_of(&[Method::Send, Method::Within(LONG)]))?;

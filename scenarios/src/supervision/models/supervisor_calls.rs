@@ -54,7 +54,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 }
 
 async fn run(world: World, context: Context) -> Checked {
-    for (action, mut rng) in WORKLOAD.steps(&world)? {
+    for (action, mut rng) in WORKLOAD.steps(&world) {
         match action {
             Action::Upgrade => upgrade(&context).await?,
             Action::UpgradeWaiting => upgrade_waiting(&context, &mut rng).await?,

@@ -51,7 +51,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 
 async fn run(world: World, context: Context) -> Checked {
     context.trap_exit(true);
-    for (action, mut rng) in WORKLOAD.steps(&world)? {
+    for (action, mut rng) in WORKLOAD.steps(&world) {
         let rng = &mut rng;
         match action {
             Action::BackoffDelays => backoff_delays(&world, &context, rng).await?,

@@ -185,7 +185,7 @@ impl Model<'_> {
 
 async fn run(world: World, context: Context) -> Checked {
     context.trap_exit(true);
-    for (action, mut rng) in WORKLOAD.steps(&world)? {
+    for (action, mut rng) in WORKLOAD.steps(&world) {
         let mut inputs = SECONDS;
         inputs.sort_by_cached_key(|_| rng.between(0, 99));
         let tasks =

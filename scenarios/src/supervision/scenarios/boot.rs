@@ -19,8 +19,8 @@ use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{one_for_one, start_top};
 use crate::common::{
-    Checks as _, Mutex, PlanAction, Rng, actions, cues, failure_note, fault_profiles, invariants,
-    panics,
+    Accepts as _, Checks as _, Mutex, PlanAction, Rng, actions, cues, failure_note, fault_profiles,
+    invariants, panics,
 };
 use crate::supervision::workload::{
     Command, StopBehavior, WorkerAction, Workers, invalid_specs, run_worker,
@@ -81,9 +81,8 @@ enum Step {
 }
 
 impl Step {
-    /// Returns `None` if the operation's action is unknown.
-    fn decode(operation: &Operation) -> Option<Self> {
-        Some(match Action::from_name(&operation.action)? {
+    fn decode(operation: &Operation) -> Self {
+        match Action::of(operation) {
             Action::Worker(action) => Self::Send(action.command(Duration::ZERO)),
             Action::FailStarts => Self::FailStarts {
                 count: 1 + operation.value,
@@ -95,7 +94,7 @@ impl Step {
             Action::Recover => Self::SetCondition(Condition::Good),
             Action::Restart => Self::Restart,
             Action::StopAll => Self::StopAll,
-        })
+        }
     }
 }
 
@@ -317,6 +316,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     )
     .plan(plan)
     .boot(boot)
+    .accepts(cues::or(Action::is_known))
     .drive(drive)
     .settle(settle)
     .checker(Boots::new)
@@ -498,10 +498,7 @@ async fn drive(world: World) -> Result<(), TestError> {
             note_status(&world, operation.node, boot);
         }
 
-        let Some(step) = Step::decode(operation) else {
-            continue;
-        };
-        match step {
+        match Step::decode(operation) {
             Step::Send(command) => {
                 workers.send(operation.node, name, command);
             }

@@ -14,7 +14,7 @@ use steadfast_sim::trace::{NodeEvent, Record, TraceEvent};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
 
 use crate::common::tree::{one_for_one, start_top};
-use crate::common::{Rng, fault_profiles, invariants, panics};
+use crate::common::{Accepts as _, PlanAction as _, Rng, fault_profiles, invariants, panics};
 use crate::supervision::workload::{StopBehavior, WorkerAction, send_commands, worker_spec};
 
 invariants! {
@@ -55,6 +55,7 @@ pub(crate) fn build(
     panics::builder(name, description)
         .plan(plan)
         .boot(move |node, _plan| boot(node, limits))
+        .accepts(WorkerAction::is_known)
         .drive(|world| send_commands(world, agent))
         .checker(Bystanders::default)
         .build()

@@ -11,7 +11,7 @@ use steadfast::supervision::{Backoff, ChildSpec, Strategy, SupervisorCallError, 
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{self, one_for_one, start_top};
-use crate::common::{Mutex, Rng, fault_profiles, panics};
+use crate::common::{Accepts as _, Mutex, Rng, fault_profiles, panics};
 use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker, worker_spec};
 
 /// The only action: the child panics, and the operation's value is the number of its following
@@ -72,6 +72,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     )
     .plan(plan)
     .boot(boot)
+    .accepts(|action| action == FAIL_STARTS)
     .drive(drive)
     .settle(|world| tree::await_children(world, &["group"]))
     .build()

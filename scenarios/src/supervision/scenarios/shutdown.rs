@@ -12,7 +12,9 @@ use steadfast::supervision::{
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{self, one_for_one, start_top, top_supervisor};
-use crate::common::{Checks as _, PlanAction, Rng, actions, cues, fault_profiles, panics};
+use crate::common::{
+    Accepts as _, Checks as _, PlanAction, Rng, actions, cues, fault_profiles, panics,
+};
 use crate::supervision::workload::{StopBehavior, WorkerAction, Workers, worker_spec};
 
 const GROUPS: [&str; 2] = ["front", "back"];
@@ -81,6 +83,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     )
     .plan(plan)
     .boot(boot)
+    .accepts(cues::or(Action::is_known))
     .drive(drive)
     .settle(settle)
     .build()
@@ -118,16 +121,15 @@ async fn drive(world: World) -> Result<(), TestError> {
         let operation = planned.due(&world).await;
         let group = GROUPS[(operation.value / ACTORS) as usize % GROUPS.len()];
         let name = actor(group, operation.value % ACTORS);
-        match Action::from_name(&operation.action) {
-            Some(Action::Worker(action)) => {
+        match Action::of(operation) {
+            Action::Worker(action) => {
                 workers.send(operation.node, &name, action.command(BLOCK_TIME));
             }
-            Some(Action::RestartGroup) => {
+            Action::RestartGroup => {
                 if let Some(top) = top_supervisor(&world, operation.node) {
                     restart_group(&world, &top, group).await?;
                 }
             }
-            None => {}
         }
     }
     Ok(())

@@ -10,7 +10,7 @@ use steadfast::supervision::{ChildSpec, Restart, ShutdownPolicy, Strategy, Super
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{self, one_for_one, start_top};
-use crate::common::{PlanAction, Rng, actions, cues, fault_profiles, panics};
+use crate::common::{Accepts as _, PlanAction, Rng, actions, cues, fault_profiles, panics};
 use crate::supervision::workload::{StopBehavior, WorkerAction, Workers, worker_spec};
 
 actions! {
@@ -99,6 +99,7 @@ fn scenario(
     panics::builder(name, description)
         .plan(plan)
         .boot(move |node, plan| boot(node, plan, strategy))
+        .accepts(cues::or(Action::is_known))
         .drive(drive)
         .settle(|world| tree::await_children(world, &["group"]))
         .build()
@@ -151,13 +152,12 @@ async fn drive(world: World) -> Result<(), TestError> {
     for planned in cues::planned(world.plan()) {
         let operation = planned.due(&world).await;
         let name = actor(operation.value);
-        match Action::from_name(&operation.action) {
-            Some(Action::Worker(action)) => {
+        match Action::of(operation) {
+            Action::Worker(action) => {
                 let block_for = Duration::from_millis(operation.value * 50);
                 workers.send(operation.node, &name, action.command(block_for));
             }
-            Some(Action::Kill) => tree::kill(&world, operation.node, "group", &name).await,
-            None => {}
+            Action::Kill => tree::kill(&world, operation.node, "group", &name).await,
         }
     }
     Ok(())

@@ -11,10 +11,10 @@ use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::{Context, ExitReason, Node, ProcessId, ProcessSpec, Signal};
 use steadfast::runtime::{Clock as _, Observer as _, Timestamp, timeout};
 use steadfast::supervision::{AutoShutdown, ChildSpec, Restart, ShutdownPolicy, Strategy};
-use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
 
-use crate::common::Rng;
 use crate::common::tree::{one_for_one, start_top};
+use crate::common::{Accepts as _, PlanAction as _, Rng, bare_builder};
 use crate::supervision::workload::{StopBehavior, WorkerAction, run_worker, send_commands};
 
 /// Number of children.
@@ -302,9 +302,10 @@ pub(super) fn scenario(
     description: &'static str,
     bug: Option<SupervisorBug>,
 ) -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(name, description)
+    bare_builder(name, description)
         .plan(plan)
         .boot(move |node, _plan| boot(node, bug))
+        .accepts(WorkerAction::is_known)
         .drive(|world| send_commands(world, child_name))
         .build()
 }

@@ -8,10 +8,10 @@ use steadfast::runtime::{
     Clock as _, Entropy as _, Identity as _, Network as _, NodeId, Port, Spawner as _,
 };
 use steadfast::supervision::{ChildSpec, Supervisor};
-use steadfast_sim::{Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Scenario, SimRuntime, TestError, World};
 
-use crate::common::fault_profiles;
 use crate::common::tree::one_for_one;
+use crate::common::{bare_builder, fault_profiles};
 
 const PORT: Port = Port(7);
 
@@ -97,7 +97,7 @@ pub(super) fn scenario(
     description: &'static str,
     bug: WorkerBug,
 ) -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(name, description)
+    bare_builder(name, description)
         .plan(|plan| plan.episodes = fault_profiles::nodes_and_messages(plan))
         .boot(move |node, plan| boot(node, plan.topology.nodes, bug))
         .settle(move |world| settle(world, bug))

@@ -205,10 +205,8 @@ pub(crate) async fn send_commands(world: World, name: fn(u64) -> Label) -> Resul
     let workers = world.shared_state::<Workers>();
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
-        if let Some(action) = WorkerAction::from_name(&operation.action) {
-            let command = action.command(Duration::ZERO);
-            workers.send(operation.node, &name(operation.value), command);
-        }
+        let command = WorkerAction::of(operation).command(Duration::ZERO);
+        workers.send(operation.node, &name(operation.value), command);
     }
     Ok(())
 }

@@ -56,7 +56,7 @@ fn checkers() -> Vec<Box<dyn Checker>> {
 async fn run(world: World, context: Context) -> Checked {
     let mut disk = Disk::default();
     let mut has_cluster = false;
-    for (action, mut rng) in WORKLOAD.steps(&world)? {
+    for (action, mut rng) in WORKLOAD.steps(&world) {
         let rng = &mut rng;
         match action {
             Action::Run => Box::pin(stops::run(&world, &context, rng)).await?,

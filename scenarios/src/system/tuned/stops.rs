@@ -13,7 +13,7 @@ use steadfast_sim::{Operation, Plan, Scenario, World};
 use super::cluster::{Settings, builder, cue, outage, systems, time_near};
 use super::relay::{Hooks, Hop, MAILBOX_CAPACITY, Relay};
 use crate::common::model::{Checked, LONG, ms};
-use crate::common::{Mutex, PlanAction as _, Rng, actions};
+use crate::common::{Accepts as _, Mutex, PlanAction as _, Rng, actions};
 use crate::store::workload::CRASH;
 
 const STATE_LEN_MAX: usize = 128 << 10;
@@ -50,6 +50,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         &[1, 1, 2, 3, 3, 3, 3, 3, 4, 5],
         plan,
     )
+    .accepts(Load::is_known)
     .drive(drive)
     .build()
 }
@@ -179,7 +180,7 @@ async fn round(world: &World, operation: &Operation, counts: &mut Vec<u32>) -> C
     let plan = world.plan();
     let settings = Settings::of(plan);
     let mut rng = Rng::new(operation.value, "arguments");
-    let load = Load::from_name(&operation.action).ok_or("unknown action")?;
+    let load = Load::of(operation);
     let (hop, copies, hooks) = load.draw(plan, &mut rng);
     let all = systems(world).await?;
     let leader = all[0].raft()?.status().and_then(|it| it.leader);

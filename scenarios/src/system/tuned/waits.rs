@@ -15,7 +15,7 @@ use steadfast_sim::{Operation, Plan, Scenario, World};
 use super::cluster::{Settings, WATCH_CAPACITY, builder, cue, outage, systems, time_near, until};
 use super::parties::{Case, Party, Stage, Wait};
 use crate::common::model::{Checked, ms};
-use crate::common::{PlanAction as _, Rng};
+use crate::common::{Accepts as _, PlanAction as _, Rng};
 use crate::store::workload::{CRASH, CUT};
 
 const ROUNDS: usize = 8;
@@ -28,6 +28,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "every wait whose condition holds returns in an idle cluster, with any recommended timeouts";
     builder("system_waits", description, &[2, 3, 3, 3, 5], plan)
         .nodes_min(2)
+        .accepts(Wait::is_known)
         .drive(drive)
         .build()
 }
@@ -85,7 +86,7 @@ async fn round(
     // A new leader renews all leases, including those of a node that has crashed.
     let idle = settings.failover() + settings.session_ttl * 2 + RECOVERY;
     let mut rng = Rng::new(operation.value, "arguments");
-    let wait = Wait::from_name(&operation.action).ok_or("unknown action")?;
+    let wait = Wait::of(operation);
     // A short lead makes the condition come true while the waits begin.
     let lead = settings.round_trip * rng.one_of(&[2, 6, 20, 20]);
     let case = Case {

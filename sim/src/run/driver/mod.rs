@@ -15,6 +15,7 @@ mod systems;
 mod tests;
 
 use std::cell::RefCell;
+use std::error::Error;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::task::Waker;
@@ -36,7 +37,7 @@ use super::runtime::{
 };
 use super::scenario::Scenario;
 use crate::check::ownership::CensusRun;
-use crate::plan::{Behaviors, Plan, PlanError, SimulationModel};
+use crate::plan::{Behaviors, Plan, SimulationModel};
 use crate::record::{Outcome, Run, StallBound, Violation};
 use crate::run::injector::Moments;
 use crate::run::invariants;
@@ -77,6 +78,9 @@ pub(crate) fn run_plan_reseeded(
     reseed: Option<Reseed>,
 ) -> (Run, Moments) {
     if let Err(error) = plan.validate() {
+        return (invalid_plan(&error), Moments::default());
+    }
+    if let Err(error) = check_actions(scenario, plan) {
         return (invalid_plan(&error), Moments::default());
     }
     let _quiet = Quiet::new();
@@ -201,7 +205,25 @@ fn panic_outcome(caught: Caught, shared: Option<&Shared>) -> Outcome {
     Outcome::stalled(StallBound::Deadlock, live)
 }
 
-fn invalid_plan(error: &PlanError) -> Run {
+/// An action of a plan that its scenario does not perform. For `steadfast-cli`; not public API.
+#[derive(Debug, thiserror::Error)]
+#[error("the plan has an operation with the unknown action {0:?}")]
+pub struct UnknownAction(String);
+
+/// Checks that the scenario [knows](Scenario::knows_action) every action of the plan.
+///
+/// # Errors
+///
+/// Returns the first one that it does not.
+pub fn check_actions(scenario: &dyn Scenario, plan: &Plan) -> Result<(), UnknownAction> {
+    let mut operations = without_census(plan.clone()).operations.into_iter();
+    match operations.find(|operation| !scenario.knows_action(&operation.action)) {
+        Some(operation) => Err(UnknownAction(operation.action.to_string())),
+        None => Ok(()),
+    }
+}
+
+fn invalid_plan(error: &dyn Error) -> Run {
     let violation = Violation {
         checker: "plan".to_owned(),
         invariant: invariants::plan::VALID.to_owned(),

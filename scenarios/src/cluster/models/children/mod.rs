@@ -403,7 +403,7 @@ async fn run(world: World, context: Context) -> Checked {
     }
     world.sleep(SETTLED).await;
     client.compare_starts()?;
-    for (action, mut rng) in WORKLOAD.steps(&world)? {
+    for (action, mut rng) in WORKLOAD.steps(&world) {
         client.perform(action, &mut rng).await?;
         world.sleep(SETTLED).await;
         client.compare(&client.any_cluster(&mut rng)?).await?;

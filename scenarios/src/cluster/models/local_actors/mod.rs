@@ -31,7 +31,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 }
 
 async fn run(world: World, _: Context) -> Checked {
-    for (action, mut rng) in WORKLOAD.steps(&world)? {
+    for (action, mut rng) in WORKLOAD.steps(&world) {
         // The last operation must have time to fail within the limit of the run.
         if world.time() > LONG / 4 {
             break;

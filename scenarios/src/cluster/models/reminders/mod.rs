@@ -492,7 +492,7 @@ async fn run(world: World, context: Context) -> Checked {
         (conditions.rng, conditions.fault_rate, conditions.late_rate) = (rng, 0.15, 0.1);
     }
     client.settle().await?;
-    for ((action, mut rng), operation) in WORKLOAD.steps(&world)?.zip(&world.plan().operations) {
+    for ((action, mut rng), operation) in WORKLOAD.steps(&world).zip(&world.plan().operations) {
         client.round(action, cue(operation), &mut rng).await?;
     }
     // The hosts need the store for their stops.

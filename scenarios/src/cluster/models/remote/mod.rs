@@ -384,7 +384,7 @@ async fn run(world: World, _: Context) -> Checked {
     };
     // The name must replicate to the sender's registry.
     world.sleep(LIMIT).await;
-    let mut steps = WORKLOAD.steps(&world)?;
+    let mut steps = WORKLOAD.steps(&world);
     let mut cut = None;
     while world.time() < UNDECODABLE_REPORTS - TASK_LIMIT
         && let Some((action, mut rng)) = steps.next()

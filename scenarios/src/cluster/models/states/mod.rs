@@ -561,7 +561,7 @@ async fn run(world: World, context: Context) -> Checked {
         (conditions.rng, conditions.fault_rate, conditions.late_rate) = (rng, 0.3, 0.2);
     }
     client.start_nodes().await?;
-    for (action, mut rng) in WORKLOAD.steps(&world)? {
+    for (action, mut rng) in WORKLOAD.steps(&world) {
         client.perform(action, &mut rng).await?;
         world.sleep(SETTLED).await;
         client.compare().await?;

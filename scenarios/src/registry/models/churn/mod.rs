@@ -590,7 +590,7 @@ async fn run(world: World, context: Context) -> Checked {
         let replica = model.start(index, &mut rng).await?;
         model.replicas.push(replica);
     }
-    for (action, mut rng) in WORKLOAD.steps(&world)? {
+    for (action, mut rng) in WORKLOAD.steps(&world) {
         model.perform(action, &mut rng).await?;
         if rng.chance(0.5) {
             world.sleep(ms(rng.one_of(&[1, 3, 10, 30, 200]))).await;

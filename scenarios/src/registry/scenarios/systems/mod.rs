@@ -23,8 +23,8 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 use self::holders::{Holders, Promises};
 use crate::common::model::ms;
 use crate::common::{
-    CONFIRMED_HOLDS, Checks as _, Handles, Mutex, Rng, await_safety_end, fault_profiles,
-    generate_latency, panics, require, retry_start,
+    Accepts as _, CONFIRMED_HOLDS, Checks as _, Handles, Mutex, PlanAction as _, Rng, actions,
+    await_safety_end, fault_profiles, generate_latency, panics, require, retry_start,
 };
 #[cfg(test)]
 use crate::manual::Names;
@@ -65,6 +65,14 @@ impl Settings {
     }
 }
 
+actions! {
+    /// The backend to which an operation switches the cluster.
+    enum Backend {
+        Consistent = "consistent",
+        Replicated = "replicated",
+    }
+}
+
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "named workers and actors of default systems outlast long faults and switches \
         of the cluster's backend";
@@ -73,6 +81,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         .nodes_min(NODES)
         .simulated_only("its final check compares the views of all nodes at a single instant")
         .boot(boot)
+        .accepts(Backend::is_known)
         .drive(operate)
         .settle(settle)
         .checker(Holders::default)
@@ -85,8 +94,7 @@ fn plan(plan: &mut Plan) {
     plan.limits.liveness = RECOVERY * 2;
     generate_latency(plan);
     let count = rng.one_of(&[0, 2, 6]) * u64::from(Settings::of(plan).has_peers);
-    let backends = ["consistent", "replicated"];
-    plan.operations = rng.operations(count, plan.limits.safety, NODES, &backends, 1);
+    plan.operations = rng.operations(count, plan.limits.safety, NODES, &Backend::weighted(), 1);
     let node = NodeId(rng.between(1, NODES.into()) as u32);
     let (fault, target) = match rng.between(0, 4) {
         0 => (Fault::Pause, Target::Node(node)),
@@ -239,7 +247,7 @@ async fn operate(world: World) -> Result<(), TestError> {
         let Some((_, registry)) = running.into_iter().find(|it| it.0 == operation.node) else {
             continue;
         };
-        let is_consistent = &*operation.action == "consistent";
+        let is_consistent = Backend::of(operation) == Backend::Consistent;
         let to = if is_consistent {
             ClusterBackend::Consistent
         } else {

@@ -22,7 +22,7 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 use self::operation::{Action, ChildBehavior, Command, PeerCommand, SendMethod, Step};
 use crate::common::tree::{one_for_one, start_top, top_supervisor};
 use crate::common::{
-    Mutex, PlanAction, Rng, ensure, failure_note, fault_profiles, invariants, panics,
+    Accepts as _, Mutex, PlanAction, Rng, ensure, failure_note, fault_profiles, invariants, panics,
 };
 use crate::supervision::workload::discards::{Discarded, Discards};
 use crate::supervision::workload::form_bursts;
@@ -380,6 +380,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     )
     .plan(plan)
     .boot(|node, plan| boot(node, plan.seed))
+    .accepts(Action::is_known)
     .drive(drive)
     .settle(settle)
     .single_threaded()
@@ -416,7 +417,7 @@ async fn drive(world: World) -> Result<(), TestError> {
     let actors = world.shared_state::<Actors>();
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
-        let (index, step) = Step::decode(operation)?;
+        let (index, step) = Step::decode(operation);
         if let Some(node) = world.node(operation.node)
             && let Some((process, address)) = actors.get(index)
         {

@@ -6,7 +6,6 @@ use steadfast::process::ExitReason;
 use steadfast_sim::Operation;
 
 use super::ACTORS;
-use crate::common::model::Checked;
 use crate::common::{PlanAction, actions};
 
 actions! {
@@ -96,10 +95,9 @@ pub(super) struct ChildBehavior {
 }
 
 impl Step {
-    /// Returns the index of an actor and the step for it. Fails if the action is unknown.
-    pub(super) fn decode(operation: &Operation) -> Checked<(u64, Self)> {
-        let (name, value) = (&operation.action, operation.value);
-        let action = Action::from_name(name).ok_or_else(|| format!("unknown action {name}"))?;
+    /// Returns the index of an actor and the step for it.
+    pub(super) fn decode(operation: &Operation) -> (u64, Self) {
+        let (action, value) = (Action::of(operation), operation.value);
         let method = match value % 4 {
             0 => SendMethod::Send,
             1 => SendMethod::Within(Duration::from_millis(value % 50)),
@@ -134,7 +132,7 @@ impl Step {
                 exit: value.is_multiple_of(3).then(|| reason(value)),
             },
         };
-        Ok((value / 7 % ACTORS, step))
+        (value / 7 % ACTORS, step)
     }
 }
 

@@ -26,7 +26,7 @@ use self::operation::{
     Action, GroupAction, GroupCall, Job, JobOutcome, PoolAction, PoolCall, Step,
 };
 use crate::common::tree::{kill_child, one_for_one, start_top, top_supervisor};
-use crate::common::{Rng, cues, fault_profiles, panics};
+use crate::common::{Accepts as _, PlanAction as _, Rng, cues, fault_profiles, panics};
 use crate::supervision::workload::{
     StopBehavior, SupervisorClient, WorkerAction, Workers, call_own_supervisor, execute_commands,
     form_bursts, invalid_specs, limit_rules, worker_spec,
@@ -286,6 +286,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     )
     .plan(plan)
     .boot(boot)
+    .accepts(cues::or(Action::is_known))
     .drive(drive)
     .settle(settle)
     .single_threaded()
@@ -392,9 +393,8 @@ async fn drive(world: World) -> Result<(), TestError> {
             let pool = pool_flags(plan.seed);
             for planned in cues::planned(&plan).iter().skip(caller).step_by(CALLERS) {
                 let operation = planned.due(&world).await;
-                if let Some(step) = Step::decode(operation, &group, pool) {
-                    perform(&world, operation.node, step).await;
-                }
+                let step = Step::decode(operation, &group, pool);
+                perform(&world, operation.node, step).await;
             }
         })
     });

@@ -68,16 +68,15 @@ pub(super) enum Step<'a> {
 }
 
 impl<'a> Step<'a> {
-    /// Returns `None` if the operation's action is unknown.
     pub(super) fn decode(
         operation: &Operation,
         group: &'a Group,
         pool: DynamicSupervisorFlags,
-    ) -> Option<Self> {
+    ) -> Self {
         let value = operation.value;
         let child = &group.children[value as usize % group.children.len()];
 
-        Some(match Action::from_name(&operation.action)? {
+        match Action::of(operation) {
             Action::Worker(action) => Self::Send {
                 worker: if value.is_multiple_of(9) {
                     "nested1"
@@ -96,7 +95,7 @@ impl<'a> Step<'a> {
                 },
             },
             Action::Pool(action) => Self::CallPool(PoolCall::decode(action, value, pool)),
-        })
+        }
     }
 }
 
