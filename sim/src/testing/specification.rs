@@ -11,6 +11,7 @@ use super::scheduled::{ScheduledFault, WorkloadSchedule};
 use super::upgrade::Upgrade;
 use crate::fault::{Episode, Swarm};
 use crate::plan::{Key, Plan, Premises};
+use crate::record::Syntax;
 use crate::search::kept::plans_of;
 
 /// The default number of nodes.
@@ -115,6 +116,20 @@ impl Specification {
             let has_faults = self.settings.chooses_faults() || !self.scheduled.is_empty();
             self.settings.upgrade.add_to(plan, has_faults);
         }
+    }
+
+    /// Returns whether anything can perform an operation with this action.
+    pub(super) fn knows_action(&self, action: &str, syntax: Syntax) -> bool {
+        let settings = &self.settings;
+        let mut scheduled = settings.by_workload.operations.iter();
+        // A test's own code may read any operation, unless clients or a test file supply them all.
+        let is_open =
+            settings.change.is_some() || settings.operations.is_none() && syntax == Syntax::Rust;
+        is_open
+            // The simulator's own operations, such as `@upgrade`.
+            || action.starts_with('@')
+            || scheduled.any(|operation| operation.action == action)
+            || (settings.operations.as_ref()).is_some_and(|mix| mix.knows_action(action))
     }
 
     pub(super) fn premises(&self, name: &'static str, seed: u64) -> Premises {

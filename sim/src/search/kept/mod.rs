@@ -17,7 +17,7 @@ use self::neighbourhood::{DELAYS, Neighbour, Neighbourhood};
 use super::capsule::{FailureRate, StoredRun, preconditions, signature};
 use super::comparison::repeat_failure;
 use super::work::Budget;
-use crate::plan::Plan;
+use crate::plan::{Operation, Plan};
 use crate::record::{Outcome, PlannedRun, RunReport, StallBound};
 use crate::report::headline;
 use crate::run::isolation::IsolationError;
@@ -190,7 +190,11 @@ impl Search<'_> {
     fn find_failure(&mut self) -> Result<Option<(PlannedRun, String)>, IsolationError> {
         let original = self.stored.original().unwrap_or(&self.stored.plan);
         let current = plan_of_seed(self.scenario, original.seed).filter(|it| it != original);
-        let mut plans = vec![(original.clone(), "its original plan".to_owned())];
+        // The test may have lost an operation that shrinking had found irrelevant.
+        let mut runnable = original.clone();
+        let is_known = |operation: &Operation| self.scenario.knows_action(&operation.action);
+        runnable.operations.retain(is_known);
+        let mut plans = vec![(runnable, "its original plan".to_owned())];
         plans.extend(current.map(|plan| (plan, "the plan of its seed".to_owned())));
         plans.retain(|(plan, _)| *plan != self.stored.plan);
         // Without a signature, a failure of these runs cannot be compared with the recorded one.

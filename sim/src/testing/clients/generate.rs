@@ -68,6 +68,12 @@ impl OperationMix {
         operations
     }
 
+    /// Returns whether the clients have the operation of an action, with any key.
+    pub(in crate::testing) fn knows_action(&self, action: &str) -> bool {
+        let name = action.split_once(' ').map_or(action, |(name, _key)| name);
+        self.operations.contains(&name)
+    }
+
     /// Chooses the name of an operation. The weights of the names vary from run to run.
     fn name(&self, key: Key, operation: Key) -> &'static str {
         let weight = |name: &str| 1 + key.with_text("weight").with_text(name).below(4);

@@ -209,6 +209,20 @@ fn unknown_operation_is_rejected_immediately() {
 }
 
 #[test]
+fn stored_plan_with_an_operation_that_the_clients_lack_fails() {
+    let mut plan = Plan::new("lacking", 0, 3);
+    plan.operations.push(crate::plan::Operation {
+        at: SECOND,
+        node: crate::NodeId(1),
+        action: "put k1".into(),
+        value: 0,
+    });
+    let stored = serde_json::to_string(&plan).unwrap();
+    let text = failure(|| test("lacking").replay(&stored).run_clients(readers()));
+    assert_contains(&text, &[r#"unknown action "put k1""#]);
+}
+
+#[test]
 fn tally_sums_the_counts_of_all_runs() {
     let tally = Tally::new().unwrap();
     let run = |invoked, ok, error: Option<&str>| {

@@ -281,8 +281,10 @@ impl Test {
         );
         let nodes = specification.nodes;
         let (planner, files) = (specification.clone(), monitor.clone());
+        let (actions, syntax) = (specification.clone(), policy.syntax);
         let scenario = self
             .scenario
+            .with_actions(move |action| actions.knows_action(action, syntax))
             .plan(move |plan| planner.complete(plan))
             .premises(move |seed| specification.premises(name, seed))
             .nodes_min(nodes)
