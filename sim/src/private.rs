@@ -90,7 +90,9 @@ pub use crate::run::real;
 pub use crate::run::runtime::ownership::census_run::is_census;
 pub use crate::run::{UnknownAction, check_actions};
 pub use crate::search::capsule::StoredRun;
-pub use crate::search::examination::{Examination, checks_tasks, examine, for_census};
+pub use crate::search::examination::{
+    Examination, PROCESS_GAPS, checks_tasks, examine, for_census,
+};
 pub use crate::search::kept::{Replayed, check_as_recorded, replay_stored};
 pub use crate::search::{
     AnnotatedRun, CurvePoint, chance_after, curve, guided, is_same_trace, steepest, try_compare,

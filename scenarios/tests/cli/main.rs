@@ -17,6 +17,7 @@ mod integration;
 mod journal_inputs;
 mod kept;
 mod list;
+mod no_verdict;
 mod real_processes;
 mod replay;
 mod run;

@@ -15,10 +15,11 @@ transcripts! {
 const LINES_MAX: usize = 40;
 
 #[test]
-fn passing_sweep_writes_no_files() {
+fn passing_sweep_prints_at_most_six_lines_and_writes_no_files() {
     let steadfast = Steadfast::new();
     let output = steadfast.exits(0, "run storm_one_for_all journal --seeds 0..4");
     output.assert_stdout_contains("\npassed\n");
+    assert!(output.stdout.lines().count() <= 6, "{output:?}");
     assert!(output.stderr.is_empty(), "{output:?}");
     assert!(steadfast.files().is_empty(), "{:?}", steadfast.files());
 }
@@ -37,17 +38,25 @@ fn rows_on_one_screen(stdout: &str) -> Vec<&str> {
 fn quick_sweep_shows_faults_in_each_domain_on_one_screen() {
     let steadfast =
         Steadfast::with_file("steadfast.toml", "scenarios = ['journal']\nseeds = '0..1'");
-    let summary = steadfast.run("run --quick").stdout;
+    // A sweep that passes has no table.
+    let summary = steadfast
+        .exits(14, "run --quick --require-assertions")
+        .stdout;
     let domains = "DOMAIN supervision cluster membership registry store coordination runtime all";
     assert_eq!(rows_on_one_screen(&summary).join(" "), domains);
     let rows = summary.lines().skip(1).take(7);
     let rows: Vec<Vec<_>> = rows.map(|row| row.split_whitespace().collect()).collect();
     assert_eq!(rows[0][..3], ["supervision", "2", "6"]);
     assert!(rows.iter().all(|row| row[3] != "0"), "{summary}");
-    let verdict = "no swallowed error: checked in 36 of 36 runs\npassed\n";
-    assert!(summary.contains(verdict), "{summary}");
+    assert!(summary.contains("\n36 runs of seeds 0..3"), "{summary}");
     let verbose = steadfast.run("run --quick --verbose --seeds 0").stdout;
-    for row in ["\njournal ", "\nFAULT ", "\ncrash ", "held in no run"] {
+    for row in [
+        "\njournal ",
+        "\nFAULT ",
+        "\ncrash ",
+        "held in no run",
+        "no swallowed error: checked in 12 of 12 runs\npassed\n",
+    ] {
         assert!(verbose.contains(row) && !summary.contains(row), "{verbose}");
     }
 }
@@ -57,8 +66,6 @@ fn guarantees_are_claimed_only_for_runs_with_both_checkers() {
     let steadfast = Steadfast::new();
     // This model loses failures on purpose, and so has no error accounting.
     let few = steadfast.run("run journal failure_model --seeds 0..1");
-    let rows = rows_on_one_screen(&few.stdout);
-    assert_eq!(rows, ["SCENARIO", "journal", "failure_model", "all"]);
     few.assert_stdout_contains("checked in 1 of 2 runs");
     let failed = steadfast.exits(10, "run journal unsupervised_spawn --seeds 0..3 --shrink 0");
     assert!(!failed.stdout.contains("checked in"), "{failed:?}");
@@ -68,7 +75,7 @@ fn guarantees_are_claimed_only_for_runs_with_both_checkers() {
 fn suggested_command_prints_a_failure_report() {
     let steadfast = Steadfast::new();
     for line in [
-        "run journal --seeds 0..1",
+        "run journal --quick --seeds 0..1",
         "run --specimens unsupervised_spawn",
     ] {
         let stdout = steadfast.run(line).stdout;

@@ -155,6 +155,9 @@ fn moments_are_counted_in_text_and_in_a_merged_journal() {
     ];
     sweep.assert_result(0, &parts);
     let merged = steadfast.json("merge t.j --format json");
+    let short = steadfast.exits(0, "merge t.j");
+    let lines = short.stdout.lines().chain(short.stderr.lines());
+    assert!(lines.count() <= 6, "{short:?}");
     let appends = &merged["moments"]["db after write of /data/log"];
     let [seen, hit] = ["seen", "hit"].map(|key| appends[key].as_u64());
     assert!(seen > hit, "{merged}");

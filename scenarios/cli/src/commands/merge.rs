@@ -31,8 +31,7 @@ pub(crate) struct MergeArguments {
     /// Output format.
     #[arg(long, value_enum, default_value_t = Format::Text)]
     format: Format,
-    /// Print the full tables, with a row for every scenario and fault, instead of a summary
-    /// by domain.
+    /// Print the full summary, with a row for every scenario and fault.
     #[arg(long, short)]
     verbose: bool,
     /// Also write the results to this file as JUnit XML.
@@ -55,7 +54,7 @@ pub(super) fn merge(
     let junit = junit.transpose()?;
     let results = parts.into_iter().map(|(_, part)| part.results);
     let mut totals = Totals::of(results.collect());
-    totals.findings.print();
+    totals.findings.print(arguments.verbose);
     let has_test_file = totals
         .scenarios
         .iter()

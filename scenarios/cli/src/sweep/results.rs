@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use steadfast_sim::__private::host::{MomentCounts, OperationCounts, RunCounts};
-use steadfast_sim::__private::kind_of;
+use steadfast_sim::__private::{PROCESS_GAPS, kind_of};
 use steadfast_sim::Outcome;
 use steadfast_sim::sweep::{
     FaultFigures, Figures, ScenarioFigures, SeedResult, Seeds, SweepDigest,
@@ -49,11 +49,12 @@ impl Findings {
         }
     }
 
-    pub(crate) fn print(&self) {
+    /// Prints the warnings and notes. Only `verbose` adds the note that is the same for every sweep.
+    pub(crate) fn print(&self, verbose: bool) {
         for warning in &self.warnings {
             warn(warning);
         }
-        for text in &self.notes {
+        for text in (self.notes.iter()).filter(|text| verbose || *text != PROCESS_GAPS) {
             note(text);
         }
     }

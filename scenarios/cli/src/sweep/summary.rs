@@ -45,7 +45,7 @@ pub(crate) struct SummaryOptions {
     pub(crate) never_held: Vec<String>,
     /// Whether the text omits those assertions, because the sweep is too short to reach them.
     pub(crate) hides_assertions: bool,
-    /// Whether to print a row for every scenario and fault.
+    /// Whether to print a row for every scenario and fault, even if the sweep has passed.
     pub(crate) verbose: bool,
 }
 
@@ -300,7 +300,41 @@ impl Summary {
         checked.map(|figures| figures.runs).sum()
     }
 
+    /// Returns whether the text has only a few lines.
+    pub(crate) fn is_short(&self) -> bool {
+        self.worst() == ExitCode::Passed && !self.options.verbose
+    }
+
     pub(crate) fn write_text(&self, catalogue: &Catalogue, output: &mut Output) {
+        if self.is_short() {
+            self.write_missed_assertions(output);
+        } else {
+            self.write_details(catalogue, output);
+        }
+        self.write_verdict(catalogue, output);
+    }
+
+    /// Prints one line about the assertions that held in no run.
+    fn write_missed_assertions(&self, output: &mut Output) {
+        let names = &self.assertions_never_held;
+        if names.is_empty() || self.options.hides_assertions {
+            return;
+        }
+        let count = pluralize(names.len() as u64, "reachability assertion");
+        if self.is_of_test_file() {
+            // Each stands for a check or a fault that the file requests.
+            let names = Vec::from_iter(names.iter().map(|name| name.escape_debug().to_string()));
+            output.line(format!("{count} held in no run: {}", names.join("; ")));
+        } else {
+            output.line(format!("{count} held in no run"));
+        }
+    }
+
+    fn is_of_test_file(&self) -> bool {
+        (self.scenarios.iter()).any(|scenario| is_test_file(&scenario.name))
+    }
+
+    fn write_details(&self, catalogue: &Catalogue, output: &mut Output) {
         for failure in self.failures.iter().take(REPORTS_MAX) {
             if let Some(report) = failure.text() {
                 output.line(report);
@@ -327,6 +361,9 @@ impl Summary {
         }
         output.line("");
         self.write_coverage(output);
+    }
+
+    fn write_verdict(&self, catalogue: &Catalogue, output: &mut Output) {
         if let Some(operations) = self.operations {
             output.line(format!("operations: {operations}"));
         }
@@ -334,13 +371,21 @@ impl Summary {
             Some(shard) => format!(" in shard {shard}"),
             None => String::new(),
         };
+        let figures = if self.is_short() {
+            let faults = pluralize(self.total.effective, "effective fault");
+            format!("{faults}; --verbose shows more")
+        } else {
+            format!(
+                "{} runs/s, {}x real time",
+                rate(self.seeds_per_second),
+                rate(self.simulated_per_wall_second),
+            )
+        };
         output.line(format!(
-            "{} of seeds {}{shard} in {:.1} s: {} runs/s, {}x real time",
+            "{} of seeds {}{shard} in {:.1} s: {figures}",
             pluralize(self.total.runs, "run"),
             self.seeds,
             self.wall_seconds,
-            rate(self.seeds_per_second),
-            rate(self.simulated_per_wall_second),
         ));
         output.line(format!("digest of all runs: {}", self.digest));
         let guarantee_runs = self.guarantee_runs(catalogue);
@@ -420,9 +465,7 @@ impl Summary {
     }
 
     fn write_coverage(&self, output: &mut Output) {
-        if self.worst() == ExitCode::Passed
-            && self.scenarios.iter().any(|it| is_test_file(&it.name))
-        {
+        if self.worst() == ExitCode::Passed && self.is_of_test_file() {
             output.line(describe_left_out(self.faults.keys()));
             let effects = effects_by_kind(&self.faults).into_iter();
             let unused =

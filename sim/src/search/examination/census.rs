@@ -25,7 +25,8 @@ const CHECKED_PROCESS_SEEDS_MAX: usize = 3;
 /// The factor by which a census run may exceed the timeout of a run.
 const TIMEOUT_FACTOR: u32 = 5;
 
-const PROCESS_GAPS: &str = "not checked: leaks within a client process, after a restart or after \
+/// The note about the limits of every census of processes.
+pub const PROCESS_GAPS: &str = "not checked: leaks within a client process, after a restart or after \
                             the faults of most seeds; a single stuck task or thread; data files \
                             that are open once; the tasks of a process without `steadfast-tokio`";
 

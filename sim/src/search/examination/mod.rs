@@ -11,7 +11,7 @@ use crate::run::isolation::Separation;
 use crate::run::runtime::ownership::{Observation, Policy, Problem};
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 
-pub use census::for_census;
+pub use census::{PROCESS_GAPS, for_census};
 pub(crate) use findings::{first_findings, warnings};
 
 /// The result of an examination.

@@ -146,10 +146,12 @@ pub(crate) struct RunArguments {
     /// at most once a minute. Set `NO_COLOR` to disable colours.
     #[arg(help_heading = RESULTS, long, value_enum, default_value_t = Format::Text)]
     pub(crate) format: Format,
-    /// Print the full tables, with a row for every scenario and fault, instead of a summary
-    /// by domain.
+    /// Print the full summary, with a row for every scenario and fault.
     ///
-    /// Without this option, more than ten scenarios are grouped into domains by the first words
+    /// Without this option, a passing sweep prints at most six lines, besides its warnings and the
+    /// checks that could not run.
+    ///
+    /// A failing one groups more than ten scenarios into domains by the first words
     /// of their names. Scenarios of no built-in domain share the row `other`. The table of
     /// distinct failures, with their smallest seeds, then appears only if there are several.
     #[arg(help_heading = RESULTS, long, short)]

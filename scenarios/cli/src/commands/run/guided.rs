@@ -20,7 +20,7 @@ use crate::options::Format;
 use crate::output::Output;
 use crate::output::progress::counter;
 use crate::output::rows::Rows;
-use crate::output::table::{Table, with_separators};
+use crate::output::table::{Table, pluralize, with_separators};
 use crate::sweep::failure_groups::FailureGroups;
 use crate::sweep::junit::JunitFile;
 use crate::sweep::results::{Assertions, Findings, Totals};
@@ -105,7 +105,13 @@ pub(super) fn run_guided(
     let summary = Summary::new(total, options).with_explored(explored.clone());
     write_summary(&summary, arguments.format, junit, catalogue, output)?;
     if arguments.format == Format::Text {
-        write_explored(&explored, arguments, builtins, output);
+        if summary.is_short() {
+            let features = explored.values().map(|search| search.features).sum();
+            output.line(format!("coverage: {}", pluralize(features, "feature")));
+        } else {
+            write_explored(&explored, arguments, builtins, output);
+        }
+        write_stability(&explored, arguments, output);
     }
     Ok(summary.worst())
 }
@@ -217,6 +223,13 @@ fn write_explored(
         ]);
     }
     output.table(table);
+}
+
+fn write_stability(
+    explored: &BTreeMap<String, Explored>,
+    arguments: &RunArguments,
+    output: &mut Output,
+) {
     let Some(runs) = arguments.until_stable else {
         return;
     };
@@ -224,7 +237,6 @@ fn write_explored(
         .values()
         .filter(|explored| !explored.is_stable)
         .count();
-    output.line("");
     output.line(match unstable {
         0 => format!("stable: the last {runs} runs of each scenario found no new coverage"),
         _ => format!(

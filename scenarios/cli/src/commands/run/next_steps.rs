@@ -12,6 +12,13 @@ pub(super) fn after_sweep(catalogue: &Catalogue, arguments: &RunArguments, outpu
     let names = specimens.map(|specimen| specimen.scenario.name());
     let example = names.min_by_key(|name| Some(*name) != catalogue.builtins.example_specimen);
     let example = example.map(|name| ("see a known bug fail", format!("{} run {name}", program())));
+    if !arguments.verbose {
+        // The short summary has room for one line, which is meant for a first sweep.
+        if let Some((purpose, command)) = example.filter(|_| arguments.quick) {
+            output.line(format!("{purpose}: {command}"));
+        }
+        return;
+    }
     let more = if arguments.quick {
         (
             "run a full sweep",

@@ -59,7 +59,9 @@ fn select_runs(
     let is_timed = arguments.time.is_some() && arguments.seeds.is_none();
     let has_favoured = builtins.favoured.is_some_and(|it| names.contains(&it));
     let division = if is_timed && has_favoured && names.len() > 1 {
-        note("cheaper scenarios run more seeds; with --seeds, all run the same ones");
+        if arguments.verbose {
+            note("cheaper scenarios run more seeds; with --seeds, all run the same ones");
+        }
         Division::Rounds
     } else {
         Division::Equal
@@ -362,7 +364,7 @@ impl<'a> SeedSweep<'a> {
         }
         batch.findings = Some(findings);
         let added = self.add_batch(batch);
-        self.results.findings.print();
+        self.results.findings.print(self.arguments.verbose);
         added
     }
 

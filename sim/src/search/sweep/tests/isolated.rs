@@ -46,6 +46,7 @@ fn hung_run_is_stalled_by_the_wall_clock() {
     let planned = run(Behavior::Hang, Keep::Report, Duration::from_secs(3));
     assert_eq!(planned.run.report.outcome.unwrap_stall().0, WALL_CLOCK);
     assert_eq!(planned.run.report.known_digest(), None);
+    assert!(crate::sweep::compare(&planned, &planned).is_some());
     assert_eq!(planned.plan.topology.nodes, 2);
 }
 
