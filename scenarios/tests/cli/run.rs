@@ -38,26 +38,29 @@ fn rows_on_one_screen(stdout: &str) -> Vec<&str> {
 fn quick_sweep_shows_faults_in_each_domain_on_one_screen() {
     let steadfast =
         Steadfast::with_file("steadfast.toml", "scenarios = ['journal']\nseeds = '0..1'");
-    // A sweep that passes has no table.
+    let short = steadfast.run("run --quick --journal j");
+    short.assert_result(
+        0,
+        &["no swallowed error: checked in 36 of 36 runs\npassed\n"],
+    );
+    assert!(short.stdout.lines().count() <= 6, "{short:?}");
+    // Only a sweep that does not pass is summarized by domain.
     let summary = steadfast
-        .exits(14, "run --quick --require-assertions")
+        .exits(14, "merge j --require-assertions=no")
         .stdout;
+    let (summary, _assertions) = summary.split_once("\n\n").unwrap();
     let domains = "DOMAIN supervision cluster membership registry store coordination runtime all";
-    assert_eq!(rows_on_one_screen(&summary).join(" "), domains);
+    assert_eq!(rows_on_one_screen(summary).join(" "), domains);
     let rows = summary.lines().skip(1).take(7);
     let rows: Vec<Vec<_>> = rows.map(|row| row.split_whitespace().collect()).collect();
     assert_eq!(rows[0][..3], ["supervision", "2", "6"]);
     assert!(rows.iter().all(|row| row[3] != "0"), "{summary}");
-    assert!(summary.contains("\n36 runs of seeds 0..3"), "{summary}");
     let verbose = steadfast.run("run --quick --verbose --seeds 0").stdout;
-    for row in [
-        "\njournal ",
-        "\nFAULT ",
-        "\ncrash ",
-        "held in no run",
-        "no swallowed error: checked in 12 of 12 runs\npassed\n",
-    ] {
-        assert!(verbose.contains(row) && !summary.contains(row), "{verbose}");
+    for row in ["\njournal ", "\nFAULT ", "\ncrash ", "held in no run"] {
+        assert!(
+            verbose.contains(row) && !short.stdout.contains(row),
+            "{verbose}"
+        );
     }
 }
 
