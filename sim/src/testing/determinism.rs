@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use super::runs::Runs;
-use crate::record::Outcome;
-use crate::report::headline;
+use crate::record::{LostRun, Outcome};
 use crate::run::Scenario;
 use crate::run::isolation::{OTHER_ENVIRONMENT, Separation, relay_with_digest, with_environment};
 use crate::run::runtime::noting_payloads;
-use crate::sweep::{Keep, PlannedRun, Source, compare, run_isolated};
+use crate::search::try_compare;
+use crate::sweep::{Keep, PlannedRun, Source, run_isolated};
 use crate::trace::render::{Options, Renderer};
 
 /// The maximum number of traced reruns used to locate a divergence.
@@ -24,8 +24,11 @@ const RDRAND: &str = "  on a process host, the usual cause is the `rdrand` or `r
 
 /// A check that has found no difference, because a run has no trace to compare.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot check determinism, because a run has no verdict: {0}")]
-pub(super) struct Undecided(String);
+#[error("cannot check determinism, because seed {seed} has no trace: {cause}")]
+pub(super) struct Undecided {
+    seed: u64,
+    cause: LostRun,
+}
 
 /// Runs every seed in two processes if the test requests that.
 ///
@@ -57,13 +60,11 @@ fn compare_seeds(runs: &Runs) -> Result<Result<(), Undecided>, String> {
     let first = repeat()?;
     let second = with_environment(OTHER_ENVIRONMENT, repeat)?;
     for (left, right) in first.iter().zip(&second) {
-        let is_lost = |run: &&PlannedRun| run.run.report.known_digest().is_none();
-        if let Some(lost) = [left, right].into_iter().find(is_lost) {
-            return Ok(Err(Undecided(headline(lost))));
-        }
-        if let Some(difference) = compare(left, right) {
-            let text = describe(runs, digest, left.plan.seed, difference)?;
-            panic!("\n{text}\n");
+        let seed = left.plan.seed;
+        match try_compare(left, right) {
+            Ok(None) => {}
+            Ok(Some(difference)) => panic!("\n{}\n", describe(runs, digest, seed, difference)?),
+            Err(cause) => return Ok(Err(Undecided { seed, cause })),
         }
     }
     Ok(Ok(()))
@@ -89,7 +90,7 @@ fn describe(
     for _ in 0..ATTEMPTS_MAX {
         let first = traced(runs, digest, seed)?;
         let second = with_environment(OTHER_ENVIRONMENT, || traced(runs, digest, seed))?;
-        let Some(found) = compare(&first, &second) else {
+        let Ok(Some(found)) = try_compare(&first, &second) else {
             continue;
         };
         if !first.run.trace.is_empty() && !second.run.trace.is_empty() {

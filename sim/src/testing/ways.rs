@@ -8,11 +8,10 @@ use super::determinism;
 use super::runs::{Checks, Prepared};
 use super::summary::warn;
 use super::variables::{SEED_VARIABLE, named_capsule, named_seed};
-use crate::report::headline;
 use crate::run::isolation::relay_with_digest;
 use crate::run::{BoxFuture, Scenario, TestError, World};
 use crate::search::capsule::StoredRun;
-use crate::sweep::{Seeds, Watchdog};
+use crate::sweep::{PlannedRun, Seeds, Watchdog};
 use crate::trace::render::Domains;
 use crate::trace::{Digest, StableTrace};
 
@@ -180,12 +179,15 @@ impl Way for Digests {
         });
         let digests = relay_with_digest(runs.digest(), |separation| -> Result<Vec<_>, String> {
             let all = runs.run_all(separation)?.into_iter();
-            all.map(|run| run.run.report.known_digest().ok_or_else(|| headline(&run)))
-                .collect()
+            all.map(|PlannedRun { plan, run }| {
+                let lost = |cause| format!("seed {} has no digest: {cause}", plan.seed);
+                run.report.try_digest().map_err(lost)
+            })
+            .collect()
         });
         let digests = match digests {
             Ok(Ok(digests)) => digests,
-            Ok(Err(error)) => panic!("a seed has no digest: {error}"),
+            Ok(Err(error)) => panic!("a seed could not be run: {error}"),
             Err(error) => panic!("the seeds could not be run: {error}"),
         };
         if let Err(undecided) = determinism::check_determinism(&runs) {

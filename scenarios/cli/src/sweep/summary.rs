@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::builder::styling::{AnsiColor, Style};
 use serde::Serialize;
+use steadfast_host::__private::Inconclusive;
 use steadfast_sim::__private::host::{MomentCounts, OperationCounts};
 use steadfast_sim::__private::{describe_key, describe_left_out};
 use steadfast_sim::report::FailureReport;
@@ -21,7 +22,7 @@ use crate::output::rows::Rows;
 use crate::output::table::{Table, abbreviate, pluralize, with_separators};
 use crate::shell::{capsule_command, further_commands, program, shell_quote};
 use crate::target::Replay;
-use crate::test_file::{is_test_file, is_undecided};
+use crate::test_file::is_test_file;
 
 /// Maximum number of distinct failures that are shrunk and reported in full.
 pub(crate) const REPORTS_MAX: usize = 8;
@@ -44,7 +45,7 @@ pub(crate) struct SummaryOptions {
     pub(crate) never_held: Vec<String>,
     /// Whether the text omits those assertions, because the sweep is too short to reach them.
     pub(crate) hides_assertions: bool,
-    /// Whether to print a row for every scenario and fault.
+    /// Whether to print a row for every scenario and fault, even if the sweep has passed.
     pub(crate) verbose: bool,
 }
 
@@ -113,6 +114,8 @@ pub(crate) struct Failure {
     /// The full failure report.
     #[serde(skip)]
     pub(crate) report: Option<String>,
+    #[serde(skip)]
+    inconclusive: Option<Inconclusive>,
 }
 
 /// A shrunk run.
@@ -152,13 +155,14 @@ impl Failure {
                     .map(|capsule| capsule_command("replay", capsule)),
             }),
             report: failure_report(group),
+            inconclusive: group.inconclusive(),
         }
     }
 
     /// Returns the report for text output, whose first line states if the run is shrunk.
     fn text(&self) -> Option<String> {
         let mut report = self.report.clone()?;
-        if is_undecided(&self.scenario, &self.outcome) {
+        if self.inconclusive.is_some() {
             report = report.replacen(": violated\n", ": inconclusive\n", 1);
         }
         Some(match self.shrunk {
@@ -230,11 +234,10 @@ impl Summary {
         }
     }
 
-    /// Returns the number of runs whose history was too hard to check.
+    /// Returns the number of runs that have finished without a verdict.
     fn undecided(&self) -> u64 {
         let failures = self.failures.iter();
-        let undecided =
-            failures.filter(|failure| is_undecided(&failure.scenario, &failure.outcome));
+        let undecided = failures.filter(|failure| failure.inconclusive.is_some());
         undecided.map(|failure| failure.count).sum()
     }
 
@@ -261,14 +264,18 @@ impl Summary {
             .unwrap_or(ExitCode::Passed)
     }
 
+    /// Returns whether an error has ended the sweep, as when a run was killed from outside.
+    pub(crate) const fn has_error(&self) -> bool {
+        self.options.error.is_some() && !self.inconclusive
+    }
+
     /// Describes how many runs completed, if the sweep is incomplete.
     pub(crate) fn shortfall(&self) -> Option<String> {
         let planned = self.interrupted_of.or(self
             .options
             .was_census_interrupted
             .then_some(self.total.runs))?;
-        let has_failed = self.options.error.is_some() && !self.inconclusive;
-        let word = if self.options.was_interrupted || has_failed {
+        let word = if self.options.was_interrupted || self.has_error() {
             "INTERRUPTED"
         } else {
             "stopped"
@@ -293,7 +300,41 @@ impl Summary {
         checked.map(|figures| figures.runs).sum()
     }
 
+    /// Returns whether the text has only a few lines.
+    pub(crate) fn is_short(&self) -> bool {
+        self.worst() == ExitCode::Passed && !self.options.verbose
+    }
+
     pub(crate) fn write_text(&self, catalogue: &Catalogue, output: &mut Output) {
+        if self.is_short() {
+            self.write_missed_assertions(output);
+        } else {
+            self.write_details(catalogue, output);
+        }
+        self.write_verdict(catalogue, output);
+    }
+
+    /// Prints one line about the assertions that held in no run.
+    fn write_missed_assertions(&self, output: &mut Output) {
+        let names = &self.assertions_never_held;
+        if names.is_empty() || self.options.hides_assertions {
+            return;
+        }
+        let count = pluralize(names.len() as u64, "reachability assertion");
+        if self.is_of_test_file() {
+            // Each stands for a check or a fault that the file requests.
+            let names = Vec::from_iter(names.iter().map(|name| name.escape_debug().to_string()));
+            output.line(format!("{count} held in no run: {}", names.join("; ")));
+        } else {
+            output.line(format!("{count} held in no run"));
+        }
+    }
+
+    fn is_of_test_file(&self) -> bool {
+        (self.scenarios.iter()).any(|scenario| is_test_file(&scenario.name))
+    }
+
+    fn write_details(&self, catalogue: &Catalogue, output: &mut Output) {
         for failure in self.failures.iter().take(REPORTS_MAX) {
             if let Some(report) = failure.text() {
                 output.line(report);
@@ -320,6 +361,9 @@ impl Summary {
         }
         output.line("");
         self.write_coverage(output);
+    }
+
+    fn write_verdict(&self, catalogue: &Catalogue, output: &mut Output) {
         if let Some(operations) = self.operations {
             output.line(format!("operations: {operations}"));
         }
@@ -327,13 +371,21 @@ impl Summary {
             Some(shard) => format!(" in shard {shard}"),
             None => String::new(),
         };
+        let figures = if self.is_short() {
+            let faults = pluralize(self.total.effective, "effective fault");
+            format!("{faults}; --verbose shows more")
+        } else {
+            format!(
+                "{} runs/s, {}x real time",
+                rate(self.seeds_per_second),
+                rate(self.simulated_per_wall_second),
+            )
+        };
         output.line(format!(
-            "{} of seeds {}{shard} in {:.1} s: {} runs/s, {}x real time",
+            "{} of seeds {}{shard} in {:.1} s: {figures}",
             pluralize(self.total.runs, "run"),
             self.seeds,
             self.wall_seconds,
-            rate(self.seeds_per_second),
-            rate(self.simulated_per_wall_second),
         ));
         output.line(format!("digest of all runs: {}", self.digest));
         let guarantee_runs = self.guarantee_runs(catalogue);
@@ -413,9 +465,7 @@ impl Summary {
     }
 
     fn write_coverage(&self, output: &mut Output) {
-        if self.worst() == ExitCode::Passed
-            && self.scenarios.iter().any(|it| is_test_file(&it.name))
-        {
+        if self.worst() == ExitCode::Passed && self.is_of_test_file() {
             output.line(describe_left_out(self.faults.keys()));
             let effects = effects_by_kind(&self.faults).into_iter();
             let unused =

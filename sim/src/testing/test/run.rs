@@ -150,7 +150,7 @@ impl Test {
         let scheduled = settings.scheduled.iter();
         let scheduled =
             Vec::from_iter(scheduled.map(|fault| (fault.fault.word(), fault.time.start)));
-        scenario = with_plans(scenario, name, settings, &hosts, &services).policy(policy.clone());
+        scenario = with_plans(scenario, name, settings, &hosts, &services, &policy);
         scenario = with_nodes(scenario, nodes, &programs, services, file_system, &monitor);
         let test = Prepared {
             scenario: scenario.build(),
@@ -212,6 +212,7 @@ fn with_plans(
     settings: Settings,
     hosts: &[&'static str],
     services: &Services,
+    policy: &Arc<Policy>,
 ) -> ScenarioBuilder {
     #[cfg(not(steadfast_minimal))]
     let scenario = settings.upgrade.check_in(scenario);
@@ -223,8 +224,11 @@ fn with_plans(
         ));
     }
     let specification = Arc::new(settings.validate(hosts.to_vec(), services.has_processes));
-    let planner = specification.clone();
+    let (planner, actions) = (specification.clone(), specification.clone());
+    let syntax = policy.syntax;
     scenario
+        .policy(policy.clone())
+        .with_actions(move |action| actions.knows_action(action, syntax))
         .nodes_min(specification.nodes)
         .controls_faults(services.controls_faults)
         .plan(move |plan| planner.complete(plan))

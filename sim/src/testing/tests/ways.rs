@@ -1,5 +1,6 @@
 //! Every way to run a test honours each option, or warns that it has no effect.
 
+use std::future::pending;
 use std::time::Duration;
 use std::{process, thread};
 
@@ -47,7 +48,7 @@ const FAILS: Expected = Shows("the bad seed");
 const DIVERGES: Expected = Shows("not deterministic");
 const IS_KILLED: Expected = Shows("watchdog");
 const IS_NOT_SHRUNK: Expected = Shows("not shrunk within 1ns");
-const LEAKS: Expected = Shows("leak");
+const SWALLOWS: Expected = Shows("the request is invalid");
 
 #[rustfmt::skip]
 const OPTIONS: [Row; 9] = [
@@ -57,7 +58,7 @@ const OPTIONS: [Row; 9] = [
     ("shrink", shrink, [IS_NOT_SHRUNK, IS_NOT_SHRUNK, IS_NOT_SHRUNK, Warns, Warns]),
     ("check_determinism", Test::check_determinism, [DIVERGES, DIVERGES, DIVERGES, DIVERGES, Warns]),
     ("watchdog", |test| test.watchdog(SECOND / 5), [IS_KILLED, IS_KILLED, IS_KILLED, Shows("has no digest"), Warns]),
-    ("check_tasks", Test::check_tasks, [LEAKS, LEAKS, LEAKS, Warns, Passes]),
+    ("check_tasks", Test::check_tasks, [SWALLOWS, SWALLOWS, SWALLOWS, Warns, Passes]),
     ("shows", |test| test.shows([Domain::Task]), [Warns, Warns, Shows("task"), Warns, Warns]),
     ("stable", |test| test.stable(StableTrace::new()), [Warns, Warns, Shows("name \""), Warns, Warns]),
 ];
@@ -70,30 +71,29 @@ async fn body(world: World) -> Result<(), TestError> {
     Ok(())
 }
 
-struct Idle;
+struct Parser;
 
-impl Actor for Idle {
+impl Actor for Parser {
     type Message = ();
-    type Reply = ();
+    type Reply = Result<(), String>;
 
-    async fn handle(&mut self, (): (), _: &mut ActorContext<Self>) -> ActorResult {
-        Ok(())
+    async fn handle(&mut self, (): (), _: &mut ActorContext<Self>) -> ActorResult<Self::Reply> {
+        Ok(Err("the request is invalid".to_owned()))
     }
 }
 
 /// A worker with the bug that `option` exists to find.
 async fn job(context: Context, option: &str) -> ActorResult {
     context.register("jobs", "job").await?;
-    let mut actors = Vec::new();
-    loop {
-        match option {
-            "check_determinism" => return Err(process::id().to_string().into()),
-            "watchdog" => thread::park(),
-            "check_tasks" => actors.push(context.system()?.spawn(|| Idle).await?),
-            _ => {}
-        }
-        context.sleep(SECOND).await;
+    match option {
+        "check_determinism" => return Err(process::id().to_string().into()),
+        "watchdog" => loop {
+            thread::park();
+        },
+        "check_tasks" => context.system()?.spawn(|| Parser).await?.send(()).await?,
+        _ => {}
     }
+    pending().await
 }
 
 fn replay(test: Test) -> Test {

@@ -73,6 +73,13 @@ fn idle_task_for_each_request_leaks() {
 }
 
 #[test]
+fn leak_fails_a_trace_that_checks_its_tasks() {
+    let test = server(async |_| drop(tokio::spawn(pending::<()>()))).check_tasks();
+    let report = failure(AssertUnwindSafe(|| drop(test.seeds(0..1).event_log(0))));
+    assert_contains(&report, &["leak: 2, 4"]);
+}
+
+#[test]
 fn rounds_of_a_program_leak_unless_it_keeps_the_handles() {
     let detached = host(|| five_rounds(|| drop(tokio::spawn(tick()))));
     assert_found(detached, &["5 tasks", "1, 2, 3, 4, 5 after each round"]);
