@@ -58,12 +58,16 @@ pub enum ExtendedEvidence {
     Mode(String),
     /// Evidence about the compatibility of two releases of the user's service.
     Upgrade(UpgradeEvidence),
-    /// A read or a transaction on the user's keys has ended. Emitted only for a report.
+    /// A transaction, or a read of the user's keys, has ended. Emitted only for a report.
     StoreCall {
-        /// The first key of the request.
-        key: Label,
-        /// The request and its result.
-        text: String,
+        /// The keys of the operations, and then those of the comparisons.
+        keys: Vec<Vec<u8>>,
+        /// Whether the first key belongs to this crate.
+        is_internal: bool,
+        /// The description of the request.
+        request: String,
+        /// The description of its result.
+        result: String,
         /// Whether it has failed or was cancelled.
         is_error: bool,
     },

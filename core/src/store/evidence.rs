@@ -1,10 +1,10 @@
-//! Describes the user's reads and transactions for the simulator's failure reports.
+//! Describes reads and transactions for the simulator's failure reports.
 
 use std::fmt::Display;
 
 use super::{
-    Compare, Consistency, Engine, Entry, Key, Operand, Operation, Read, Reading, Relation,
-    Transacted, Transaction,
+    Compare, Consistency, Engine, Entry, Operand, Operation, Read, Reading, Relation, Transacted,
+    Transaction,
 };
 use crate::runtime::audit::{ExtendedEvidence, STEPS_TARGET};
 use crate::runtime::{AnyRuntime, Observer as _};
@@ -20,38 +20,47 @@ const ITEMS_MAX: usize = 4;
 /// is boxed to keep the futures of all other calls small.
 pub(super) struct Call {
     runtime: AnyRuntime,
-    key: Key,
+    keys: Vec<Vec<u8>>,
     request: String,
     result: Result<String, String>,
 }
 
 impl Call {
     pub(super) fn read(engine: &dyn Engine, read: &Read) -> Option<Box<Self>> {
-        Self::start(engine, read.range().start(), &|| describe_read(read))
+        let key = read.range().start();
+        if is_internal(key) {
+            return None;
+        }
+        Self::start(engine, &|| (vec![key.to_vec()], describe_read(read)))
     }
 
     pub(super) fn transact(engine: &dyn Engine, transaction: &Transaction) -> Option<Box<Self>> {
-        let key = match transaction
-            .success()
-            .first()
-            .or(transaction.failure().first())?
-        {
-            Operation::Put { key, .. } => key,
-            Operation::Delete(range) => range.start(),
-            Operation::Read(read) => read.range().start(),
-        };
-        Self::start(engine, key, &|| describe_transaction(transaction))
+        Self::start(engine, &|| {
+            let operations = transaction.success().iter().chain(transaction.failure());
+            let keys = operations.map(|operation| match operation {
+                Operation::Put { key, .. } => key,
+                Operation::Delete(range) => range.start(),
+                Operation::Read(read) => read.range().start(),
+            });
+            let compares = transaction.compares().iter();
+            let keys = keys.chain(compares.map(|compare| compare.range().start()));
+            let keys = keys.map(|key| key.to_vec()).collect();
+            (keys, describe_transaction(transaction))
+        })
     }
 
-    fn start(engine: &dyn Engine, key: &Key, request: &dyn Fn() -> String) -> Option<Box<Self>> {
+    /// `describe` returns the keys and the description of the request.
+    fn start(
+        engine: &dyn Engine,
+        describe: &dyn Fn() -> (Vec<Vec<u8>>, String),
+    ) -> Option<Box<Self>> {
         let (runtime, _) = engine.audited()?;
-        let is_wanted = !key.starts_with(LIBRARY_PREFIX)
-            && tracing::enabled!(target: STEPS_TARGET, tracing::Level::TRACE);
-        is_wanted.then(|| {
+        tracing::enabled!(target: STEPS_TARGET, tracing::Level::TRACE).then(|| {
+            let (keys, request) = describe();
             Box::new(Self {
                 runtime: runtime.clone(),
-                key: key.clone(),
-                request: request(),
+                keys,
+                request,
                 result: Err("cancelled before the response".to_owned()),
             })
         })
@@ -73,11 +82,17 @@ impl Drop for Call {
     fn drop(&mut self) {
         let (Ok(result) | Err(result)) = &self.result;
         self.runtime.audit_extended(&ExtendedEvidence::StoreCall {
-            key: self.key.to_string().into(),
-            text: format!("{} -> {result}", self.request),
+            is_internal: self.keys.first().is_some_and(|key| is_internal(key)),
+            keys: std::mem::take(&mut self.keys),
+            request: std::mem::take(&mut self.request),
+            result: result.clone(),
             is_error: self.result.is_err(),
         });
     }
+}
+
+fn is_internal(key: &[u8]) -> bool {
+    key.starts_with(LIBRARY_PREFIX)
 }
 
 fn describe_read(read: &Read) -> String {
@@ -104,10 +119,18 @@ fn describe_transaction(transaction: &Transaction) -> String {
 
 fn describe_operation(operation: &Operation) -> String {
     match operation {
-        Operation::Put { key, value, lease } => match lease {
-            Some(lease) => format!("put {key} = {} under {lease}", quoted(value)),
-            None => format!("put {key} = {}", quoted(value)),
-        },
+        Operation::Put { key, value, lease } => {
+            // The library's values are binary.
+            let put = if is_internal(key) {
+                format!("put {key} ({} bytes)", value.len())
+            } else {
+                format!("put {key} = {}", quoted(value))
+            };
+            match lease {
+                Some(lease) => format!("{put} under {lease}"),
+                None => put,
+            }
+        }
         Operation::Delete(range) => format!("delete {range}"),
         Operation::Read(read) => describe_read(read),
     }

@@ -12,10 +12,10 @@ use crate::record::{self, Outcome};
 use crate::trace::TaskId;
 
 /// Maximum number of bytes of a message that are scanned.
-const TEXT_MAX: usize = 16 * 1024;
+pub(crate) const TEXT_MAX: usize = 16 * 1024;
 
 /// Stop words, which are ignored when matching notes.
-const COMMON: [&str; 40] = [
+pub(crate) const COMMON: [&str; 40] = [
     "a", "after", "all", "and", "are", "as", "at", "been", "before", "beside", "but", "by", "does",
     "failed", "for", "from", "has", "have", "in", "is", "it", "its", "more", "no", "not", "now",
     "of", "on", "only", "or", "so", "that", "the", "then", "there", "to", "was", "what", "which",
@@ -257,16 +257,9 @@ impl Mentions {
     }
 }
 
-/// Returns the words of a user's message that may name a key, a lock or an actor.
-pub(crate) fn names_in(message: &str) -> SortedSet<&str> {
-    let words =
-        words(&message[..message.floor_char_boundary(TEXT_MAX)]).map(|word| word.trim_matches('`'));
-    words.filter(|word| !COMMON.contains(word)).collect()
-}
-
 /// Splits text into words, without surrounding punctuation.
 pub(super) fn words(text: &str) -> impl Iterator<Item = &str> {
-    let words = text.split(|c: char| c.is_whitespace() || "()[]{}<>\",;=".contains(c));
+    let words = text.split(|c: char| c.is_whitespace() || "()[]{}<>\"`,;=".contains(c));
     words
         .map(|word| word.trim_matches([':', '.', '\'', '!', '?']))
         .filter(|word| !word.is_empty())

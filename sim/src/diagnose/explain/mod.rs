@@ -31,9 +31,9 @@ use crate::trace::{Record, TraceEvent};
 pub use divergence::{Divergence, parting, story_between};
 pub use explanation::Explanation;
 pub(crate) use explanation::line;
-pub(crate) use mentions::names_in;
+pub(crate) use mentions::{COMMON, TEXT_MAX};
 pub use step::objects;
-pub(crate) use subject::has_name;
+pub(crate) use subject::{Kind, Subject, subjects};
 
 /// Selects the records that led to the outcome of a run. The trace may be partial.
 ///

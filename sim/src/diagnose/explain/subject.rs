@@ -18,7 +18,7 @@ use crate::trace::{DiskEvent, NodeEvent, Record, RunEvent, TaskEvent, TaskId, Tr
 
 /// The kinds of named entities.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     Lock,
     Election,
     Barrier,
@@ -36,7 +36,7 @@ pub(super) enum Kind {
 
 /// An entity that a record concerns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Subject<'a> {
+pub(crate) enum Subject<'a> {
     Node(NodeId),
     Process(ProcessId),
     Task(TaskId),
@@ -66,7 +66,7 @@ const WORDS_MAX: usize = 24;
 
 /// Calls `take` with each subject of a record. Messages have no subjects, because they are
 /// numerous and their payloads are opaque.
-pub(super) fn subjects<'a>(record: &'a Record, mut take: impl FnMut(Subject<'a>)) {
+pub(crate) fn subjects<'a>(record: &'a Record, mut take: impl FnMut(Subject<'a>)) {
     match &record.event {
         TraceEvent::Core(Event::Membership(event)) => {
             let member = member(event);
@@ -111,19 +111,6 @@ pub(super) fn subjects<'a>(record: &'a Record, mut take: impl FnMut(Subject<'a>)
         | TraceEvent::Disk(DiskEvent::Done { .. })
         | TraceEvent::Fault(_) => {}
     }
-}
-
-/// Returns whether a record concerns a lock, a registry key or another object with a matching name.
-pub(crate) fn has_name(record: &Record, matches: impl Fn(&str) -> bool) -> bool {
-    let mut is_found = false;
-    subjects(record, |subject| {
-        if let Subject::Key(key) = subject {
-            is_found |= matches(&key.name);
-        } else if let Subject::Named(_, name) | Subject::Child(_, name) = subject {
-            is_found |= matches(name) && !matches!(subject, Subject::Named(Kind::Text, _));
-        }
-    });
-    is_found
 }
 
 /// Returns a string field of a JSON line that this crate wrote. Does not handle escapes.

@@ -34,6 +34,8 @@
 //! - A tokio timeout, and a tokio task that fails or that waits in a stalled run.
 //! - A cluster actor's starts, messages, saves and replies, and a failed request to any actor.
 //! - In a test, each read and transaction of your code on the memory or Raft store, when it ends.
+//! - The transactions of the library, and the store calls of a scenario, on an object that the
+//!   failure names.
 //! - A change in the mode of a node that runs cluster children, or a suspension.
 //!
 //! The report has room for only a few events, and selects these first:
@@ -45,8 +47,21 @@
 //! - If a host has exited and stayed down, the errors that it printed in its last second, starting
 //!   with the earliest.
 //!
-//! The events nearest to a fault or to the failure follow. A key, lock, name or actor ranks higher
-//! if your error names it.
+//! The events nearest to a fault or to the failure follow.
+//!
+//! # Objects
+//!
+//! A failure's message can name actors, cluster children, locks, elections, barriers, counters,
+//! registered names, groups, store keys and processes. Case and punctuation are ignored, and the
+//! longest match wins. A number or a word such as `a` is a name only in quotes or after its type, as
+//! in `wallet 7`.
+//!
+//! For these objects, the report prefers changes of the holder or host, the calls of a former holder,
+//! failed calls, messages that were handled again after a failure, calls with a number from the
+//! message, and the faults that hit their nodes. The calls and writes next to those follow. It adds
+//! the events that mention the objects, and the locks and elections that were taken from a holder.
+//! Calls on other objects get at most three lines. If the message names no object, the last actor and
+//! the last key that were called take its place.
 //!
 //! # Collection of events
 //!

@@ -13,6 +13,7 @@ use steadfast::process::ProcessId;
 use steadfast::registry::Cause;
 use steadfast::runtime::NodeId;
 
+use super::objects::Object;
 use super::{Entry, Timeline};
 use crate::diagnose::explain;
 use crate::record::{Outcome, Subject};
@@ -45,7 +46,10 @@ pub(super) fn steps<'a>(timeline: &Timeline<'a>, outcome: &Outcome) -> Vec<Step<
         return Vec::new();
     }
     let mut renderer = Renderer::new(Options::STORY.only(Domains::ALL));
-    let mut filter = Filter::default();
+    let mut filter = Filter {
+        actor_types: timeline.actor_types.values().copied().collect(),
+        ..Filter::default()
+    };
     let mut steps = Vec::new();
     for (position, entry) in timeline.entries.iter().enumerate() {
         let Entry::Record(record) = *entry else {
@@ -95,7 +99,10 @@ fn remove_ended_waits(steps: &mut Vec<Step<'_>>) {
 }
 
 #[derive(Default)]
-struct Filter {
+struct Filter<'a> {
+    actor_types: Vec<&'a str>,
+    /// The cluster children that are no actors, whose starts no annotation shows.
+    cluster_children: SortedSet<ProcessId>,
     /// The library's own processes.
     library: SortedSet<ProcessId>,
     /// The processes whose exit a supervisor records.
@@ -103,12 +110,17 @@ struct Filter {
     has_leader: bool,
 }
 
-impl Filter {
+impl Filter<'_> {
     fn accepts(&mut self, node: Option<NodeId>, event: &Event) -> bool {
         match event {
             Event::Process(ProcessEvent::Spawned { process, path, .. }) => {
                 self.library
                     .extend(is_library_process(path).then_some(*process));
+                if let Object::Child(child_type, _) = Object::of_path(path)
+                    && !self.actor_types.contains(&child_type)
+                {
+                    self.cluster_children.insert(*process);
+                }
                 false
             }
             Event::Process(ProcessEvent::Exited { process, .. }) => {
@@ -140,6 +152,7 @@ impl Filter {
             } => {
                 self.supervised.insert(*process);
                 *starts > 1 && !self.library.contains(process)
+                    || self.cluster_children.contains(process)
             }
             E::ChildExited {
                 process, reason, ..

@@ -3,30 +3,30 @@
 use std::cmp::Reverse;
 
 use steadfast::__private::collections::{CompactSort, SortedMap, SortedSet};
-use steadfast::Label;
+use steadfast::runtime::NodeId;
 
 use super::Entry;
+use super::objects::Object;
 use crate::fault::Fault;
-use crate::trace::annotation::ProgramEvent;
 use crate::trace::{FaultEvent, NodeEvent, TraceEvent};
 
 /// The factor by which the end of a fault counts as more distant than a start.
 const END_PENALTY: usize = 3;
 
-/// Returns the positions of the starts and ends of effective faults. Those that interrupt one of the
-/// `actors` come first, and then those with the fewest other faults between them and an anchor.
+/// Returns the positions of the starts and ends of effective faults. Those that hit one of the
+/// `hosts` come first, and then those with the fewest other faults between them and an anchor.
 pub(super) fn rank_faults(
     entries: &[Entry<'_>],
     anchors: &[usize],
-    actors: &SortedSet<Label>,
+    hosts: &SortedMap<usize, (Object<'_>, NodeId)>,
 ) -> Vec<usize> {
     let faults = faults(entries);
-    let interruptions = interruptions(entries, actors);
+    let interruptions = interruptions(entries, &faults, hosts);
     let mut ranked = Vec::new();
     for (number, position) in faults.iter().enumerate() {
         // An anchor lies between two faults, so distances are counted in half steps.
         let distance =
-            |anchor| (2 * number + 1).abs_diff(2 * faults.partition_point(|it| it < anchor));
+            |anchor| (2 * number + 1).abs_diff(2 * faults.partition_point(|fault| fault < anchor));
         let distance = anchors.iter().map(distance).min().unwrap_or(0);
         let cost = if interruptions.contains(position) {
             0
@@ -52,21 +52,30 @@ const fn is_end(entry: Entry<'_>) -> bool {
     )
 }
 
-/// Returns the first crash or pause of a node after each step that one of the `actors` made there.
-fn interruptions(entries: &[Entry<'_>], actors: &SortedSet<Label>) -> SortedSet<usize> {
-    let mut host = None;
+/// Returns the `faults` that hit the node on which an object had its last call.
+fn interruptions(
+    entries: &[Entry<'_>],
+    faults: &[usize],
+    hosts: &SortedMap<usize, (Object<'_>, NodeId)>,
+) -> SortedSet<usize> {
+    let mut calls = hosts.iter().peekable();
+    let mut current = SortedMap::new();
     let mut positions = SortedSet::new();
-    for (position, entry) in entries.iter().enumerate() {
-        if let Entry::Annotation(annotation) = entry
-            && matches!(&annotation.event, ProgramEvent::Actor { key, .. } if actors.contains(key))
+    for position in faults {
+        while let Some((_, (object, node))) = calls.next_if(|(call, _)| *call < position) {
+            current.insert(object, node);
+        }
+        let Entry::Record(record) = entries[*position] else {
+            continue;
+        };
+        if let TraceEvent::Node(NodeEvent::Crashed { .. } | NodeEvent::Paused) = record.event {
+            let before = current.len();
+            current.retain(|_, node| Some(**node) != record.node);
+            positions.extend((current.len() < before).then_some(*position));
+        } else if let TraceEvent::Fault(FaultEvent::Fired { target, .. }) = &record.event
+            && current.values().any(|node| target.nodes().contains(node))
         {
-            host = annotation.source.node;
-        } else if let Entry::Record(record) = entry
-            && let TraceEvent::Node(NodeEvent::Crashed { .. } | NodeEvent::Paused) = record.event
-            && record.node == host
-        {
-            host = None;
-            positions.insert(position);
+            positions.insert(*position);
         }
     }
     positions

@@ -1,11 +1,16 @@
 //! The records of a run, merged with its [annotations](crate::trace::annotation).
 
 mod application;
+mod calls;
+mod exits;
 mod faults;
 mod losses;
+mod objects;
+mod order;
 mod output;
 mod retries;
 mod selection;
+mod spelling;
 #[cfg(test)]
 mod tests;
 
@@ -58,6 +63,8 @@ pub(crate) struct Timeline<'a> {
     pub(crate) reads: SortedMap<usize, usize>,
     /// The kind of each crash, by the index of the record after it.
     crashes: SortedMap<u64, CrashKind>,
+    /// The `NAME` of each cluster actor, by its Rust type.
+    actor_types: SortedMap<&'a str, &'a str>,
 }
 
 impl<'a> Timeline<'a> {
@@ -90,14 +97,18 @@ impl<'a> Timeline<'a> {
         }
         entries.extend(pending.map(Entry::Annotation));
         let mut crashes = SortedMap::new();
+        let mut actor_types = SortedMap::new();
         for annotation in all {
             if let ProgramEvent::Crashed(kind) = annotation.event {
                 crashes.insert(annotation.index, kind);
+            } else if let ProgramEvent::ActorType { rust_type, name } = &annotation.event {
+                actor_types.insert(&**rust_type, &**name);
             }
         }
         Self {
             records,
             crashes,
+            actor_types,
             annotations,
             reads: match_reads(&entries),
             entries,

@@ -1,9 +1,9 @@
 //! Selects the entries of a timeline that led to a failure.
 //!
-//! Each entry belongs to a class, by its type. Within a class, entries are ordered by their distance
-//! from an *anchor*: the failure, a record that it refers to, or an effective fault. Repetitions count
-//! as more distant, and losses are first ordered by their [effect](super::losses). Classes then take
-//! turns, in proportion to their weights.
+//! Each entry belongs to a class, by its type or by [its objects](super::calls). Within a class, entries
+//! are ordered by their distance from an *anchor*: the failure, a record that it refers to, an effective
+//! fault, or a change of its objects. Repetitions count as more distant, and losses are first ordered by
+//! their [effect](super::losses). Classes then take turns, in proportion to their weights.
 
 use std::cmp::Reverse;
 
@@ -13,105 +13,31 @@ use steadfast::event::{Event, FailureEvent, StoreEvent};
 use steadfast::failure::Severity;
 
 use super::application::{Step, user_message};
+use super::calls::Calls;
+use super::exits::fatal_errors;
 use super::faults::rank_faults;
 use super::losses::{Effect, rank_losses};
+use super::order::{Candidate, Class, Lane, kind, line_kind, order};
 use super::output::{mentions_leader, severity};
 use super::retries::{Retry, retries};
 use super::{Entry, Timeline, line};
-use crate::diagnose::explain::{self, Explanation, explain_named, has_name, names_in};
+use crate::diagnose::explain::{self, Explanation, explain_named};
 use crate::record::Outcome;
 use crate::trace::annotation::{Annotation, Level, ProgramEvent, Source, TaskChange};
 use crate::trace::render::{Domains, Options, Renderer};
-use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
+use crate::trace::{Phase, Record, RunEvent, TraceEvent};
 
 /// The number of the most relevant fault events that are anchors.
 const FAULT_ANCHORS_MAX: usize = 6;
 
-/// The number of occurrences up to which an event counts as rare.
-const RARE_MAX: usize = 2;
+/// The number of the most relevant calls of one class that are anchors.
+const CALL_ANCHORS_MAX: usize = 4;
 
-/// The time before its exit, in nanoseconds, in which a host's errors count as the cause.
-const EXIT_WINDOW: u64 = 1_000_000_000;
+/// The number of lines for calls on other objects than those that the failure names.
+const UNRELATED_MAX: usize = 3;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Class {
-    /// A record that the failure refers to, or an event of the task that it is about.
-    Subject,
-    /// An error that a host printed just before it exited and stayed down.
-    Fatal,
-    Fault,
-    /// A change of leader, or a line that may announce one.
-    Leader,
-    /// A write of a [`Retry`].
-    Retry,
-    Warning,
-    Loss,
-    /// A loss that the program does not seem to have noticed.
-    UnreadLoss,
-    /// A call that a disk fault has failed.
-    DiskFailure,
-    /// A step of an actor that the failure is about.
-    Actor,
-    OtherActor,
-    /// A store call or a [`Step`] on an object that the failure is about.
-    Call,
-    OtherCall,
-    Info,
-    /// Any other record of the [`Explanation`].
-    Record,
-    /// A TCP write of a client.
-    Request,
-    Traffic,
-    Debug,
-}
-
-impl Class {
-    /// Returns the score of the entry with this rank in the class. It falls hyperbolically from that
-    /// of the first entry, so that a large class cannot displace the first entries of the others.
-    const fn score(self, rank: usize) -> usize {
-        let (first, halved_at) = match self {
-            Self::Subject => (1_000, 8),
-            Self::Fatal => (980, 4),
-            Self::Fault => (950, 6),
-            Self::Leader => (910, 4),
-            Self::Call => (760, 10),
-            Self::OtherCall => (640, 12),
-            Self::Retry => (920, 6),
-            Self::Warning => (900, 5),
-            Self::Loss => (940, 6),
-            Self::UnreadLoss => (600, 2),
-            Self::DiskFailure => (940, 4),
-            Self::Actor => (700, 12),
-            Self::OtherActor => (520, 8),
-            Self::Info => (650, 10),
-            Self::Record => (550, 6),
-            Self::Request => (680, 4),
-            Self::Traffic => (480, 8),
-            Self::Debug => (480, 5),
-        };
-        first * halved_at / (halved_at + rank)
-    }
-}
-
-/// An entry that may be selected.
-#[derive(Clone, Copy)]
-struct Candidate {
-    position: usize,
-    /// The number of similar entries that it stands for, including itself.
-    count: usize,
-    /// Whether it is the second request of a [`Retry`].
-    is_repeat: bool,
-}
-
-impl Candidate {
-    const fn single(position: usize) -> Self {
-        Self {
-            position,
-            count: 1,
-            is_repeat: false,
-        }
-    }
-}
+/// The lanes of each class.
+type Members<'a> = SortedMap<Class, SortedMap<usize, Lane<'a>>>;
 
 /// The parts of a run that a failure is about.
 struct Focus {
@@ -119,7 +45,7 @@ struct Focus {
     end: usize,
     anchors: Vec<usize>,
     task: Option<u64>,
-    /// The keys of the conflicting operations, or else those that [`Focus::infer_keys`] finds.
+    /// The keys of the conflicting operations.
     keys: SortedSet<Label>,
     /// The clients of the conflicting operations.
     clients: SortedSet<String>,
@@ -235,44 +161,117 @@ fn select(
     explanation: &Explanation,
     max: usize,
 ) -> Vec<Candidate> {
-    let single = Candidate::single;
     let mut focus = Focus::new(timeline, outcome, explanation);
-    let faults = rank_faults(&timeline.entries[..focus.end], &focus.anchors, &focus.keys);
     let steps = &steps[..steps.partition_point(|step| step.position < focus.end)];
-    let has_calls = !steps.is_empty() || timeline.annotations.iter().any(|it| key(it).is_some());
+    let calls = Calls::new(timeline, steps, focus.end, message(outcome), &focus.keys);
+    let faults = rank_faults(&timeline.entries[..focus.end], &focus.anchors, &calls.hosts);
+    let has_calls = calls
+        .classes
+        .values()
+        .any(|(class, _)| *class != Class::Write);
     let hides_library = has_calls && user_message(outcome).is_some();
     let retried = order_retries(retries(timeline, focus.end), &focus.anchors, max);
     let fatal = fatal_errors(&timeline.entries[..focus.end]);
     let subjects = focus.anchors.clone();
     focus.anchors.extend(faults.iter().take(FAULT_ANCHORS_MAX));
-    let mut classes = SortedMap::<Class, Vec<Candidate>>::new();
-    classes.insert(Class::Fault, faults.iter().copied().map(single).collect());
+    let mut classes = explained(timeline, explanation, &calls, hides_library);
+    for records in classes.values_mut() {
+        records.retain(|record| record.position < focus.end && !faults.contains(&record.position));
+    }
+    classes.insert(
+        Class::Fault,
+        faults.iter().copied().map(Candidate::single).collect(),
+    );
+    let taken = retried
+        .iter()
+        .chain(&fatal)
+        .map(|candidate| candidate.position)
+        .collect();
+    let members = focus.members(timeline, steps, &calls, &taken);
+    let turns = call_anchors(&members, &calls, &focus.anchors);
+    focus.anchors.extend(&turns);
+    classes.insert(Class::Retry, retried);
+    classes.insert(Class::Fatal, fatal);
+    for (class, members) in members {
+        // The library's writes have few lines, which belong next to the changes.
+        let is_near_turns = class == Class::Write && !turns.is_empty();
+        let anchors = if is_near_turns {
+            &turns
+        } else {
+            &focus.anchors
+        };
+        let mut ordered = order(class, &members, anchors);
+        if class == Class::Loss {
+            let unread = order_losses(&timeline.entries[..focus.end], &subjects, &mut ordered);
+            classes.insert(Class::UnreadLoss, unread);
+        } else if class == Class::Unrelated {
+            ordered.truncate(UNRELATED_MAX);
+        }
+        classes.entry(class).or_default().extend(ordered);
+    }
+    let mut selected = take_turns(classes, max);
+    for candidate in &mut selected {
+        candidate.is_repeat |= calls.repeats.contains(&candidate.position);
+    }
+    selected
+}
+
+/// Returns the records of the explanation by their class, most relevant first.
+fn explained<'a>(
+    timeline: &Timeline<'a>,
+    explanation: &Explanation,
+    calls: &Calls<'a>,
+    hides_library: bool,
+) -> SortedMap<Class, Vec<Candidate>> {
+    let mut classes = SortedMap::<_, Vec<_>>::new();
     for (index, _, is_subject) in explanation.ranked() {
         if let Some(position) = timeline.position(index)
-            && position < focus.end
-            && !faults.contains(&position)
             && (is_subject || is_unclassified(timeline.entries[position], hides_library))
         {
             let class = if is_subject {
                 Class::Subject
+            } else if calls.is_named(timeline.entries[position]) {
+                Class::NamedRecord
             } else {
                 Class::Record
             };
-            classes.entry(class).or_default().push(single(position));
+            classes
+                .entry(class)
+                .or_default()
+                .push(Candidate::single(position));
         }
     }
-    let taken = retried.iter().chain(&fatal).map(|it| it.position).collect();
-    let members = focus.members(timeline, steps, &taken);
-    classes.insert(Class::Retry, retried);
-    classes.insert(Class::Fatal, fatal);
-    for (class, members) in members {
-        let mut ordered = order(class, &members, &focus.anchors);
-        if class == Class::Loss {
-            let unread = order_losses(&timeline.entries[..focus.end], &subjects, &mut ordered);
-            classes.insert(Class::UnreadLoss, unread);
-        }
-        classes.entry(class).or_default().extend(ordered);
+    classes
+}
+
+/// Returns the text in which a failure may name objects.
+fn message(outcome: &Outcome) -> &str {
+    if let Outcome::Violated(violation) = outcome {
+        &violation.detail
+    } else {
+        user_message(outcome).unwrap_or_default()
     }
+}
+
+/// Returns the calls whose neighbours are relevant too, and that are nearest to the other `anchors`.
+fn call_anchors(members: &Members<'_>, calls: &Calls<'_>, anchors: &[usize]) -> Vec<usize> {
+    let nearest = |class| {
+        let ordered = members
+            .get(&class)
+            .map(|lanes| order(class, lanes, anchors));
+        let positions = ordered.into_iter().flatten().map(|call| call.position);
+        positions
+            .filter(|position| calls.anchors.contains(position))
+            .take(CALL_ANCHORS_MAX)
+    };
+    [Class::Change, Class::Failure, Class::Named]
+        .into_iter()
+        .flat_map(nearest)
+        .collect()
+}
+
+/// Returns the `max` candidates with the highest scores, in the order of the timeline.
+fn take_turns(classes: SortedMap<Class, Vec<Candidate>>, max: usize) -> Vec<Candidate> {
     let mut scored = Vec::new();
     for (class, candidates) in classes {
         let ranked = candidates.into_iter().take(max).enumerate();
@@ -321,16 +320,6 @@ const fn is_unclassified(entry: Entry<'_>, hides_library: bool) -> bool {
     )
 }
 
-/// Returns the key of an actor or of a store call.
-const fn key(annotation: &Annotation) -> Option<&Label> {
-    if let ProgramEvent::Actor { key, .. } | ProgramEvent::StoreCall { key, .. } = &annotation.event
-    {
-        Some(key)
-    } else {
-        None
-    }
-}
-
 /// Returns the positions of the store calls that equal both the previous and the next call on their
 /// key, as those of a polling loop do.
 fn polls(entries: &[Entry<'_>]) -> SortedSet<usize> {
@@ -338,20 +327,16 @@ fn polls(entries: &[Entry<'_>]) -> SortedSet<usize> {
     let mut polls = SortedSet::new();
     for (position, entry) in entries.iter().enumerate() {
         if let Entry::Annotation(annotation) = entry
-            && let ProgramEvent::StoreCall {
-                caller,
-                key,
-                text,
-                is_error: false,
-            } = &annotation.event
+            && let ProgramEvent::StoreCall(call) = &annotation.event
+            && !call.is_error
         {
-            let series = (annotation.source.node, caller, key);
+            let series = (annotation.source.node, &call.caller, call.keys.first());
             match last_calls.get_mut(&series) {
-                Some((last, repeat)) if *last == text => {
+                Some((last, repeat)) if *last == call => {
                     polls.extend(Option::replace(repeat, position));
                 }
                 Some(_) | None => {
-                    last_calls.insert(series, (text, None));
+                    last_calls.insert(series, (call, None));
                 }
             }
         }
@@ -378,9 +363,6 @@ impl Focus {
                 focus.clients.insert(operation.process.to_string());
             }
         }
-        if focus.keys.is_empty() {
-            focus.infer_keys(timeline, user_message(outcome).unwrap_or_default());
-        }
         if let Some(last) = focus.anchors.iter().max()
             && matches!(outcome, Outcome::Violated(_))
         {
@@ -393,84 +375,40 @@ impl Focus {
         focus
     }
 
-    /// Takes the names in the user's message, and the keys of the last actor, store call and failed
-    /// store call, because an assertion usually checks the result of the call before it.
-    fn infer_keys(&mut self, timeline: &Timeline<'_>, message: &str) {
-        let names = names_in(message);
-        self.keys
-            .extend(names.iter().map(|name| Label::from((*name).to_owned())));
-        let kinds: [fn(&ProgramEvent) -> bool; 3] = [
-            |event| matches!(event, ProgramEvent::Actor { .. }),
-            |event| matches!(event, ProgramEvent::StoreCall { .. }),
-            |event| matches!(event, ProgramEvent::StoreCall { is_error: true, .. }),
-        ];
-        for is_kind in kinds {
-            let last = timeline
-                .annotations
-                .iter()
-                .copied()
-                .rfind(|it| is_kind(&it.event));
-            self.keys.extend(last.and_then(key).cloned());
-        }
-    }
-
     /// Returns the steps and annotations of each class in order, except those that are `taken`.
     fn members<'a>(
         &self,
         timeline: &Timeline<'a>,
         steps: &[Step<'a>],
+        calls: &Calls<'_>,
         taken: &SortedSet<usize>,
-    ) -> SortedMap<Class, Vec<(usize, Kind<'a>)>> {
+    ) -> Members<'a> {
         let polls = polls(&timeline.entries[..self.end]);
         let mut steps = steps.iter().peekable();
-        let mut members = SortedMap::<Class, Vec<_>>::new();
+        let mut members = Members::new();
+        let mut add = |(class, lane), position, kind| {
+            let lanes = members.entry(class).or_default();
+            lanes.entry(lane).or_default().push((position, kind));
+        };
         for (position, entry) in timeline.entries.iter().enumerate() {
+            let call = calls.classes.get(&position).copied();
             if let Some(step) = steps.next_if(|step| step.position == position) {
-                let kind = Kind {
-                    program: None,
-                    text: without_values(&step.line),
-                    line: None,
-                };
-                members
-                    .entry(self.classify_step(step.record))
-                    .or_default()
-                    .push((position, kind));
+                if let Some(class) = classify_step(step.record).map(|class| (class, 0)).or(call) {
+                    add(class, position, line_kind(&step.line));
+                }
             } else if let Entry::Annotation(annotation) = *entry
-                && let Some(class) = self.classify(annotation)
-                && (position < self.end || class == Class::Subject)
+                && let Some(class) = self
+                    .classify(annotation, calls)
+                    .map(|class| (class, 0))
+                    .or(call)
+                && (position < self.end || class.0 == Class::Subject)
                 && !taken.contains(&position)
                 && !polls.contains(&position)
             {
-                members
-                    .entry(class)
-                    .or_default()
-                    .push((position, kind(annotation)));
+                add(class, position, kind(annotation));
             }
         }
         members
-    }
-
-    fn classify_step(&self, record: &Record) -> Class {
-        if matches!(
-            record.event,
-            TraceEvent::Core(Event::Store(StoreEvent::Led { .. }))
-        ) {
-            Class::Leader
-        } else if let TraceEvent::Core(
-            Event::Membership(_)
-            | Event::Failure(FailureEvent::Incident {
-                severity: Severity::Warning,
-                ..
-            }),
-        ) = record.event
-        {
-            // Every crash and partition causes several of these.
-            Class::Debug
-        } else if has_name(record, |name| self.keys.contains(name)) {
-            Class::Call
-        } else {
-            Class::OtherCall
-        }
     }
 
     /// Returns whether the source is a client without a conflicting operation, such as a readiness probe.
@@ -506,7 +444,8 @@ impl Focus {
         }
     }
 
-    fn classify(&self, annotation: &Annotation) -> Option<Class> {
+    /// Returns the class of an annotation, unless it has none or its objects decide.
+    fn classify(&self, annotation: &Annotation, calls: &Calls<'_>) -> Option<Class> {
         let is_subject = self.task.is_some() && task(annotation) == self.task;
         Some(match &annotation.event {
             ProgramEvent::Task(TaskChange::Reported)
@@ -515,6 +454,7 @@ impl Focus {
             | ProgramEvent::Count { .. }
             | ProgramEvent::Caller(_)
             | ProgramEvent::ActorStep(_)
+            | ProgramEvent::ActorType { .. }
             | ProgramEvent::Started => return None,
             _ if is_subject => Class::Subject,
             ProgramEvent::Truncated(_) => Class::Subject,
@@ -522,6 +462,9 @@ impl Focus {
             ProgramEvent::Log(log) => match log.level {
                 Level::Error | Level::Warn => Class::Warning,
                 Level::Info if mentions_leader(&log.fields.to_string()) => Class::Leader,
+                Level::Info | Level::Debug if calls.is_mentioned(&log.fields.to_string()) => {
+                    Class::Related
+                }
                 Level::Info => Class::Info,
                 Level::Debug => Class::Debug,
                 Level::Trace => return None,
@@ -536,12 +479,6 @@ impl Focus {
             {
                 return None;
             }
-            ProgramEvent::StoreCall { key, is_error, .. }
-                if *is_error || self.keys.contains(key) =>
-            {
-                Class::Call
-            }
-            ProgramEvent::StoreCall { .. } => Class::OtherCall,
             ProgramEvent::Connection { is_error: true, .. }
             | ProgramEvent::TimedOut { .. }
             | ProgramEvent::Task(
@@ -550,15 +487,35 @@ impl Focus {
             ProgramEvent::Wrote { .. } if annotation.source.node.is_none() => Class::Request,
             ProgramEvent::Wrote { .. } | ProgramEvent::Datagram { .. } => Class::Traffic,
             ProgramEvent::Survived { .. } => Class::Info,
-            ProgramEvent::Actor { key, .. } if self.keys.contains(key) => Class::Actor,
-            ProgramEvent::Actor { .. } => Class::OtherActor,
             // No program expects these files to survive a crash.
             ProgramEvent::Lost { path, .. } if path.starts_with("/dev/shm/") => return None,
             ProgramEvent::Lost { path, .. } if path.starts_with("/tmp/") => Class::Debug,
             ProgramEvent::Lost { .. } | ProgramEvent::Undone(_) => Class::Loss,
             ProgramEvent::DiskFailed { .. } => Class::DiskFailure,
-            ProgramEvent::Connection { .. } | ProgramEvent::Task(_) => return None,
+            ProgramEvent::Connection { .. }
+            | ProgramEvent::Task(_)
+            | ProgramEvent::Actor { .. }
+            | ProgramEvent::StoreCall(_) => return None,
         })
+    }
+}
+
+/// Returns the class of a step, unless its objects decide.
+const fn classify_step(record: &Record) -> Option<Class> {
+    if let TraceEvent::Core(Event::Store(StoreEvent::Led { .. })) = record.event {
+        Some(Class::Leader)
+    } else if let TraceEvent::Core(
+        Event::Membership(_)
+        | Event::Failure(FailureEvent::Incident {
+            severity: Severity::Warning,
+            ..
+        }),
+    ) = record.event
+    {
+        // Every crash and partition causes several of these.
+        Some(Class::Debug)
+    } else {
+        None
     }
 }
 
@@ -592,59 +549,6 @@ fn task(annotation: &Annotation) -> Option<u64> {
     annotation.source.task.as_ref().map(|(number, _)| *number)
 }
 
-/// Returns the distinct errors that the last host to exit and stay down printed just before that.
-///
-/// Their distance from an anchor does not rank them: a server usually names the cause first, and
-/// then each layer that fails because of it. So the first leads, followed by the last and the rest.
-fn fatal_errors(entries: &[Entry<'_>]) -> Vec<Candidate> {
-    let Some(exit) = last_exit(entries) else {
-        return Vec::new();
-    };
-    let start =
-        entries.partition_point(|entry| entry.time() < exit.time.saturating_sub(EXIT_WINDOW));
-    let mut kinds = SortedSet::new();
-    let mut errors = Vec::new();
-    for (position, entry) in entries.iter().enumerate().skip(start) {
-        if let Entry::Record(record) = entry
-            && let TraceEvent::Node(NodeEvent::Started { .. }) = record.event
-            && record.node == exit.node
-        {
-            // The errors of an earlier incarnation did not end this one.
-            kinds = SortedSet::new();
-            errors.clear();
-        } else if let Entry::Annotation(annotation) = entry
-            && let ProgramEvent::Output { line } = &annotation.event
-            && annotation.source.node == exit.node
-            && severity(line) == Some(Level::Error)
-        {
-            let is_new = kinds.insert(kind(annotation));
-            errors.extend(is_new.then_some(Candidate::single(position)));
-        }
-    }
-    if errors.len() > 1 {
-        errors[1..].rotate_right(1);
-    }
-    errors
-}
-
-/// Returns the last record of a node that has stopped before the stop phase, and not started again.
-fn last_exit<'a>(entries: &[Entry<'a>]) -> Option<&'a Record> {
-    let mut exits: Vec<&Record> = Vec::new();
-    for entry in entries {
-        let Entry::Record(record) = *entry else {
-            continue;
-        };
-        if record.event == TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop }) {
-            break;
-        } else if let TraceEvent::Node(NodeEvent::Stopped { .. }) = record.event {
-            exits.push(record);
-        } else if let TraceEvent::Node(NodeEvent::Started { .. }) = record.event {
-            exits.retain(|exit| exit.node != record.node);
-        }
-    }
-    exits.pop()
-}
-
 /// Returns the writes of the retries that are nearest to an anchor, within a third of `max` lines.
 fn order_retries(mut retries: Vec<Retry>, anchors: &[usize], max: usize) -> Vec<Candidate> {
     retries.compact_sort_by_key(|retry| {
@@ -665,117 +569,4 @@ fn order_retries(mut retries: Vec<Retry>, anchors: &[usize], max: usize) -> Vec<
         }));
     }
     writes
-}
-
-/// A member of a class, with its distance from the nearest anchor.
-#[derive(Clone, Copy)]
-struct Member {
-    /// Counted in half steps between the members of the class, because an anchor lies between two.
-    distance: usize,
-    position: usize,
-}
-
-/// Orders the members of a class, most relevant first.
-///
-/// The cost of an entry is its distance. A rare event or a series of warnings can explain a failure
-/// from far away, and costs only the square root of that.
-fn order(class: Class, members: &[(usize, Kind<'_>)], anchors: &[usize]) -> Vec<Candidate> {
-    let splits: Vec<usize> = anchors
-        .iter()
-        .map(|anchor| members.partition_point(|(position, _)| position < anchor))
-        .collect();
-    let mut kinds = SortedMap::<_, Vec<Member>>::new();
-    for (number, (position, kind)) in members.iter().enumerate() {
-        let distances = splits
-            .iter()
-            .map(|split| (2 * number + 1).abs_diff(2 * split));
-        let distance = distances.min().unwrap_or(0);
-        kinds.entry(kind).or_default().push(Member {
-            distance,
-            position: *position,
-        });
-    }
-    // The messages of a start are all rare.
-    let first_anchor = anchors.iter().min().copied().unwrap_or(0);
-    let mut ordered = Vec::new();
-    for mut similar in kinds.into_values() {
-        let count = similar.len();
-        let first = similar[0].position;
-        let last = similar[count - 1].position;
-        similar.compact_sort_by_key(|it| (it.distance, Reverse(it.position)));
-        let nearest = similar[0].distance;
-        if matches!(class, Class::Warning | Class::DiskFailure) && count > RARE_MAX {
-            // The first stands for the series. The last is shown only if there is room.
-            ordered.push((
-                nearest.isqrt(),
-                Candidate {
-                    count,
-                    ..Candidate::single(first)
-                },
-            ));
-            ordered.push((usize::MAX, Candidate::single(last)));
-            continue;
-        }
-        for (repeats, Member { distance, position }) in similar.into_iter().enumerate() {
-            let cost = if count <= RARE_MAX
-                && (position > first_anchor
-                    || matches!(
-                        class,
-                        Class::Warning
-                            | Class::Call
-                            | Class::OtherCall
-                            | Class::Request
-                            | Class::Traffic
-                    )) {
-                distance.isqrt()
-            } else {
-                distance
-            };
-            ordered.push((cost + repeats, Candidate::single(position)));
-        }
-    }
-    ordered.compact_sort_by_key(|(cost, candidate)| (*cost, Reverse(candidate.position)));
-    ordered
-        .into_iter()
-        .map(|(_, candidate)| candidate)
-        .collect()
-}
-
-/// A key that is equal for the repetitions of an event.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Kind<'a> {
-    /// The source of an annotation.
-    program: Option<&'a Label>,
-    /// The target of a log, or else the text without numbers.
-    text: String,
-    /// The line of a log's macro call.
-    line: Option<u32>,
-}
-
-fn without_values(text: &str) -> String {
-    text.replace(
-        |character: char| !character.is_alphabetic() || character.is_ascii_hexdigit(),
-        "",
-    )
-}
-
-fn kind(annotation: &Annotation) -> Kind<'_> {
-    let program = Some(&annotation.source.name);
-    if let ProgramEvent::Log(log) = &annotation.event {
-        return Kind {
-            program,
-            text: log.target.clone(),
-            line: log.line,
-        };
-    }
-    let mut text = annotation.to_string();
-    // The line number in the text of a timeout identifies it.
-    if !matches!(annotation.event, ProgramEvent::TimedOut { .. }) {
-        text = without_values(&text);
-    }
-    Kind {
-        program,
-        text,
-        line: None,
-    }
 }

@@ -3,7 +3,7 @@
 use steadfast::runtime::{Incarnation, NodeId, StorageOperation};
 
 use super::{Timeline, relevant_lines};
-use crate::trace::annotation::{Annotation, ProgramEvent, Remainder, Source};
+use crate::trace::annotation::{Action, Annotation, ProgramEvent, Remainder, Source, StoreCall};
 use crate::trace::fixture::{self, violated};
 use crate::trace::{DiskEvent, NodeEvent, Record, TraceEvent};
 
@@ -74,6 +74,16 @@ impl Run {
             len: 1,
             remainder,
             on_ext4: None,
+        });
+    }
+
+    fn step(&mut self, name: &str, key: &'static str, action: Action, step: &str) {
+        self.annotate(ProgramEvent::Actor {
+            name: name.to_owned(),
+            key: key.into(),
+            caller: "workload".into(),
+            action,
+            step: step.to_owned(),
         });
     }
 
@@ -185,12 +195,14 @@ fn change_of_leader_precedes_later_output() {
 fn polling_does_not_displace_the_write_before_it() {
     let mut run = Run::default();
     for text in ["put k"].into_iter().chain(["get k"; 50]) {
-        run.annotate(ProgramEvent::StoreCall {
+        run.annotate(ProgramEvent::StoreCall(StoreCall {
             caller: "app/poller".into(),
-            key: "k".into(),
-            text: text.to_owned(),
+            keys: vec![b"k".to_vec()],
+            request: text.to_owned(),
+            result: "ok".to_owned(),
             is_error: false,
-        });
+            is_from_user: true,
+        }));
     }
     let report = run.report("wrong value", 20);
     assert!(
@@ -198,4 +210,62 @@ fn polling_does_not_displace_the_write_before_it() {
         "{report}"
     );
     assert_eq!(report.matches("get k").count(), 2, "{report}");
+}
+
+#[test]
+fn named_actor_precedes_later_actors_in_every_spelling() {
+    let mut run = Run::default();
+    run.annotate(ProgramEvent::ActorType {
+        rust_type: "Account".to_owned(),
+        name: "wallet".to_owned(),
+    });
+    for (name, key) in [("Account", "sue"), ("Account", "7"), ("Auction", "sue")] {
+        run.step(name, key, Action::Other, "replies");
+    }
+    for _ in 0..50 {
+        run.step("Auction", "lamp", Action::Other, "replies");
+    }
+    for (message, shown) in [
+        ("wallet/sue is wrong", "Account/sue"),
+        ("wrong: `Account/sue`.", "Account/sue"),
+        ("steadfast-actors/wallet/sue", "Account/sue"),
+        ("auction \"sue\" is wrong", "Auction/sue"),
+        ("(lamp)", "Auction/lamp"),
+        ("wallet 7 is wrong", "Account/7"),
+        ("the sum is 7", "Auction/lamp"),
+    ] {
+        let report = run.report(message, 2);
+        assert!(report.contains(shown), "{message}: {report}");
+    }
+    let report = run.report("sue's balance is wrong", 20);
+    assert_eq!(report.matches("/sue").count(), 2, "{report}");
+    assert!(report.matches("/lamp").count() <= 3, "{report}");
+}
+
+#[test]
+fn message_that_is_handled_again_after_a_failed_call_precedes_later_ones() {
+    let mut run = Run::default();
+    run.step("Wallet", "sue", Action::Handle, "handles 0");
+    run.step("Wallet", "sue", Action::Fail, "fails a request");
+    for credit in 0..50 {
+        run.step(
+            "Wallet",
+            "sue",
+            Action::Handle,
+            &format!("handles {credit}"),
+        );
+    }
+    let report = run.report("sue has too much", 6);
+    assert_eq!(report.matches("handles 0").count(), 2, "{report}");
+    assert_eq!(report.matches("(repeated)").count(), 1, "{report}");
+}
+
+#[test]
+fn call_with_a_number_from_the_message_precedes_later_calls() {
+    let mut run = Run::default();
+    for balance in 0..50 {
+        run.step("Wallet", "sue", Action::Other, &format!("saves {balance}"));
+    }
+    let report = run.report("sue had 17", 2);
+    assert!(report.contains("saves 17"), "{report}");
 }

@@ -17,6 +17,9 @@ use crate::fault::describe_node;
 /// The number of bytes of a write that a report shows.
 pub(crate) const BRIEF_BYTES_MAX: usize = 80;
 
+/// The length of the caller, request and result of a store call that fits into a line of a report.
+const BRIEF_CALL_MAX: usize = 108;
+
 /// One event of a program.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Annotation {
@@ -75,20 +78,20 @@ pub(crate) enum ProgramEvent {
     },
     Task(TaskChange),
     Actor {
+        /// The name of its Rust type.
         name: String,
         key: Label,
+        /// The name of the running task: the actor's, or the caller's if a request has failed.
+        caller: Label,
+        action: Action,
         step: String,
     },
-    /// A read or a transaction of the user's code has ended.
-    StoreCall {
-        /// The name of the calling task.
-        caller: Label,
-        /// The first key of the request.
-        key: Label,
-        /// The request and its result.
-        text: String,
-        is_error: bool,
+    /// A cluster actor's Rust type has this `NAME`.
+    ActorType {
+        rust_type: String,
+        name: String,
     },
+    StoreCall(StoreCall),
     /// The kind of the crash in the previous record.
     Crashed(CrashKind),
     /// A crash has discarded unsynced data of a file.
@@ -127,6 +130,35 @@ pub(crate) enum ProgramEvent {
     Caller(Label),
     /// Collected only for snapshots, in place of `Actor`.
     ActorStep(ActorStep),
+}
+
+/// A read or a transaction that has ended.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct StoreCall {
+    /// The name of the calling task.
+    pub(crate) caller: Label,
+    pub(crate) keys: Vec<Vec<u8>>,
+    pub(crate) request: String,
+    pub(crate) result: String,
+    pub(crate) is_error: bool,
+    /// Whether the code of a test has made it, rather than the library or a scenario.
+    pub(crate) is_from_user: bool,
+}
+
+/// The meaning of an event for the actor, lock, name or other object that it concerns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Action {
+    /// It gets a holder or a host.
+    Acquire,
+    /// The holder gives it up.
+    Release,
+    /// The holder loses it, or a part of its state.
+    Lose,
+    /// It handles a message, which the event shows.
+    Handle,
+    /// A call on it fails.
+    Fail,
+    Other,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -270,19 +302,24 @@ impl ProgramEvent {
         )
     }
 
-    /// Returns `true` for traffic and debug logs, which are the first to be omitted.
+    /// Returns `true` for traffic, debug logs and the library's store calls, which are the first to be omitted.
     pub(crate) fn is_detail(&self) -> bool {
         matches!(
             self,
             Self::Wrote { .. } | Self::Read { .. } | Self::Datagram { .. }
         ) || matches!(self, Self::Log(log) if log.level < Level::Info)
+            || matches!(self, Self::StoreCall(call) if !call.is_from_user)
     }
 
     /// Returns `true` if the event has a line of its own in reports and traces.
     pub(crate) const fn has_line(&self) -> bool {
         !matches!(
             self,
-            Self::Crashed(_) | Self::Count { .. } | Self::Caller(_) | Self::ActorStep(_)
+            Self::Crashed(_)
+                | Self::Count { .. }
+                | Self::Caller(_)
+                | Self::ActorStep(_)
+                | Self::ActorType { .. }
         )
     }
 }
@@ -358,17 +395,18 @@ impl Annotation {
                 }
                 None => write!(f, "{change}"),
             },
-            ProgramEvent::Actor { name, key, step } if key.is_empty() => {
+            ProgramEvent::Actor {
+                name, key, step, ..
+            } if key.is_empty() => {
                 write!(f, "actor {} {}", style.name(name), OneLine(step))
             }
-            ProgramEvent::Actor { name, key, step } => {
+            ProgramEvent::Actor {
+                name, key, step, ..
+            } => {
                 let actor = style.name(&format!("{name}/{key}"));
                 write!(f, "actor {actor} {}", OneLine(step))
             }
-            ProgramEvent::StoreCall { caller, text, .. } => {
-                let caller = style.name(caller);
-                write!(f, "{caller} calls the store: {}", OneLine(text))
-            }
+            ProgramEvent::StoreCall(call) => call.write(f, style),
             ProgramEvent::Lost {
                 path,
                 len,
@@ -389,8 +427,24 @@ impl Annotation {
             ProgramEvent::Crashed(_)
             | ProgramEvent::Count { .. }
             | ProgramEvent::Caller(_)
+            | ProgramEvent::ActorType { .. }
             | ProgramEvent::ActorStep(_) => Ok(()),
         }
+    }
+}
+
+impl StoreCall {
+    fn write(&self, f: &mut fmt::Formatter<'_>, style: Style<'_>) -> fmt::Result {
+        let start = format!("{} calls the store: ", style.name(&self.caller));
+        let mut request = OneLine(&self.request).to_string();
+        let result = OneLine(&self.result).to_string();
+        // A report truncates long lines, which must not remove the result.
+        let room = BRIEF_CALL_MAX.saturating_sub(self.caller.len() + result.len());
+        let end = request.floor_char_boundary(room.max(BRIEF_CALL_MAX / 2));
+        if !f.alternate() && end < request.len() {
+            request.replace_range(end.., "…");
+        }
+        write!(f, "{start}{request} -> {result}")
     }
 }
 

@@ -174,13 +174,15 @@ const fn program_domain(event: &ProgramEvent) -> &'static str {
         | ProgramEvent::Read { .. } => "tcp",
         ProgramEvent::TimedOut { .. } => "timeout",
         ProgramEvent::Task(_) | ProgramEvent::Count { .. } | ProgramEvent::Caller(_) => "task",
-        ProgramEvent::Actor { .. } | ProgramEvent::ActorStep(_) => "actor",
+        ProgramEvent::Actor { .. }
+        | ProgramEvent::ActorStep(_)
+        | ProgramEvent::ActorType { .. } => "actor",
         ProgramEvent::Lost { .. }
         | ProgramEvent::Survived { .. }
         | ProgramEvent::Undone(_)
         | ProgramEvent::DiskFailed { .. } => "disk",
         ProgramEvent::Crashed(_) => "node",
-        ProgramEvent::StoreCall { .. } => "store",
+        ProgramEvent::StoreCall(_) => "store",
         ProgramEvent::Started | ProgramEvent::Truncated(_) => "run",
     }
 }

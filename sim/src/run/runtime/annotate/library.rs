@@ -1,45 +1,98 @@
-//! Annotates the steps of actors and the modes of the cluster supervisor, for reports.
+//! Annotates the steps of actors, store calls and the modes of the cluster supervisor, for reports.
 
-use steadfast::__private::audit::ActorEvidence;
+use steadfast::__private::audit::{ExtendedEvidence, StepPart, UpgradeEvidence};
 use steadfast::runtime::NodeId;
 
 use super::annotate;
 use crate::check::ownership::actor_site;
 use crate::run::runtime::State;
-use crate::trace::annotation::{Fields, Level, Log, ProgramEvent};
+use crate::trace::annotation::{Action, Fields, Level, Log, ProgramEvent, StoreCall};
+use crate::trace::conventions::is_library_process;
 
 /// The maximum length of a message or state in an annotation, in characters.
 const VALUE_MAX: usize = 400;
 
-/// Annotates a change of the cluster supervisor's mode.
-pub(crate) fn on_mode(state: &mut State, now: u64, node: NodeId, mode: &str) {
-    annotate(state, now, node, || {
-        ProgramEvent::Log(Log {
+/// Annotates the evidence that a report shows.
+pub(crate) fn annotate_evidence(
+    state: &mut State,
+    now: u64,
+    node: NodeId,
+    evidence: &ExtendedEvidence,
+) {
+    let Some(annotator) = &mut state.annotator else {
+        return;
+    };
+    let event = match evidence {
+        ExtendedEvidence::Mode(mode) => ProgramEvent::Log(Log {
             level: Level::Info,
             target: "steadfast::cluster".to_owned(),
             line: None,
             spans: Vec::new(),
-            fields: Fields(vec![("message".to_owned(), mode.to_owned())]),
-        })
-    });
+            fields: Fields(vec![("message".to_owned(), mode.clone())]),
+        }),
+        ExtendedEvidence::Upgrade(UpgradeEvidence::Actor {
+            actor_type,
+            rust_type,
+            ..
+        }) if annotator.actor_types.insert(rust_type) => ProgramEvent::ActorType {
+            rust_type: short_name(rust_type),
+            name: (*actor_type).to_owned(),
+        },
+        ExtendedEvidence::ActorStep { actor, key, parts } => {
+            let phrases = parts
+                .iter()
+                .map(|(part, value)| describe(part.phrase(), value));
+            ProgramEvent::Actor {
+                name: short_name(actor),
+                key: key.clone(),
+                caller: state.polled_task(node),
+                action: parts
+                    .first()
+                    .map_or(Action::Other, |(part, _)| action(*part)),
+                step: Vec::from_iter(phrases).join(" "),
+            }
+        }
+        ExtendedEvidence::StoreCall {
+            keys,
+            is_internal,
+            request,
+            result,
+            is_error,
+        } => {
+            let caller = state.polled_task(node);
+            let is_library = *is_internal || is_library_process(&caller);
+            ProgramEvent::StoreCall(StoreCall {
+                caller: if is_library {
+                    "Steadfast".into()
+                } else {
+                    caller
+                },
+                keys: keys.clone(),
+                request: request.clone(),
+                result: result.clone(),
+                is_error: *is_error,
+                is_from_user: !is_library && state.journal.ownership.is_in_test(),
+            })
+        }
+        _ => return,
+    };
+    annotate(state, now, node, || event);
 }
 
-pub(crate) fn annotate_actor(state: &mut State, now: u64, node: NodeId, evidence: &ActorEvidence) {
-    let ActorEvidence::Step { actor, key, parts } = evidence else {
-        return;
-    };
-    annotate(state, now, node, || {
-        let path = actor_site(actor).place;
-        let parts: Vec<String> = parts
-            .iter()
-            .map(|(phrase, value)| describe(phrase, value))
-            .collect();
-        ProgramEvent::Actor {
-            name: path.rsplit("::").next().unwrap_or(&path).to_owned(),
-            key: key.clone(),
-            step: parts.join(" "),
-        }
-    });
+fn short_name(rust_type: &'static str) -> String {
+    let path = actor_site(rust_type).place;
+    path.rsplit("::").next().unwrap_or(&path).to_owned()
+}
+
+const fn action(part: StepPart) -> Action {
+    use StepPart as P;
+    match part {
+        P::StartsNew | P::StartsFromHandover | P::StartsFromCheckpoint => Action::Acquire,
+        P::StopsWithTimers => Action::Lose,
+        P::Handles => Action::Handle,
+        P::RequestFailed | P::SaveFailed => Action::Fail,
+        _ => Action::Other,
+    }
 }
 
 fn describe(phrase: &str, mut value: &[u8]) -> String {

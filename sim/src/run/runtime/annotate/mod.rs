@@ -2,13 +2,13 @@
 
 mod behavior;
 pub(super) mod library;
-pub(super) mod store_calls;
 mod subscriber;
 
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::sync::Arc;
 
+use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::NodeId;
 use tracing::Dispatch;
 use tracing::dispatcher::{DefaultGuard, set_default};
@@ -76,6 +76,8 @@ pub(crate) struct Annotator {
     /// The size of the list's complete entries.
     bytes: usize,
     scope: Scope,
+    /// The Rust types of the cluster actors that have an annotation with their `NAME`.
+    actor_types: SortedSet<&'static str>,
 }
 
 impl Annotator {
@@ -84,6 +86,7 @@ impl Annotator {
             list,
             bytes: 0,
             scope: Scope::All,
+            actor_types: SortedSet::new(),
         }
     }
 

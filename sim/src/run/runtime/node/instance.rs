@@ -16,8 +16,7 @@ use crate::plan::Key;
 use crate::record::Origin;
 use crate::run::os::record_assertion;
 use crate::run::panic::unseen_panic;
-use crate::run::runtime::annotate::library::on_mode;
-use crate::run::runtime::annotate::store_calls::on_store_call;
+use crate::run::runtime::annotate::library::annotate_evidence;
 use crate::run::runtime::annotate::{annotate_caller, annotate_step};
 use crate::run::runtime::faults::fault_point;
 use crate::run::runtime::ownership::on_evidence;
@@ -331,18 +330,13 @@ impl Observer for SimRuntime {
             let shared = &self.0.shared;
             let now = shared.now();
             let mut state = shared.lock();
-            if let ExtendedEvidence::Mode(mode) = evidence {
-                on_mode(&mut state, now, self.0.node, mode);
-            } else if let ExtendedEvidence::ActorStep { actor, key, parts } = evidence {
+            annotate_evidence(&mut state, now, self.0.node, evidence);
+            if let ExtendedEvidence::ActorStep { actor, key, parts } = evidence {
                 annotate_step(&mut state, now, &self.0, actor, key, parts);
-            } else if let ExtendedEvidence::StoreCall {
-                key,
-                text,
-                is_error,
-            } = evidence
-            {
-                on_store_call(&mut state, now, self.0.node, key, text, *is_error);
-            } else {
+            } else if !matches!(
+                evidence,
+                ExtendedEvidence::Mode(_) | ExtendedEvidence::StoreCall { .. }
+            ) {
                 state.journal.audit_extended(now, evidence);
             }
         }

@@ -6,7 +6,6 @@ use steadfast::runtime::NodeId;
 
 use super::{Problem, annotate_counts, report, source};
 use crate::check::ownership::actor_site;
-use crate::run::runtime::annotate::library::annotate_actor;
 use crate::run::runtime::{Shared, State};
 
 pub(crate) fn on_evidence(state: &mut State, now: u64, node: NodeId, evidence: &ActorEvidence) {
@@ -29,7 +28,6 @@ pub(crate) fn on_evidence(state: &mut State, now: u64, node: NodeId, evidence: &
     }
     state.journal.ownership.on_actor(now, node, evidence);
     annotate_counts(state, now);
-    annotate_actor(state, now, node, evidence);
 }
 
 /// Follows the processes of a test.
