@@ -8,6 +8,7 @@ use steadfast::event::{Event, MembershipEvent, ProcessEvent};
 use steadfast::membership::Member;
 use steadfast::runtime::{Incarnation, NodeId};
 
+use crate::check::framework::wording::or_none;
 use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::trace::{FaultEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
@@ -72,6 +73,13 @@ struct View {
 struct Up {
     incarnation: Incarnation,
     suspected: bool,
+}
+
+impl std::fmt::Display for Up {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let suspicion = if self.suspected { "suspected " } else { "" };
+        write!(f, "{suspicion}incarnation {}", self.incarnation)
+    }
 }
 
 /// A change of the suspicion of a member.
@@ -152,7 +160,7 @@ impl Membership {
         let up = |node: &NodeId| !self.down.contains(node);
         for (observer, view) in self.views.iter().filter(|(observer, _)| up(observer)) {
             if let Some((dead, seen)) = view.up.iter().find(|(node, _)| !up(node)) {
-                let detail = format!("{observer} sees {dead} as {seen:?}");
+                let detail = format!("{observer} sees the crashed {dead} as {seen}");
                 findings.violated(CRASH_DETECTED, detail);
             }
         }
@@ -179,7 +187,10 @@ impl Membership {
             MembershipEvent::MemberDown { member } | MembershipEvent::MemberLeft { member } => {
                 let removed = view.up.remove(&member.node);
                 if removed.map(|up| up.incarnation) != Some(member.incarnation) {
-                    let detail = format!("{observer}: {member} is removed, but {removed:?} was up");
+                    let detail = format!(
+                        "{observer}: {member} is removed, but was seen as {}",
+                        or_none(removed)
+                    );
                     findings.violated(UP_AND_DOWN_ALTERNATE, detail);
                 }
             }
@@ -199,7 +210,9 @@ impl Membership {
                 let agrees = seen.is_some_and(|up| !up.suspected)
                     && seen.map(|up| up.incarnation) == started.copied();
                 if !agrees {
-                    let detail = format!("{observer} sees {node} as {seen:?}, not {started:?}");
+                    let (seen, started) = (or_none(seen), or_none(started));
+                    let detail =
+                        format!("{observer} sees {node} as {seen}, not as incarnation {started}");
                     findings.violated(CONVERGES, detail);
                 }
             }
@@ -230,7 +243,7 @@ impl View {
             suspected: false,
         };
         if let Some(before) = self.up.insert(node, up) {
-            let detail = format!("{observer}: {node}.{incarnation} joins, but {before:?} is up");
+            let detail = format!("{observer}: {node}.{incarnation} joins, but {before} is up");
             findings.violated(UP_AND_DOWN_ALTERNATE, detail);
         }
     }
@@ -252,7 +265,10 @@ impl View {
             Some(up) if up.suspected != suspected => up.suspected = suspected,
             other => {
                 let word = if suspected { "suspected" } else { "cleared" };
-                let detail = format!("{observer}: {node}.{incarnation} is {word}, was {other:?}");
+                let detail = format!(
+                    "{observer}: {node}.{incarnation} is {word}, but was seen as {}",
+                    or_none(other)
+                );
                 findings.violated(VALID_SUSPICION, detail);
             }
         }
@@ -270,7 +286,7 @@ impl Checker for Membership {
             && self.is_stable(record.time, SUSPICIONS_END_WITHIN)
             && !self.down.contains(&member.node)
         {
-            let detail = format!("{:?} reports {member} as unresponsive", record.node);
+            let detail = format!("{} reports {member} as unresponsive", or_none(record.node));
             findings.violated(NO_FALSE_SUSPICION, detail);
         }
         if let TraceEvent::Run(RunEvent::PhaseStarted { .. }) = &record.event

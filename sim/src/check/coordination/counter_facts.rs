@@ -2,10 +2,11 @@
 
 use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
-use steadfast::event::{CoordinationEvent, CounterEvent};
+use steadfast::event::{CoordinationEvent, CounterEvent, Event};
 use steadfast::runtime::NodeId;
 
 use super::input::Input;
+use crate::check::framework::wording::{or_none, quote};
 use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::history::{Entry, Kind, Value};
 use crate::trace::Record;
@@ -122,12 +123,16 @@ impl CounterFacts {
             return;
         };
         let name = call.key.clone().unwrap_or_else(|| Label::from(""));
-        let last = self.last.get(&(node, name));
+        let last = self.last.get(&(node, name.clone()));
         if !is_consistent(last, &call, &entry) {
             let op = call.op.as_deref().unwrap_or("");
             let argument = &call.value;
+            let event = |event: &CounterEvent| {
+                Event::Coordination(CoordinationEvent::Counter(event.clone()))
+            };
+            let last = or_none(last.map(event).map(quote));
             let detail = format!(
-                "{op} {argument} returned {}, but the last event is {last:?}",
+                "{op} {argument} on {name} returned {}, but the last event is {last}",
                 entry.value
             );
             findings.violated(RESULT_MATCHES_EVENT, detail);

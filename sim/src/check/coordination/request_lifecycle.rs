@@ -12,6 +12,7 @@ use steadfast::runtime::NodeId;
 use steadfast::store::LeaseId;
 
 use super::input::Input;
+use crate::check::framework::wording::or_none;
 use crate::check::framework::{
     Checker, Findings, REAL_SLACK, begins_real_time, checker_metadata, invariants,
 };
@@ -200,7 +201,8 @@ impl RequestLifecycle {
         };
         let before = self.sessions.get(&session).map(|known| known.state);
         if before != now.predecessor() {
-            let detail = format!("{session} is {now:?}, after {before:?}");
+            let before = or_none(before.map(|state| format!("{state:?}")));
+            let detail = format!("{session} is {now:?}, but its previous state is {before}");
             findings.violated(SESSION_LIFECYCLE, detail);
         }
         self.sessions.insert(session, Session { node, state: now });
@@ -224,7 +226,14 @@ impl RequestLifecycle {
         let key = (name.clone(), session);
         let entry_key = |token: &FencingToken| (name.clone(), session, *token);
         let mut invalid = |what: &str, token: FencingToken, was: Option<State>| {
-            let detail = format!("{name} of {session} with {token} {what}, after {was:?}");
+            let was = match was {
+                Some(State::Waits(_)) => "waiting",
+                Some(State::Held(_)) => "held",
+                Some(State::Over) => "over",
+                Some(State::Removed) => "removed",
+                None => "unknown",
+            };
+            let detail = format!("{name} of {session} with {token} {what}, but was {was}");
             findings.violated(VALID_TRANSITIONS, detail);
         };
         let times = match event {

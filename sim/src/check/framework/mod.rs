@@ -17,6 +17,7 @@ mod facts;
 mod names;
 mod records;
 mod requests;
+pub(crate) mod wording;
 
 pub(crate) use checker::checker_metadata;
 pub use checker::{Checker, Findings};

@@ -245,8 +245,8 @@ impl Shutdown {
             }
             let path = &live.path;
             if let Stop::Timed { timeout, .. } = stop {
-                let shutdown = ShutdownPolicy::Timeout(timeout);
-                let detail = format!("{process} {path} is alive, was not killed: {shutdown:?}");
+                let detail =
+                    format!("{process} {path} was not killed after its timeout of {timeout:?}");
                 findings.violated(KILLED_AFTER_TIMEOUT, detail);
             } else {
                 let detail = format!("{process} {path} is alive after it was killed");

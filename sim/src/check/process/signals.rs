@@ -11,6 +11,7 @@ use steadfast::process::{ExitReason, MonitorRef, ProcessId, Signal};
 use steadfast::runtime::NodeId;
 use steadfast::supervision::ShutdownPolicy;
 
+use crate::check::framework::wording::{listed, or_none};
 use crate::check::framework::{
     Checker, ClockTolerance, Findings, checker_metadata, invariants, parse_note, write_note,
 };
@@ -233,6 +234,25 @@ struct PendingSignal {
     signal: ToldSignal,
 }
 
+fn describe(signal: &ToldSignal) -> String {
+    match signal {
+        ToldSignal::Exit {
+            from,
+            reason,
+            linked,
+        } => {
+            let kind = if *linked { "link" } else { "exit" };
+            format!("the {kind} signal `{reason}` from {}", or_none(*from))
+        }
+        ToldSignal::Down {
+            process, reason, ..
+        } => format!("the monitor's signal `{reason}` for {process}"),
+        ToldSignal::ChildExited {
+            process, reason, ..
+        } => format!("the exit `{reason}` of its child {process}"),
+    }
+}
+
 impl PendingSignal {
     const fn new(cause: &Record, signal: ToldSignal) -> Self {
         Self {
@@ -392,8 +412,10 @@ impl Signals {
                 let ended = self.ended.get(&process);
                 // A wait that begins after the exit returns `NoProcess`.
                 if !ended.is_some_and(|ended| reason == *ended || reason == ExitReason::NoProcess) {
-                    let detail =
-                        format!("awaiting {process} returned {reason}, expected {ended:?}");
+                    let detail = format!(
+                        "awaiting {process} returned {reason}, expected {}",
+                        or_none(ended)
+                    );
                     findings.violated(MATCHES_CAUSE, detail);
                 }
             }
@@ -477,8 +499,8 @@ impl Signals {
         let mut waiting = process.signals.iter();
         let Some(index) = waiting.position(|waiting| waiting.signal == *signal) else {
             let pending = process.signals.iter();
-            let pending: Vec<_> = pending.map(|it| (it.cause, it.since, &it.signal)).collect();
-            let detail = format!("{id} received {signal:?}, not one of {pending:?}");
+            let pending = listed(pending.map(|pending| describe(&pending.signal)));
+            let detail = format!("{id} received {}, but expected {pending}", describe(signal));
             findings.violated(MATCHES_CAUSE, detail);
             return;
         };
@@ -496,12 +518,13 @@ impl Signals {
             }
         });
         if let Some(overtaken) = overtaken {
-            let detail = format!("{id} received {signal:?} before {:?}", overtaken.signal);
+            let (signal, overtaken) = (describe(signal), describe(&overtaken.signal));
+            let detail = format!("{id} received {signal} before {overtaken}");
             findings.violated(DELIVERED_IN_ORDER, detail);
         }
         if self.is_overdue(record, id, since) {
             let after = Duration::from_nanos(record.time.saturating_sub(since));
-            let detail = format!("{id} received {signal:?} after {after:?}");
+            let detail = format!("{id} received {} after {after:?}", describe(signal));
             findings.violated(DELIVERED_PROMPTLY, detail);
         }
     }
@@ -523,7 +546,7 @@ impl Signals {
                 parent.is_none_or(|parent| !parent.records_notes || parent.is_ending());
             let expected = exited.expected_reason(reason);
             if Some(reason) != expected && !(with_parent && *reason == ExitReason::Killed) {
-                let detail = format!("{id} ends with `{reason}`, not {expected:?}");
+                let detail = format!("{id} ends with `{reason}`, not `{}`", or_none(expected));
                 findings.violated(EXIT_REASON, detail);
             }
             self.check_exit_deadline(record, id, &exited, findings);
@@ -594,7 +617,7 @@ impl Signals {
                 .iter()
                 .find(|pending| self.is_overdue(record, *id, pending.since));
             if let Some(PendingSignal { signal, .. }) = late {
-                let detail = format!("{id} did not receive {signal:?}");
+                let detail = format!("{id} did not receive {}", describe(signal));
                 findings.violated(DELIVERED_PROMPTLY, detail);
             }
         }

@@ -7,6 +7,7 @@ use super::query::Asked;
 use super::reading::{Reading, Row};
 use super::view::View;
 use super::views::Views;
+use crate::check::framework::wording::listed;
 use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::trace::Record;
 
@@ -62,7 +63,10 @@ impl Answers {
                 if *rows != expected {
                     let rows = list(rows);
                     let expected = list(&expected);
-                    let detail = format!("{scope} {asked:?} returns {rows}, not {expected}");
+                    let detail = format!(
+                        "{} returns {rows}, not {expected}",
+                        describe_query(scope, asked)
+                    );
                     findings.violated(QUERY_MATCHES_SCAN, detail);
                 }
             }
@@ -74,7 +78,10 @@ impl Answers {
             } => {
                 let expected = scan(view(registry), scope, asked).len();
                 if *count != expected {
-                    let detail = format!("{scope} {asked:?} counts {count}, not {expected}");
+                    let detail = format!(
+                        "{} counts {count}, not {expected}",
+                        describe_query(scope, asked)
+                    );
                     findings.violated(COUNT_MATCHES_SCAN, detail);
                 }
             }
@@ -159,4 +166,19 @@ fn row(row: &Row) -> String {
     } else {
         format!("{name} {process} {metadata}")
     }
+}
+
+fn describe_query(scope: &str, query: &Asked) -> String {
+    let filters = [
+        query.name.as_ref().map(|name| format!("name {name}")),
+        query
+            .prefix
+            .as_ref()
+            .map(|prefix| format!("prefix {prefix}")),
+        query.process.map(|process| format!("process {process}")),
+        query.limit.map(|limit| format!("limit {limit}")),
+    ];
+    let fields = query.fields.iter().map(|(name, _)| format!("field {name}"));
+    let filters = listed(filters.into_iter().flatten().chain(fields));
+    format!("the query of {scope} (filters: {filters})")
 }

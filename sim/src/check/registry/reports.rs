@@ -7,7 +7,9 @@ use steadfast::runtime::NodeId;
 
 use super::view::View;
 use super::views::Views;
+use crate::check::framework::wording::or_none;
 use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
+use crate::trace::render::health;
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
 invariants! {
@@ -58,7 +60,10 @@ impl Reports {
         {
             let own = count_of(view, node) as u64;
             if view.backend.as_ref().is_some_and(|known| known != from) || own != *entries {
-                let detail = format!("{entries} moved from {from}, {own} of {:?}", view.backend);
+                let detail = format!(
+                    "{registry} moved {entries} entries from {from}, but had {own} in {}",
+                    or_none(view.backend.as_ref())
+                );
                 findings.violated(COMPLETE_MIGRATION, detail);
             }
         }
@@ -74,7 +79,8 @@ impl Reports {
         {
             let known = self.health.insert((node, registry.clone()), *to);
             if from == to || known.is_some_and(|known| known != *from) {
-                let detail = format!("{registry} goes from {from:?} to {to:?}, after {known:?}");
+                let (from, to, known) = (health(*from), health(*to), or_none(known.map(health)));
+                let detail = format!("{registry} goes from {from} to {to}, but was {known}");
                 findings.violated(HEALTH_SEQUENCE, detail);
             }
         }

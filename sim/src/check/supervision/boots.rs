@@ -9,9 +9,11 @@ use steadfast::event::{BootEvent, Event, HealthStatus, ProcessEvent, Supervision
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::NodeId;
 
+use crate::check::framework::wording::{listed, or_none, quote};
 use crate::check::framework::{
     Checker, Findings, checker_metadata, invariants, parse_note, write_note,
 };
+use crate::trace::render::health;
 use crate::trace::subject::subject;
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
@@ -289,7 +291,8 @@ impl Boot {
             return;
         };
         if !matches!(event, Event::Boot(actual) if *actual == expected) {
-            let detail = format!("{expected:?} must follow, not {event:?}");
+            let (expected, event) = (quote(Event::Boot(expected)), quote(event.clone()));
+            let detail = format!("{expected} must follow, not {event}");
             findings.violated(EVENTS_EMITTED, detail);
         }
     }
@@ -379,7 +382,9 @@ impl Boot {
                     of < position && !self.begun.contains(&rule.service)
                 });
                 if position != Some(self.phases_begun) || late.is_some() {
-                    let detail = format!("{phase} begins before {late:?}");
+                    let late = or_none(late.map(|rule| &rule.service));
+                    let detail =
+                        format!("phase {phase} begins out of order; unstarted service: {late}");
                     findings.violated(START_ORDER, detail);
                 }
                 self.phases_begun += 1;
@@ -417,10 +422,12 @@ impl Boot {
                 let service = self.services.entry(name.clone()).or_default();
                 let is_wrong = service.expected_health != Some(*to);
                 if service.reported_health != Some(*from) || is_wrong || from == to {
-                    let reported = service.reported_health;
-                    let health = service.expected_health;
-                    let detail =
-                        format!("{name}: {from:?} to {to:?}, not {reported:?} to {health:?}");
+                    let reported = or_none(service.reported_health.map(health));
+                    let expected = or_none(service.expected_health.map(health));
+                    let (from, to) = (health(*from), health(*to));
+                    let detail = format!(
+                        "{name} goes from {from} to {to}, not from {reported} to {expected}"
+                    );
                     findings.violated(HEALTH_MATCHES_CHECKS, detail);
                 }
                 service.reported_health = Some(*to);
@@ -431,7 +438,9 @@ impl Boot {
                     .iter()
                     .find(|rule| !self.begun.contains(&rule.service));
                 if left.is_some() || self.state != Some(BootStateNote::Starting) {
-                    let detail = format!("{left:?} has not started, {:?}", self.state);
+                    let state = self.state.unwrap_or(BootStateNote::Waiting);
+                    let left = or_none(left.map(|rule| &rule.service));
+                    let detail = format!("a {state:?} boot completes; unstarted service: {left}");
                     findings.violated(COMPLETES_LAST, detail);
                 }
                 self.state = Some(BootStateNote::Running);
@@ -456,7 +465,8 @@ impl Boot {
             own.is_none() || rule.depends_on.iter().any(|needed| position(needed) > own)
         });
         if !complete || early.is_some() || !order.is_sorted_by_key(phase) {
-            let detail = format!("the order is {order:?}: {early:?}");
+            let early = or_none(early.map(|rule| &rule.service));
+            let detail = format!("the order is {}; misplaced service: {early}", listed(order));
             findings.violated(START_ORDER, detail);
         }
     }
@@ -472,8 +482,9 @@ impl Boot {
             .find(|needed| !self.begun.contains(needed));
         if missing.is_some() || phase >= Some(self.phases_begun) {
             let detail = format!(
-                "{name} starts before {missing:?} or its phase {}",
-                rule.phase
+                "{name} of phase {} starts too early; unstarted dependency: {}",
+                rule.phase,
+                or_none(missing)
             );
             findings.violated(START_ORDER, detail);
         }
@@ -491,8 +502,12 @@ impl Boot {
         });
         let dependent = self.dependent.take();
         if dependent != expected {
-            let detail =
-                format!("dependent restart reported as {dependent:?}, expected {expected:?}");
+            let describe = |restart: DependentRestart| {
+                format!("{} with {}", restart.service, restart.dependency)
+            };
+            let [found, expected] =
+                [dependent, expected].map(|restart| or_none(restart.map(describe)));
+            let detail = format!("the restart of {name} is reported as {found}, not {expected}");
             findings.violated(RESTART_ATTRIBUTED, detail);
         }
         self.begin(name);
@@ -527,9 +542,9 @@ impl Boot {
             return;
         }
         if running && service.reported_health != service.expected_health {
-            let reported = service.reported_health;
-            let health = service.expected_health;
-            let detail = format!("{name} is reported as {reported:?}, expected {health:?}");
+            let reported = or_none(service.reported_health.map(health));
+            let expected = or_none(service.expected_health.map(health));
+            let detail = format!("{name} is reported as {reported}, expected {expected}");
             findings.violated(HEALTH_MATCHES_CHECKS, detail);
         }
         if result == HealthStatus::Unhealthy {
@@ -567,7 +582,10 @@ impl Boot {
                     || phase != Some(&found.phase)
                     || !healths.contains(&found.health)
                 {
-                    wrong = Some(format!("{} is {expected:?}, not {actual:?}", found.name));
+                    let [expected, actual] = [expected, actual].map(|(state, process, starts)| {
+                        format!("{state:?} as {} after {starts} starts", or_none(process))
+                    });
+                    wrong = Some(format!("{} is {expected}, not {actual}", found.name));
                 }
             }
         }

@@ -148,13 +148,14 @@ impl Supervisor {
             }
             E::RestartScheduled { child, .. } => {
                 if last_failed.as_ref() == Some(child) && self.severity != Some(Severity::Warning) {
-                    let detail = format!("{id}: {child} failed, reported as {:?}", self.severity);
+                    let detail =
+                        format!("{id}: {child} is restarted without a warning of its failure");
                     findings.violated(RESTART_REPORTED, detail);
                 }
             }
             E::ChildLimitExceeded { child, .. } | E::IntensityExceeded { child, .. } => {
                 if self.severity != Some(Severity::Error) {
-                    let detail = format!("{id}: {child} is reported as {:?}", self.severity);
+                    let detail = format!("{id}: {child} is given up without an error incident");
                     findings.violated(ABANDONMENT_REPORTED, detail);
                 }
             }

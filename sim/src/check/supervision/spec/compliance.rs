@@ -11,6 +11,7 @@ use steadfast::supervision::{ShutdownPolicy, Strategy};
 use super::note::{BackoffRules, ChildRules, LimitRules, SupervisorRules};
 use super::responses::{has_name, restart_group};
 use super::view::View;
+use crate::check::framework::wording::{listed, or_none};
 use crate::check::framework::{ClockTolerance, Findings, invariants};
 
 invariants! {
@@ -190,7 +191,10 @@ impl Compliance {
                 // child was given up too early.
                 let max = limit.map(|limit| history.count(context, limit).max);
                 if max.is_none_or(|max| max < limit.map_or(0, |limit| limit.intensity)) {
-                    let detail = format!("{child} is given up after {max:?} of {limit:?}");
+                    let (max, limit) = (or_none(max), or_none(limit.map(|limit| limit.intensity)));
+                    let detail = format!(
+                        "{child} is given up after {max} restarts, with a limit of {limit}"
+                    );
                     findings.violated(NO_EARLY_ABANDONMENT, detail);
                 }
             }
@@ -292,7 +296,10 @@ impl Compliance {
             // Only the lower bound proves that the limit was exceeded.
             let min = history.count(context, limit).min;
             if min >= limit.intensity {
-                let detail = format!("{id} is restarted after {min} restarts: {limit:?}");
+                let detail = format!(
+                    "{id} is restarted after {min} restarts in {:?}",
+                    limit.period
+                );
                 findings.violated(WITHIN_OWN_LIMIT, detail);
             }
         }
@@ -436,7 +443,10 @@ impl ChildHistory {
         // checks.
         next.retain(|consecutive| contains_delay(bounds(*consecutive)));
         if next.is_empty() {
-            return Err(format!("from {expected:?} seconds"));
+            let ranges = expected
+                .iter()
+                .map(|(min, max)| format!("{min} to {max} s"));
+            return Err(listed(ranges));
         }
         self.consecutive = next;
         Ok(())

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
-use steadfast::event::SupervisionEvent;
+use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::NodeId;
 
 use super::compliance::Context;
 use super::view::View;
+use crate::check::framework::wording::quote;
 use crate::check::framework::{ClockTolerance, Findings, invariants};
 use crate::check::supervision::restart::requires_restart;
 
@@ -184,7 +185,8 @@ impl Lifecycle {
             | E::ChildKilled { .. }
             | E::ChildLimitExceeded { .. }
             | E::SupervisorStopped { .. } => {
-                self.report_missed_stop(format_args!(": {event:?}"), findings);
+                let event = quote(Event::Supervision(event.clone()));
+                self.report_missed_stop(format_args!(": {event}"), findings);
             }
         }
         if let E::ChildExited {

@@ -11,6 +11,7 @@ use super::note::{
     SupervisorRules,
 };
 use super::view::{Child, Status, View};
+use crate::check::framework::wording::{listed, or_none};
 
 /// An event and the supervisor's state after it.
 #[derive(Debug, Clone)]
@@ -68,8 +69,13 @@ impl CompletedCall<'_> {
         if is_valid {
             return Ok(());
         }
-        let last = self.steps.last().map(|step| &step.view.children);
-        Err(format!("the children are {last:?}"))
+        let children = self
+            .steps
+            .last()
+            .into_iter()
+            .flat_map(|step| &step.view.children);
+        let children = children.map(|child| describe_child(&child.id, child.process));
+        Err(format!("the children are {}", listed(children)))
     }
 
     fn at_any_step(&self, mut holds: impl FnMut(&View) -> bool) -> bool {
@@ -384,5 +390,47 @@ pub(super) fn restart_group(
             reached.remove(0);
             reached
         }
+    }
+}
+
+fn describe_child(id: &str, process: Option<ProcessId>) -> String {
+    format!("{id} with the process {}", or_none(process))
+}
+
+pub(super) fn describe_call(call: &Call) -> String {
+    match call {
+        Call::StartChild { id, .. } => format!("start {id}"),
+        Call::RestartChild(id) => format!("restart {id}"),
+        Call::RestartGroup(id) => format!("restart the group of {id}"),
+        Call::TerminateChild(id) => format!("terminate {id}"),
+        Call::TerminateProcess(process) => format!("terminate {process}"),
+        Call::DeleteChild(id) => format!("delete {id}"),
+        Call::WhichChild(id) | Call::FindSupervisor(id) => format!("look up {id}"),
+        Call::WhichChildren => "list the children".to_owned(),
+        Call::CountChildren => "count the children".to_owned(),
+        Call::Reconfigure { children, .. } => format!("reconfigure it with {}", listed(children)),
+        Call::Stop => "stop it".to_owned(),
+    }
+}
+
+pub(super) fn describe_response(response: &Response) -> String {
+    match response {
+        Response::Done => "success".to_owned(),
+        Response::Started(process) | Response::Found(process) => process.to_string(),
+        Response::Children(children) => listed(
+            children
+                .iter()
+                .map(|child| describe_child(&child.id, child.process)),
+        ),
+        Response::Child(child) => describe_child(&child.id, child.process),
+        Response::Count(count) => {
+            format!("{} children, {} of them active", count.specs, count.active)
+        }
+        Response::Ended(reason) => format!("the exit `{reason}`"),
+        Response::Refused(CallError::Failed(_, reason)) => format!("the failure `{reason}`"),
+        Response::Refused(CallError::Running(process)) => {
+            format!("that it runs as {}", or_none(*process))
+        }
+        Response::Refused(refusal) => format!("the error {refusal:?}"),
     }
 }

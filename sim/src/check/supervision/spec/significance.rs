@@ -7,6 +7,7 @@ use steadfast::process::ProcessId;
 use steadfast::supervision::AutoShutdown;
 
 use super::view::{Child, Outlook, View};
+use crate::check::framework::wording::{or_none, quote};
 use crate::check::framework::{Checker, Findings, checker_metadata, invariants, remove_terminated};
 use crate::check::supervision::restart::requires_restart;
 use crate::trace::subject::subject;
@@ -98,11 +99,14 @@ impl Supervisor {
                 .child(child)
                 .is_some_and(|child| child.process.is_some());
             if !is_justified || is_alive || self.view.auto_shutdown == AutoShutdown::Never {
-                let detail = format!("{id} shuts down because of {child}: {last_exit:?}");
+                let last = or_none(last_exit.map(|exit| exit.child));
+                let detail =
+                    format!("{id} shuts down because of {child}, after the exit of {last}");
                 findings.violated(AUTO_SHUTDOWN_HAS_CAUSE, detail);
             }
         } else if let Some(exit) = last_exit.filter(|exit| exit.stops_supervisor) {
-            let detail = format!("{id} keeps running after {} exited: {event:?}", exit.child);
+            let event = quote(Event::Supervision(event.clone()));
+            let detail = format!("{id} keeps running after {} exited: {event}", exit.child);
             findings.violated(AUTO_SHUTDOWN, detail);
         }
     }

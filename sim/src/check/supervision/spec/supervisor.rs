@@ -13,6 +13,7 @@ use super::note::{
     LimitRules, SupervisorAnswer, SupervisorCall, SupervisorRefusal, SupervisorRules,
 };
 use super::responses::{CompletedCall, Step};
+use super::responses::{describe_call, describe_response};
 use super::view::View;
 use crate::check::framework::{ClockTolerance, Findings, invariants};
 use crate::trace::Record;
@@ -127,8 +128,8 @@ impl Supervisor {
         };
         if let Err(reason) = completed.check(answer) {
             let path = &self.path;
-            let request = &call.request;
-            let detail = format!("{path}: {request:?} returned {answer:?}, but {reason}");
+            let (request, answer) = (describe_call(&call.request), describe_response(answer));
+            let detail = format!("{path}: the call to {request} returned {answer}, but {reason}");
             findings.violated(CORRECT_RESPONSE, detail);
         }
         if let SupervisorAnswer::Refused(
@@ -150,7 +151,10 @@ impl Supervisor {
             // A supervisor serves read-only calls even during a start or a stop.
             if *limit != call.timeout || record.time < earliest || is_read_only {
                 let after = Duration::from_nanos(record.time.saturating_sub(call.time));
-                let detail = format!("{:?} timed out after {after:?}: {answer:?}", call.request);
+                let (path, request) = (&self.path, describe_call(&call.request));
+                let detail = format!(
+                    "{path}: the call to {request} timed out after {after:?}, with a limit of {limit:?}"
+                );
                 findings.violated(NO_EARLY_TIMEOUT, detail);
             }
         }

@@ -125,7 +125,7 @@ const fn settlement(how: Settlement) -> &'static str {
     }
 }
 
-pub(super) const fn health(status: HealthStatus) -> &'static str {
+pub(crate) const fn health(status: HealthStatus) -> &'static str {
     match status {
         HealthStatus::Healthy => "healthy",
         HealthStatus::Degraded => "degraded",

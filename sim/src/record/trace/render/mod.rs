@@ -22,6 +22,7 @@ mod tests;
 pub(crate) mod text;
 mod world;
 
+pub(crate) use self::core::health;
 pub(crate) use fault::{describe_parameters, describe_target, rounded};
 pub use options::{Domain, Domains, Options};
 pub(crate) use renderer::time;
