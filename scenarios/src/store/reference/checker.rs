@@ -12,6 +12,7 @@ use steadfast_sim::trace::{FaultEvent, Record, TraceEvent};
 use super::call::{Bounds, Call, Change, Done, Keys, Note, Rejection, Response, Step};
 use super::leases::Leases;
 use super::state::{Rows, apply, bytes, bytes_with_puts, find, holds, is_valid_call};
+use super::wording::{listed, verdict};
 use crate::common::{checker_metadata, invariants};
 
 invariants! {
@@ -186,7 +187,7 @@ impl StoreResponses {
         if is_valid_call(&invocation.request, &bounds)
             .is_some_and(|is_valid| is_valid == is_invalid)
         {
-            let detail = format!("{:?} returned {response:?}", invocation.request);
+            let detail = format!("{call} ({}) {}", invocation.request, verdict(&response));
             findings.violated(LIMITS_ENFORCED, detail);
         }
         if let Response::Unavailable(reason) | Response::Unknown(reason) = &response
@@ -316,7 +317,7 @@ impl StoreResponses {
             _ => true,
         };
         if !is_valid {
-            let detail = format!("{invocation:?} returned {response:?}");
+            let detail = format!("`{}` {}", invocation.request, verdict(response));
             findings.violated(HISTORY_READABLE, detail);
         }
     }
@@ -359,8 +360,10 @@ impl StoreResponses {
                 let rows = self.rows.get(&at).or((at < FIRST).then_some(&nothing));
                 let expected = rows.map(|rows| find(rows, search, revision, bounds));
                 if let Some(expected) = expected.filter(|expected| expected != found) {
-                    let detail =
-                        format!("{call} {search:?} returned {found:?}, expected {expected:?}");
+                    let detail = format!(
+                        "{call} ({}) returned {found}\nexpected {expected}",
+                        invocation.request
+                    );
                     findings.violated(MATCHES_MODEL, detail);
                 }
             }
@@ -382,10 +385,10 @@ impl StoreResponses {
                 let steps = if success { then } else { otherwise };
                 let expected = apply(rows, steps, revision, bounds);
                 if *succeeded != success || *done != expected.done {
-                    let found = (succeeded, done);
-                    let wanted = (success, &expected.done);
+                    let found = listed(done);
+                    let wanted = listed(&expected.done);
                     let detail = format!(
-                        "{call} {:?} returned {found:?}, expected {wanted:?}",
+                        "{call} ({}) returned {succeeded}: {found}\nexpected {success}: {wanted}",
                         invocation.request
                     );
                     findings.violated(MATCHES_MODEL, detail);
@@ -394,8 +397,9 @@ impl StoreResponses {
                 let same = |(reported, _): &(Vec<Change>, u64)| {
                     without_before(reported) == without_before(&expected.changes)
                 };
-                if reported.is_some_and(|reported| !same(reported)) {
-                    let detail = format!("{call} {:?} made {reported:?}", invocation.request);
+                if let Some((changes, _)) = reported.filter(|reported| !same(reported)) {
+                    let detail =
+                        format!("{call} ({}) made {}", invocation.request, listed(changes));
                     findings.violated(REVISION_HAS_CAUSE, detail);
                 }
                 self.check_puts(call, rows, steps, invocation, findings);
@@ -453,9 +457,12 @@ impl StoreResponses {
         });
         // Revisions before a resync are unknown.
         if !is_valid && self.rows.contains_key(from) {
+            let first = first.map(|(at, (changes, _))| format!("r{at}: {}", listed(changes)));
             let detail = format!(
-                "the first change to {keys:?} since revision {from} is {first:?}, but the watch \
-                 reported {changes:?}"
+                "the first change to {keys} since r{from} is {}\nbut the watch reported \
+                 r{revision}: {}",
+                listed(first),
+                listed(changes)
             );
             findings.violated(WATCH_IS_EXACT, detail);
         }
@@ -476,9 +483,8 @@ impl StoreResponses {
             let known = self.reported.entry(revision);
             let (first, _) = known.or_insert_with(|| (changes.clone(), now));
             if without_before(first) != without_before(changes) {
-                let detail = format!(
-                    "revision {revision} was reported both as {first:?} and as {changes:?}"
-                );
+                let (first, changes) = (listed(first), listed(changes));
+                let detail = format!("r{revision} was reported both as {first} and as {changes}");
                 findings.violated(WATCHES_AGREE, detail);
             }
         }
@@ -490,7 +496,10 @@ impl StoreResponses {
                 if missing {
                     self.oldest_reported.push((revision, now));
                 } else if change.before() != Some(old) {
-                    let detail = format!("{change:?} in {revision}, after {old:?}");
+                    let detail = format!(
+                        "{change} in r{revision} replaces {}, not {old}",
+                        listed(change.before())
+                    );
                     findings.violated(WATCHES_AGREE, detail);
                 }
             }
@@ -522,7 +531,7 @@ impl StoreResponses {
                     Change::Deleted { .. } => old.is_some(),
                 };
                 if !is_valid {
-                    let detail = format!("{change:?} in {revision} does not follow {old:?}");
+                    let detail = format!("{change} in r{revision} does not follow {}", listed(old));
                     findings.violated(WATCHES_AGREE, detail);
                 }
             }
@@ -633,14 +642,49 @@ impl StoreResponses {
             if matching.add(candidates.map(|(call, _)| call.as_str()).collect()) {
                 continue;
             }
+            let made = listed(changes);
             if self.lease_ends.contains_key(revision) {
-                let detail = format!("a lease ended early in {revision}: {changes:?}");
+                let detail = format!("a lease ended early in revision {revision}: {made}");
                 findings.violated(LEASE_LASTS_TTL, detail);
             } else {
-                let detail = format!("no request explains revision {revision}: {changes:?}");
+                let writers = self.describe_writers(*revision, changes);
+                let detail = format!("no request explains revision {revision}: {made}\n{writers}");
                 findings.violated(REVISION_HAS_CAUSE, detail);
             }
         }
+    }
+
+    /// Lists the calls that may have caused the `changes` of a revision by mistake: the previous
+    /// write to their keys, and the indeterminate ones.
+    fn describe_writers(&self, revision: u64, changes: &[Change]) -> String {
+        let writes = |step: &Step| {
+            changes.iter().any(|change| match step {
+                Step::Put { key, .. } => key == change.key(),
+                Step::Delete(keys) => keys.contains(change.key()),
+                Step::Read(_) => false,
+            })
+        };
+        let open = self.open.iter().filter(|(_, invocation)| {
+            matches!(&invocation.request, Call::Change { then, otherwise, .. } if then.iter().chain(otherwise).any(writes))
+        });
+        let open = open.map(|(call, invocation)| format!("{call} ({})", invocation.request));
+        let has_key = |earlier: &Change| changes.iter().any(|change| change.key() == earlier.key());
+        let last = self
+            .reported
+            .range(..revision)
+            .rfind(|(_, (earlier, _))| earlier.iter().any(has_key));
+        let last = last.map(|(at, (earlier, _))| {
+            format!(
+                "r{at} by {}: {}",
+                listed(self.causes.get(at)),
+                listed(earlier)
+            )
+        });
+        format!(
+            "previous write to its keys: {}\nindeterminate writes to them: {}",
+            listed(last),
+            listed(open)
+        )
     }
 }
 

@@ -8,6 +8,7 @@
 use steadfast::__private::collections::{SortedMap, SortedSet};
 
 use super::call::{Bounds, Rejection, Response};
+use super::wording;
 
 /// The fraction of a lease's TTL that is guaranteed to elapse before it expires, given the
 /// clock drift in these scenarios.
@@ -142,7 +143,7 @@ impl Leases {
             }
             Response::Rejected(Rejection::LeaseExists(lease)) => (wanted != Some(*lease)
                 || self.was_gone(*lease, invoked_at))
-            .then(|| format!("the grant of {wanted:?} wrongly reported that lease {lease} exists")),
+            .then(|| format!("a grant wrongly reported that lease {lease} exists")),
             Response::Rejected(Rejection::TooManyLeases(max)) => {
                 let possible = self
                     .known
@@ -182,7 +183,8 @@ impl Leases {
                 known.renewed = known.renewed.max(invoked_at);
                 (gone || !known.may_have_ttl(*ttl_ms)).then(|| {
                     format!(
-                        "lease {lease} was renewed for {ttl_ms} ms, which contradicts {known:?}"
+                        "lease {lease} was renewed for {ttl_ms} ms, but {}",
+                        known.describe(gone)
                     )
                 })
             }
@@ -191,7 +193,8 @@ impl Leases {
                 ttl_ms, left_ms, ..
             } => (gone || !known.may_have_ttl(*ttl_ms) || left_ms > ttl_ms).then(|| {
                 format!(
-                    "lease {lease} has {left_ms} of {ttl_ms} ms left, which contradicts {known:?}"
+                    "lease {lease} has {left_ms} of {ttl_ms} ms left, but {}",
+                    known.describe(gone)
                 )
             }),
             Response::Revoked(_) => {
@@ -217,22 +220,33 @@ impl Leases {
         all_known: bool,
     ) -> Mismatch {
         if !listed.is_sorted_by(|one, next| one < next) {
-            return Some(format!("the lease list {listed:?} is not sorted"));
+            return Some(format!(
+                "the lease list is not sorted: {}",
+                wording::listed(listed)
+            ));
         }
         let missing = self.known.iter().find(|(id, lease)| {
             lease.granted < invoked_at && lease.is_alive(now) && !listed.contains(id)
         });
         if let Some((id, _)) = missing {
-            return Some(format!("lease {id} is missing in {listed:?}"));
+            return Some(format!(
+                "lease {id} is missing in the list: {}",
+                wording::listed(listed)
+            ));
         }
         let extra = listed.iter().find(|lease| {
             self.was_gone(**lease, invoked_at) || (all_known && !self.known.contains_key(lease))
         });
-        extra.map(|lease| format!("lease {lease} is listed in {listed:?} but does not exist"))
+        extra.map(|lease| format!("lease {lease} is listed but does not exist"))
     }
 }
 
 impl Lease {
+    fn describe(&self, is_gone: bool) -> String {
+        let state = if is_gone { " and has ended" } else { "" };
+        format!("it was granted for {} ms{state}", self.ttl_ms)
+    }
+
     fn may_have_ttl(&self, ttl_ms: u64) -> bool {
         ttl_ms == self.ttl_ms || self.others.contains(&ttl_ms)
     }

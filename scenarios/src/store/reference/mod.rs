@@ -9,6 +9,7 @@ mod leases;
 pub(super) mod state;
 #[cfg(test)]
 mod tests;
+mod wording;
 
 pub(crate) use call::{
     Bounds, Call, Change, Condition, Done, Found, Keys, Note, Operator, Property, ReadRequest,

@@ -445,7 +445,7 @@ impl Client<'_> {
         if let Some(Response::Found(found)) = self.perform(Call::read(key, None)).await
             && let Some(row) = found.rows.iter().find(|row| row.lease == Some(lease))
         {
-            let detail = format!("lease {lease} was closed, but {row:?} is still attached");
+            let detail = format!("lease {lease} was closed, but {row} is still attached");
             fail(self.runtime, LEASE_END, detail);
         }
     }
