@@ -9,7 +9,7 @@ use steadfast::cluster::{Child, ChildType};
 use steadfast::coordination::{Barrier, Election, Semaphore};
 use steadfast::process::ProcessId;
 use steadfast::registry::{Metadata, Registration};
-use steadfast::runtime::Entropy as _;
+use steadfast::runtime::{Clock as _, Entropy as _, Timestamp};
 use steadfast::{Context, SystemBuilder};
 use steadfast_sim::trace::StableTrace;
 use steadfast_sim::{NodeId, Test, assert_behavior, this_test};
@@ -477,13 +477,18 @@ fn timeouts_of_a_partitioned_leader_are_omitted() {
 }
 
 #[test]
-fn failures_without_a_fault_or_refusal_are_all_shown() {
+fn new_errors_and_those_without_a_fault_or_refusal_are_shown() {
     async fn feed(context: Context) -> ActorResult {
-        context.sleep(SECOND).await;
-        Err("no input".into())
+        context.sleep(SECOND / 2).await;
+        let is_late = context.runtime().now() > Timestamp::ZERO + SECOND * 2;
+        Err(if is_late { "bad input" } else { "no input" }.into())
     }
-    let test = cluster(1, |system| system.worker("feed", feed));
-    assert_shows(test, &"  exited: error: no input\n  restarted\n".repeat(2));
+    let test = || cluster(2, |system| system.worker("feed", feed));
+    let failure = |error| format!("    exited: error: {error}\n    restarted\n");
+    assert_shows(test(), &failure("no input").repeat(2));
+    let faulty = test().partition("n2", Duration::ZERO..SECOND * 3);
+    let folded = [failure("no input"), failure("bad input")].concat();
+    assert_shows(faulty, &format!("an instance\n{folded}"));
 }
 
 #[test]
@@ -512,25 +517,54 @@ fn only_a_holder_that_was_blocked_has_waited() {
     "#);
 }
 
+/// Returns the snapshot of one call to each of six actors.
+fn six_actors<A: ClusterActor<Message = u64>>(test: Test) -> String {
+    let snapshot = test.duration(SECOND * 12).snapshot();
+    let snapshot = snapshot.drive(|world| async move {
+        let system = world.system(NodeId(1)).await;
+        for key in 0..6 {
+            system.actor::<A>(key.to_string())?.call(1).await?;
+        }
+        Ok(())
+    });
+    snapshot.render()
+}
+
 #[test]
 fn rebalancing_is_omitted_and_a_graceful_restart_is_not() {
-    let text = |test: Test| {
-        let snapshot = test.duration(SECOND * 12).snapshot();
-        let snapshot = snapshot.drive(|world| async move {
-            let system = world.system(NodeId(1)).await;
-            for key in 0..6 {
-                system.actor::<Stock>(key.to_string())?.call(1).await?;
-            }
-            Ok(())
-        });
-        snapshot.render()
-    };
+    let text = six_actors::<Stock>;
     let test = || cluster(3, SystemBuilder::actors::<Stock>);
     // The late node receives its share of the actors.
     let moved = text(test().crash("n3", Duration::ZERO..SECOND * 3));
     assert_eq!(moved, text(test().nodes(1)));
     let restarted = text(test().nodes(1).restart("n1", SECOND..SECOND * 2));
     assert!(restarted.contains("  stops\n"), "{restarted}");
+}
+
+#[test]
+fn state_that_a_hook_damages_in_a_rebalancing_is_shown() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Cart(u64);
+    impl Actor for Cart {
+        type Message = u64;
+        type Reply = ();
+
+        async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
+            self.handle(0, context).await
+        }
+
+        async fn handle(&mut self, items: u64, context: &mut ActorContext<Self>) -> ActorResult {
+            self.0 = items;
+            context.checkpoint();
+            Ok(())
+        }
+    }
+    impl ClusterActor for Cart {
+        const NAME: &str = "cart";
+    }
+    let test = cluster(3, SystemBuilder::actors::<Cart>).crash("n3", Duration::ZERO..SECOND * 3);
+    let text = six_actors::<Cart>(test);
+    assert!(text.contains("last saved state: 0"), "{text}");
 }
 
 #[test]

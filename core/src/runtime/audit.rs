@@ -58,12 +58,16 @@ pub enum ExtendedEvidence {
     Mode(String),
     /// Evidence about the compatibility of two releases of the user's service.
     Upgrade(UpgradeEvidence),
-    /// A read or a transaction on the user's keys has ended. Emitted only for a report.
+    /// A transaction, or a read of the user's keys, has ended. Emitted only for a report.
     StoreCall {
-        /// The first key of the request.
-        key: Label,
-        /// The request and its result.
-        text: String,
+        /// The keys of the operations, and then those of the comparisons.
+        keys: Vec<Vec<u8>>,
+        /// Whether the first key belongs to this crate.
+        is_internal: bool,
+        /// The description of the request.
+        request: String,
+        /// The description of its result.
+        result: String,
         /// Whether it has failed or was cancelled.
         is_error: bool,
     },
@@ -76,6 +80,9 @@ pub enum ExtendedEvidence {
         /// The parts, each with a value in MessagePack, which may be empty.
         parts: Vec<(StepPart, Vec<u8>)>,
     },
+    /// A request has failed with this message, because the store is unavailable or full. Emitted only
+    /// for a report or a snapshot.
+    StoreOutage(String),
     /// A host has changed its request that a cluster child hand over.
     Rebalancing {
         /// The child's instance.

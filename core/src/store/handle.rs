@@ -15,7 +15,7 @@ use super::entry::{Entry, Revision};
 use super::error::{
     CompactError, LeaseError, ReadError, TransactError, Unavailable, Unknown, WatchError,
 };
-use super::evidence::{Call, describe_reading, describe_transacted};
+use super::evidence::{Call, attest_outage, describe_reading, describe_transacted};
 use super::injected::{self, LateWrites};
 use super::lease::{Granted, LeaseId, LeaseInfo, Revoked};
 use super::limits::Limits;
@@ -264,6 +264,9 @@ impl Store {
             if let Err(error) = &response {
                 if let Some(outages) = &self.outages {
                     outages.record(error);
+                }
+                if error.is_outage() {
+                    attest_outage(&*self.engine, error);
                 }
                 if let Some(budget) = error.exhausted_budget() {
                     self.refuse(budget, error);

@@ -40,7 +40,7 @@ use crate::trace::render::{Options, render};
 ///
 /// Times, nodes, sessions, tokens, the library's processes and the shutdown at the end of the run
 /// are omitted. Your names, values and error messages are unchanged, except that maps are sorted,
-/// control characters are escaped, and a process's ID becomes its name, as in `<till>`.
+/// control characters are escaped, and a displayed or serialized process ID becomes a name, as in `<till>`.
 ///
 /// # Retries and rebalancing
 ///
@@ -50,10 +50,11 @@ use crate::trace::render::{Options, render};
 /// - A worker's further attempts at a name, lock, election, barrier, counter or proposal, if it fails
 ///   twice in a row in the same way. The first attempt remains, before the worker's next success.
 /// - The error and restart of an instance that follows a failed one and achieves nothing that the
-///   snapshot shows, if one of its requests has failed or a fault was active. Panics are always shown.
+///   snapshot shows, in two cases: its error comes from an unavailable store or a failed request to
+///   an actor, or it repeats an earlier one after a refusal or during a fault. Panics are always shown.
 /// - After a fault has started, the repetitions of `request failed` and `cannot save`.
-/// - The stop and start of a child that is rebalanced, with the steps of an actor's hooks. Its moves
-///   for a stop, a drain or `move_child` are shown.
+/// - The stop and start of a child that is rebalanced, with the steps of an actor's hooks, but not
+///   the state that they save. Its moves for a stop, a drain or `move_child` are shown.
 ///
 /// # Limits
 ///
@@ -64,7 +65,7 @@ use crate::trace::render::{Options, render};
 ///   loop before the run ends, the snapshot records one schedule. `seeds` detects this. Leave a
 ///   margin between the competing times.
 /// - The node of a cluster actor or singleton can depend on the seed, and so can whether a fault
-///   on one node restarts it.
+///   on one node restarts it. To fix its node, call `Cluster::move_child` in [`drive`](Self::drive).
 /// - Times, tokens and ports in your values, logs or errors can depend on the seed. Mask them with
 ///   [`filter`](Self::filter). The order of a `HashSet` can depend on it too.
 /// - Snapshots come from a replay that evaluates every `tracing` call. A call that draws a random
@@ -110,6 +111,7 @@ impl Snapshot {
     }
 
     /// Adds the node to each entry, as in `archiver on n2`. Use it if nodes have different roles.
+    /// Cluster children have no node, because the library chooses it.
     pub const fn keep_node_names(mut self) -> Self {
         self.behavior.selection.node_names = NodeNames::Kept;
         self
@@ -231,7 +233,7 @@ impl Way for Behavior {
         });
         runs.check(|watchdog| {
             let result = runs.run(watchdog, None)?;
-            Ok(result.with_output(|| self.common_text(&*runs.test.scenario, range, watchdog)))
+            Ok(result.with_output(|| self.common_text(&runs, range, watchdog)))
         })
     }
 }
@@ -239,12 +241,12 @@ impl Way for Behavior {
 impl Behavior {
     fn common_text(
         &self,
-        scenario: &dyn Scenario,
+        runs: &Runs,
         seeds: Range<u64>,
         watchdog: Watchdog,
     ) -> Result<String, String> {
-        let first = seeds.start;
-        let expected = self.text(scenario, first, watchdog)?;
+        let (scenario, first) = (&*runs.test.scenario, seeds.start);
+        let expected = repeatable(runs, || self.text(scenario, first, watchdog))?;
         for seed in first + 1..seeds.end {
             let text = self.text(scenario, seed, watchdog)?;
             if text != expected {
@@ -276,6 +278,20 @@ impl Behavior {
         }
         let text = self.selection.render(&replay.run.trace, &annotations);
         text.map_err(|error| format!("cannot snapshot seed {seed}: {error}"))
+    }
+}
+
+/// Returns the result of `render`. If the test checks determinism, a second call must return the same,
+/// because the traces that the check compares have no logs.
+fn repeatable(runs: &Runs, render: impl Fn() -> Result<String, String>) -> Result<String, String> {
+    let text = render()?;
+    let again = runs.checks.check_determinism.then(render).transpose()?;
+    match again.filter(|again| *again != text) {
+        Some(again) => Err(format!(
+            "not deterministic: the snapshot differs between two processes\n\n{}",
+            difference(&text, &again)
+        )),
+        None => Ok(text),
     }
 }
 
@@ -347,7 +363,9 @@ impl Way for EventLog {
             let (planned, watchdog) = traced_run(&runs, seed, watchdog)?;
             let result = runs.run(watchdog, Some(&planned))?;
             Ok(result.with_output(|| match (&stable, shows) {
-                (Some(stable), _) => stable_text(&*runs.test.scenario, &planned, stable, watchdog),
+                (Some(stable), _) => repeatable(&runs, || {
+                    stable_text(&*runs.test.scenario, &planned, stable, watchdog)
+                }),
                 (None, Some(shows)) => Ok(render(&planned.run.trace, Options::STORY.only(shows))),
                 (None, None) => Ok(render(&planned.run.trace, Options::STORY)),
             }))

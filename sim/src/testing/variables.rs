@@ -5,7 +5,8 @@ use std::path::PathBuf;
 
 use crate::search::capsule::StoredRun;
 
-/// The environment variable that makes every simulated test run only the given seed.
+/// The environment variable that makes every simulated test run only the given seed. Snapshots,
+/// traces and digests belong to their own seeds, so they run those, and warn if it is not one of them.
 pub const SEED_VARIABLE: &str = "STEADFAST_SEED";
 
 /// The environment variable that holds the path of a capsule. The test that wrote the

@@ -173,16 +173,14 @@ const fn program_domain(event: &ProgramEvent) -> &'static str {
         | ProgramEvent::Datagram { .. }
         | ProgramEvent::Read { .. } => "tcp",
         ProgramEvent::TimedOut { .. } => "timeout",
-        ProgramEvent::Task(_) | ProgramEvent::Count { .. } | ProgramEvent::Caller(_) => "task",
-        ProgramEvent::Actor { .. }
-        | ProgramEvent::ActorStep(_)
-        | ProgramEvent::Rebalancing { .. } => "actor",
+        ProgramEvent::Task(_) | ProgramEvent::Count { .. } | ProgramEvent::Snapshot(_) => "task",
+        ProgramEvent::Actor { .. } | ProgramEvent::ActorType { .. } => "actor",
         ProgramEvent::Lost { .. }
         | ProgramEvent::Survived { .. }
         | ProgramEvent::Undone(_)
         | ProgramEvent::DiskFailed { .. } => "disk",
         ProgramEvent::Crashed(_) => "node",
-        ProgramEvent::StoreCall { .. } => "store",
+        ProgramEvent::StoreCall(_) => "store",
         ProgramEvent::Started | ProgramEvent::Truncated(_) => "run",
     }
 }

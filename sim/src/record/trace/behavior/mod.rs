@@ -15,7 +15,7 @@ use steadfast::__private::collections::SortedSet;
 
 use self::outline::Kind;
 use self::reader::Reader;
-use super::annotation::{Annotation, ProgramEvent};
+use super::annotation::{Annotation, ProgramEvent, SnapshotEvent};
 use super::filter::{FilterError, is_part};
 use super::{Phase, Record, RunEvent, TraceEvent};
 
@@ -64,16 +64,18 @@ impl Selection {
             while let Some(Annotation { source, event, .. }) =
                 annotations.next_if(|next| next.index <= record.index)
             {
-                if let ProgramEvent::Caller(task) = event {
-                    caller = Some(task);
-                } else if let ProgramEvent::ActorStep(step) = event {
-                    reader.actor_step(source.node, step);
-                } else if let ProgramEvent::Rebalancing {
-                    process,
-                    is_requested,
-                } = event
-                {
-                    reader.rebalancing(*process, *is_requested);
+                if let ProgramEvent::Snapshot(event) = event {
+                    match event {
+                        SnapshotEvent::Caller(task) => caller = Some(task),
+                        SnapshotEvent::ActorStep(step) => reader.actor_step(source.node, step),
+                        SnapshotEvent::Rebalancing {
+                            process,
+                            is_requested,
+                        } => {
+                            reader.rebalancing(*process, *is_requested);
+                        }
+                        SnapshotEvent::RequestFailed(error) => reader.retries.fail_request(error),
+                    }
                 } else if let ProgramEvent::Truncated(reason) = event {
                     return Err(SelectionError::Truncated(reason.clone()));
                 } else if let ProgramEvent::Log(log) = event

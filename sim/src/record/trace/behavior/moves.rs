@@ -55,12 +55,17 @@ impl Moves {
         is_moved
     }
 
-    /// Returns `true` if an actor's step is part of a move, as those of its hooks are.
-    pub(super) fn step(&mut self, path: &Label, action: &ActorAction) -> bool {
-        use ActorAction::{Deleted, Starts, Stops, Takes};
-        let is_requested = self.stages.get(path) == Some(&Stage::Requested);
-        if is_requested && !matches!(action, Stops(_)) || *action == Deleted {
-            return false;
+    /// Returns `true` if an actor's step is part of a move, as those of its hooks are. `has_saved` is
+    /// whether the actor has a stored state.
+    pub(super) fn step(&mut self, path: &Label, action: &ActorAction, has_saved: bool) -> bool {
+        use ActorAction::{Deleted, Saved, Starts, Stops, Takes};
+        match (self.stages.get(path), action) {
+            // A move stores even the state of an actor that makes no checkpoint. Any other change
+            // of the stored state is shown, because a hook may have damaged it.
+            (Some(Stage::Stopping), Saved(_)) => return !has_saved,
+            (_, Saved(_) | Deleted) => return false,
+            (Some(Stage::Requested), _) if !matches!(action, Stops(_)) => return false,
+            _ => {}
         }
         self.advance(path, |stage| match (stage, action) {
             (Stage::Requested, Stops(_)) => Some(Stage::Stopping),

@@ -13,7 +13,9 @@ use super::coordination::Call;
 use super::moves::Moves;
 use super::outline::{Entry, EntryKey, Kind, Outline, Owner, Status};
 use super::retries::{Retries, Worker};
-use crate::trace::annotation::{ActorAction, ActorStep, Annotation, Log, ProgramEvent, Source};
+use crate::trace::annotation::{
+    ActorAction, ActorStep, Annotation, Log, ProgramEvent, SnapshotEvent, Source,
+};
 use crate::trace::conventions::{CLUSTER_CHILDREN, user_path};
 use crate::trace::subject::{subject, without_counters};
 use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
@@ -33,7 +35,7 @@ fn cluster_actor(step: &ActorStep) -> Option<&str> {
 pub(super) struct Reader {
     pub(super) outline: Outline,
     shows_waits: bool,
-    retries: Retries,
+    pub(super) retries: Retries,
     moves: Moves,
     running: SortedSet<NodeId>,
     paths: SortedMap<ProcessId, Label>,
@@ -54,7 +56,7 @@ impl Reader {
             ..Self::default()
         };
         for annotation in annotations {
-            if let ProgramEvent::ActorStep(step) = &annotation.event
+            if let ProgramEvent::Snapshot(SnapshotEvent::ActorStep(step)) = &annotation.event
                 && let Some(name) = cluster_actor(step)
             {
                 reader.actors.insert(step.actor.clone(), name.to_owned());
@@ -269,9 +271,10 @@ impl Reader {
         if self.moves.exit(&path, process, reason.is_abnormal()) {
             return;
         }
-        if let ExitReason::Error(_) = reason
+        let step = self.name_processes(format!("exited: {reason}"));
+        if let ExitReason::Error(error) = reason
             && let Some(worker) = self.worker(&path, process.node)
-            && self.retries.fail(&worker)
+            && self.retries.fail(&worker, error, &step)
         {
             for section in self.outline.sections.values_mut() {
                 section.hide_registrations(&worker, |holder| holder == process);
@@ -281,7 +284,6 @@ impl Reader {
         let has_stopped_itself =
             path.as_str() == APPLICATION && !self.stopping_nodes.contains(&process.node);
         if reason.is_abnormal() {
-            let step = self.name_processes(format!("exited: {reason}"));
             self.process_step(path, process.node, step);
         } else if has_stopped_itself || path.starts_with(CLUSTER_CHILDREN) {
             // No supervision event reports these exits.
@@ -368,7 +370,10 @@ impl Reader {
 
     pub(super) fn actor_step(&mut self, node: Option<NodeId>, step: &ActorStep) {
         let task = step.task.clone().unwrap_or_else(|| "test".into());
-        if self.moves.step(&task, &step.action) {
+        let by_type = self.actors.get(&step.actor).unwrap_or(&step.actor);
+        let name = cluster_actor(step).unwrap_or(by_type).to_owned();
+        let has_saved = self.outline.section(Kind::Actor, &name).saved.is_some();
+        if self.moves.step(&task, &step.action, has_saved) {
             return;
         }
         let mut owner = self.caller(Some(&task), node);
@@ -382,9 +387,7 @@ impl Reader {
                 instance.has_acted |= !has_failed;
             });
         }
-        let by_type = self.actors.get(&step.actor).unwrap_or(&step.actor);
-        let name = cluster_actor(step).unwrap_or(by_type);
-        let section = self.outline.section(Kind::Actor, name);
+        let section = self.outline.section(Kind::Actor, &name);
         let text = match &step.action {
             ActorAction::Saved(state) => {
                 section.saved = Some(state.clone());

@@ -3,6 +3,7 @@
 
 use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
+use steadfast::process::ErrorCause;
 use steadfast::runtime::NodeId;
 
 /// A process across its restarts. A cluster child has no node.
@@ -11,7 +12,8 @@ pub(super) type Worker = (Option<NodeId>, Label);
 /// The current instance of a worker.
 #[derive(Default)]
 pub(super) struct Instance {
-    follows_failure: bool,
+    /// The failures of the earlier instances, back to the last one that has achieved something.
+    earlier_failures: SortedSet<String>,
     follows_retry: bool,
     /// The registrations of the previous instance. Repeating one of them is no progress.
     earlier_names: SortedSet<String>,
@@ -20,7 +22,7 @@ pub(super) struct Instance {
     pub(super) has_acted: bool,
     /// Whether a request of it has failed, or a fault was active while it ran.
     pub(super) was_obstructed: bool,
-    has_failed: bool,
+    failure: Option<String>,
     is_retry: bool,
 }
 
@@ -28,6 +30,8 @@ pub(super) struct Instance {
 pub(super) struct Retries {
     instances: SortedMap<Worker, Instance>,
     active_faults: SortedSet<u32>,
+    /// The errors of the library's requests so far.
+    request_errors: SortedSet<String>,
     pub(super) has_met_fault: bool,
 }
 
@@ -50,9 +54,13 @@ impl Retries {
     }
 
     pub(super) fn spawn(&mut self, worker: Worker) {
-        let previous = self.instances.remove(&worker).unwrap_or_default();
+        let mut previous = self.instances.remove(&worker).unwrap_or_default();
+        match previous.failure {
+            Some(failure) => _ = previous.earlier_failures.insert(failure),
+            None => previous.earlier_failures.clear(),
+        }
         let instance = Instance {
-            follows_failure: previous.has_failed,
+            earlier_failures: previous.earlier_failures,
             follows_retry: previous.is_retry,
             earlier_names: previous.names,
             was_obstructed: !self.active_faults.is_empty(),
@@ -72,16 +80,31 @@ impl Retries {
         }
     }
 
-    /// Records that an instance has returned an error. Returns `true` if it was only a retry.
-    pub(super) fn fail(&mut self, worker: &Worker) -> bool {
+    pub(super) fn fail_request(&mut self, error: &str) {
+        self.request_errors.insert(error.to_owned());
+    }
+
+    /// Records that an instance has returned an error, which a snapshot would show as `step`. Returns
+    /// `true` if it was only a retry.
+    pub(super) fn fail(&mut self, worker: &Worker, error: &ErrorCause, step: &str) -> bool {
         let Some(instance) = self.instances.get_mut(worker) else {
             return false;
         };
         let mut names = instance.names.iter();
         let has_new_name = names.any(|name| !instance.earlier_names.contains(name));
-        let has_progressed = instance.has_acted || has_new_name;
-        instance.has_failed = true;
-        instance.is_retry = instance.follows_failure && instance.was_obstructed && !has_progressed;
+        if instance.has_acted || has_new_name {
+            instance.earlier_failures.clear();
+        }
+        // An exit keeps only the text of its error. The library's errors alternate during an outage, but
+        // any other error is new information.
+        let error = error.to_string();
+        let is_from_library = self
+            .request_errors
+            .iter()
+            .any(|cause| error.contains(cause));
+        let is_repeated = instance.was_obstructed && instance.earlier_failures.contains(step);
+        instance.is_retry = is_repeated || is_from_library && !instance.earlier_failures.is_empty();
+        instance.failure = Some(step.to_owned());
         instance.is_retry
     }
 

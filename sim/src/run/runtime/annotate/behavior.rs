@@ -1,13 +1,14 @@
 //! The annotations that only a snapshot needs.
 
 use rmpv::Value;
-use steadfast::__private::audit::StepPart;
+use steadfast::__private::audit::{ExtendedEvidence, StepPart};
+use steadfast::Label;
 use steadfast::process::ProcessId;
 use steadfast::runtime::{Incarnation, NodeId};
 
 use super::{Scope, annotate};
 use crate::run::runtime::{NodeInstance, State};
-use crate::trace::annotation::{ActorAction, ActorStep, ProgramEvent};
+use crate::trace::annotation::{ActorAction, ActorStep, ProgramEvent, SnapshotEvent};
 
 fn is_wanted(state: &State) -> bool {
     let annotator = state.annotator.as_ref();
@@ -22,42 +23,57 @@ pub(crate) fn annotate_caller(instance: &NodeInstance) {
         && let Some(task) = state.running_task(instance.node)
     {
         annotate(&mut state, now, instance.node, || {
-            ProgramEvent::Caller(task)
+            ProgramEvent::Snapshot(SnapshotEvent::Caller(task))
         });
     }
 }
 
-/// Annotates a request to move a cluster child, which the trace does not tell from other handovers.
-pub(crate) fn annotate_rebalancing(
+/// Annotates the evidence that a snapshot needs.
+pub(crate) fn annotate_for_snapshot(
     state: &mut State,
     now: u64,
-    process: ProcessId,
-    is_requested: bool,
+    node: NodeId,
+    evidence: &ExtendedEvidence,
 ) {
-    if is_wanted(state) {
-        annotate(state, now, process.node, || ProgramEvent::Rebalancing {
+    if !is_wanted(state) {
+        return;
+    }
+    let mut events = Vec::new();
+    if let ExtendedEvidence::ActorStep { actor, key, parts } = evidence {
+        if let [(StepPart::RequestFailed, error)] = parts.as_slice()
+            && let Ok(error) = rmpv::decode::read_value(&mut error.as_slice())
+        {
+            events.extend(
+                error
+                    .as_str()
+                    .map(|error| SnapshotEvent::RequestFailed(error.to_owned())),
+            );
+        }
+        let task = state.running_task(node);
+        events.push(SnapshotEvent::ActorStep(step(actor, key, parts, task)));
+    } else if let ExtendedEvidence::StoreOutage(error) = evidence {
+        events.push(SnapshotEvent::RequestFailed(error.clone()));
+    } else if let &ExtendedEvidence::Rebalancing {
+        process,
+        is_requested,
+    } = evidence
+    {
+        events.push(SnapshotEvent::Rebalancing {
             process,
             is_requested,
         });
     }
+    for event in events {
+        annotate(state, now, node, || ProgramEvent::Snapshot(event));
+    }
 }
 
-/// Annotates the step of an actor with its complete values, which a report would shorten.
-pub(crate) fn annotate_step(
-    state: &mut State,
-    now: u64,
-    instance: &NodeInstance,
-    actor: &str,
-    key: &str,
-    parts: &[(StepPart, Vec<u8>)],
-) {
+/// Returns the step of an actor with its complete values, which a report would shorten.
+fn step(actor: &str, key: &str, parts: &[(StepPart, Vec<u8>)], task: Option<Label>) -> ActorStep {
     use StepPart::{
         FiresReminder, Handles, StartsFromCheckpoint, StartsFromHandover, StartsNew, Stops,
         StopsWithTimers,
     };
-    if !is_wanted(state) {
-        return;
-    }
     let action = match parts {
         [(StepPart::Saved, state)] => ActorAction::Saved(decode(state).unwrap_or_default()),
         [(StepPart::Deleted, _)] => ActorAction::Deleted,
@@ -73,16 +89,15 @@ pub(crate) fn annotate_step(
     };
     let path = actor.split('<').next().unwrap_or(actor);
     let name = path.rsplit("::").next().unwrap_or(path);
-    let step = ActorStep {
+    ActorStep {
         actor: if key.is_empty() {
             name.to_owned()
         } else {
             format!("{name}/{key}")
         },
-        task: state.running_task(instance.node),
+        task,
         action,
-    };
-    annotate(state, now, instance.node, || ProgramEvent::ActorStep(step));
+    }
 }
 
 fn describe(parts: &[(StepPart, Vec<u8>)]) -> String {

@@ -2,13 +2,13 @@
 
 mod behavior;
 pub(super) mod library;
-pub(super) mod store_calls;
 mod subscriber;
 
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::sync::Arc;
 
+use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::NodeId;
 use tracing::Dispatch;
 use tracing::dispatcher::{DefaultGuard, set_default};
@@ -19,7 +19,7 @@ use super::{SimRuntime, State};
 use crate::run::os::SharedList;
 use crate::trace::annotation::{Annotation, ProgramEvent, Source};
 
-pub(super) use behavior::{annotate_caller, annotate_rebalancing, annotate_step};
+pub(super) use behavior::{annotate_caller, annotate_for_snapshot};
 
 /// The size of a run's annotations, in bytes, from which details are omitted.
 const DETAILS_BYTES_MAX: usize = 24 << 20;
@@ -61,13 +61,7 @@ impl Scope {
         match self {
             Self::All => true,
             Self::WithoutDetails => !event.is_detail(),
-            Self::Behavior => matches!(
-                event,
-                ProgramEvent::Log(_)
-                    | ProgramEvent::Caller(_)
-                    | ProgramEvent::ActorStep(_)
-                    | ProgramEvent::Rebalancing { .. }
-            ),
+            Self::Behavior => matches!(event, ProgramEvent::Log(_) | ProgramEvent::Snapshot(_)),
             Self::Nothing => false,
         }
     }
@@ -79,6 +73,8 @@ pub(crate) struct Annotator {
     /// The size of the list's complete entries.
     bytes: usize,
     scope: Scope,
+    /// The Rust types of the cluster actors that have an annotation with their `NAME`.
+    actor_types: SortedSet<&'static str>,
 }
 
 impl Annotator {
@@ -87,6 +83,7 @@ impl Annotator {
             list,
             bytes: 0,
             scope: Scope::All,
+            actor_types: SortedSet::new(),
         }
     }
 

@@ -16,9 +16,8 @@ use crate::plan::Key;
 use crate::record::Origin;
 use crate::run::os::record_assertion;
 use crate::run::panic::unseen_panic;
-use crate::run::runtime::annotate::library::on_mode;
-use crate::run::runtime::annotate::store_calls::on_store_call;
-use crate::run::runtime::annotate::{annotate_caller, annotate_rebalancing, annotate_step};
+use crate::run::runtime::annotate::library::annotate_evidence;
+use crate::run::runtime::annotate::{annotate_caller, annotate_for_snapshot};
 use crate::run::runtime::faults::fault_point;
 use crate::run::runtime::ownership::on_evidence;
 use crate::run::runtime::task::{TokioRuntime, current, start_tokio};
@@ -331,24 +330,16 @@ impl Observer for SimRuntime {
             let shared = &self.0.shared;
             let now = shared.now();
             let mut state = shared.lock();
-            if let ExtendedEvidence::Mode(mode) = evidence {
-                on_mode(&mut state, now, self.0.node, mode);
-            } else if let ExtendedEvidence::ActorStep { actor, key, parts } = evidence {
-                annotate_step(&mut state, now, &self.0, actor, key, parts);
-            } else if let ExtendedEvidence::Rebalancing {
-                process,
-                is_requested,
-            } = evidence
-            {
-                annotate_rebalancing(&mut state, now, *process, *is_requested);
-            } else if let ExtendedEvidence::StoreCall {
-                key,
-                text,
-                is_error,
-            } = evidence
-            {
-                on_store_call(&mut state, now, self.0.node, key, text, *is_error);
-            } else {
+            annotate_evidence(&mut state, now, self.0.node, evidence);
+            annotate_for_snapshot(&mut state, now, self.0.node, evidence);
+            // Only replays have these, so a checker must not depend on them.
+            if !matches!(
+                evidence,
+                ExtendedEvidence::Mode(_)
+                    | ExtendedEvidence::StoreCall { .. }
+                    | ExtendedEvidence::StoreOutage(_)
+                    | ExtendedEvidence::ActorStep { .. }
+            ) {
                 state.journal.audit_extended(now, evidence);
             }
         }
