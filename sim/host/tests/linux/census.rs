@@ -75,7 +75,9 @@ async fn app() -> Checked {
                 tokio::spawn(sleep(7 * 86_400 * SECOND));
                 let slow = tokio::spawn(sleep(9 * SECOND));
                 timeout(SECOND, slow).await.unwrap_err();
-                tokio::spawn(refuse(false)).await?.unwrap_err();
+                let (first, second) = (refuse(false), async { refuse(false).await.or(refuse(false).await) });
+                let (first, second) = (tokio::spawn(first), tokio::spawn(second));
+                tokio::select! { biased; _ = second => {}, () = sleep(SECOND * 9) => {}, _ = first => {} }
             }
         }
         Ok(())

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `tasks`, `actors` | the owner, connection and result of each task; the user's actors |
 //! | `log` | the rule for an error that its task has logged |
+//! | `joins` | the rule for the errors of tasks that are awaited together |
 //! | `counts` | the number of tasks, actors and operating-system resources of each site |
 //! | `growth` | the rules that distinguish a leak from a bounded number |
 //! | `leaks` | the application of those rules in a census run |
@@ -16,6 +17,7 @@ mod actors;
 mod counts;
 mod finding;
 mod growth;
+mod joins;
 mod leaks;
 mod log;
 mod orphans;

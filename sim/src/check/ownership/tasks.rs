@@ -8,6 +8,7 @@ use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
+use super::joins::Joins;
 use super::log::{Log, LogLine, Logged};
 use super::{Group, Kind, Ownership, Problem, Site, Wait};
 use crate::trace::annotation::{Source, TaskChange};
@@ -85,6 +86,10 @@ pub(crate) enum TaskEvent {
     Ended(TaskChange),
     /// Its handle has entered a `JoinSet`.
     Collected,
+    /// That set also contains this task.
+    CollectedWith(u64),
+    /// This task, or else untracked code, is about to poll its handle.
+    AwaitedBy(Option<u64>),
     /// The program has checked, without waiting, whether it has finished.
     Checked,
     Joined,
@@ -153,6 +158,8 @@ pub(super) struct Task {
     pub(super) spawned_at: u64,
     pub(super) spawned_by: Code,
     pub(super) handle: Handle,
+    /// Whether its handle was dropped after the error of a task that was awaited with it.
+    is_secondary: bool,
     pub(super) purpose: Purpose,
     /// The time of its start or of its last timer.
     timer_at: u64,
@@ -224,6 +231,7 @@ pub(crate) struct Tasks {
     pub(crate) is_stopping: bool,
     /// The last accepted connection that an untracked task, such as one of axum, used on each host.
     library_links: SortedMap<NodeId, Link>,
+    joins: Joins,
     /// The time of the last poll in which a task's error was read.
     error_read_at: Option<u64>,
     /// The first task of each host that failed before the final signal, and was joined after it.
@@ -372,6 +380,7 @@ impl Ownership {
             spawned_at: now,
             spawned_by: spawner.unwrap_or(Code::Libraries),
             handle: Handle::Held,
+            is_secondary: false,
             purpose: Purpose {
                 origin,
                 ..Purpose::default()
@@ -406,10 +415,13 @@ impl Ownership {
             TaskEvent::Polled(timers) => tasks.polled(now, number, timers)?,
             TaskEvent::Logged(line) => tasks.running.get_mut(&number)?.log.add(now, line),
             TaskEvent::TimedOut { since } => {
+                tasks.joins.timeouts += 1;
                 tasks.update_children(number, since, |it| it.has_timed_out = true);
             }
             TaskEvent::Ended(end) => self.ended(now, number, end)?,
             TaskEvent::Collected => tasks.running.get_mut(&number)?.handle = Handle::Collected,
+            TaskEvent::CollectedWith(member) => tasks.joins.add_beside(number, member),
+            TaskEvent::AwaitedBy(waiter) => tasks.joins.on_poll(now, number, waiter),
             TaskEvent::Checked => tasks.checked(number)?,
             TaskEvent::Joined => self.released(now, number, None)?,
             TaskEvent::Detached => self.released(now, number, Some(Handle::Detached(now)))?,
@@ -444,6 +456,7 @@ impl Ownership {
         let problem = match task.log.covers(now, &message) {
             _ if tasks.is_stopping => return None,
             _ if is_panic => Problem::SwallowedPanic,
+            _ if task.is_secondary => return None,
             Logged::Yes => Problem::LoggedError,
             Logged::Possibly => Problem::PossiblyLoggedError,
             Logged::No => Problem::SwallowedError,
@@ -471,11 +484,18 @@ impl Ownership {
         if let Some((group, _)) = tasks.unjoined.remove(&number) {
             self.counts.change(now, group, |count| count - 1);
         }
-        let Some(unread) = tasks.unread.remove(&number) else {
-            tasks.running.get_mut(&number)?.handle = dropped?;
+        let unread = tasks.unread.remove(&number);
+        if unread.is_some() && dropped.is_none() {
+            tasks.joins.on_error_read(number);
+        }
+        let is_secondary = tasks.joins.remove(number);
+        let Some(unread) = unread else {
+            let task = tasks.running.get_mut(&number)?;
+            (task.handle, task.is_secondary) = (dropped?, is_secondary);
             return Some(());
         };
         match dropped {
+            Some(_) if is_secondary && unread.problem != Problem::SwallowedPanic => {}
             _ if tasks.is_stopping && tasks.awaits_join(&unread) => {}
             // Code that returns the first error of several tasks drops the others in the same poll.
             Some(handle) if tasks.error_read_at != Some(now) => self.swallow(unread, handle),

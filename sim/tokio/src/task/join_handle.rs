@@ -64,7 +64,7 @@ impl<T> Future for JoinHandle<T> {
     type Output = Result<T, JoinError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        self.owner.awaited();
+        self.owner.polled();
         let end = ready!(Pin::new(&mut self.task).poll(context));
         self.owner.joined();
         Poll::Ready(mark_observed(end))

@@ -162,6 +162,9 @@ impl<T: 'static> JoinSet<T> {
         if self.owners.len() < self.joined_len_max {
             owner.checked();
         }
+        if let Some(member) = self.owners.values().next() {
+            owner.collected_with(member);
+        }
         self.owners.insert(handle.id(), owner);
         handle
     }

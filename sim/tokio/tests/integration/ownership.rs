@@ -182,6 +182,69 @@ fn error_that_is_read_late_or_after_another_is_not_reported() {
         .run_programs();
 }
 
+/// Fails one second after [`refuse`].
+async fn follow() -> io::Result<()> {
+    sleep(2 * SECOND).await;
+    Err(io::Error::other("its peer has gone"))
+}
+
+#[test]
+fn errors_of_tasks_that_were_awaited_with_a_failed_one_are_not_reported() {
+    let dropped_at_once = async || {
+        let flatten = async |task: JoinHandle<io::Result<()>>| task.await?;
+        let tasks = [
+            tokio::spawn(follow()),
+            tokio::spawn(refuse()),
+            tokio::spawn(follow()),
+        ];
+        let [first, second, third] = tasks.map(flatten);
+        tokio::try_join!(first, second, third).unwrap_err();
+    };
+    let dropped_later = async || {
+        let (mut first, mut second) = (tokio::spawn(refuse()), tokio::spawn(follow()));
+        tokio::select! { biased; _ = &mut first => {}, _ = &mut second => {} }
+        sleep(3 * SECOND).await;
+    };
+    let in_set = async || {
+        let mut set = JoinSet::from_iter([follow(), follow()]);
+        set.spawn(refuse());
+        set.join_next().await;
+        sleep(3 * SECOND).await;
+    };
+    let test = host(dropped_at_once).host("later", dropped_later);
+    test.host("set", in_set).check_tasks().run_programs();
+}
+
+#[test]
+fn independent_error_beside_one_that_is_read_is_swallowed() {
+    let awaited_earlier = host(async || {
+        let (failing, mut other) = (tokio::spawn(refuse()), tokio::spawn(follow()));
+        timeout(SECOND / 2, &mut other).await.unwrap_err();
+        failing.await
+    });
+    let awaited_again = host(async || {
+        let mut other = tokio::spawn(follow());
+        tokio::select! { _ = tokio::spawn(refuse()) => {}, _ = &mut other => {} }
+        timeout(SECOND / 2, other).await
+    });
+    let after_a_success = host(async || {
+        tokio::select! { _ = tokio::spawn(sleep(SECOND)) => {}, _ = tokio::spawn(follow()) => {} }
+    });
+    let in_another_set = host(async || {
+        let _other = JoinSet::from_iter([follow(), follow()]);
+        JoinSet::from_iter([refuse(), refuse()]).join_next().await;
+        sleep(3 * SECOND).await;
+    });
+    for test in [
+        awaited_earlier,
+        awaited_again,
+        after_a_success,
+        in_another_set,
+    ] {
+        assert_found(test, &["swallowed error", "on server: its peer has gone"]);
+    }
+}
+
 #[test]
 fn error_that_its_task_has_logged_is_not_swallowed() {
     let test = host(async || drop(tokio::spawn(refuse_and_log())));

@@ -270,6 +270,10 @@ impl ProcessTasks {
                     *end = TaskChange::Dropped;
                 }
             }
+        } else if let TaskEvent::CollectedWith(member) = &mut event {
+            *member = self.handles.get(member).copied().unwrap_or(number);
+        } else if let TaskEvent::AwaitedBy(waiter) = &mut event {
+            *waiter = waiter.and_then(|task| self.running.get(&task).copied());
         } else if matches!(
             event,
             TaskEvent::Joined | TaskEvent::Detached | TaskEvent::Abandoned

@@ -333,6 +333,19 @@ impl TaskOwner {
         self.send(TaskEvent::Collected);
     }
 
+    /// Records that the task has entered the `JoinSet` that contains the task of `member`.
+    pub fn collected_with(&self, member: &Self) {
+        if let Some(member) = member.number {
+            self.send(TaskEvent::CollectedWith(member));
+        }
+    }
+
+    /// Records that the running code is about to poll the handle.
+    pub fn polled(&mut self) {
+        self.awaited();
+        self.send(TaskEvent::AwaitedBy(current_task()));
+    }
+
     /// Records that the program has checked, without waiting, whether the task has finished.
     pub fn checked(&self) {
         self.send(TaskEvent::Checked);
