@@ -51,10 +51,11 @@
 //! under `check_tasks`. The first census run has no faults, and the others have those of their
 //! seed. Each proceeds as follows:
 //!
-//! 1. It repeats the clients and the test's body while a count grows, up to 256 times. The count
-//!    must grow at least two thirds as much in the second half as in the first. A count that slows
-//!    down more is taken to be approaching a bound.
-//! 2. It waits for up to 48 simulated hours, in case the tasks end by a timeout.
+//! 1. It repeats the clients and the test's body up to 4 times, and waits for up to 48 simulated
+//!    hours, in case the tasks end by a timeout.
+//! 2. If some remain, it repeats them while the count grows, up to 256 times in all, and waits again.
+//!    The number of those that remain must have grown at least two thirds as much in the second half
+//!    as in the first. A count that slows down more is taken to be approaching a bound.
 //! 3. If it has found no leak, it alternates the clients with pauses, because a pool may leak when
 //!    it evicts idle members.
 //!

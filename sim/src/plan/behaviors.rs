@@ -79,4 +79,6 @@ behaviors! {
     observes_waits: V4,
     /// The tasks, threads and children of operating-system processes are checked.
     examines_processes: V4,
+    /// A census run also waits for the tasks of its last repetitions to end.
+    waits_after_repetitions: V5,
 }

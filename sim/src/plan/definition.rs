@@ -86,7 +86,8 @@ pub enum SimulationModel {
     /// Buffer sizes have an effect, and accepted connections inherit all options. Datagrams can be
     /// multicast or broadcast. Connections to different peers can share an ephemeral port, and
     /// `getaddrinfo` resolves simulated hosts. Sockets reject more of the addresses that Linux
-    /// rejects, and `TCP_USER_TIMEOUT` is exact. A spin on the monotonic clock ends sooner.
+    /// rejects, and `TCP_USER_TIMEOUT` is exact. A spin on the monotonic clock ends sooner. A census
+    /// run waits after its last repetitions.
     #[default]
     V5,
 }

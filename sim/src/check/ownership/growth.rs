@@ -1,10 +1,12 @@
 //! The rules that distinguish a leak from a bounded number of tasks or resources.
 //!
-//! Only those that remain count, so each rule also requires that the count has not fallen.
+//! Only the members that outlast a wait count, so every series of repetitions is followed by one.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+
+use super::Group;
 
 /// The number of separate increases from which a count is growing.
 const INCREASES_MIN: usize = 3;
@@ -31,7 +33,11 @@ pub(crate) struct CensusRun {
     pub(crate) early: Vec<u64>,
     /// The end of the wait that follows those, once it is over, and the repetitions after it.
     pub(crate) late: Vec<u64>,
-    /// The end of that wait, and of the pauses between further repetitions.
+    /// The groups whose counts have fallen in that wait.
+    pub(crate) fallen: Vec<Group>,
+    /// The groups that were still growing at the end of those repetitions.
+    pub(crate) growing: Vec<Group>,
+    /// The end of a wait, and of the pauses between further repetitions.
     pub(crate) pauses: Vec<u64>,
 }
 
@@ -43,6 +49,12 @@ impl CensusRun {
     /// Returns the end of the wait, or `now` during it.
     pub(super) fn wait_end(&self, now: u64) -> u64 {
         self.late.first().copied().unwrap_or(now)
+    }
+
+    /// Returns the end of the last repetition.
+    pub(super) fn last_end(&self) -> u64 {
+        let ends = self.early.iter().chain(self.late.iter().skip(1));
+        ends.last().copied().unwrap_or(0)
     }
 
     /// Returns the start of the last repetition.
@@ -73,6 +85,12 @@ pub(super) struct Population {
     pub(super) rises: Vec<u64>,
     /// The times at which the tasks were spawned.
     pub(super) spawns: Vec<u64>,
+    /// The times at which the members were created. Where others have ended, these date the growth
+    /// better than the rises, because those others were the first to reach each level.
+    pub(super) survivors: Vec<u64>,
+    /// Whether the group is among [`CensusRun::fallen`], and among [`CensusRun::growing`].
+    pub(super) has_fallen: bool,
+    pub(super) is_growing: bool,
     /// The times at which their handles were dropped, unless they serve a connection or peer of their
     /// own.
     pub(super) unowned: Vec<u64>,
@@ -105,13 +123,17 @@ pub(super) enum Growth {
 impl Population {
     pub(super) fn growth(&self, run: &CensusRun, now: u64) -> Option<Growth> {
         self.over_time(*run.early.last()?, run.wait_end(now))
-            .or_else(|| self.over_repetitions(run))
+            .or_else(|| self.over_repetitions(run, &self.rises))
+            .or_else(|| {
+                self.over_repetitions(run, &self.survivors)
+                    .filter(|_| self.is_growing)
+            })
             .or_else(|| self.over_rounds(run))
             .or_else(|| self.over_pauses(run))
     }
 
     fn over_pauses(&self, run: &CensusRun) -> Option<Growth> {
-        let counts = self.counts_at(&run.pauses);
+        let counts = counts_at(&self.rises, &run.pauses);
         let has_survivor = *self.spawns.first()? <= run.start();
         (has_survivor && is_steady(&counts)).then_some(Growth::Pauses(counts))
     }
@@ -128,20 +150,24 @@ impl Population {
     fn over_time(&self, start: u64, end: u64) -> Option<Growth> {
         let interval = (end - start) / INTERVALS;
         let times = Vec::from_iter((0..=INTERVALS).map(|index| start + index * interval));
-        let counts = self.counts_at(&times);
+        let counts = counts_at(&self.rises, &times);
         is_steady(&counts).then_some(Growth::Time { counts, interval })
     }
 
-    fn over_repetitions(&self, run: &CensusRun) -> Option<Growth> {
+    /// `added` has a time for each member.
+    fn over_repetitions(&self, run: &CensusRun, added: &[u64]) -> Option<Growth> {
         let ends = [&run.early[..], run.late.get(1..)?].concat();
         let has_grown = if self.is_near_limit(run) {
             // Only a few repetitions may fit below the limit.
-            keeps_pace(&self.counts_at(&[&[run.clients_started_at], &ends[..]].concat()))
+            keeps_pace(&counts_at(
+                added,
+                &[&[run.clients_started_at], &ends[..]].concat(),
+            ))
         } else {
-            is_steady(&self.counts_at(&run.late))
+            is_steady(&counts_at(added, &run.late))
         };
         let leaks = self.has_kept_growth(run) && has_grown;
-        leaks.then(|| Growth::Repetitions(self.counts_at(&ends)))
+        leaks.then(|| Growth::Repetitions(counts_at(added, &ends)))
     }
 
     /// Covers work that a repetition of the workload does not repeat. The count then stays level
@@ -172,7 +198,7 @@ impl Population {
             Repeated::Spawner => return None,
         };
         times.first().filter(|time| **time <= run.start())?;
-        let mut counts = self.counts_at(&self.round_ends(times));
+        let mut counts = counts_at(&self.rises, &self.round_ends(times));
         counts.dedup();
         (counts.len() >= rounds_min && !self.is_in_use).then_some(counts)
     }
@@ -187,7 +213,8 @@ impl Population {
         let has_grown = |times| count_until(times, end) > count_until(times, start) + noise;
         // A client that fails skips its cleanup, so the test's own run must have left tasks too.
         let is_comparable = run.failure.is_none() || count_until(&self.spawns, start) > 0;
-        is_comparable && has_grown(&self.rises) && has_grown(&self.spawns)
+        let has_risen = has_grown(&self.rises) && has_grown(&self.spawns);
+        is_comparable && (has_risen || self.has_fallen && has_grown(&self.survivors))
     }
 
     /// Returns the last time of each series without a pause.
@@ -195,11 +222,10 @@ impl Population {
         let rounds = times.chunk_by(|earlier, later| later - earlier < self.pause_min);
         rounds.filter_map(|round| round.last().copied()).collect()
     }
+}
 
-    fn counts_at(&self, times: &[u64]) -> Vec<usize> {
-        let counts = times.iter().map(|time| count_until(&self.rises, *time));
-        counts.collect()
-    }
+fn counts_at(added: &[u64], times: &[u64]) -> Vec<usize> {
+    times.iter().map(|time| count_until(added, *time)).collect()
 }
 
 fn count_until(times: &[u64], until: u64) -> usize {

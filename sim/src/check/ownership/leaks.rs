@@ -21,6 +21,9 @@ const PAUSE_MIN: u64 = 100_000_000;
 /// The time after its creation within which the use of a resource belongs to the same request.
 const FIRST_USE: u64 = 1_000_000_000;
 
+/// The number of a group's tasks whose waits are determined.
+pub(crate) const INSPECTED_MAX: usize = 10;
+
 /// The time after which Linux's default keepalive has ended a connection whose peer has vanished.
 const KEEPALIVE_TIME: Duration = Duration::from_secs(7_200 + 9 * 75);
 
@@ -93,6 +96,8 @@ impl Ownership {
         let mut population = Population {
             rises,
             pause_min: PAUSE_MIN,
+            has_fallen: run.fallen.contains(group),
+            is_growing: run.growing.contains(group),
             ..Population::default()
         };
         match group.kind {
@@ -127,6 +132,10 @@ impl Ownership {
                 population.repeated = Repeated::Unknown;
             }
         }
+        population.survivors = match sample.holding.filter(|_| !sample.is_client) {
+            Some(holding) => (holding.members.iter().map(|member| member.created_at)).collect(),
+            None => population.spawns.clone(),
+        };
         if run.has_faults && group.kind != Kind::Tasks {
             population.unowned.clear();
         }
@@ -208,6 +217,27 @@ impl Survey<'_> {
         })
     }
 
+    /// Returns the groups whose counts have risen in the last quarter of the late repetitions.
+    pub(crate) fn growing(&self) -> Vec<Group> {
+        let late = &self.run.late;
+        let since = late.get(late.len().saturating_sub(1) * 3 / 4);
+        let samples = self.samples.iter();
+        let growing = samples.filter(|sample| sample.population.rises.last() > since);
+        growing.map(|sample| sample.group.clone()).collect()
+    }
+
+    /// Returns the groups that are below their counts in `earlier`.
+    pub(crate) fn fallen(&self, earlier: &SortedMap<Group, usize>) -> Vec<Group> {
+        let counts = self.counts().into_iter();
+        let fallen = counts.filter(|(group, count)| earlier.get(group) > Some(count));
+        fallen.map(|(group, _)| group).collect()
+    }
+
+    /// Returns `true` if the early repetitions have left members in a group in which others ended.
+    pub(crate) fn has_mixed_group(&self) -> bool {
+        self.any(|population| population.has_fallen && population.has_kept_growth(self.run))
+    }
+
     /// Returns `true` if the early repetitions have left members behind.
     pub(crate) fn has_kept_growth(&self) -> bool {
         self.any(|it| it.has_kept_growth(self.run))
@@ -222,7 +252,7 @@ impl Survey<'_> {
     pub(crate) fn is_filling(&self) -> bool {
         self.any(|it| {
             it.limit.is_some_and(|limit| it.rises.len() > limit * 2 / 3)
-                && it.rises.last() > self.run.early.last()
+                && it.rises.last() > Some(&self.run.last_end())
         })
     }
 
@@ -231,20 +261,30 @@ impl Survey<'_> {
         self.any(|it| it.growth(self.run, self.now).is_some())
     }
 
-    /// Returns `true` if a group may be reported, unless its members end.
-    pub(crate) fn may_leak(&self) -> bool {
-        self.has_kept_growth()
-            || self.has_leak()
-            || self.any(|it| it.undecided_counts(self.run).is_some())
+    fn is_suspect(&self, population: &Population) -> bool {
+        population.growth(self.run, self.now).is_some()
+            || population.undecided_counts(self.run).is_some()
     }
 
-    /// Returns the tasks of the groups that would be reported.
+    /// Returns `true` if a group may be reported, unless its members end.
+    pub(crate) fn has_suspect(&self) -> bool {
+        self.any(|population| self.is_suspect(population))
+    }
+
+    /// Returns the tasks that represent a group: the oldest, unless it is growing. Those may then be
+    /// a pool, so the last that the repetitions have added take their place.
+    fn representatives<'a>(&self, sample: &'a Sample<'_>) -> &'a [&'a Task] {
+        if !sample.population.is_growing {
+            return &sample.tasks;
+        }
+        let end = (sample.tasks).partition_point(|task| task.spawned_at <= self.run.last_end());
+        &sample.tasks[end.saturating_sub(INSPECTED_MAX)..end]
+    }
+
+    /// Returns the tasks that represent the groups that would be reported.
     pub(crate) fn reported_tasks(&self) -> Vec<u64> {
-        let samples = self.samples.iter().filter(|Sample { population, .. }| {
-            population.growth(self.run, self.now).is_some()
-                || population.undecided_counts(self.run).is_some()
-        });
-        let tasks = samples.flat_map(|sample| &sample.tasks);
+        let samples = (self.samples.iter()).filter(|sample| self.is_suspect(&sample.population));
+        let tasks = samples.flat_map(|sample| self.representatives(sample));
         tasks
             .filter_map(|it| Some(it.spawn.source.task.as_ref()?.0))
             .collect()
@@ -320,18 +360,24 @@ impl Survey<'_> {
         if let Some(Holding { members, .. }) = sample.holding {
             let is_idle = |it: &&Member| it.used_at < it.created_at + FIRST_USE;
             // The youngest have not yet had the time for the next iteration of a loop.
-            let early = self.run.clients_started_at..self.run.wait_end(self.now);
-            let early = members.iter().filter(|it| early.contains(&it.created_at));
-            let timed = early.clone().filter(is_idle).filter(|it| it.has_timeout);
+            let end = if sample.population.is_growing {
+                self.run.last_end()
+            } else {
+                self.run.wait_end(self.now)
+            };
+            let period = self.run.clients_started_at..end;
+            let old = members.iter().filter(|it| period.contains(&it.created_at));
+            let timed = old.clone().filter(is_idle).filter(|it| it.has_timeout);
             // A thread that sleeps for longer than the whole wait never ends.
-            return self.waited() < WAIT_MAX && 2 * timed.count() > early.count();
+            return self.waited() < WAIT_MAX && 2 * timed.count() > old.count();
         }
         let has_timeout = |task: &&Task| {
             let wait = task.wait.as_ref()?;
             let is_idle = wait.since <= task.spawned_at.midpoint(self.now);
             Some(is_idle && wait.observed.contains(&Operation::Timer))
         };
-        sample.tasks.iter().filter_map(has_timeout).min() == Some(true)
+        let tasks = self.representatives(sample).iter();
+        tasks.filter_map(has_timeout).min() == Some(true)
     }
 
     /// Returns `true` if repeated faults have left connections that their keepalive probes will end.
@@ -388,7 +434,12 @@ impl Survey<'_> {
         {
             text += &format!("; {count} of their connections are open, the first with {peer}");
         }
-        if waited < WAIT_MAX && self.run.failure.is_none() {
+        let last_wait = if sample.population.is_growing {
+            waited.min(Duration::from_nanos(self.now - self.run.last_end()))
+        } else {
+            waited
+        };
+        if last_wait < WAIT_MAX && self.run.failure.is_none() {
             text += CUT_SHORT;
         }
         text

@@ -36,7 +36,7 @@ pub(crate) use counts::{Counts, Group, Kind};
 pub use counts::{Holding, Member, Resource};
 pub(crate) use finding::{Finding, Problem, REPEATS_MIN};
 pub(crate) use growth::{CensusRun, WAIT_MAX};
-pub(crate) use leaks::Survey;
+pub(crate) use leaks::{INSPECTED_MAX, Survey};
 pub(crate) use log::LogLine;
 pub use log::Sink;
 pub(crate) use orphans::{LINGER, Operation, Suspicion, Wait};

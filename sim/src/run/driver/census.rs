@@ -7,7 +7,7 @@ use futures_util::future::poll_fn;
 use steadfast::__private::collections::SortedMap;
 
 use super::director::{Aborted, Director, INSPECTION_TIME};
-use crate::check::ownership::{CensusRun, Group, Survey, WAIT_MAX};
+use crate::check::ownership::{CensusRun, Group, INSPECTED_MAX, Survey, WAIT_MAX};
 use crate::record::Outcome;
 use crate::run::panic::{catch, catch_poll};
 use crate::run::runtime::ownership::{
@@ -44,9 +44,6 @@ const TURNS_PER_EVENT: u64 = 3;
 
 /// The maximum number of repetitions that each follow a pause.
 const PAUSES_MAX: usize = 12;
-
-/// The number of a site's oldest tasks whose waits are determined.
-const INSPECTED_MAX: usize = 10;
 
 impl Director<'_> {
     /// Passes the counts at the end of the workload to the test, which selects its census runs by them.
@@ -127,25 +124,79 @@ impl Director<'_> {
             (own_events.max(SHORT_WAIT_EVENTS), LONG_WAIT_FACTOR)
         };
         let long = (own_events * factor).max(LONG_WAIT_EVENTS);
-        self.wait_while(|events| {
-            self.survey(|it| !it.is_filling() && (events < short || events < long && it.may_leak()))
-        })
-        .await?;
-        let now = self.shared.now();
-        let late = |run: &mut CensusRun, end| run.late.push(end);
-        self.update(|run| late(run, now));
+        let peaks = self.survey(|survey| survey.counts());
+        let may_leak = |survey: &Survey<'_>| survey.has_kept_growth() || survey.has_suspect();
+        self.let_members_end(|survey, events| events < short || events < long && may_leak(survey))
+            .await?;
+        let mut baseline = self.shared.now();
+        self.update(|run| run.late.push(baseline));
         let counts = self.survey(|it| it.counts());
-        if self.survey(|it| it.has_kept_growth()) {
-            self.repeat(LATE_LEVEL, LATE_MAX, long / 2, late).await?;
+        if self.test_for_bound(&peaks, long).await? {
+            // The members that have ended may have hidden a leak, which the pauses then show.
+            baseline = self.shared.now();
         }
         let is_open = self.survey(|it| !it.has_leak() && !it.is_near_limit());
         if is_open && !counts.is_empty() && !self.repeats_faults() {
-            self.update(|run| run.pauses.push(now));
+            self.update(|run| run.pauses.push(baseline));
             self.repeat_after_pauses(counts, short).await?;
             self.wait_while(|events| events < long && self.survey(|it| it.has_leak()))
                 .await?;
         }
         Ok(())
+    }
+
+    /// Makes the late repetitions if the early ones have left members, and gives theirs `events_max`
+    /// to end. `peaks` are the counts before the first wait. Returns `true` if a group appeared to
+    /// leak before they could end.
+    async fn test_for_bound(
+        &self,
+        peaks: &SortedMap<Group, usize>,
+        events_max: u64,
+    ) -> Result<bool, Aborted> {
+        let record = |run: &mut CensusRun, end| run.late.push(end);
+        let repeat = |runs_max| self.repeat(LATE_LEVEL, runs_max, events_max / 2, record);
+        let waits_again = self.shared.behaviors.waits_after_repetitions;
+        if waits_again {
+            let fallen = self.survey(|survey| survey.fallen(peaks));
+            self.update(|run| run.fallen = fallen);
+        }
+        if !self.survey(|survey| survey.has_kept_growth()) {
+            return Ok(false);
+        } else if !waits_again {
+            return repeat(LATE_MAX).await.map(|()| false);
+        }
+        let (start, mut runs_max) = (self.shared.now(), LATE_MAX);
+        // Temporary members would keep the count rising for the whole series, so try a short one first.
+        if self.survey(|survey| survey.has_mixed_group()) {
+            repeat(LATE_LEVEL).await?;
+            runs_max -= LATE_LEVEL;
+            self.let_members_end(|survey, events| events < events_max && survey.has_risen(start))
+                .await?;
+            if !self.survey(|survey| survey.has_risen(start)) {
+                return Ok(false);
+            }
+        }
+        repeat(runs_max).await?;
+        if self.shared.now() == start {
+            return Ok(false);
+        }
+        let growing = self.survey(|survey| survey.growing());
+        self.update(|run| run.growing = growing);
+        let had_leak = self.survey(|survey| survey.has_leak());
+        self.let_members_end(|survey, events| events < events_max && survey.has_suspect())
+            .await?;
+        Ok(had_leak)
+    }
+
+    /// Waits while `condition` holds, unless a count approaches a limit of the simulator.
+    async fn let_members_end(
+        &self,
+        condition: impl Fn(&Survey<'_>, u64) -> bool,
+    ) -> Result<(), Aborted> {
+        self.wait_while(|events| {
+            self.survey(|survey| !survey.is_filling() && condition(&survey, events))
+        })
+        .await
     }
 
     /// Alternates the workload with pauses while that raises one of `counts`. A pool may leak

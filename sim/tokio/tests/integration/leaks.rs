@@ -375,3 +375,40 @@ fn task_of_each_evicted_member_of_a_pool_leaks() {
     assert_found(test(false), &["leak: 1, 2, 3", "after each pause"]);
     test(true).check_tasks().run_programs();
 }
+
+/// Returns a test whose server spawns two tasks for each request, at one site. Those whose numbers
+/// are selected never end, and the others end after `lifetime`.
+fn shared_site(lifetime: u32, is_permanent: fn(u32) -> bool) -> Test {
+    let test = host(move || async move {
+        let listener = TcpListener::bind("0.0.0.0:80").await.unwrap();
+        let mut handles = Vec::new();
+        while listener.accept().await.is_ok() {
+            for _ in 0..2 {
+                let is_permanent = is_permanent(handles.len() as u32);
+                handles.push(tokio::spawn(async move {
+                    sleep(lifetime * SECOND).await;
+                    if is_permanent {
+                        pending::<()>().await;
+                    }
+                }));
+            }
+        }
+    });
+    test.seeds(0..1).client("client", || send_keys(0..2))
+}
+
+#[test]
+fn pool_beside_tasks_that_end_is_bounded() {
+    let fills_slowly = |task| task < 100 && task % 5 == 0;
+    for pool in [|task| task < 10, fills_slowly] {
+        shared_site(3_600, pool).check_tasks().run_programs();
+    }
+}
+
+#[test]
+fn leak_beside_a_pool_and_tasks_that_end_is_found() {
+    for lifetime in [100, 3_600] {
+        let test = shared_site(lifetime, |task| task < 10 || task % 8 == 0);
+        assert_found(test, &["leak: 4, 8, 10, 10, 11, ", "after each run of"]);
+    }
+}
