@@ -22,15 +22,7 @@ pub fn run_seed(
     seed: u64,
     watchdog: Watchdog,
 ) -> Result<PlannedRun, IsolationError> {
-    run_source(scenario, Source::Seed(seed), watchdog)
-}
-
-/// Runs a seed or a plan like [`run_seed`].
-pub(crate) fn run_source(
-    scenario: &dyn Scenario,
-    source: Source<'_>,
-    watchdog: Watchdog,
-) -> Result<PlannedRun, IsolationError> {
+    let source = Source::Seed(seed);
     let first = run_isolated(scenario, source, Keep::Report, watchdog)?;
     repeat_failure(scenario, source, first, watchdog)
 }

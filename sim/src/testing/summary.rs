@@ -225,14 +225,16 @@ impl Summary {
 }
 
 /// Warns that a test's runs share its process. Those of a property test always do, so it gets a
-/// warning only if it `checks_tasks`. Returns `false` and does nothing after the test's first call.
+/// warning only if it `checks_tasks`. Returns `false` if an earlier call has said everything.
 pub(super) fn warn_if_not_isolated(name: &str, checks_tasks: bool) -> bool {
     thread_local! {
-        static WAS_CHECKED: Cell<bool> = const { Cell::new(false) };
+        /// Whether an earlier call has warned, and whether that one checked tasks.
+        static WARNED: Cell<Option<bool>> = const { Cell::new(None) };
     }
-    if WAS_CHECKED.replace(true) {
+    if WARNED.get() >= Some(checks_tasks) {
         return false;
     }
+    WARNED.set(Some(checks_tasks));
     if checks_tasks {
         warn(&format!(
             "{name} runs on threads, where `.check_tasks()` finds orphans and swallowed errors, but counts no leaks"

@@ -19,7 +19,6 @@ use crate::options::{WatchdogArguments, parse_duration, shrink_limits};
 use crate::output::Output;
 use crate::shell::capsule_command;
 use crate::target::{Replay, Target, annotate, run_once};
-use crate::test_file::is_test_file;
 
 #[derive(Debug, Args)]
 pub(crate) struct ShrinkArguments {
@@ -76,16 +75,8 @@ pub(super) fn shrink(
     let origin = CapsuleOrigin::new(scenario, original, &shrunk.planned, watchdog);
     let capsule = folder.write_shrunk(&capsule, &origin);
     let capsule = capsule.map_err(|error| capsule_error(&error))?;
-    let replay =
-        is_test_file(scenario.name()).then(|| annotate(scenario, &shrunk.planned, watchdog));
-    let replay = replay.transpose()?;
-    write_result(
-        &shrunk,
-        replay.as_ref(),
-        &capsule,
-        &catalogue.builtins,
-        output,
-    );
+    let replay = annotate(scenario, &shrunk.planned, watchdog)?;
+    write_result(&shrunk, &replay, &capsule, &catalogue.builtins, output);
     Ok(ExitCode::of_run(&failed))
 }
 
@@ -110,7 +101,7 @@ fn failed_run(
 
 fn write_result(
     shrunk: &Shrunk,
-    replay: Option<&Replay>,
+    replay: &Replay,
     capsule: &Path,
     builtins: &Builtins,
     output: &mut Output,
@@ -121,7 +112,7 @@ fn write_result(
         trace: Some(&format!("{} --numbers", capsule_command("trace", capsule))),
         command: &capsule_command("replay", capsule),
     };
-    output.line(Replay::report(replay, report, &[]));
+    output.line(Replay::report(Some(replay), report, &[]));
     output.line("");
     let seconds = shrunk.elapsed.as_secs_f64();
     output.line(format!("{shrunk}, in {seconds:.1} s"));

@@ -190,9 +190,12 @@ impl Population {
     /// could neither confirm nor refute.
     pub(super) fn undecided_counts(&self, run: &CensusRun) -> Option<Vec<usize>> {
         let has_failed = run.failure.is_some();
+        // The early repetitions have added members, so the level count of the late ones shows a bound.
+        let is_refuted = !has_failed && run.late.len() > 1 && self.has_kept_growth(run);
         let (times, rounds_min) = match self.repeated {
             Repeated::Unknown if self.is_near_limit(run) => (&self.spawns, 1),
             Repeated::Unknown if has_failed => (&self.unowned, INCREASES_MIN),
+            Repeated::Requests { .. } if is_refuted => return None,
             Repeated::Unknown | Repeated::Requests { .. } => (&self.unowned, UNDECIDED_ROUNDS),
             Repeated::Spawner if has_failed => (&self.spawns, INCREASES_MIN),
             Repeated::Spawner => return None,

@@ -177,8 +177,14 @@ impl Suspect<'_> {
         // An idle worker, or the driver of a pooled connection.
         let is_worker = awaits(&[Queue, Unknown]) && !was_forgotten
             || awaits(&[Socket]) && self.upstream.is_some_and(|status| status.is_connected);
+        // It awaits `pending()` and has never used a connection, so no event has left it behind. If each
+        // request leaves such a task, the census finds that.
+        let is_parked = operations.is_empty()
+            && self.task.purpose.link.is_none()
+            && !self.request.is_some_and(|status| status.is_held);
         self.causes().find(|cause| match cause {
             _ if awaits(&[Listen]) => false,
+            Cause::ConnectionEnded | Cause::Straggler if is_parked => false,
             // A task that is owed a reply may also watch for the shutdown.
             Cause::Abandoned if awaits(&[Shutdown]) => !is_singleton && awaits(&[Handoff, Unknown]),
             // A program may wait briefly for an early failure of a service, and then detach it.

@@ -10,10 +10,10 @@ use super::features::Features;
 use super::node_phases::NodePhases;
 use super::protocol_phase::ProtocolPhase;
 use crate::fault::{AnyFault, ExtendedFault, Fault, Target};
-use crate::record::{Outcome, PlannedRun};
+use crate::record::PlannedRun;
 use crate::run::isolation::IsolationError;
-use crate::run::{Scenario, Source, Watchdog, run_plan, run_watched};
-use crate::search::comparison::run_source;
+use crate::run::{Scenario, Source, Watchdog, run_plan_reseeded, run_watched};
+use crate::search::comparison::repeat_failure;
 use crate::trace::{Capture, EventKind, FaultEvent, NodeEvent, Record, RunEvent, TraceEvent};
 
 /// The coverage of one run, computed from its trace.
@@ -223,16 +223,16 @@ pub fn run_covered(
 ) -> Result<(PlannedRun, RunCoverage), IsolationError> {
     let ending = run_watched(scenario, source, watchdog, || {
         let plan = source.plan(scenario);
-        let mut run = run_plan(scenario, &plan, Capture::All);
+        let (mut run, _) = run_plan_reseeded(scenario, &plan, Capture::All, watchdog.model, None);
         let coverage = RunCoverage::of(&run.trace);
         run.trace = Vec::new();
         (PlannedRun { plan, run }, coverage)
     })?;
     match ending {
-        Ok((planned, coverage)) if planned.run.report.outcome == Outcome::Passed => {
-            Ok((planned, coverage))
-        }
-        Ok((_, coverage)) => Ok((run_source(scenario, source, watchdog.silent())?, coverage)),
+        Ok((planned, coverage)) => Ok((
+            repeat_failure(scenario, source, planned, watchdog)?,
+            coverage,
+        )),
         Err(lost) => Ok((*lost, RunCoverage::default())),
     }
 }

@@ -66,12 +66,6 @@ impl Census {
 
     /// Classifies a run by the fields of its [`Observation::CensusEnded`].
     fn without_leak(plan: &Plan, failure: Option<String>, omission: Option<String>) -> Self {
-        let seed = plan.seed;
-        let faults = if plan.episodes.is_empty() {
-            "without"
-        } else {
-            "with"
-        };
         // A server may refuse all work from a failed write until its restart.
         let has_failed_disk = plan.episodes.iter().any(|it| {
             matches!(
@@ -86,16 +80,26 @@ impl Census {
             "was inconclusive"
         };
         failure.or(omission).map_or(Self::Level, |cause| {
-            let reason = format!(
-                "leaks were not fully checked, because repeating the clients of seed {seed} \
-                 {faults} faults {ending}: {}",
-                OneLine(&cause)
-            );
-            Self::Incomplete {
-                reason,
-                is_expected,
-            }
+            Self::incomplete(plan, ending, &cause, is_expected)
         })
+    }
+
+    fn incomplete(plan: &Plan, ending: &str, cause: &str, is_expected: bool) -> Self {
+        let seed = plan.seed;
+        let faults = if plan.episodes.is_empty() {
+            "without"
+        } else {
+            "with"
+        };
+        let reason = format!(
+            "leaks were not fully checked, because repeating the clients of seed {seed} \
+             {faults} faults {ending}: {}",
+            OneLine(cause)
+        );
+        Self::Incomplete {
+            reason,
+            is_expected,
+        }
     }
 }
 
@@ -205,24 +209,26 @@ impl Examiner<'_> {
         if is_orphan(&report.outcome) {
             return Ok(Census::Failed(Box::new(planned)));
         }
-        let mut failure = Some(match (report.known_digest(), self.policy.syntax) {
-            (Some(_), _) => report.outcome.key(),
-            (None, Syntax::Rust) => "it crashed or reached the limit of `.watchdog(…)`".to_owned(),
-            (None, Syntax::TestFile) => "it crashed or reached the limit of --watchdog".to_owned(),
-        });
-        let mut omission = None;
+        let mut ending = None;
         for (_, observation) in observations(self.policy)?.into_iter().skip(earlier.len()) {
             if matches!(&observation, Observation::Finding(it) if it.problem.is_leak()) {
                 return Ok(Census::Leaks);
-            } else if let Observation::CensusEnded {
-                failure: failed,
-                omission: omitted,
-            } = observation
-            {
-                (failure, omission) = (failed, omitted);
+            } else if let Observation::CensusEnded { failure, omission } = observation {
+                ending = Some(Census::without_leak(&plan, failure, omission));
             }
         }
-        Ok(Census::without_leak(&plan, failure, omission))
+        let limit = match self.policy.syntax {
+            Syntax::Rust => "`.watchdog(…)`",
+            Syntax::TestFile => "--watchdog",
+        };
+        Ok(ending.unwrap_or_else(|| match report.try_digest() {
+            Ok(_) => Census::without_leak(&plan, Some(report.outcome.key()), None),
+            // No fault of the plan can explain a run without a trace.
+            Err(_) => {
+                let cause = format!("it crashed or reached the limit of {limit}");
+                Census::incomplete(&plan, "failed", &cause, false)
+            }
+        }))
     }
 
     /// Returns the seeds that ended with the most live tasks, one for each number.

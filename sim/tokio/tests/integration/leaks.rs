@@ -413,6 +413,26 @@ fn pool_beside_tasks_that_end_is_bounded() {
 }
 
 #[test]
+fn parked_tasks_of_requests_are_found_unless_they_are_bounded_and_hold_no_connection() {
+    static REQUESTS: AtomicU32 = AtomicU32::new(0);
+    let test = |reserve: u32, holds_stream: bool| {
+        server(move |stream| async move {
+            let is_reserve = REQUESTS.fetch_add(1, Ordering::Relaxed) < reserve;
+            let stream = holds_stream.then_some(stream);
+            tokio::spawn(async move {
+                let _held = stream;
+                if is_reserve {
+                    pending::<()>().await;
+                }
+            });
+        })
+    };
+    test(8, false).check_tasks().run_programs();
+    assert_found(test(1, true), &["orphan: 1 task"]);
+    assert_found(test(u32::MAX, false), &["leak: 2, 4"]);
+}
+
+#[test]
 fn leak_beside_a_pool_and_tasks_that_end_is_found() {
     for lifetime in [100, 3_600] {
         let test = shared_site(lifetime, |task| task < 10 || task % 8 == 0);

@@ -162,15 +162,16 @@ impl<'a> FailureHandler<'a> {
         Ok(())
     }
 
-    /// Replays the reported runs of a test file, whose records alone say little about its programs.
+    /// Replays the reported runs for their annotations, such as calls to the store and programs' output.
     pub(super) fn annotate(
         &self,
         groups: &mut FailureGroups,
-        scenario: &dyn Scenario,
         interruption: &Interruption,
     ) -> Result<(), CommandError> {
         for group in groups.iter_mut().take(REPORTS_MAX) {
-            if let Some(run) = group.reported().filter(|_| !interruption.is_requested()) {
+            if let Some(run) = group.reported().filter(|_| !interruption.is_requested())
+                && let Some(scenario) = self.scenario(&group.scenario)
+            {
                 let mut watchdog = self.arguments.watchdog.build();
                 if is_census(&run.plan) {
                     watchdog = for_census(watchdog);

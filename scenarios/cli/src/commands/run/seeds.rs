@@ -117,9 +117,8 @@ pub(super) fn run_seeds(
             .map_or(Ok(()), |journal| journal.add_shrunk(shrunk))
     });
     failures.report_unwritten();
-    let replayed =
-        test_file.map(|file| failures.annotate(&mut results.groups, &**file, &interruption));
-    let mut error = error.or(shrunk.err()).or(replayed.and_then(Result::err));
+    let replayed = failures.annotate(&mut results.groups, &interruption);
+    let mut error = error.or(shrunk.err()).or(replayed.err());
     let is_complete = sweep.results.is_complete();
     if !is_complete && arguments.time.is_some() {
         sweep.results.drop_unstarted_seeds();
