@@ -42,6 +42,7 @@ mod script;
 mod watchdog;
 mod world;
 
+pub(crate) use driver::run_plan_reseeded;
 pub use driver::{UnknownAction, check_actions, run_plan};
 pub use history_recorder::{HistoryRecorder, RecordedCall};
 pub use incident::Incident;
