@@ -195,6 +195,16 @@ pub enum ActorFact {
         /// A hash of the message.
         digest: u64,
     },
+    /// The state that an instance has loaded, or that its `start` hook or a handler has left. Only a
+    /// test that compares states gets this fact.
+    State {
+        /// The instance.
+        instance: ProcessId,
+        /// A hash of the state's data, in any order.
+        digest: u64,
+        /// The call that is about to be acknowledged, if there is one.
+        call: Option<Acknowledged>,
+    },
     /// It has handled a message.
     Handled,
     /// A call has failed, because its handler returned an error or panicked. Contains the reason.
@@ -213,6 +223,15 @@ pub enum ActorFact {
     Reminded(Option<Label>),
     /// It has loaded a reminder that this node cannot decode. Contains the cause.
     UnreadableReminder(Label),
+}
+
+/// The durability of an actor's state when it replies to a call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Acknowledged {
+    /// The state is stored.
+    Saved,
+    /// A crash would lose a change.
+    Unsaved,
 }
 
 /// Evidence about the user's actors. `actor` is the name of a Rust type.

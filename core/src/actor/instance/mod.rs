@@ -23,6 +23,7 @@ use super::format::{self, Draft, Layout};
 use super::idleness::{Idleness, Verdict};
 use super::inheritance::inherit;
 use super::intake::Intake;
+use super::model::has_compared_states;
 use super::reminders::{Place, Reminders, Retries};
 use super::reminding::Successors;
 use super::request::Request;
@@ -35,7 +36,7 @@ use crate::cluster::{Activity, Body, Ending, Origin, Report, StartArgs, Timer, t
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, FullPolicy};
-use crate::runtime::audit::{ActorFact, StepPart};
+use crate::runtime::audit::{Acknowledged, ActorFact, StepPart};
 use crate::runtime::{Clock as _, Observer as _, timeout};
 use crate::store::Value;
 
@@ -281,6 +282,7 @@ impl<A: ClusterActor> Instance<A> {
         self.step()
             .value(origin, &self.actor)
             .attest(&self.runner.context);
+        self.attest_state(false);
         let mut loaded = Shape::default();
         if self.storage().layout.is_some() {
             loaded = self.shape();
@@ -324,6 +326,7 @@ impl<A: ClusterActor> Instance<A> {
         self.runner.context.send_replies();
         self.activity.report(Report::Started);
         attest(&self.runner.context, ActorFact::Started);
+        self.attest_state(false);
         self.runner.mailbox.hold(false);
         Ok(())
     }
@@ -490,6 +493,7 @@ impl<A: ClusterActor> Instance<A> {
             self.storage().reminders.succeed();
             self.activity.report(Report::Handled);
             attest(&self.runner.context, ActorFact::Handled);
+            self.attest_state(request.reply.has_caller());
         }
         // One save has shown that the store works, and another could delay the move indefinitely.
         self.is_ready_to_move = self.is_ready_to_move && self.can_be_stored();
@@ -511,6 +515,27 @@ impl<A: ClusterActor> Instance<A> {
         self.step()
             .value(StepPart::Handles, message)
             .attest(context);
+    }
+
+    fn attest_state(&mut self, has_caller: bool) {
+        if self.runner.context.runtime().is_audited()
+            && has_compared_states()
+            && let Some(digest) = values_of(&self.actor)
+        {
+            let call = has_caller.then(|| {
+                if self.is_stored() {
+                    Acknowledged::Saved
+                } else {
+                    Acknowledged::Unsaved
+                }
+            });
+            let fact = ActorFact::State {
+                instance: self.runner.context.id(),
+                digest,
+                call,
+            };
+            attest(&self.runner.context, fact);
+        }
     }
 
     /// Attests the typed replies of a handler, and its result if that is a reply too.

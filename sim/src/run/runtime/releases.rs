@@ -200,6 +200,7 @@ impl ReleaseLog {
             | ActorFact::CannotStart(_)
             | ActorFact::UnreadableReminder(_)
             | ActorFact::Message { .. }
+            | ActorFact::State { .. }
             | ActorFact::RequestFailed => {}
             _ => {}
         }
