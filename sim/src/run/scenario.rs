@@ -64,6 +64,12 @@ pub trait Scenario: Send + Sync + 'static {
         false
     }
 
+    /// Returns the time that is added to that grace period.
+    #[doc(hidden)]
+    fn overtime(&self, _plan: &Plan) -> Duration {
+        Duration::ZERO
+    }
+
     /// Returns whether the safety phase ends as soon as [`drive`](Self::drive) completes,
     /// instead of lasting as long as the plan specifies.
     fn ends_with_drive(&self) -> bool {
@@ -219,6 +225,7 @@ pub(crate) struct ClosureScenario {
     boot: BootFn,
     drive: WorldFn,
     drive_must_end: bool,
+    overtime: fn(&Plan) -> Duration,
     ends_with_drive: bool,
     controls_faults: bool,
     take_hints: Box<dyn Fn() -> Vec<String> + Send + Sync>,
@@ -248,6 +255,7 @@ impl ScenarioBuilder {
             boot: Box::new(|_, _| Box::pin(ready(Ok(())))),
             drive: Box::new(|_| Box::pin(ready(Ok(())))),
             drive_must_end: false,
+            overtime: |_| Duration::ZERO,
             ends_with_drive: false,
             controls_faults: false,
             take_hints: Box::new(Vec::new),
@@ -298,6 +306,11 @@ impl ScenarioBuilder {
     /// See [`Scenario::drive_must_end`].
     pub const fn drive_must_end(mut self, must_end: bool) -> Self {
         self.0.drive_must_end = must_end;
+        self
+    }
+
+    pub(crate) const fn overtime(mut self, overtime: fn(&Plan) -> Duration) -> Self {
+        self.0.overtime = overtime;
         self
     }
 
@@ -475,6 +488,10 @@ impl Scenario for ClosureScenario {
 
     fn drive_must_end(&self) -> bool {
         self.drive_must_end
+    }
+
+    fn overtime(&self, plan: &Plan) -> Duration {
+        (self.overtime)(plan)
     }
 
     fn ends_with_drive(&self) -> bool {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use steadfast::runtime::NodeId;
 
 use super::kind::Fault;
-use super::trigger::Trigger;
+use super::trigger::{Timing, Trigger};
 
 /// The placeholders for the nodes that the selectors of a workload choose. Plans store them.
 const SELECTED: Range<u32> = u32::MAX - 2_000..u32::MAX - 1_000;
@@ -371,6 +371,14 @@ impl Start {
         match self {
             Self::At(_) => None,
             Self::On { event, .. } => event.events(),
+        }
+    }
+
+    /// See [`Trigger::timing`].
+    pub(crate) fn timing(&self) -> Option<Timing> {
+        match self {
+            Self::At(_) => None,
+            Self::On { event, .. } => Some(event.timing()?.1),
         }
     }
 }

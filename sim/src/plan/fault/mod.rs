@@ -18,4 +18,4 @@ pub use extended::{Corruption, ExtendedFault, ExtendedFaultKind};
 pub use kind::{Delay, Fault};
 pub use swarm::{FaultKind, Swarm};
 pub use trigger::Trigger;
-pub(crate) use trigger::split_event;
+pub(crate) use trigger::{Timing, split_event};

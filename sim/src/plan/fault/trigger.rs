@@ -3,6 +3,9 @@
 //! [`Trigger`] is exhaustive and stored in capsules, so the triggers for named events are encoded in
 //! the text of a [`Trigger::Note`]. Only this file prints and parses that text.
 
+use std::ops::Range;
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use steadfast::Label;
 use steadfast::runtime::NodeId;
@@ -16,6 +19,18 @@ const THEN: &str = " then ";
 
 /// The separator between the start event and the end event.
 const UNTIL: &str = " until ";
+
+/// The separators of a [`Timing`], which follows the event as `within 5..900 ms, plus 70 us`.
+const WITHIN: &str = " within ";
+const PLUS: &str = " ms, plus ";
+const MICROS: &str = " us";
+
+/// The times at which an event counts, and the delay from the event to the start of its episode.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Timing {
+    pub(crate) window: Range<Duration>,
+    pub(crate) delay: Duration,
+}
 
 /// An event that starts an episode. For any other trace event, use [`Trigger::event`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,9 +128,34 @@ impl Trigger {
         Self::Note(format!("{SEQUENCE_MARK}{}", events.join(THEN)).into())
     }
 
+    /// Creates a trigger like [`event`](Self::event), with a timing.
+    pub(crate) fn timed(event: &str, Timing { window, delay }: &Timing) -> Self {
+        let (first, end) = (window.start.as_millis(), window.end.as_millis());
+        let delay = delay.as_micros();
+        Self::event(&format!(
+            "{event}{WITHIN}{first}..{end}{PLUS}{delay}{MICROS}"
+        ))
+    }
+
+    /// Returns the event and the timing of a trigger created by [`timed`](Self::timed).
+    pub(crate) fn timing(&self) -> Option<(&str, Timing)> {
+        let (event, timing) = self.event_spec()?.split_once(WITHIN)?;
+        let (window, delay) = timing.strip_suffix(MICROS)?.split_once(PLUS)?;
+        let (first, end) = window.split_once("..")?;
+        let millis = |text: &str| text.parse().ok().map(Duration::from_millis);
+        let timing = Timing {
+            window: millis(first)?..millis(end)?,
+            delay: Duration::from_micros(delay.parse().ok()?),
+        };
+        Some((event, timing))
+    }
+
     /// Returns the start events and the optional end event of a trigger created by
     /// [`event`](Self::event), [`between`](Self::between) or [`sequence`](Self::sequence).
     pub(crate) fn events(&self) -> Option<(Vec<&str>, Option<&str>)> {
+        if let Some((event, _)) = self.timing() {
+            return Some((vec![event], None));
+        }
         let events = self.event_spec()?;
         if matches!(self, Self::Note(text) if text.starts_with(SEQUENCE_MARK)) {
             return Some((events.split(THEN).collect(), None));

@@ -240,7 +240,7 @@ impl<'a> Director<'a> {
         self.wait_until(Deadline(limit), is_done).await?;
         let must_end = self.scenario.drive_must_end();
         if must_end && self.shared.lock().progress.workload.is_none() {
-            let deadline = Deadline(limit.saturating_add(GRACE_PERIOD));
+            let deadline = Deadline(limit.saturating_add(self.grace_period()));
             self.wait_until(deadline, |state| state.progress.workload.is_some())
                 .await?;
         }
@@ -256,13 +256,17 @@ impl<'a> Director<'a> {
         result
     }
 
+    fn grace_period(&self) -> Duration {
+        GRACE_PERIOD.saturating_add(self.scenario.overtime(&self.shared.plan))
+    }
+
     /// Returns the time after which the workload is stopped, or has stalled.
     pub(super) fn workload_limit(&self) -> Duration {
         let limit = self.shared.plan.limits.safety;
         if self.scenario.controls_faults() {
             CONTROLLED_MAX
         } else if self.scenario.drive_must_end() {
-            limit.saturating_add(GRACE_PERIOD)
+            limit.saturating_add(self.grace_period())
         } else {
             limit
         }

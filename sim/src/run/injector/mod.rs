@@ -227,12 +227,13 @@ impl Injector {
         };
     }
 
-    /// Returns the episode starts and ends that this event triggers.
+    /// Returns the episode starts and ends that this event triggers, each with its time.
     pub(crate) fn triggered(
         &mut self,
+        now: u64,
         node: Option<NodeId>,
         event: &TraceEvent,
-    ) -> Vec<Transition> {
+    ) -> Vec<(u64, Transition)> {
         let kind = EventKind::of(event);
         if kind == EventKind(Kind::StoreLed) {
             self.leader = node;
@@ -252,9 +253,14 @@ impl Injector {
             }
             if state.is_triggered() {
                 state.end_event = None;
-                transitions.push(Transition::End(index));
+                transitions.push((now, Transition::End(index)));
                 continue;
             }
+            let delay = match state.episode.start.timing() {
+                Some(timing) if !timing.window.contains(&Duration::from_nanos(now)) => continue,
+                Some(timing) => timing.delay.as_nanos() as u64,
+                None => 0,
+            };
             state.occurrences += 1;
             if state.is_triggered() && state.start_events.len() > 1 {
                 // One occurrence of the next event in the sequence is missing.
@@ -269,7 +275,7 @@ impl Injector {
                         peer(node, event).or_else(|| state.random_peer(node, self.nodes))
                     }),
                 };
-                transitions.push(Transition::Start(index));
+                transitions.push((now.saturating_add(delay), Transition::Start(index)));
             }
         }
         if has_advanced || !transitions.is_empty() {

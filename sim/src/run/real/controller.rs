@@ -341,9 +341,7 @@ impl Controller<'_> {
     /// Schedules the episode starts and ends that an event triggers.
     pub(super) fn trigger(&mut self, node: Option<NodeId>, event: &TraceEvent) {
         let now = self.now();
-        for change in self.injector.triggered(node, event) {
-            self.due.insert((now, change));
-        }
+        self.due.extend(self.injector.triggered(now, node, event));
     }
 
     fn handle(&mut self, message: NodeMessage) {

@@ -235,16 +235,16 @@ impl State {
                 self.event_queue.wake_pump();
             }
         }
-        let transitions = self.injector.triggered(node, &event);
+        let transitions = self.injector.triggered(now, node, &event);
         if self.journal.record(now, node, event) {
             self.on_run_ended();
         }
-        for transition in transitions {
+        for (at, transition) in transitions {
             let due = match transition {
                 Transition::Start(episode) => QueuedEvent::EpisodeStart(episode),
                 Transition::End(episode) => QueuedEvent::EpisodeEnd(episode),
             };
-            self.event_queue.push(now, now, due);
+            self.event_queue.push(now, at, due);
         }
     }
 
