@@ -8,6 +8,9 @@ use steadfast::Label;
 use steadfast::event::{CoordinationEvent, ElectionEvent, Event, LockEvent};
 use steadfast::runtime::NodeId;
 
+#[cfg(not(steadfast_minimal))]
+use super::actors;
+use super::takeovers;
 use crate::check::framework::checker_metadata;
 use crate::check::{Checker, Findings};
 use crate::run::os::record_assertion;
@@ -39,9 +42,12 @@ const ACTOR: &str = "steadfast.failover.actor.";
 const LOCK: &str = "steadfast.failover.lock";
 const LEADERSHIP: &str = "steadfast.failover.leadership";
 
-/// Returns the warning for an assertion of this module that has held in no run.
+/// Returns the warning for an assertion about failovers that has held in no run.
 pub(super) fn warning(assertion: &str) -> Option<String> {
     let missing = match assertion {
+        takeovers::ASSERTION => return Some(takeovers::WARNING.to_owned()),
+        #[cfg(not(steadfast_minimal))]
+        actors::KEEPS_CHANGES => return Some(actors::LOSS_WARNING.to_owned()),
         LOCK => "no lock was granted again after its holder had crashed".to_owned(),
         LEADERSHIP => "no leader was elected after its predecessor had crashed".to_owned(),
         _ => format!(

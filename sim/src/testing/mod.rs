@@ -8,6 +8,7 @@ mod failovers;
 mod failure;
 mod failure_directory;
 mod programs;
+mod recommended;
 mod replay;
 mod runs;
 mod scheduled;
@@ -17,6 +18,7 @@ mod specification;
 mod summary;
 #[cfg(not(steadfast_minimal))]
 mod systems;
+mod takeovers;
 mod test;
 mod test_id;
 #[cfg(test)]

@@ -1,16 +1,23 @@
 //! The settings that determine a test's plans: the user's premises, and what each seed generates.
 
+#[cfg(not(steadfast_minimal))]
+use std::sync::Arc;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-#[cfg(not(steadfast_minimal))]
-use super::actors;
 use super::clients::OperationMix;
+#[cfg(not(steadfast_minimal))]
+use super::recommended::add_upgrade_faults;
+use super::recommended::{Recommendation, Recommended};
 use super::scheduled::{ScheduledFault, WorkloadSchedule};
 #[cfg(not(steadfast_minimal))]
+use super::systems::{Configure, session_ttl};
+use super::takeovers::Takeovers;
+#[cfg(not(steadfast_minimal))]
 use super::upgrade::Upgrade;
-use crate::fault::{Episode, Swarm};
+use crate::fault::{Episode, Fault, Swarm};
 use crate::plan::{Key, Plan, Premises};
+use crate::run::ScenarioBuilder;
 use crate::search::kept::plans_of;
 
 /// The default number of nodes.
@@ -18,6 +25,10 @@ const NODES: u32 = 3;
 
 /// The number of other seeds that show which results of the user's functions are premises.
 const COMPARED_SEEDS: u64 = 128;
+
+/// The longest session TTL that faults outlast. A longer run could exceed its limit of records.
+#[cfg(not(steadfast_minimal))]
+const TTL_MAX: Duration = Duration::from_secs(60);
 
 type FaultsFn = dyn Fn(u64) -> Vec<Episode> + Send + Sync;
 
@@ -40,9 +51,9 @@ pub(super) struct Settings {
     pub(super) is_snapshot: bool,
     pub(super) swarms: Vec<Swarm>,
     pub(super) operations: Option<OperationMix>,
-    /// Whether the test gets the faults of `run_actor`, unless it chooses its own random ones.
+    pub(super) recommendation: Recommendation,
     #[cfg(not(steadfast_minimal))]
-    pub(super) has_default_faults: bool,
+    pub(super) service: Option<Arc<Configure>>,
     #[cfg(not(steadfast_minimal))]
     pub(super) upgrade: Upgrade,
 }
@@ -59,11 +70,30 @@ impl Settings {
         self.faults.is_some() || !self.swarms.is_empty()
     }
 
+    const fn has_recommended_faults(&self) -> bool {
+        match self.recommendation {
+            Recommendation::None => false,
+            #[cfg(not(steadfast_minimal))]
+            Recommendation::Default => !self.chooses_faults(),
+            Recommendation::Requested => true,
+        }
+    }
+
+    /// Returns the session TTL of the test's system, if its faults depend on that.
+    #[cfg(not(steadfast_minimal))]
+    fn session_ttl(&self, nodes: u32) -> Option<Duration> {
+        let has_takeovers =
+            nodes > 1 && !self.is_snapshot && self.swarms.iter().any(Swarm::follows_ttl);
+        let is_needed = has_takeovers || self.has_recommended_faults();
+        let service = self.service.as_deref().filter(|_| is_needed)?;
+        session_ttl(service, nodes).filter(|ttl| *ttl <= TTL_MAX)
+    }
+
     /// Returns `true` if only a scheduled fault turns off the random faults of an upgrade.
     #[cfg(not(steadfast_minimal))]
     pub(super) const fn drops_upgrade_faults(&self) -> bool {
         self.upgrade.is_requested
-            && !self.has_default_faults
+            && !self.has_recommended_faults()
             && !self.chooses_faults()
             && !self.scheduled.is_empty()
     }
@@ -82,10 +112,21 @@ impl Settings {
         if has_processes {
             self.swarms = self.swarms.into_iter().map(Swarm::for_processes).collect();
         }
+        #[cfg(not(steadfast_minimal))]
+        let ttl = self.session_ttl(nodes);
+        #[cfg(steadfast_minimal)]
+        let ttl = None;
+        let recommended = Recommended {
+            ttl,
+            is_workload_spread: self.operations.is_some(),
+        };
+        let is_recommended = self.recommendation != Recommendation::None;
         let resolve =
             |fault: &ScheduledFault| fault.episode(&hosts, &self.by_workload.selectors, nodes);
         Specification {
             nodes,
+            duration: (self.duration).or(is_recommended.then(|| recommended.default_duration())),
+            recommended,
             scheduled: self.scheduled.iter().map(resolve).collect(),
             hosts,
             has_processes,
@@ -98,6 +139,9 @@ impl Settings {
 /// Valid settings, from which all plans of a test follow.
 pub(super) struct Specification {
     pub(super) nodes: u32,
+    /// `None` for the default of a plan.
+    duration: Option<Duration>,
+    recommended: Recommended,
     hosts: Vec<&'static str>,
     has_processes: bool,
     scheduled: Vec<Episode>,
@@ -115,6 +159,50 @@ impl Specification {
             let has_faults = self.settings.chooses_faults() || !self.scheduled.is_empty();
             self.settings.upgrade.add_to(plan, has_faults);
         }
+    }
+
+    /// Adds the consequences of the faults' lengths: more time for the body, or a warning.
+    pub(super) fn adapt(&self, mut scenario: ScenarioBuilder) -> ScenarioBuilder {
+        if let Some(reach) = self.reach() {
+            scenario = scenario.checker(move || Takeovers::new(reach));
+        }
+        if self.settings.has_recommended_faults() && self.settings.duration.is_none() {
+            return scenario.overtime(|plan| plan.limits.safety.saturating_mul(2));
+        }
+        // The body may wait for the suspended node, and then for its recovery.
+        scenario.overtime(|plan| {
+            let takeovers =
+                (plan.episodes.iter()).filter(|episode| episode.start.timing().is_some());
+            let lengths = takeovers.filter_map(|episode| episode.duration);
+            lengths
+                .fold(Duration::ZERO, Duration::saturating_add)
+                .saturating_mul(2)
+        })
+    }
+
+    /// Returns the longest time for which a fault can suspend a node. Returns `None` if the test has no
+    /// such random faults, if its own functions may add any, or if it has the recommended settings.
+    fn reach(&self) -> Option<Duration> {
+        let settings = &self.settings;
+        let is_open = settings.faults.is_some() || settings.change.is_some();
+        if is_open || settings.is_snapshot || self.nodes == 1 {
+            return None;
+        }
+        let swarms = settings.swarms.iter();
+        let mut reach = swarms
+            .filter_map(|swarm| swarm.reach(self.recommended.ttl, self.duration))
+            .max();
+        if settings.has_recommended_faults() {
+            reach = reach.max(Some(Recommended::reach(settings.duration?)));
+        }
+        let suspensions = (self.scheduled.iter()).filter(|episode| {
+            matches!(
+                episode.fault,
+                Fault::Pause | Fault::Cut { .. } | Fault::Hold
+            )
+        });
+        let lengths = suspensions.filter_map(|episode| episode.duration);
+        Some(lengths.fold(reach?, Duration::max))
     }
 
     pub(super) fn premises(&self, name: &'static str, seed: u64) -> Premises {
@@ -142,7 +230,7 @@ impl Specification {
     fn add_inputs(&self, plan: &mut Plan, with_random: bool) {
         let settings = &self.settings;
         plan.topology.nodes = self.nodes;
-        if let Some(duration) = settings.duration {
+        if let Some(duration) = self.duration {
             plan.limits.safety = duration;
         }
         if let Some(draw) = &settings.faults {
@@ -174,21 +262,30 @@ impl Specification {
             // With the same seed, two swarms would choose the same times and targets.
             seed = Key::new(seed, "next swarm").bits();
         }
+        if let Some(ttl) = self
+            .recommended
+            .ttl
+            .filter(|_| self.nodes > 1 && !settings.is_snapshot)
+            && let Some(swarm) = settings.swarms.iter().find(|swarm| swarm.follows_ttl())
+        {
+            swarm.add_takeover(plan, ttl, self.duration);
+        }
         if let Some(operations) = &settings.operations {
             plan.operations = operations.generate(plan);
         }
-        #[cfg(not(steadfast_minimal))]
-        if settings.has_default_faults
-            && !settings.chooses_faults()
-            && !settings.upgrade.is_calm(plan.seed)
-        {
-            // The restarts of an upgrade already give its runs a shape.
-            let draw = if settings.upgrade.is_requested {
-                Swarm::draw
-            } else {
-                Swarm::draw_for_test
-            };
-            actors::add_faults(plan, draw);
+        if settings.has_recommended_faults() {
+            self.add_recommended(plan);
         }
+    }
+
+    fn add_recommended(&self, plan: &mut Plan) {
+        #[cfg(not(steadfast_minimal))]
+        if self.settings.upgrade.is_requested {
+            if !self.settings.upgrade.is_calm(plan.seed) {
+                add_upgrade_faults(plan);
+            }
+            return;
+        }
+        plan.episodes.extend(self.recommended.episodes(plan));
     }
 }

@@ -9,14 +9,18 @@ use steadfast::__private::collections::SortedMap;
 use steadfast::__private::system::stop_within;
 use steadfast::process::Node;
 use steadfast::runtime::{Clock as _, Identity as _, Incarnation, NodeId};
-use steadfast::{System, SystemBuilder, SystemError};
+use steadfast::{System, SystemBuilder, SystemConfig, SystemError};
 
 use crate::plan::Plan;
+use crate::run::isolation::{Ending, isolate};
 use crate::run::runtime::{ManagedSystem, Recovered, SimRuntime, SystemStop};
-use crate::run::{BoxFuture, TestError, World, error_chain};
+use crate::run::{BoxFuture, Quiet, TestError, World, catch, error_chain};
 
 /// The delay before a failed start is retried.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
+
+/// The time limit for reading the configurations of all nodes.
+const CONFIGURATION_LIMIT: Duration = Duration::from_secs(60);
 
 pub(super) type Configure = dyn Fn(NodeId, SystemBuilder) -> SystemBuilder + Send + Sync;
 
@@ -36,6 +40,38 @@ impl Systems {
     }
 }
 
+fn configure(service: &Configure, node: NodeId, nodes: u32) -> SystemBuilder {
+    let mut builder = System::builder().id(node.0);
+    if nodes > 1 {
+        builder = builder.nodes(1..=nodes);
+    }
+    service(node, builder)
+}
+
+/// Returns the longest session TTL of the nodes that have a store, or the default if the service can
+/// be configured only in a simulation.
+pub(super) fn session_ttl(service: &Configure, nodes: u32) -> Option<Duration> {
+    let default = Some(SystemConfig::default().session_ttl);
+    let of_node = |node| {
+        let mut ttl = None;
+        drop(configure(service, NodeId(node), nodes).configure(|config| {
+            ttl = config.store.is_some().then_some(config.session_ttl);
+        }));
+        ttl
+    };
+    let longest = || {
+        let _quiet = Quiet::new();
+        catch(|| (1..=nodes).filter_map(of_node).max()).unwrap_or(default)
+    };
+    // The runs must not inherit the function's changes to statics.
+    match isolate(CONFIGURATION_LIMIT, longest) {
+        Ok(Ending::Returned(ttl)) => ttl,
+        Ok(_) => default,
+        // A process that cannot fork starts no runs, or already shares its statics with them.
+        Err(_) => longest(),
+    }
+}
+
 /// Starts a node's system as described in [`Test::system`](super::Test::system).
 pub(super) async fn start(
     node: Node<SimRuntime>,
@@ -46,11 +82,10 @@ pub(super) async fn start(
     let nodes = plan.topology.nodes;
     let has_faults = || runtime.0.shared.lock().injector.has_episodes();
     loop {
-        let mut builder = System::builder().id(runtime.node().0);
-        if nodes > 1 {
-            builder = builder.nodes(1..=nodes);
-        }
-        match service(runtime.node(), builder).start_on(&node).await {
+        match configure(&*service, runtime.node(), nodes)
+            .start_on(&node)
+            .await
+        {
             Ok(system) => {
                 let systems = runtime.shared_state::<Systems>();
                 let managed = Managed {

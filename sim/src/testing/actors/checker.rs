@@ -1,11 +1,14 @@
 //! Checks the history of an actor's clients, in the order of its handlers first.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use steadfast::__private::audit::{ActorFact, ExtendedEvidence, UpgradeEvidence};
+use steadfast::__private::compare_states;
 use steadfast::Label;
 
 use super::handling_order::{Handled, HandlingOrder};
+use super::losses::{KEEPS_CHANGES, Losses};
 use super::model::{ActorModel, Call};
 use crate::check::framework::checker_metadata;
 use crate::check::linearizability::{
@@ -13,7 +16,8 @@ use crate::check::linearizability::{
     overall_verdict, report,
 };
 use crate::check::{Checker, Findings};
-use crate::history::Operation;
+use crate::history::{Operation, Outcome};
+use crate::run::os::record_assertion;
 use crate::testing::clients::HISTORY;
 use crate::trace::Record;
 
@@ -24,22 +28,29 @@ const HANDLED_MAX: usize = 100_000;
 /// the default limit could exceed the watchdog.
 const BRIEF_STEPS: u64 = 200_000;
 
+/// The invariant of the comparison of states.
+const KEEPS_STATE: &str = "acknowledged changes survive a restart";
+
 pub(super) struct ActorChecker {
     actor_type: &'static str,
     model: ActorModel,
     recorded: Recorded<ActorModel>,
     handled: BTreeMap<Label, Handled>,
     handled_count: usize,
+    losses: Losses,
 }
 
 impl ActorChecker {
-    pub(super) const fn new(actor_type: &'static str, model: ActorModel) -> Self {
+    /// Must be called on the thread of the run.
+    pub(super) fn new(actor_type: &'static str, model: ActorModel) -> Self {
+        compare_states();
         Self {
             actor_type,
             model,
             recorded: Recorded::new(HISTORY),
             handled: BTreeMap::new(),
             handled_count: 0,
+            losses: Losses::default(),
         }
     }
 }
@@ -51,19 +62,30 @@ impl Checker for ActorChecker {
         self.recorded.observe(&self.model, record, findings);
     }
 
-    fn audit_extended(&mut self, _time: u64, evidence: &ExtendedEvidence) {
-        if let ExtendedEvidence::Upgrade(UpgradeEvidence::Actor {
+    fn audit_extended(&mut self, time: u64, evidence: &ExtendedEvidence) {
+        let ExtendedEvidence::Upgrade(UpgradeEvidence::Actor {
             actor_type,
             key,
-            fact: ActorFact::Message { instance, digest },
+            fact,
             ..
         }) = evidence
-            && *actor_type == self.actor_type
-            && self.handled_count < HANDLED_MAX
-        {
+        else {
+            return;
+        };
+        if *actor_type != self.actor_type || self.handled_count >= HANDLED_MAX {
+            return;
+        }
+        if let ActorFact::Message { instance, digest } = fact {
             self.handled_count += 1;
             let instances = self.handled.entry(key.clone()).or_default();
             instances.entry(*instance).or_default().push(*digest);
+        } else if let ActorFact::State {
+            instance,
+            digest,
+            call,
+        } = *fact
+        {
+            self.losses.observe(time, key, instance, digest, call);
         }
     }
 
@@ -72,15 +94,36 @@ impl Checker for ActorChecker {
             return;
         };
         let mut last_caveat = String::new();
+        let mut replies = BTreeSet::new();
         let actors = objects(&self.model, history).into_iter();
         let verdict = overall_verdict(actors.map(|(key, operations)| {
+            for operation in &operations {
+                if let Outcome::Ok(reply) = &operation.outcome {
+                    replies.insert(reply.clone());
+                }
+            }
             let handled = self.handled.get(&key);
             let (verdict, caveat) =
                 check_actor(&self.model, key, &operations, handled, BRIEF_STEPS);
             last_caveat = caveat;
             verdict
         }));
-        report(verdict, &last_caveat, findings);
+        match &self.losses.first {
+            Some((key, time)) if verdict == Verdict::Linearizable => {
+                // An actor that saves the changes which its replies show may have chosen to lose others.
+                if self.losses.has_checkpoints && replies.len() > 1 {
+                    return record_assertion(KEEPS_CHANGES, false);
+                }
+                let (name, time) = (self.actor_type, Duration::from_nanos(*time));
+                let detail = format!(
+                    "the actor {name}/{key} restarted at +{time:?} with a state from before an \
+                     acknowledged change\ncall `context.checkpoint()` in each handler that changes \
+                     the state"
+                );
+                findings.violated(KEEPS_STATE, detail);
+            }
+            Some(_) | None => report(verdict, &last_caveat, findings),
+        }
     }
 }
 

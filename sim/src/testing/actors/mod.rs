@@ -1,7 +1,8 @@
-//! The faults and clients of [`Test::run_actor`](super::Test::run_actor).
+//! The clients of [`Test::run_actor`](super::Test::run_actor).
 
 mod checker;
 mod handling_order;
+mod losses;
 mod model;
 mod requests;
 #[cfg(test)]
@@ -16,55 +17,15 @@ use steadfast::runtime::NodeId;
 use steadfast::{System, SystemError};
 
 use self::checker::ActorChecker;
+pub(super) use self::losses::{KEEPS_CHANGES, LOSS_WARNING};
 use self::model::ActorModel;
 use self::requests::OPERATION;
 pub(super) use self::requests::{Asks, Calls, Requests};
 use super::clients::{Client, Clients, NotDone};
 use super::upgrade::{Probe, set_probe};
-use crate::fault::{Episode, ExtendedFaultKind, Fault, FaultKind, Swarm};
-use crate::plan::{Plan, Topology};
-use crate::run::runtime::supports_clock_faults;
-
-/// The default duration, which fits several failovers at the default session TTL of 10 seconds.
-pub(super) const DURATION: Duration = Duration::from_secs(60);
 
 /// The timeout of a call, which outlasts a failover.
 const CALL_LIMIT: Duration = Duration::from_secs(15);
-
-/// The clock drift that leases tolerate.
-const DRIFT_PPM_MAX: i64 = 40_000;
-
-type Draw = fn(&Swarm, u64, &Topology) -> Vec<Episode>;
-
-/// Adds faults of every kind that the store survives. They start in the first half of the run, so
-/// that later calls observe their effects.
-pub(super) fn add_faults(plan: &mut Plan, draw: Draw) {
-    plan.episodes
-        .extend(default_faults(plan, draw, supports_clock_faults()));
-}
-
-pub(super) fn default_faults(plan: &Plan, draw: Draw, with_clocks: bool) -> Vec<Episode> {
-    use ExtendedFaultKind::{Kill, Stop, StoreErrors};
-    let swarm = Swarm::of(FaultKind::MESSAGES)
-        .and(FaultKind::NODES)
-        .and(FaultKind::CLOCKS)
-        .and(&[FaultKind::TornTail])
-        .weight(FaultKind::Crash, 3)
-        .intensity(4.0)
-        .slow_disks(0.5)
-        .extended(2.0, &[Stop, Stop, Kill, StoreErrors])
-        .between(Duration::ZERO, plan.limits.safety / 2)
-        .lengths(plan.limits.safety / 120, plan.limits.safety / 3);
-    let mut episodes = draw(&swarm, plan.seed, &plan.topology);
-    // They are drawn regardless, so that a seed has the same other faults on every platform.
-    episodes.retain(|it| with_clocks || !it.fault.is_clock());
-    for episode in &mut episodes {
-        if let Fault::ClockDrift { rate_ppm } = &mut episode.fault {
-            *rate_ppm = (*rate_ppm).clamp(-DRIFT_PPM_MAX, DRIFT_PPM_MAX);
-        }
-    }
-    episodes
-}
 
 /// Returns clients that call actors of type `A`, each through the system of its own node.
 pub(super) fn clients<A: ClusterActor>(requests: Arc<dyn Requests<A>>) -> Clients<Client> {

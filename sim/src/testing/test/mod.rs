@@ -21,6 +21,8 @@ use super::actors;
 use super::clients::{ClientWorkload, Clients, Tally};
 use super::failovers::as_workload;
 use super::programs::Programs;
+#[cfg(not(steadfast_minimal))]
+use super::recommended::Recommendation;
 use super::scheduled::ScheduledFault;
 use super::services::{Boot, Services};
 use super::specification::Settings;
@@ -204,7 +206,8 @@ impl Test {
         self.given.push(setting);
     }
 
-    /// Sets the duration of the test in simulated time. Defaults to 10 seconds. The closure
+    /// Sets the duration of the test in simulated time. Defaults to 10 seconds, unless the
+    /// [recommended faults](Self::recommended_faults) or a [swarm](Swarm::lengths) need more. The closure
     /// of [`run`](Self::run) must complete within it. Faults continue for the whole
     /// duration, even if the closure completes early; see [`end_early`](Self::end_early).
     pub fn duration(mut self, duration: Duration) -> Self {
@@ -299,7 +302,8 @@ impl Test {
         self.inject(Fault::Pause, name, time)
     }
 
-    /// Adds random faults that differ from seed to seed.
+    /// Adds random faults that differ from seed to seed. Prefer
+    /// [`recommended_faults`](Self::recommended_faults), unless the test needs particular kinds.
     ///
     /// ```
     /// use steadfast_sim::fault::{FaultKind, Swarm};
@@ -339,6 +343,11 @@ impl Test {
     /// `message` builds each message from a number that is unique in the run. It must be pure.
     /// Replies are compared by their `Debug` text.
     ///
+    /// Replies may not reveal a loss, so the test also compares the state with which an actor restarts.
+    /// If that predates an acknowledged change, the test fails, provided that the actor has saved no
+    /// change before replying or that all its replies are equal. Otherwise the lost data may be a
+    /// statistic, and the test warns. Fields that serde skips are not compared.
+    ///
     /// The check first tries the order in which the actor has handled the calls. If that contradicts a
     /// reply, the test fails unless a search of 200,000 steps finds another order. If the search
     /// reaches that bound, the report names it, and explains only the handled order.
@@ -361,8 +370,8 @@ impl Test {
     /// | unless the test sets | it gets |
     /// |---|---|
     /// | [`system`](Self::system) | `.actors::<A>()` and a Raft store, which needs the `raft` feature of `steadfast` |
-    /// | [`duration`](Self::duration) | 60 seconds |
-    /// | [`faults`](Self::faults) or [`swarm`](Self::swarm) | message faults, crashes, kills, pauses, slow nodes and disks, bounded clock faults (on Linux), torn writes, store errors, graceful stops and rolling restarts |
+    /// | [`duration`](Self::duration) | that of the recommended faults, usually 60 seconds |
+    /// | [`faults`](Self::faults) or [`swarm`](Self::swarm) | the [recommended faults](Self::recommended_faults) |
     ///
     /// # Panics
     ///
@@ -401,8 +410,9 @@ impl Test {
             self = self.system(move |builder| builder.nodes(1..=nodes).actors::<A>());
         }
         self.policy.denies_panics = true;
-        self.settings.duration.get_or_insert(actors::DURATION);
-        self.settings.has_default_faults = true;
+        if self.settings.recommendation == Recommendation::None {
+            self.settings.recommendation = Recommendation::Default;
+        }
         self.run_clients(actors::clients(requests));
     }
 
@@ -528,6 +538,7 @@ impl Test {
         self.settings.upgrade.assert_absent("system");
         self.set_once(SERVICE);
         let service: Arc<Configure> = Arc::new(service);
+        self.settings.service = Some(service.clone());
         let boot = move |node, plan| start(node, plan, service.clone());
         self.scenario = self.scenario.boot(boot);
         self.services.boot = Boot::System;

@@ -281,8 +281,8 @@ impl Test {
         );
         let nodes = specification.nodes;
         let (planner, files) = (specification.clone(), monitor.clone());
-        let scenario = self
-            .scenario
+        let scenario = specification
+            .adapt(self.scenario)
             .plan(move |plan| planner.complete(plan))
             .premises(move |seed| specification.premises(name, seed))
             .nodes_min(nodes)

@@ -6,6 +6,7 @@ mod failure;
 mod kept;
 mod premises;
 mod production;
+mod recommended;
 mod recovery;
 mod shorthands;
 mod upgrade;

@@ -7,9 +7,9 @@ use steadfast::runtime::{NodeId, Observer as _};
 use super::kept::capsule_of;
 use super::{SECOND, assert_contains, crash, failure, note, output_of};
 use crate::fault::{Episode, ExtendedFault, Fault, FaultKind, Swarm};
-use crate::plan::Plan;
+use crate::plan::{Plan, Topology};
 use crate::search::capsule::StoredRun;
-use crate::testing::actors::default_faults;
+use crate::testing::recommended::{Recommendation, bound_clocks};
 use crate::testing::{Test, test};
 use crate::trace::fixture::{CRASH, on_node};
 
@@ -78,17 +78,16 @@ fn second_swarm_adds_to_the_first() {
 #[test]
 fn scheduled_fault_adds_to_the_defaults() {
     let mut test = test("defaults").partition("n1", SECOND..SECOND * 2);
-    test.settings.has_default_faults = true;
+    test.settings.recommendation = Recommendation::Default;
     assert!(kinds(test).contains(&"crash"));
 }
 
 #[test]
 fn defaults_have_clock_faults_only_if_the_build_supports_them() {
     for with_clocks in [false, true] {
-        let plans = (0..20).map(|seed| Plan::new("any", seed, 3));
-        let mut episodes =
-            plans.flat_map(|plan| default_faults(&plan, Swarm::draw_for_test, with_clocks));
-        assert_eq!(episodes.any(|it| it.fault.is_clock()), with_clocks);
+        let mut episodes = Swarm::of(FaultKind::CLOCKS).draw(0, &Topology::new(3));
+        bound_clocks(&mut episodes, 1, with_clocks);
+        assert_eq!(!episodes.is_empty(), with_clocks);
     }
 }
 

@@ -20,8 +20,8 @@ use steadfast::runtime::{NodeId, Observer as _};
 
 pub(super) use self::actors::Probe;
 use super::Test;
-use super::actors::{DURATION, add_faults};
-use crate::fault::{Episode, ExtendedFault, Swarm, Target};
+use super::recommended::{DURATION, add_upgrade_faults};
+use crate::fault::{Episode, ExtendedFault, Target};
 use crate::plan::{Key, Operation, Plan};
 use crate::run::runtime::ownership::Site;
 use crate::run::runtime::{Release, ReleaseLog, SimRuntime};
@@ -111,7 +111,7 @@ impl Upgrade {
             return;
         }
         if !has_faults && plan.episodes.is_empty() && !self.is_calm(plan.seed) {
-            add_faults(plan, Swarm::draw);
+            add_upgrade_faults(plan);
         }
         let steps = self.steps(plan);
         // The middle of the run, so that the workload also meets the states before and after.
@@ -192,8 +192,8 @@ impl Test {
     /// are operations of the plan, so shrinking keeps only those that a failure needs. The test
     /// does not end early with its clients.
     ///
-    /// Unless the test sets them, it gets the duration and the faults of
-    /// [`run_actor`](Self::run_actor), except that a quarter of the seeds have no fault. Pass
+    /// Unless the test sets them, it gets a duration of 60 s and random mixes of the
+    /// [recommended](Self::recommended_faults) kinds of fault, or none in a quarter of the seeds. Pass
     /// `|_| Vec::new()` to [`faults`](Self::faults) for none. In a test without `run_actor`, a
     /// scheduled fault also turns them off, with a warning. If the two releases have different
     /// types for its actor, `run_actor` needs at least two nodes.

@@ -20,6 +20,7 @@ use crate::plan::topology::Topology;
 ///
 /// In a [`Test`](crate::Test), some seeds have a simple shape instead, such as one
 /// long partition of each node in turn, and half of the message faults choose a link that is in use.
+/// Each kind also has seeds of its own, in which no other kind can mask it.
 ///
 /// Snapshots, the default faults of an upgrade, `uniform` swarms and `Swarm::draw` have neither
 /// shapes nor targets that follow the traffic.
@@ -45,6 +46,7 @@ pub struct Swarm {
     pub(super) last: Duration,
     pub(super) shortest: Duration,
     pub(super) longest: Duration,
+    pub(super) has_default_lengths: bool,
     pub(super) nodes: Vec<NodeId>,
     pub(super) triggers: Vec<Trigger>,
     pub(super) triggered: f64,
@@ -81,6 +83,7 @@ impl Swarm {
             last: Duration::from_secs(8),
             shortest: Duration::from_millis(10),
             longest: Duration::from_secs(3),
+            has_default_lengths: true,
             nodes: Vec::new(),
             triggers: Vec::new(),
             triggered: 0.3,
@@ -141,10 +144,17 @@ impl Swarm {
 
     /// Sets the range of episode durations. Durations are log-uniform, so short ones are as
     /// likely as long ones.
+    ///
+    /// Without this call, a [`Test`](crate::Test) of a system with a store also has faults that outlast
+    /// its `session_ttl`. In one seed of four, the holder of a lock or leadership is paused or
+    /// partitioned for up to 1.5 times the TTL plus 1 s, if the swarm has such faults. This fault starts
+    /// in the first half of the window, and needs a duration of about twice the TTL. It extends a
+    /// default duration, and the body gets additional time to finish. A TTL above 60 s is not outlasted.
     #[must_use]
     pub const fn lengths(mut self, shortest: Duration, longest: Duration) -> Self {
         self.shortest = shortest;
         self.longest = longest;
+        self.has_default_lengths = false;
         self
     }
 
@@ -323,6 +333,10 @@ impl Swarm {
         self
     }
 
+    pub(super) fn has(&self, kind: FaultKind) -> bool {
+        self.kinds.iter().any(|(known, _)| *known == kind)
+    }
+
     /// Returns whether any seed aims at moments.
     pub(super) fn aims(&self) -> bool {
         self.aimed
@@ -372,11 +386,13 @@ impl Swarm {
         if self.uniform {
             return self.draw(seed, topology);
         }
-        match Shapes::new(self, topology, topology.nodes).turn(seed) {
-            Turn::Shaped(episodes) if !Generator::new(self, seed, topology).is_calm() => episodes,
-            Turn::Shaped(_) | Turn::Mixed(_) => {
-                self.clone().following_traffic().draw(seed, topology)
-            }
-        }
+        let is_calm = Generator::new(self, seed, topology).is_calm();
+        let swarm = self.clone().following_traffic();
+        let episodes = match Shapes::new(self, topology, topology.nodes).turn(seed) {
+            Turn::Shaped(episodes) if !is_calm => Some(episodes),
+            Turn::Mixed(number) if !is_calm => swarm.draw_solo(number, seed, topology),
+            Turn::Shaped(_) | Turn::Mixed(_) => None,
+        };
+        episodes.unwrap_or_else(|| swarm.draw(seed, topology))
     }
 }

@@ -9,9 +9,12 @@ mod fault_kind;
 mod generator;
 mod sequences;
 mod shapes;
+mod solo;
+mod takeover;
 #[cfg(test)]
 mod tests;
 
 pub use config::Swarm;
 pub use fault_kind::FaultKind;
 pub use shapes::{Shapes, Turn};
+pub(crate) use takeover::{Holder, Takeover};

@@ -178,7 +178,7 @@ impl<'a> Shapes<'a> {
     }
 
     fn has(&self, kind: FaultKind) -> bool {
-        self.swarm.kinds.iter().any(|(known, _)| *known == kind)
+        self.swarm.has(kind)
     }
 
     fn has_extended(&self, kind: ExtendedFaultKind) -> bool {

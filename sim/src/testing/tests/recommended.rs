@@ -1,0 +1,231 @@
+//! The default faults find classic bugs, and correct programs pass them.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, SystemTime};
+
+use serde::{Deserialize, Serialize};
+use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor};
+use steadfast::process::Context;
+
+use super::{SECOND, assert_contains, failure, idle, quick, stderr_of};
+use crate::fault::names::kind_of;
+use crate::fault::{ExtendedFaultKind, Fault, FaultKind, Start, Swarm};
+use crate::plan::Plan;
+use crate::testing::{Test, test};
+
+/// Returns a test whose nodes use a resource under a lock. They skip stale tokens if they are `fenced`.
+fn clerks(name: &'static str, ttl: Duration, is_fenced: bool) -> Test {
+    static NEWEST: AtomicU64 = AtomicU64::new(0);
+    let clerk = move |context: Context| async move {
+        loop {
+            if let Ok(lock) = context.system()?.lock("resource", ttl * 2).await {
+                context.sleep(SECOND / 2).await;
+                let token = lock.token().0.0;
+                let is_stale = NEWEST.fetch_max(token, Ordering::Relaxed) > token;
+                assert!(is_fenced || !is_stale, "a stale holder has written");
+            }
+        }
+        #[expect(unreachable_code, reason = "it determines the type of errors")]
+        ActorResult::Ok(())
+    };
+    let test = test(name).shrink(Duration::ZERO).system(move |system| {
+        let system = system.configure(|config| config.session_ttl = ttl);
+        system.store().worker("clerk", clerk)
+    });
+    test.settle(async |world| match &world.incidents()[..] {
+        all if all.iter().any(|incident| incident.what.contains("stale")) => Err("unfenced".into()),
+        _ => Ok(()),
+    })
+}
+
+fn plans(test: Test, seeds: u64) -> Vec<Plan> {
+    let scenario = test.into_program_scenario();
+    (0..seeds).map(|seed| scenario.plan(seed)).collect()
+}
+
+fn pauses() -> Swarm {
+    Swarm::of(&[FaultKind::Pause])
+}
+
+#[test]
+fn default_faults_outlast_the_ttl_and_expose_missing_fencing() {
+    let unfenced = |name| clerks(name, SECOND * 4, false);
+    for test in [
+        unfenced("plain").seeds(1..2).swarm(pauses()),
+        unfenced("recommended")
+            .seeds(3..4)
+            .recommended_faults()
+            .duration(SECOND * 15),
+    ] {
+        assert_contains(&test.failure(|_| async { Ok(()) }), &["unfenced"]);
+    }
+}
+
+#[test]
+fn only_default_lengths_follow_the_ttl() {
+    let ttl = SECOND * 30;
+    let test = || clerks("lengths", ttl, true);
+    for (test, outlasts) in [
+        (test().swarm(pauses()), true),
+        (test().recommended_faults(), true),
+        (test().swarm(pauses().lengths(SECOND, SECOND * 3)), false),
+        (test().swarm(pauses()).duration(ttl), false),
+    ] {
+        let plans = plans(test, 4);
+        let is_long = |plan: &&Plan| {
+            plan.episodes
+                .iter()
+                .any(|episode| episode.duration > Some(ttl))
+        };
+        let duration = plans
+            .iter()
+            .filter(is_long)
+            .map(|plan| plan.limits.safety)
+            .min();
+        assert_eq!(
+            duration.map(|duration| duration > ttl * 2),
+            outlasts.then_some(true)
+        );
+    }
+}
+
+#[test]
+fn recommended_faults_are_survivable_and_end_in_time() {
+    let tests = [test("programs"), clerks("system", SECOND * 10, true)];
+    for test in tests {
+        let plans = plans(test.recommended_faults(), 100);
+        let episodes = Vec::from_iter(plans.into_iter().flat_map(|plan| plan.episodes));
+        assert!(
+            episodes
+                .iter()
+                .any(|episode| episode.fault.word() == "reset")
+        );
+        for episode in episodes {
+            assert!(episode.fault != Fault::Crash { wipe_disk: true } && !episode.fault.corrupts());
+            let start = match (&episode.start, episode.start.timing()) {
+                (Start::At(at), _) => *at,
+                (Start::On { .. }, timing) => timing
+                    .map(|timing| timing.window.end + timing.delay)
+                    .unwrap(),
+            };
+            assert!(
+                start + episode.duration.unwrap() <= SECOND * 40,
+                "{episode:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn body_may_outlast_only_the_default_duration_of_recommended_faults() {
+    let body = |world| idle(world, SECOND * 100);
+    quick().recommended_faults().run(body);
+    let test = quick().recommended_faults().duration(SECOND * 60);
+    assert_contains(&test.failure(body), &["stalled"]);
+}
+
+#[test]
+fn each_kind_of_a_swarm_dominates_an_early_seed() {
+    let swarm = Swarm::of(FaultKind::MESSAGES)
+        .and(FaultKind::NODES)
+        .and(FaultKind::CLOCKS);
+    let swarm = swarm.extended(1.0, &[ExtendedFaultKind::Stop]).calm(0.0);
+    let kinds = |plan: &Plan| {
+        BTreeSet::from_iter(
+            plan.episodes
+                .iter()
+                .map(|episode| kind_of(episode.fault.word())),
+        )
+    };
+    let seeds = Vec::from_iter(plans(test("kinds").swarm(swarm), 25).iter().map(kinds));
+    for kind in seeds.iter().flatten() {
+        assert!(seeds.contains(&BTreeSet::from([*kind])), "{kind}");
+    }
+}
+
+/// Appends an even number, and counts an odd one. It saves after the multiples of `SAVED`, and replies
+/// with a constant unless it is `OPEN`.
+#[derive(Default, Serialize, Deserialize)]
+struct Log<const SAVED: u64, const OPEN: bool> {
+    items: Vec<(u64, SystemTime)>,
+    counted: u64,
+}
+
+impl<const SAVED: u64, const OPEN: bool> Actor for Log<SAVED, OPEN> {
+    type Message = u64;
+    type Reply = usize;
+
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the state must depend on the time"
+    )]
+    async fn handle(
+        &mut self,
+        number: u64,
+        context: &mut ActorContext<Self>,
+    ) -> ActorResult<usize> {
+        if number.is_multiple_of(2) {
+            self.items.push((number, SystemTime::now()));
+        } else {
+            self.counted += 1;
+        }
+        if number.is_multiple_of(SAVED) {
+            context.checkpoint();
+        }
+        Ok(if OPEN { self.items.len() } else { 0 })
+    }
+}
+
+impl<const SAVED: u64, const OPEN: bool> ClusterActor for Log<SAVED, OPEN> {
+    const NAME: &str = "log";
+}
+
+fn run_log<A: ClusterActor<Message = u64, Reply = usize>>(name: &'static str) {
+    let test = test(name)
+        .nodes(1)
+        .seeds(0..1)
+        .shrink(Duration::ZERO)
+        .duration(SECOND * 8);
+    let test = test.system(|system| {
+        let system = system.configure(|config| config.session_ttl = SECOND);
+        system.raft().actors::<A>()
+    });
+    let crashes = |_| Vec::from_iter([1, 4].map(|at| super::crash(1, SECOND * at..SECOND * at)));
+    test.faults(crashes).run_actor::<A>(|number| number);
+}
+
+#[test]
+fn loss_behind_constant_replies_fails() {
+    let report = failure(|| run_log::<Log<0, false>>("never"));
+    assert_contains(
+        &report,
+        &["the actor log/", "before an acknowledged change"],
+    );
+}
+
+#[test]
+fn questionable_settings_pass() {
+    run_log::<Log<1, false>>("saved");
+    run_log::<Log<2, true>>("statistic");
+    for (name, longest) in [("short", SECOND), ("long", SECOND * 3)] {
+        let test = clerks(name, SECOND * 2, true)
+            .seeds(0..1)
+            .duration(SECOND * 3);
+        test.swarm(pauses().lengths(SECOND, longest)).run_programs();
+    }
+}
+
+#[test]
+fn short_faults_and_a_lost_statistic_are_warnings() {
+    let text = stderr_of("questionable_settings_pass");
+    let expected = [
+        "short passed, but no fault was long enough",
+        "statistic passed, but an actor restarted without an acknowledged change",
+    ];
+    assert_contains(&text, &expected);
+    assert!(
+        !text.contains("long passed") && !text.contains("saved passed"),
+        "{text}"
+    );
+}
