@@ -63,6 +63,7 @@ impl Faults {
         let random = RandomFaults {
             kinds: random_kinds(table)?,
             shaped_kinds: shaped_kinds(table),
+            has_named_kinds: !has_default_kinds(table),
             servers: names.hosts().len() as u32,
             targets: random_targets(table, &targets)?,
             duration: file.workload.duration(),

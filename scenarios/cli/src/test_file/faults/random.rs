@@ -45,12 +45,30 @@ const UNDIVIDED: f64 = 0.2;
 /// The share of crashes that are extended to all targets. Replication hides the others.
 const POWER_FAILURES: f64 = 0.2;
 
+/// The kinds that dominate a shape in a cluster, or accompany one that does.
+const WITH_SHAPES: [Random; 7] = [
+    Random::Basic(FaultKind::Crash),
+    Random::Basic(FaultKind::TornTail),
+    Random::Basic(FaultKind::Cut),
+    Random::Basic(FaultKind::Pause),
+    Random::Extended(ExtendedFaultKind::Reset),
+    Random::Extended(ExtendedFaultKind::FailedWrite),
+    Random::Extended(ExtendedFaultKind::FailedSync),
+];
+
+const KILL: Random = Random::Extended(ExtendedFaultKind::Kill);
+
+/// The least number of early seeds that the other kinds share, as many as the pauses have.
+const EARLY_SOLOS_MIN: usize = 3;
+
 /// The generator of a file's random faults.
 #[derive(Default)]
 pub(super) struct RandomFaults {
     pub(super) kinds: Vec<Random>,
     /// Further kinds for the seeds that have a shape.
     pub(super) shaped_kinds: Vec<Random>,
+    /// Whether the file names its kinds. The table of shapes leaves enough seeds for the default ones.
+    pub(super) has_named_kinds: bool,
     /// The number of hosts. The other nodes are clients.
     pub(super) servers: u32,
     /// The nodes and the placeholders of selectors, in ascending order. Empty if every node is a
@@ -83,8 +101,8 @@ impl RandomFaults {
             (self.duration.div_duration_f64(PERIOD_MIN) as u32).clamp(1, PERIODS_MAX)
         };
         let period = self.duration / periods;
-        let swarm = self.swarm(number, period);
-        let kinds = self.kinds_of(number);
+        let (kinds, is_quiet) = self.turn(number, plan.topology.nodes);
+        let swarm = Self::swarm(&kinds, is_quiet, number, period);
         for index in 0..periods {
             let seed = match index {
                 0 => plan.seed,
@@ -128,7 +146,39 @@ impl RandomFaults {
         episodes
     }
 
-    /// Returns the kinds of a seed. Consecutive seeds take turns, so that a short sweep has every
+    /// Returns the kinds of the seed with this number, and whether its run is quiet.
+    fn turn(&self, number: u64, nodes: u32) -> (Vec<Random>, bool) {
+        let solos = self.early_solos(nodes);
+        // The first seed keeps its regular turn, which is usually that of the crashes.
+        if let Some(solo) = number
+            .checked_sub(1)
+            .and_then(|index| solos.get(index as usize))
+        {
+            return (self.with_companions(|_, kind| kind == *solo), false);
+        }
+        let number = number.saturating_sub(solos.len() as u64);
+        // The turns of each kind alternate between quiet runs and others.
+        let count = self.kinds.len().max(1) as u64;
+        let is_quiet = (number / 2 % count + number / 2 / count + number % 2) % 2 == 1;
+        (self.kinds_of(number), is_quiet)
+    }
+
+    /// Returns the kinds that go first, because they have no shape. In a cluster, shapes take most of the
+    /// early seeds, so the regular turns of these kinds would come too late.
+    fn early_solos(&self, nodes: u32) -> Vec<Random> {
+        let mut solos = self.kinds.clone();
+        solos.retain(|kind| !WITH_SHAPES.contains(kind));
+        if nodes == 1 || !self.has_named_kinds || solos.len() == self.kinds.len() {
+            return Vec::new();
+        }
+        // A kill is a weaker crash, so it needs only one turn.
+        let repeated = solos.clone().into_iter().filter(|kind| *kind != KILL);
+        let missing = EARLY_SOLOS_MIN.saturating_sub(solos.len());
+        solos.extend(repeated.cycle().take(missing));
+        solos
+    }
+
+    /// Returns the kinds of a regular turn. Consecutive seeds take turns, so that a short sweep has every
     /// kind: alone in an even seed, where no other can mask it, and in a random mix in an odd one.
     fn kinds_of(&self, seed: u64) -> Vec<Random> {
         let count = self.kinds.len() as u64;
@@ -136,37 +186,37 @@ impl RandomFaults {
         // The mixed seeds start in the middle, for lists that are longer than half of the sweep.
         let turn = seed / 2 + if is_mixed { count / 2 } else { 0 };
         let key = Key::new(seed, "kinds");
-        let is_chosen =
-            |index: u64| index == turn % count || is_mixed && key.with(index).chance(0.5);
+        self.with_companions(|index, _| {
+            index == turn % count || is_mixed && key.with(index).chance(0.5)
+        })
+    }
+
+    /// Returns the chosen kinds, and those that they need.
+    fn with_companions(&self, is_chosen: impl Fn(u64, Random) -> bool) -> Vec<Random> {
         let kinds = (0..).zip(self.kinds.iter().copied());
         // Most programs notice a corruption only when they start again.
         let needs_crash = |kind| TORN_CRASH.contains(&kind) || kind == CORRUPT;
         let has_torn_crash =
-            (kinds.clone()).any(|(index, kind)| is_chosen(index) && needs_crash(kind));
+            (kinds.clone()).any(|(index, kind)| is_chosen(index, kind) && needs_crash(kind));
         kinds
             .filter(|(index, kind)| {
-                is_chosen(*index) || has_torn_crash && TORN_CRASH.contains(kind)
+                is_chosen(*index, *kind) || has_torn_crash && TORN_CRASH.contains(kind)
             })
             .map(|(_, kind)| kind)
             .collect()
     }
 
-    fn swarm(&self, seed: u64, period: Duration) -> Swarm {
-        let kinds = self.kinds_of(seed);
+    fn swarm(kinds: &[Random], is_quiet: bool, seed: u64, period: Duration) -> Swarm {
         let intensity = (RATE * period.as_secs_f64()).clamp(INTENSITY_MIN, INTENSITY_MAX);
-        // The turns of each kind alternate between quiet runs and others.
-        let count = self.kinds.len().max(1) as u64;
-        let is_quiet = (seed / 2 % count + seed / 2 / count + seed % 2) % 2 == 1;
         let length = if is_quiet { QUIET_LENGTH } else { 1.0 };
-        let restarts = kinds.contains(&Random::Basic(FaultKind::Crash))
-            || kinds.contains(&Random::Extended(ExtendedFaultKind::Kill));
+        let restarts = kinds.contains(&Random::Basic(FaultKind::Crash)) || kinds.contains(&KILL);
         let is_sparse = is_quiet && restarts;
         let timed = if is_sparse {
             QUIET_NUMBER * intensity
         } else {
             intensity
         };
-        let mut swarm = swarm_of(&kinds, timed).aimed(AIMED * intensity);
+        let mut swarm = swarm_of(kinds, timed).aimed(AIMED * intensity);
         if is_sparse && Key::new(seed, "patient").chance(PATIENT) {
             swarm = aimed_at_rare_calls(swarm);
         }
@@ -322,6 +372,33 @@ mod tests {
                 let is_large = |fault: &Fault| matches!(fault, Fault::ClockOffset { offset_ms } if sign * offset_ms > 5_000);
                 assert!(count(&is_large) > 0, "sign {sign} from seed {first}");
             }
+        }
+    }
+
+    #[test]
+    fn each_named_kind_dominates_an_early_seed_despite_the_shapes() {
+        for Kind {
+            name, random: kind, ..
+        } in KINDS
+        {
+            if WITH_SHAPES.contains(&kind) || kind == CORRUPT {
+                continue;
+            }
+            let random = RandomFaults {
+                has_named_kinds: true,
+                servers: 3,
+                ..random(&[&WITH_SHAPES[..], &[kind]].concat(), &[], PERIOD_MIN)
+            };
+            let is_dominated = |seed| {
+                let mut plan = Plan::new("t.toml", seed, 3);
+                random.add_to(&mut plan);
+                let mut words = plan
+                    .episodes
+                    .iter()
+                    .map(|episode| episode.fault.word_on(&episode.target));
+                !plan.episodes.is_empty() && words.all(|word| kind_of(word) == name)
+            };
+            assert!((0..5).any(is_dominated), "{name}");
         }
     }
 
