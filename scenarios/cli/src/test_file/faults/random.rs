@@ -86,7 +86,8 @@ impl RandomFaults {
             .nodes(self.targets.iter().copied())
             .between(Duration::ZERO, self.duration.mul_f64(0.9))
             .lengths(self.duration / 100, self.duration);
-        match Shapes::new(&swarm, &plan.topology, self.servers).turn(plan.seed) {
+        let shapes = Shapes::new(&swarm, &plan.topology, self.servers);
+        match shapes.large_steps(self.has_named_kinds).turn(plan.seed) {
             Turn::Shaped(episodes) => plan.episodes.extend(episodes),
             Turn::Mixed(number) => self.add_mix(plan, number),
         }

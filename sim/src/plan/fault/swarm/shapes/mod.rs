@@ -43,6 +43,8 @@ enum Shape {
     PowerFailure,
     /// The wall clock of each server in turn is slightly ahead.
     Skew,
+    /// The wall clocks of all servers step back repeatedly, so that no deadline on them is reached.
+    Rewind,
     /// Connections are reset.
     Reset,
     /// The writes or the syncs of each server in turn fail until it crashes.
@@ -60,17 +62,19 @@ const CYCLE: u64 = 40;
 
 /// A seed of the cycle, its shape and the number of rounds. The first entry that a swarm permits
 /// applies. This is a table, so that the 20 default seeds of a test file have every kind of fault.
-const TURNS: [(u64, Shape, u32); 19] = [
+const TURNS: [(u64, Shape, u32); 22] = [
     (3, Shape::Split, 3),
     (5, Shape::Pause, 4),
     (6, Shape::PowerFailure, 3),
     (7, Shape::Flapping, 10),
     (8, Shape::ClientCrash, 5),
+    (8, Shape::Rewind, 10),
     (9, Shape::FailedDisk, 6),
     (10, Shape::SplitLeader, 3),
     (11, Shape::Pause, 3),
     (12, Shape::StaleLeader, 1),
     (13, Shape::Reset, 3),
+    (13, Shape::Rewind, 10),
     (14, Shape::Skew, 3),
     (15, Shape::Bridge, 3),
     (16, Shape::SplitRestart, 3),
@@ -79,6 +83,7 @@ const TURNS: [(u64, Shape, u32); 19] = [
     (18, Shape::Pause, 5),
     (19, Shape::DiskErrors, 3),
     (19, Shape::AllDisks, 4),
+    (28, Shape::Rewind, 10),
     (29, Shape::AimedFailedDisk, 6),
 ];
 
@@ -99,6 +104,7 @@ pub struct Shapes<'a> {
     targets: Vec<NodeId>,
     servers: Vec<NodeId>,
     clients: Vec<NodeId>,
+    has_large_steps: bool,
 }
 
 impl<'a> Shapes<'a> {
@@ -116,7 +122,15 @@ impl<'a> Shapes<'a> {
             targets: topology.ids().filter(is_allowed).chain(selectors).collect(),
             servers,
             clients,
+            has_large_steps: true,
         }
+    }
+
+    /// Sets whether a wall clock may be off by more than a slight skew. Defaults to `true`.
+    #[must_use]
+    pub const fn large_steps(mut self, are_allowed: bool) -> Self {
+        self.has_large_steps = are_allowed;
+        self
     }
 
     /// Returns the faults of a seed.
@@ -167,6 +181,7 @@ impl<'a> Shapes<'a> {
                 Shape::Failover => is_cluster && (self.has(Crash) || self.has_extended(Kill)),
                 Shape::PowerFailure => targets > 1 && self.has(Crash),
                 Shape::Skew => is_cluster && self.has(ClockOffset),
+                Shape::Rewind => self.has_large_steps && self.permits(Shape::Skew),
                 Shape::Reset => self.has_extended(Reset),
                 Shape::FailedDisk | Shape::AimedFailedDisk => {
                     self.has_extended(FailedWrite) || self.has_extended(FailedSync)

@@ -17,6 +17,9 @@ const CRASH: Fault = Fault::Crash { wipe_disk: false };
 /// It reorders the timestamps of consecutive requests, but is too small to expire a usual lease.
 const SKEW: Fault = Fault::ClockOffset { offset_ms: 300 };
 
+/// The largest step of a mix: a day.
+const STEP_MAX_MS: i64 = 86_400_000;
+
 const DISK_ERRORS: Fault = Fault::DiskError { probability: 0.5 };
 
 /// The share of a round that its fault lasts. The system recovers in the rest.
@@ -96,6 +99,12 @@ impl<'a> Round<'a> {
                 episodes
             }
             Shape::Skew => vec![on_node(SKEW)],
+            Shape::Rewind => {
+                // Each step replaces the previous one, and more than undoes the time since then.
+                let behind = self.length * 2 * (self.index as u32 + 1);
+                let offset_ms = -(behind.as_millis() as i64).clamp(1, STEP_MAX_MS);
+                self.everywhere(Fault::ClockOffset { offset_ms }, 1.0)
+            }
             Shape::Reset => self.everywhere(ExtendedFault::Reset.into(), LONG),
             Shape::FailedDisk => self.failed_disks(None),
             Shape::AimedFailedDisk => self.failed_disks(Some(&Choice::Any)),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::fault::{Aim, Start};
+use crate::fault::{Aim, Fault, Start};
 use crate::plan::definition::Plan;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -66,6 +66,18 @@ fn split_separates_each_server_once_and_spares_the_clients() {
         separated.compact_sort();
         assert!(Topology::new(servers).ids().eq(separated));
     }
+}
+
+#[test]
+fn rewind_keeps_wall_clocks_from_advancing() {
+    let episodes = shaped(&Swarm::of(FaultKind::CLOCKS), 3, 3, 8);
+    let readings = episodes
+        .iter()
+        .map(|episode| match (&episode.start, episode.fault) {
+            (Start::At(at), Fault::ClockOffset { offset_ms }) => at.as_millis() as i64 + offset_ms,
+            other => panic!("not a timed step: {other:?}"),
+        });
+    assert!(episodes.len() > 1 && readings.rev().is_sorted());
 }
 
 #[test]
