@@ -26,7 +26,7 @@ use std::task::Waker;
 use crate::runtime::{InboxSender, Message, Offer, TaskHandle};
 
 #[cfg(not(steadfast_minimal))]
-pub use crate::actor::model::{compare_states, replay, replayed, with_reply};
+pub use crate::actor::model::{replay, replayed, with_reply};
 #[cfg(not(steadfast_minimal))]
 pub use crate::cluster::encoding::values_of;
 pub use crate::collections;

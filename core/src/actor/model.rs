@@ -1,6 +1,5 @@
 //! A cluster actor as the sequential model of a simulated test.
 
-use std::cell::Cell;
 use std::pin::pin;
 use std::task::{self, Poll, Waker};
 
@@ -12,20 +11,6 @@ use crate::label::Label;
 use crate::process::Reply;
 use crate::store::Revision;
 use crate::types::FencingToken;
-
-thread_local! {
-    static HAS_COMPARED_STATES: Cell<bool> = const { Cell::new(false) };
-}
-
-/// Makes the actors of the run on this thread attest their states. That serializes a state after each
-/// message, which other simulations need not pay for.
-pub fn compare_states() {
-    HAS_COMPARED_STATES.set(true);
-}
-
-pub(super) fn has_compared_states() -> bool {
-    HAS_COMPARED_STATES.get()
-}
 
 /// Decodes a state that [`replay`] has returned.
 pub fn replayed<A: ClusterActor>(state: &[u8]) -> Option<A> {

@@ -61,6 +61,7 @@ trait DynRuntime: Send + Sync {
     fn fault_point(&self, name: &'static str) -> bool;
     fn sometimes(&self, name: &'static str, condition: bool);
     fn is_audited(&self) -> bool;
+    fn audits_states(&self) -> bool;
     fn audit(&self, evidence: &Evidence);
     fn audit_extended(&self, evidence: &ExtendedEvidence);
     fn spawn(
@@ -133,6 +134,10 @@ impl<R: Runtime> DynRuntime for R {
 
     fn is_audited(&self) -> bool {
         Observer::is_audited(self)
+    }
+
+    fn audits_states(&self) -> bool {
+        Observer::audits_states(self)
     }
 
     fn audit(&self, evidence: &Evidence) {
@@ -255,6 +260,10 @@ impl Observer for AnyRuntime {
 
     fn is_audited(&self) -> bool {
         self.0.is_audited()
+    }
+
+    fn audits_states(&self) -> bool {
+        self.0.audits_states()
     }
 
     fn audit(&self, evidence: &Evidence) {

@@ -77,6 +77,13 @@ pub trait Observer {
         false
     }
 
+    /// Returns `true` if the evidence includes the states of actors, which costs a serialization
+    /// after each message.
+    #[doc(hidden)]
+    fn audits_states(&self) -> bool {
+        false
+    }
+
     /// Receives evidence for the simulator's checkers, in order with the events.
     #[doc(hidden)]
     fn audit(&self, _evidence: &Evidence) {}

@@ -150,7 +150,7 @@ impl Recommended {
                 window: start..start + span,
             };
             let key = Key::new(plan.seed, "takeover").with(round.into());
-            episodes.extend(takeover.episode(&swarm, plan, key));
+            episodes.extend(takeover.episode(&swarm, &plan.topology, key));
         }
         episodes
     }

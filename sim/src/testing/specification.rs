@@ -16,7 +16,7 @@ use super::takeovers::Takeovers;
 #[cfg(not(steadfast_minimal))]
 use super::upgrade::Upgrade;
 use crate::fault::{Episode, Fault, Swarm};
-use crate::plan::{Key, Plan, Premises};
+use crate::plan::{Key, Limits, Plan, Premises};
 use crate::run::ScenarioBuilder;
 use crate::search::kept::plans_of;
 
@@ -188,9 +188,12 @@ impl Specification {
         if is_open || settings.is_snapshot || self.nodes == 1 {
             return None;
         }
+        let duration = self.duration.unwrap_or_else(|| Limits::default().safety);
         let swarms = settings.swarms.iter();
         let mut reach = swarms
-            .filter_map(|swarm| swarm.reach(self.recommended.ttl, self.duration))
+            .filter_map(|swarm| {
+                swarm.reach(self.recommended.ttl, duration, self.duration.is_some())
+            })
             .max();
         if settings.has_recommended_faults() {
             reach = reach.max(Some(Recommended::reach(settings.duration?)));
@@ -267,8 +270,11 @@ impl Specification {
             .ttl
             .filter(|_| self.nodes > 1 && !settings.is_snapshot)
             && let Some(swarm) = settings.swarms.iter().find(|swarm| swarm.follows_ttl())
+            && let Some((episode, end)) =
+                swarm.takeover(plan.seed, &plan.topology, ttl, self.duration)
         {
-            swarm.add_takeover(plan, ttl, self.duration);
+            plan.episodes.push(episode);
+            plan.limits.safety = plan.limits.safety.max(end);
         }
         if let Some(operations) = &settings.operations {
             plan.operations = operations.generate(plan);

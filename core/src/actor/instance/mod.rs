@@ -23,7 +23,6 @@ use super::format::{self, Draft, Layout};
 use super::idleness::{Idleness, Verdict};
 use super::inheritance::inherit;
 use super::intake::Intake;
-use super::model::has_compared_states;
 use super::reminders::{Place, Reminders, Retries};
 use super::reminding::Successors;
 use super::request::Request;
@@ -518,8 +517,7 @@ impl<A: ClusterActor> Instance<A> {
     }
 
     fn attest_state(&mut self, has_caller: bool) {
-        if self.runner.context.runtime().is_audited()
-            && has_compared_states()
+        if self.runner.context.runtime().audits_states()
             && let Some(digest) = values_of(&self.actor)
         {
             let call = has_caller.then(|| {

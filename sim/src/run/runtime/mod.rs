@@ -50,7 +50,6 @@ pub(crate) use backend::{Backend, WorldSleep};
 pub(crate) use clock::check_std_clocks;
 #[cfg(target_os = "linux")]
 pub(crate) use clock::in_libc;
-#[cfg(not(steadfast_minimal))]
 pub(crate) use clock::supports_clock_faults;
 pub use disk::{FileStatus, FileSystem, OpenFlags, SimFile, SimFiles, is_normal};
 pub(crate) use dispatch::{Alarm, Reseed, Wakeups, WorldSimulator, dispatch_due};

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use steadfast::__private::audit::{ActorFact, ExtendedEvidence, UpgradeEvidence};
-use steadfast::__private::compare_states;
 use steadfast::Label;
 
 use super::handling_order::{Handled, HandlingOrder};
@@ -41,9 +40,7 @@ pub(super) struct ActorChecker {
 }
 
 impl ActorChecker {
-    /// Must be called on the thread of the run.
     pub(super) fn new(actor_type: &'static str, model: ActorModel) -> Self {
-        compare_states();
         Self {
             actor_type,
             model,

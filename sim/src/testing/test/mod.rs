@@ -410,6 +410,7 @@ impl Test {
             self = self.system(move |builder| builder.nodes(1..=nodes).actors::<A>());
         }
         self.policy.denies_panics = true;
+        self.policy.audits_states = true;
         if self.settings.recommendation == Recommendation::None {
             self.settings.recommendation = Recommendation::Default;
         }

@@ -169,7 +169,10 @@ impl RandomFaults {
     fn early_solos(&self, nodes: u32) -> Vec<Random> {
         let mut solos = self.kinds.clone();
         solos.retain(|kind| !WITH_SHAPES.contains(kind));
-        if nodes == 1 || !self.has_named_kinds || solos.len() == self.kinds.len() {
+        let has_shapes = nodes > 1 && solos.len() < self.kinds.len();
+        // The first three kinds have their regular turns in time, unless other solos delay them.
+        let is_in_time = solos == [KILL] && self.kinds.iter().take(3).any(|kind| *kind == KILL);
+        if !self.has_named_kinds || !has_shapes || is_in_time {
             return Vec::new();
         }
         // A kill is a weaker crash, so it needs only one turn.

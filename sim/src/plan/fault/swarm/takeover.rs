@@ -9,9 +9,9 @@ use std::time::Duration;
 use super::config::Swarm;
 use super::fault_kind::FaultKind::{self, Cut, Hold, Pause};
 use super::generator::{Generator, log_uniform, one_of};
-use crate::plan::definition::{Limits, Plan};
 use crate::plan::fault::{Episode, Start, Target, Timing, Trigger};
 use crate::plan::key::Key;
+use crate::plan::topology::Topology;
 
 /// The kinds that keep a node from renewing its session, but leave it running.
 const SUSPENDING: [FaultKind; 3] = [Pause, Cut, Hold];
@@ -23,7 +23,7 @@ const LENGTH: Range<f64> = 1.25..1.5;
 const ELECTION: Duration = Duration::from_secs(1);
 
 /// The range of the time from the acquisition of a lock to a fault within its critical section.
-const SECTION: Range<Duration> = Duration::from_micros(100)..Duration::from_millis(300);
+const SECTION: Range<Duration> = Duration::from_millis(1)..Duration::from_millis(300);
 
 /// One seed in this many has a takeover in addition to the swarm's other faults.
 const PERIOD: u64 = 4;
@@ -70,8 +70,8 @@ impl Takeover {
     }
 
     /// Returns the episode, unless the swarm has no suitable kind or node.
-    pub(crate) fn episode(&self, swarm: &Swarm, plan: &Plan, key: Key) -> Option<Episode> {
-        let generator = Generator::new(swarm, plan.seed, &plan.topology);
+    pub(crate) fn episode(&self, swarm: &Swarm, topology: &Topology, key: Key) -> Option<Episode> {
+        let generator = Generator::new(swarm, key.bits(), topology);
         let mut kinds = [self.kind].into_iter().chain(SUSPENDING);
         let kind = kinds.find(|kind| swarm.has(*kind) && !generator.nodes.is_empty())?;
         let start = self.start(key);
@@ -118,14 +118,15 @@ impl Swarm {
     }
 
     /// Returns the longest time for which the swarm can suspend a node in a test with this TTL and
-    /// duration, or `None` if it has no such kind. `duration` is `None` for the default.
+    /// duration, or `None` if it has no such kind. If `is_fixed` is `false`, the duration can grow.
     pub(crate) fn reach(
         &self,
         ttl: Option<Duration>,
-        duration: Option<Duration>,
+        duration: Duration,
+        is_fixed: bool,
     ) -> Option<Duration> {
-        let fitting = ttl.filter(|ttl| self.takeover_window(*ttl, duration).is_some());
-        let duration = duration.unwrap_or_else(|| Limits::default().safety);
+        let limit = is_fixed.then_some(duration);
+        let fitting = ttl.filter(|ttl| self.takeover_window(*ttl, limit).is_some());
         let longest = self.longest.min(duration.saturating_sub(self.first));
         (self.suspends()).then(|| fitting.map_or(longest, Takeover::longest))
     }
@@ -144,25 +145,26 @@ impl Swarm {
         (self.follows_ttl() && self.first < end).then_some(self.first..end)
     }
 
-    /// Adds a takeover to the plans of some seeds, and extends their `duration` if it is the default.
-    pub(crate) fn add_takeover(&self, plan: &mut Plan, ttl: Duration, duration: Option<Duration>) {
-        let is_calm = Generator::new(self, plan.seed, &plan.topology).is_calm();
-        let is_due = plan.seed % PERIOD == 1 && !is_calm;
-        let Some(window) = self.takeover_window(ttl, duration).filter(|_| is_due) else {
-            return;
-        };
-        if duration.is_none() {
-            let end = window.end + Takeover::longest(ttl) + ttl / 2;
-            plan.limits.safety = plan.limits.safety.max(end);
-        }
-        let (holder, kind) = TURNS[(plan.seed / PERIOD) as usize % TURNS.len()];
+    /// Returns the takeover of a seed that has one, and a duration that suffices for it. `duration` is
+    /// the one that the test has set.
+    pub(crate) fn takeover(
+        &self,
+        seed: u64,
+        topology: &Topology,
+        ttl: Duration,
+        duration: Option<Duration>,
+    ) -> Option<(Episode, Duration)> {
+        let is_due = seed % PERIOD == 1 && !Generator::new(self, seed, topology).is_calm();
+        let window = self.takeover_window(ttl, duration).filter(|_| is_due)?;
+        let end = window.end + Takeover::longest(ttl) + ttl / 2;
+        let (holder, kind) = TURNS[(seed / PERIOD) as usize % TURNS.len()];
         let takeover = Takeover {
             holder,
             kind,
             timeout: ttl,
             window,
         };
-        let episode = takeover.episode(self, plan, Key::new(plan.seed, "takeover"));
-        plan.episodes.extend(episode);
+        let episode = takeover.episode(self, topology, Key::new(seed, "takeover"))?;
+        Some((episode, duration.unwrap_or(end)))
     }
 }

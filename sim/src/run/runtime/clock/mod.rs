@@ -15,6 +15,5 @@ pub(crate) use libc_clocks::in_libc;
 pub(crate) use node_clock::NodeClock;
 pub(crate) use sleep::{NodeSleep, SimulatedSleep, now, unix_time};
 pub(crate) use spin::SpinDetector;
-#[cfg(not(steadfast_minimal))]
 pub(crate) use std_clocks::supports_clock_faults;
 pub(crate) use std_clocks::{check_std_clocks, std_clock_reads};

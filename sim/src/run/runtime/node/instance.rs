@@ -313,6 +313,10 @@ impl Observer for SimRuntime {
         self.0.shared.is_simulated()
     }
 
+    fn audits_states(&self) -> bool {
+        (self.0.shared.policy.as_ref()).is_some_and(|policy| policy.audits_states)
+    }
+
     fn audit(&self, evidence: &Evidence) {
         if self.0.is_alive() {
             let shared = &self.0.shared;

@@ -52,6 +52,8 @@ pub struct Policy {
     pub(crate) skips_census: bool,
     /// Whether the first panic of an actor fails the run.
     pub(crate) denies_panics: bool,
+    /// Whether cluster actors attest their states.
+    pub(crate) audits_states: bool,
     pub(crate) has_processes: bool,
     pub(crate) syntax: Syntax,
     pub(crate) allowed: Vec<&'static str>,
