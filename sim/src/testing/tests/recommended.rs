@@ -138,7 +138,7 @@ fn each_kind_of_a_swarm_dominates_an_early_seed() {
                 .map(|episode| kind_of(episode.fault.word())),
         )
     };
-    let seeds = Vec::from_iter(plans(test("kinds").swarm(swarm), 25).iter().map(kinds));
+    let seeds = Vec::from_iter(plans(test("kinds").swarm(swarm), 30).iter().map(kinds));
     for kind in seeds.iter().flatten() {
         assert!(seeds.contains(&BTreeSet::from([*kind])), "{kind}");
     }
