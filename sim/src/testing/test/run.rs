@@ -226,7 +226,8 @@ fn with_plans(
     let specification = Arc::new(settings.validate(hosts.to_vec(), services.has_processes));
     let (planner, actions) = (specification.clone(), specification.clone());
     let syntax = policy.syntax;
-    scenario
+    specification
+        .adapt(scenario)
         .policy(policy.clone())
         .with_actions(move |action| actions.knows_action(action, syntax))
         .nodes_min(specification.nodes)
