@@ -82,12 +82,12 @@ impl Settings {
 
     /// Returns the session TTL of the test's system, if its faults depend on that.
     #[cfg(not(steadfast_minimal))]
-    fn session_ttl(&self, nodes: u32) -> Option<Duration> {
+    fn session_ttl(&self, name: &str, nodes: u32) -> Option<Duration> {
         let has_takeovers =
             nodes > 1 && !self.is_snapshot && self.swarms.iter().any(Swarm::follows_ttl);
         let is_needed = has_takeovers || self.has_recommended_faults();
         let service = self.service.as_deref().filter(|_| is_needed)?;
-        session_ttl(service, nodes).filter(|ttl| *ttl <= TTL_MAX)
+        session_ttl(name, service, nodes).filter(|ttl| *ttl <= TTL_MAX)
     }
 
     /// Returns `true` if only a scheduled fault turns off the random faults of an upgrade.
@@ -106,6 +106,11 @@ impl Settings {
     /// Panics if a scheduled fault is invalid.
     pub(super) fn validate(
         mut self,
+        #[cfg_attr(
+            steadfast_minimal,
+            expect(unused_variables, reason = "only a system has a TTL")
+        )]
+        name: &str,
         hosts: Vec<&'static str>,
         has_processes: bool,
     ) -> Specification {
@@ -114,7 +119,7 @@ impl Settings {
             self.swarms = self.swarms.into_iter().map(Swarm::for_processes).collect();
         }
         #[cfg(not(steadfast_minimal))]
-        let ttl = self.session_ttl(nodes);
+        let ttl = self.session_ttl(name, nodes);
         #[cfg(steadfast_minimal)]
         let ttl = None;
         let recommended = Recommended {

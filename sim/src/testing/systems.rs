@@ -10,9 +10,10 @@ use steadfast::__private::system::stop_within;
 use steadfast::process::Node;
 use steadfast::runtime::{Clock as _, Identity as _, Incarnation, NodeId};
 use steadfast::{System, SystemBuilder, SystemConfig, SystemError};
+use xxhash_rust::xxh3::xxh3_128;
 
 use crate::plan::Plan;
-use crate::run::isolation::{Ending, isolate};
+use crate::run::isolation::{Ending, RelayError, Separation, isolate, relay_with_digest};
 use crate::run::runtime::{ManagedSystem, Recovered, SimRuntime, SystemStop};
 use crate::run::{BoxFuture, Quiet, TestError, World, catch, error_chain};
 
@@ -50,7 +51,7 @@ fn configure(service: &Configure, node: NodeId, nodes: u32) -> SystemBuilder {
 
 /// Returns the longest session TTL of the nodes that have a store, or the default if the service can
 /// be configured only in a simulation.
-pub(super) fn session_ttl(service: &Configure, nodes: u32) -> Option<Duration> {
+pub(super) fn session_ttl(name: &str, service: &Configure, nodes: u32) -> Option<Duration> {
     let default = Some(SystemConfig::default().session_ttl);
     let of_node = |node| {
         let mut ttl = None;
@@ -63,12 +64,18 @@ pub(super) fn session_ttl(service: &Configure, nodes: u32) -> Option<Duration> {
         let _quiet = Quiet::new();
         catch(|| (1..=nodes).filter_map(of_node).max()).unwrap_or(default)
     };
-    // The runs must not inherit the function's changes to statics.
-    match isolate(CONFIGURATION_LIMIT, longest) {
-        Ok(Ending::Returned(ttl)) => ttl,
-        Ok(_) => default,
-        // A process that cannot fork starts no runs, or already shares its statics with them.
-        Err(_) => longest(),
+    // The runs must not inherit the function's changes to statics. On threads, they share them anyway.
+    let ttl = relay_with_digest(xxh3_128(name.as_bytes()), |separation| match separation {
+        Separation::Process => match isolate(CONFIGURATION_LIMIT, longest) {
+            Ok(Ending::Returned(ttl)) => ttl,
+            Ok(_) | Err(_) => default,
+        },
+        Separation::Thread => longest(),
+    });
+    match ttl {
+        Ok(ttl) => ttl,
+        Err(error @ RelayError::OtherCase { .. }) => panic!("{error}"),
+        Err(error) => panic!("the configuration could not be read: {error}"),
     }
 }
 

@@ -223,7 +223,7 @@ fn with_plans(
              or `.faults(|_| Vec::new())` if that is intended"
         ));
     }
-    let specification = Arc::new(settings.validate(hosts.to_vec(), services.has_processes));
+    let specification = Arc::new(settings.validate(name, hosts.to_vec(), services.has_processes));
     let (planner, actions) = (specification.clone(), specification.clone());
     let syntax = policy.syntax;
     specification

@@ -196,6 +196,20 @@ fn run_log<A: ClusterActor<Message = u64, Reply = usize>>(name: &'static str) {
 }
 
 #[test]
+fn reading_the_ttl_leaves_the_statics_of_the_runs_unchanged() {
+    static STARTS: AtomicU64 = AtomicU64::new(0);
+    let test = test("statics").nodes(1).seeds(0..1).system(|system| {
+        STARTS.fetch_add(1, Ordering::Relaxed);
+        system
+    });
+    test.recommended_faults().end_early().run(async |world| {
+        world.system(crate::NodeId(1)).await;
+        assert_eq!(STARTS.load(Ordering::Relaxed), 1);
+        Ok(())
+    });
+}
+
+#[test]
 fn loss_behind_constant_replies_fails() {
     let report = failure(|| run_log::<Log<0, false>>("never"));
     assert_contains(
