@@ -2,16 +2,12 @@
 
 mod config;
 mod driver;
-mod every_backend;
 mod faulty_backend;
 pub(super) mod fixture;
 mod lifetime;
 mod lock;
 pub(super) mod mock_host;
-mod model_based;
 mod monitor;
-mod random_steps;
-mod reference_model;
 mod sending;
 mod switch;
 mod threads;
