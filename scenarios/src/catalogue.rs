@@ -12,12 +12,12 @@ use crate::{cluster, coordination, membership, registry, runtime, store, supervi
 pub fn catalogue() -> Vec<Arc<dyn Scenario>> {
     let mut scenarios = Vec::from(supervision::scenarios::storm::scenarios());
     scenarios.extend([
-        supervision::scenarios::processes::scenario(),
+        supervision::scenarios::programs::processes(),
         supervision::scenarios::restart_loop::scenario(),
         supervision::scenarios::flapping::scenario(),
         supervision::scenarios::shutdown::scenario(),
         supervision::scenarios::supervisors::scenario(),
-        supervision::scenarios::tasks::scenario(),
+        supervision::scenarios::programs::tasks(),
         supervision::scenarios::ownership::scenario(),
         supervision::scenarios::boot::scenario(),
         runtime::scenarios::node_crash::scenario(),

@@ -22,6 +22,7 @@ use crate::common::model::{
     kill, ms, promptly, supervise,
 };
 use crate::common::{Rng, actions};
+use crate::supervision::workload::programs::tasks::SIGNAL_NEEDS_LINK;
 
 actions! {
     enum Action {
@@ -375,7 +376,7 @@ async fn task_link(context: &Context, rng: &mut Rng) -> Checked {
     let other = tasks.spawn_async(context, "other", |_| async { 7 })?;
     expect_eq!("a result", other.wait(LONG).await?, 7)?;
     expect_eq!(
-        "the signal of a killed task",
+        SIGNAL_NEEDS_LINK,
         context.try_signal(),
         is_linked.then_some(signal),
     )?;

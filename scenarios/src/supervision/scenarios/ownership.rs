@@ -16,15 +16,15 @@ use steadfast::supervision::tasks::{
 };
 use steadfast::supervision::{
     ChildSpec, DynamicSupervisor, DynamicSupervisorSpec, Restart, ShutdownPolicy, Strategy,
-    Supervisor, SupervisorRef, SupervisorSpec,
+    Supervisor, SupervisorSpec,
 };
 use steadfast_sim::{Scenario, SimRuntime, TestError};
 
 use crate::common::panics::{self, PanicOnDrop};
 use crate::common::tree::{local_top_supervisor, one_for_one, start_top};
-use crate::common::{Cancel, Checks as _, Rng, await_safety_end, fault_profiles, poll_at_most};
-use crate::supervision::workload::programs::Group;
+use crate::common::{Cancel, Rng, await_safety_end, fault_profiles, poll_at_most};
 use crate::supervision::workload::programs::outcomes::Outcomes;
+use crate::supervision::workload::programs::{Focus, run_group};
 
 /// The lifetime of work that nothing stops. Far longer than the grace period of an orphan.
 const LONG: Duration = Duration::from_millis(700);
@@ -88,21 +88,7 @@ async fn run_groups(context: Context<SimRuntime>) -> Result<(), TestError> {
     let node = context.node().erased();
     let parent = DynamicSupervisor::start(&node, "groups", DynamicSupervisorSpec::new()).await?;
     for _ in 0..GROUPS {
-        let (group, spec) = Group::draw(runtime, "group", rng);
-        let info = parent.start_child(spec).await?.info;
-        let root = info.and_then(|info| info.downcast::<SupervisorRef>());
-        let root = root.ok_or("a supervisor has started without its handle")?;
-        group.run(&root, rng).await;
-        match rng.between(0, 3) {
-            0 => node.kill(root.id()),
-            1 => node.exit(root.id(), &ExitReason::SHUTDOWN),
-            2 => {
-                let stopped = root.stop(Duration::from_millis(rng.between(0, 2))).await;
-                runtime.check("stop", &stopped, |_| !node.is_alive(root.id()));
-            }
-            // It runs until the node stops.
-            _ => {}
-        }
+        run_group(context.node(), &parent, Focus::Any, rng).await?;
     }
     Ok(())
 }

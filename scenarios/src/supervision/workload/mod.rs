@@ -44,5 +44,10 @@ pub(crate) const INVARIANT_NAMES: &[Names] = &[
         "random programs",
         &[programs::outcomes::INVARIANTS],
     ),
-    claims(&[supervisor_client::INVARIANTS, worker::INVARIANTS]),
+    claims(&[
+        programs::signals::INVARIANTS,
+        programs::tasks::INVARIANTS,
+        supervisor_client::INVARIANTS,
+        worker::INVARIANTS,
+    ]),
 ];

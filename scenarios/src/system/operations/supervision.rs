@@ -20,7 +20,7 @@ use steadfast_sim::TestError;
 
 use super::{Outcome, unless};
 use crate::common::Rng;
-use crate::supervision::workload::programs::Group;
+use crate::supervision::workload::programs::{Focus, Group};
 use crate::system::caller::{CHANGE_IN_EFFECT, Caller};
 use crate::system::ledger::{member, simulator};
 use crate::system::notes::{Note, Program};
@@ -213,7 +213,8 @@ pub(super) async fn tree(caller: &mut Caller) -> Outcome {
 /// Runs a group of random programs, which use all options of processes, tasks and supervisors.
 pub(super) async fn programs(caller: &mut Caller) -> Outcome {
     let name = caller.own_name();
-    let (group, spec) = Group::draw(simulator(&caller.context), &name, &mut caller.rng);
+    let runtime = simulator(&caller.context);
+    let (group, spec) = Group::draw(runtime, &name, Focus::Any, &mut caller.rng);
     adopt(caller, spec).await?;
     let own = SupervisorRef::child_supervisor(caller.system.supervisor()?, &name).await?;
     group.run(&own, &mut caller.rng).await;

@@ -6,40 +6,63 @@
 //! | file | contents |
 //! |---|---|
 //! | `timing.rs` | pauses and cancellations |
-//! | `process.rs` | a program, its signals and its end |
-//! | `tasks.rs`, `calls.rs` | its use of tasks and of supervisors |
+//! | `process.rs` | a program, its steps and its end |
+//! | `signals.rs`, `tasks.rs`, `calls.rs` | its use of signals, of tasks and of supervisors |
 //! | `specs.rs` | random child specs and supervisor specs |
 //! | `outcomes.rs` | the checker of what the programs observe |
 
 mod calls;
 pub(crate) mod outcomes;
 mod process;
+pub(super) mod signals;
 mod specs;
-mod tasks;
+pub(crate) mod tasks;
 mod timing;
 
 use std::sync::Arc;
 use std::task::Waker;
+use std::time::Duration;
 
-use steadfast::process::ProcessId;
+use steadfast::process::{ExitReason, Node, ProcessId};
 use steadfast::supervision::tasks::{TaskSupervisor, TaskSupervisorOptions, TaskSupervisorRef};
 use steadfast::supervision::{
-    ChildSpec, Restart, ShutdownPolicy, Strategy, SupervisorRef, SupervisorSpec,
+    ChildSpec, DynamicSupervisorRef, Restart, ShutdownPolicy, Strategy, SupervisorRef,
+    SupervisorSpec,
 };
-use steadfast_sim::SimRuntime;
+use steadfast_sim::{SimRuntime, TestError};
 
-use self::process::Step;
+pub(crate) use self::process::Step;
 use self::timing::LONG;
-use crate::common::{Mutex, Rng};
+use crate::common::{Checks as _, Mutex, Rng};
 
 /// The IDs of a group's static and dynamic supervisors.
 const TREE: &str = "tree";
 const POOL: &str = "pool";
 
+/// The kind of work of a group.
+#[derive(Clone, Copy)]
+pub(crate) enum Focus {
+    /// A random kind.
+    Any,
+    /// Tasks, with this step as the most frequent one.
+    Tasks(Step),
+    /// Signals alone, with this step as the most frequent one. The group omits everything that the
+    /// checker `Signals` cannot predict: tasks, panics in destructors, and kills of its root.
+    Signals(Step),
+}
+
+impl Focus {
+    const fn is_signals(self) -> bool {
+        matches!(self, Self::Signals(_))
+    }
+}
+
 /// The processes that act on each other.
 pub(crate) struct Group {
     runtime: SimRuntime,
+    focus: Focus,
     tasks: TaskSupervisorRef,
+    tasks_max: usize,
     /// The steps of its programs. A small selection makes each combination of them likely.
     steps: Vec<Step>,
     /// Whether the destructors of its tasks' values may panic.
@@ -53,6 +76,8 @@ struct State {
     /// The number of programs that may still start. Later processes are idle, which ends restarts.
     budget: u64,
     members: Vec<ProcessId>,
+    /// The processes that have begun a program.
+    programs: Vec<ProcessId>,
     /// Each task that runs a program, and its caller.
     callers: Vec<(ProcessId, ProcessId)>,
     /// The tasks that have returned a value.
@@ -62,22 +87,31 @@ struct State {
 }
 
 impl Group {
-    /// Returns a group and the spec of its root, a temporary supervisor with a bounded shutdown.
-    pub(crate) fn draw(runtime: &SimRuntime, id: &str, rng: &mut Rng) -> (Arc<Self>, ChildSpec) {
+    /// Returns a group and the spec of its root, a temporary supervisor.
+    pub(crate) fn draw(
+        runtime: &SimRuntime,
+        id: &str,
+        focus: Focus,
+        rng: &mut Rng,
+    ) -> (Arc<Self>, ChildSpec) {
+        let tasks_max = rng.one_of(&[2, 100, 100]);
         let options = TaskSupervisorOptions::default()
-            .max_children(rng.one_of(&[2, 100, 100]))
+            .max_children(tasks_max)
             .shutdown(specs::shutdown(rng));
         let (task_supervisor, tasks) = TaskSupervisor::child_spec("tasks", options);
         let group = Arc::new(Self {
             runtime: runtime.clone(),
+            focus,
             tasks,
-            steps: Step::select(rng),
+            tasks_max,
+            steps: Step::select(rng, focus),
             has_bad_values: rng.chance(0.2),
             state: Mutex::new(State {
                 rng: fork(rng),
                 root: None,
                 budget: rng.one_of(&[6, 12, 24]),
                 members: Vec::new(),
+                programs: Vec::new(),
                 callers: Vec::new(),
                 returned: Vec::new(),
                 waiters: Vec::new(),
@@ -87,7 +121,11 @@ impl Group {
             .intensity(10, specs::PERIOD)
             .child(task_supervisor)
             .child(ChildSpec::dynamic_supervisor(POOL, specs::pool(rng)));
-        let shutdown = ShutdownPolicy::Timeout(rng.one_of(&[LONG / 100, LONG / 2]));
+        let shutdown = if focus.is_signals() {
+            ShutdownPolicy::Infinite
+        } else {
+            ShutdownPolicy::Timeout(rng.one_of(&[LONG / 100, LONG / 2]))
+        };
         let root = ChildSpec::supervisor(id, root).restart(Restart::Temporary);
         (group, root.shutdown(shutdown))
     }
@@ -118,6 +156,32 @@ impl Group {
         members.retain(|other| *other != process);
         members.push(process);
     }
+}
+
+/// Runs a group under `parent`, and ends it in a random way.
+pub(crate) async fn run_group(
+    node: &Node<SimRuntime>,
+    parent: &DynamicSupervisorRef,
+    focus: Focus,
+    rng: &mut Rng,
+) -> Result<(), TestError> {
+    let runtime = node.runtime();
+    let (group, spec) = Group::draw(runtime, "group", focus, rng);
+    let info = parent.start_child(spec).await?.info;
+    let root = info.and_then(|info| info.downcast::<SupervisorRef>());
+    let root = root.ok_or("a supervisor has started without its handle")?;
+    group.run(&root, rng).await;
+    match rng.between(0, 3) {
+        0 if !focus.is_signals() => node.kill(root.id()),
+        1 => node.exit(root.id(), &ExitReason::SHUTDOWN),
+        2 if !focus.is_signals() => {
+            let stopped = root.stop(Duration::from_millis(rng.between(0, 2))).await;
+            runtime.check("stop", &stopped, |_| !node.is_alive(root.id()));
+        }
+        // It runs until the node stops.
+        _ => {}
+    }
+    Ok(())
 }
 
 fn fork(rng: &mut Rng) -> Rng {

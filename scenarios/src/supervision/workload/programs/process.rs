@@ -1,42 +1,42 @@
 //! A process that takes random steps, and ends in a random way.
 
+use std::fmt::Debug;
 use std::future::pending;
 use std::sync::Arc;
 
-use steadfast::process::{
-    Context, ExitReason, FullPolicy, MonitorRef, Next, ProcessId, ProcessSpec, Signal,
-};
-use steadfast::runtime::{BoxFuture, timeout};
+use steadfast::process::{Context, ExitReason, MonitorRef, ProcessId};
+use steadfast::runtime::BoxFuture;
 
 use super::outcomes::{Act, Fact};
 use super::tasks::Handle;
-use super::timing::limit;
-use super::{Group, fork};
-use crate::common::{CONFIRMED_HOLDS, Rng, ensure};
+use super::{Focus, Group, fork};
+use crate::common::{CONFIRMED_HOLDS, Rng, actions, ensure};
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Step {
-    Spawn,
-    Trap,
-    Link,
-    Unlink,
-    Monitor,
-    Demonitor,
-    Exit,
-    Kill,
-    Receive,
-    AwaitExit,
-    Task,
-    WaitMany,
-    Stream,
-    StopTasks,
-    CallTree,
-    CallPool,
+actions! {
+    /// A step of a program. The aliases are actions of released plans.
+    pub(crate) enum Step {
+        Spawn = "spawn",
+        Trap = "trap",
+        Link = "link",
+        Unlink = "unlink",
+        Monitor = "monitor",
+        Demonitor = "demonitor",
+        Exit = "exit",
+        Kill = "kill",
+        Receive = "receive" | "read" | "write" | "close" | "sleep" | "abandon",
+        AwaitExit = "await_exit" | "watch" | "return" | "panic",
+        Task = "task",
+        WaitMany = "wait_many",
+        Stream = "stream",
+        StopTasks = "stop_tasks",
+        CallTree = "call_tree",
+        CallPool = "call_pool",
+    }
 }
 
 impl Step {
     /// Returns the steps that use one kind of work, and a few others.
-    pub(super) fn select(rng: &mut Rng) -> Vec<Self> {
+    pub(super) fn select(rng: &mut Rng, focus: Focus) -> Vec<Self> {
         let kinds: [&[Self]; 7] = [
             &[Self::Spawn, Self::Link, Self::Receive],
             &[Self::Spawn, Self::Monitor, Self::Demonitor, Self::Receive],
@@ -61,8 +61,15 @@ impl Step {
             Self::Task,
             Self::StopTasks,
         ];
-        let mut steps = rng.one_of(&kinds).to_vec();
+        let mut steps = match focus {
+            Focus::Any => rng.one_of(&kinds).to_vec(),
+            Focus::Tasks(step) => vec![Self::Task, step, step],
+            Focus::Signals(step) => [rng.one_of(&kinds[..2]), &[step, step]].concat(),
+        };
         steps.extend(others.into_iter().filter(|_| rng.chance(0.25)));
+        if focus.is_signals() {
+            steps.retain(|step| !matches!(step, Self::Task | Self::StopTasks));
+        }
         steps
     }
 }
@@ -95,7 +102,9 @@ pub(super) struct Program {
     pub(super) group: Arc<Group>,
     pub(super) rng: Rng,
     pub(super) handles: Vec<Handle>,
-    monitors: Vec<MonitorRef>,
+    pub(super) monitors: Vec<MonitorRef>,
+    /// `None` until the program first sets it.
+    pub(super) traps: Option<bool>,
 }
 
 /// Runs a program as the body of a process.
@@ -107,12 +116,14 @@ pub(super) fn run(context: Context, group: Arc<Group>) -> BoxFuture<'static, Exi
         program.run().await;
         // A panic of a value's destructor would replace the error.
         program.handles.clear();
-        match program.rng.between(0, 5) {
+        let reason = match program.rng.between(0, 5) {
             0 => ExitReason::SHUTDOWN,
             1 => program.context.ignore(),
             2 => ExitReason::Normal,
             _ => ExitReason::failed(program.raise("failure")),
-        }
+        };
+        program.note_end(reason.clone());
+        reason
     })
 }
 
@@ -134,6 +145,7 @@ impl Program {
             rng,
             handles: Vec::new(),
             monitors: Vec::new(),
+            traps: None,
         })
     }
 
@@ -141,9 +153,13 @@ impl Program {
         self.group.runtime.fact(Fact::Acts(self.context.id(), act));
     }
 
-    pub(super) fn ensure(&self, holds: bool, detail: impl std::fmt::Debug) {
+    pub(super) fn require(&self, holds: bool, invariant: &str, detail: impl Debug) {
         let detail = (self.context.id(), detail);
-        ensure(&self.group.runtime, holds, CONFIRMED_HOLDS, detail);
+        ensure(&self.group.runtime, holds, invariant, detail);
+    }
+
+    pub(super) fn ensure(&self, holds: bool, detail: impl Debug) {
+        self.require(holds, CONFIRMED_HOLDS, detail);
     }
 
     pub(super) fn has_exited(&self, process: ProcessId) -> bool {
@@ -167,7 +183,7 @@ impl Program {
             group: group.clone(),
             creator: self.context.id(),
             is_value: false,
-            is_armed: rng.chance(0.3),
+            is_armed: rng.chance(0.3) && !group.focus.is_signals(),
         };
         self.trap();
         let is_task = !self.context.callers().is_empty();
@@ -188,9 +204,11 @@ impl Program {
             }
         }
         match rng.between(0, 7) {
+            // Only a process that keeps receiving can reveal a lost signal.
+            0 | 4 | 5 if group.focus.is_signals() => self.await_request().await,
             0 => pending().await,
             1 | 2 => {
-                self.note(Act::Reads(self.context.exit_requested().await));
+                self.await_request().await;
                 group.wake();
                 group.pause(rng).await;
             }
@@ -198,14 +216,12 @@ impl Program {
             _ => {}
         }
         self.note(Act::Ends);
-        assert!(rng.chance(0.6), "{}", self.raise("panic"));
+        if !rng.chance(0.6) {
+            let text = self.raise("panic");
+            self.note_end(ExitReason::Panic(text.as_str().into()));
+            panic!("{text}");
+        }
         guard.is_armed = false;
-    }
-
-    fn trap(&mut self) {
-        let traps = self.rng.chance(0.5);
-        self.context.trap_exit(traps);
-        self.note(Act::Traps(traps));
     }
 
     /// Returns a process of the group, which is usually alive and may be this one.
@@ -228,38 +244,13 @@ impl Program {
             Step::Spawn => self.spawn(),
             Step::Trap => self.trap(),
             Step::Link => self.link(other),
-            Step::Unlink => {
-                self.note(Act::MayUnlink(other));
-                self.context.unlink(other);
-            }
-            Step::Monitor => self.monitors.push(self.context.monitor(other)),
-            Step::Demonitor => {
-                if let Some(monitor) = self.monitors.pop() {
-                    self.context.demonitor(monitor);
-                }
-            }
-            Step::Exit => {
-                let reason = match self.rng.between(0, 3) {
-                    0 => ExitReason::Normal,
-                    1 => ExitReason::failed(format!("request to {other}")),
-                    _ => ExitReason::SHUTDOWN,
-                };
-                self.note(Act::Signals(other, reason.clone()));
-                self.context.exit(other, &reason);
-            }
-            Step::Kill => {
-                self.note(Act::Kills(other));
-                self.context.node().kill(other);
-            }
+            Step::Unlink => self.unlink(other),
+            Step::Monitor => self.monitor(other),
+            Step::Demonitor => self.demonitor(),
+            Step::Exit => self.exit(other),
+            Step::Kill => self.kill(other),
             Step::Receive => self.receive().await,
-            Step::AwaitExit => {
-                let exited = self.context.node().exited(other);
-                let limit = limit(&mut self.rng);
-                if let Ok(reason) = timeout(&self.group.runtime, limit, exited).await {
-                    self.ensure(self.has_exited(other), ("exited", other));
-                    self.note(Act::Reads(reason));
-                }
-            }
+            Step::AwaitExit => self.await_exit(other).await,
             Step::Task => self.use_task().await,
             Step::WaitMany => self.wait_for_many().await,
             Step::Stream => self.stream().await,
@@ -267,62 +258,5 @@ impl Program {
             Step::CallTree => self.call_tree().await,
             Step::CallPool => self.call_pool().await,
         }
-    }
-
-    fn link(&self, other: ProcessId) {
-        // A handle may remove the link between a task and its caller at any time.
-        let pairs = [(self.context.id(), other), (other, self.context.id())];
-        let has_handle = self.handles.iter().any(|task| task.id() == other)
-            || self
-                .group
-                .state
-                .lock()
-                .callers
-                .iter()
-                .any(|it| pairs.contains(it));
-        if !has_handle {
-            self.note(Act::Links(other));
-        }
-        self.context.link(other);
-    }
-
-    fn spawn(&mut self) {
-        let spec = ProcessSpec::new("child").trap_exit(self.rng.chance(0.5));
-        let group = self.group.clone();
-        let child = self.context.spawn_child(spec, |child| run(child, group));
-        self.ensure(child.is_ok(), child);
-        let Ok(child) = child else { return };
-        self.group.add(child);
-        if self.rng.chance(0.3) {
-            self.link(child);
-        }
-        if self.rng.chance(0.3) {
-            self.monitors.push(self.context.monitor(child));
-        }
-    }
-
-    async fn receive(&mut self) {
-        let context = &self.context;
-        let signal = match self.rng.between(0, 4) {
-            0 => return self.note(Act::Reads(context.exit_requested().await)),
-            1 => Some(context.signal().await),
-            2 => {
-                let (_address, mut mailbox) = context.mailbox::<()>(1, FullPolicy::Wait);
-                let Next::Signal(signal) = context.next(&mut mailbox).await else {
-                    return self.ensure(false, "`next` has returned without an input");
-                };
-                Some(signal)
-            }
-            _ => context.try_signal(),
-        };
-        let Some(signal) = signal else { return };
-        if let Signal::Down { monitor, .. } = &signal {
-            self.ensure(self.monitors.contains(monitor), &signal);
-            self.monitors.retain(|other| other != monitor);
-        }
-        let (Signal::Exit { reason, .. }
-        | Signal::Down { reason, .. }
-        | Signal::ChildExited { reason, .. }) = signal;
-        self.note(Act::Reads(reason));
     }
 }

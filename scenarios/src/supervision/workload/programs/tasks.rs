@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::process::{Context, ProcessId};
-use steadfast::runtime::{AnyRuntime, BoxFuture};
+use steadfast::runtime::{AnyRuntime, BoxFuture, Clock as _};
 use steadfast::supervision::ShutdownPolicy;
 use steadfast::supervision::tasks::{
     LateTasks, OnTimeout, StartTaskError, StreamOptions, Task, TaskError, TaskSpec, WaitMany,
@@ -15,10 +15,45 @@ use super::outcomes::{Act, Fact};
 use super::process::{self, Guard, Program};
 use super::timing::{LONG, limit};
 use super::{Group, fork, specs};
+use crate::common::{ensure, invariants};
+
+invariants! {
+    RECORDS_CALLER = "a task knows for whom it works": "a task records its caller";
+    EXPECTED_RESULT = "a task ends as it must": "a task has the expected result";
+    TASK_LISTED = "a task is listed": "a running task is listed";
+    RESULT_ONCE = "a result is returned once": "a task's result is returned once";
+    NO_EARLY_TIMEOUT = "a task has its time": "a task does not time out early";
+    REJECTED_AT_LIMIT = "tasks are refused only if there are too many":
+        "a task is rejected only at the task limit";
+    WITHIN_TASK_LIMIT = "there are no more tasks than allowed":
+        "the number of tasks stays within the limit";
+    WAIT_REACHES_COUNT = "enough tasks are waited for":
+        "a wait returns at the requested count or the timeout";
+    UNFINISHED_POLICY = "late tasks are dealt with as asked":
+        "unfinished tasks are handled according to the policy";
+    STREAM_WITHIN_LIMIT = "a stream keeps to its bound":
+        "a task stream stays within its concurrency limit";
+    STREAM_COMPLETE = "a stream gives every result": "a task stream yields every result";
+    STREAM_ORDERED = "a stream gives each result in its place":
+        "a task stream yields results in the requested order";
+    pub(crate) SIGNAL_NEEDS_LINK = "only the failure of a linked task sends a signal";
+}
 
 pub(super) type Handle = Task<AnyRuntime, Guard>;
 
-fn work(context: Context, group: Arc<Group>) -> BoxFuture<'static, Guard> {
+fn check_caller(task: &Context, group: &Group, caller: ProcessId) {
+    let callers = task.callers();
+    let is_recorded = callers.first() == Some(&caller);
+    ensure(
+        &group.runtime,
+        is_recorded,
+        RECORDS_CALLER,
+        (caller, callers),
+    );
+}
+
+fn work(context: Context, group: Arc<Group>, caller: ProcessId) -> BoxFuture<'static, Guard> {
+    check_caller(&context, &group, caller);
     Box::pin(async move {
         let creator = context.id();
         let mut is_armed = false;
@@ -44,22 +79,38 @@ impl Program {
             spec = spec.shutdown(specs::shutdown(&mut self.rng));
         }
         let (tasks, group) = (&self.group.tasks, self.group.clone());
+        let caller = self.context.id();
         let started = match self.rng.between(0, 6) {
             0 => tasks
-                .start_child(&self.context, spec, |task| process::run(task, group))
+                .start_child(&self.context, spec, move |task| {
+                    check_caller(&task, &group, caller);
+                    process::run(task, group)
+                })
                 .map(|_| None),
             1..=3 => tasks
-                .spawn_async(&self.context, spec, |task| work(task, group))
+                .spawn_async(&self.context, spec, move |task| work(task, group, caller))
                 .inspect(|task| self.note(Act::StartsLinked(task.id())))
                 .map(Some),
             _ => tasks
-                .spawn_async_nolink(&self.context, spec, |task| work(task, group))
+                .spawn_async_nolink(&self.context, spec, move |task| work(task, group, caller))
                 .map(Some),
         };
+        let (listed, max) = (tasks.tasks(), self.group.tasks_max);
+        let is_within_limit = listed.len() <= max && listed.len() == tasks.task_count();
+        self.require(is_within_limit, WITHIN_TASK_LIMIT, (&listed, max));
         if let Err(error @ StartTaskError::MaxChildren { limit }) = started {
-            self.ensure(tasks.task_count() == limit, error);
+            self.require(
+                limit == max && listed.len() == max,
+                REJECTED_AT_LIMIT,
+                error,
+            );
         }
-        started.ok()?.inspect(|task| self.group.add(task.id()))
+        let task = started.ok()??;
+        let is_listed =
+            (listed.iter()).any(|(id, name)| *id == task.id() && name.starts_with("task#"));
+        self.require(is_listed, TASK_LISTED, (task.id(), &listed));
+        self.group.add(task.id());
+        Some(task)
     }
 
     /// Checks the result of a task against the way in which its body has ended.
@@ -67,18 +118,19 @@ impl Program {
         let reason = match result {
             Ok(Some(mut value)) => {
                 value.is_armed = false;
-                self.ensure(value.creator == task, ("the value of another task", task));
+                let detail = ("the value of another task", task);
+                self.require(value.creator == task, EXPECTED_RESULT, detail);
                 return self.note(Act::Joins(task, None));
             }
             Err(TaskError::TimedOut { .. }) => return,
             Ok(None) | Err(TaskError::SupervisorEnded { .. }) => None,
             Err(TaskError::Exited { reason, .. }) => Some(reason),
-            Err(error) => return self.ensure(false, error),
+            Err(error) => return self.require(false, EXPECTED_RESULT, error),
         };
         // A supervisor that panics in the destructor of one value drops the others.
         let is_lost =
             !self.group.has_bad_values && self.group.state.lock().returned.contains(&task);
-        self.ensure(!is_lost, ("the value is lost", task));
+        self.require(!is_lost, EXPECTED_RESULT, ("the value is lost", task));
         if let Some(reason) = &reason {
             self.group.runtime.fact(Fact::Returned(reason.clone()));
         }
@@ -103,7 +155,8 @@ impl Program {
             if let Some(result) = self.group.promptly("poll_for", has_exited, polled).await {
                 self.check_result(id, result.map(Some));
                 let error = self.handles.remove(last).kill().await.err();
-                self.ensure(matches!(error, Some(TaskError::AnswerTaken { .. })), error);
+                let is_taken = matches!(error, Some(TaskError::AnswerTaken { .. }));
+                self.require(is_taken, RESULT_ONCE, error);
             }
         } else if let Some(task) = self.handles.pop_if(|_| self.rng.chance(0.8)) {
             self.note(Act::MayUnlink(id));
@@ -111,15 +164,29 @@ impl Program {
                 0 => return drop(task),
                 1 => return task.ignore(),
                 2 => {
+                    let deadline = self.group.runtime.now() + limit;
                     let wait = self.group.promptly("wait", has_exited, task.wait(limit));
-                    wait.await.map(Some)
+                    let result = wait.await.map(Some);
+                    if let Err(
+                        error @ TaskError::TimedOut {
+                            limit: reported, ..
+                        },
+                    ) = &result
+                    {
+                        let is_due = *reported == limit && self.group.runtime.now() >= deadline;
+                        self.require(is_due, NO_EARLY_TIMEOUT, (error, limit));
+                    }
+                    result
                 }
                 _ => {
                     let policy = specs::shutdown(&mut self.rng);
                     let slow = [ShutdownPolicy::Infinite, ShutdownPolicy::Timeout(LONG)];
                     let is_due = has_exited || !slow.contains(&policy);
                     let shutdown = task.shutdown(policy);
-                    self.group.promptly("shutdown", is_due, shutdown).await
+                    let result = self.group.promptly("shutdown", is_due, shutdown).await;
+                    let has_timed_out = matches!(result, Err(TaskError::TimedOut { .. }));
+                    self.require(!has_timed_out, EXPECTED_RESULT, ("shutdown", id));
+                    result
                 }
             };
             self.check_result(id, result);
@@ -138,20 +205,35 @@ impl Program {
             .late(self.rng.one_of(&late));
         let ids = Vec::from_iter(self.handles.iter().map(Task::id));
         ids.iter().for_each(|id| self.note(Act::MayUnlink(*id)));
+        let deadline = self.group.runtime.now() + options.limit;
         let wait = wait_many(std::mem::take(&mut self.handles), options);
         let is_due = options.limit < LONG;
         let results = self.group.promptly("wait_many", is_due, wait).await;
-        self.ensure(results.len() == ids.len(), options);
+        let has_expired = self.group.runtime.now() >= deadline;
+        let done = results
+            .iter()
+            .filter(|waited| matches!(waited, Waited::Done(_)))
+            .count();
+        let is_enough = done == options.count.min(ids.len());
+        let is_complete = results.len() == ids.len() && (is_enough || has_expired);
+        self.require(is_complete, WAIT_REACHES_COUNT, (done, options));
         for (id, waited) in ids.into_iter().zip(results) {
-            match waited {
-                Waited::Done(result) => self.check_result(id, result.map(Some)),
-                Waited::Pending(task) => self.handles.push(task),
-                Waited::Ignored => self.ensure(options.late == LateTasks::Ignore, options),
-                Waited::Killed(_) => {
-                    self.ensure(options.late == LateTasks::Kill, options);
-                    self.check_result(id, Ok(None));
+            let follows_policy = match waited {
+                Waited::Done(result) => {
+                    self.check_result(id, result.map(Some));
+                    true
                 }
-            }
+                Waited::Pending(task) => {
+                    self.handles.push(task);
+                    is_enough || options.late == LateTasks::Keep
+                }
+                Waited::Ignored => has_expired && options.late == LateTasks::Ignore,
+                Waited::Killed(_) => {
+                    self.check_result(id, Ok(None));
+                    has_expired && options.late == LateTasks::Kill
+                }
+            };
+            self.require(follows_policy, UNFINISHED_POLICY, (id, options));
         }
     }
 
@@ -160,15 +242,30 @@ impl Program {
         let is_ordered = rng.chance(0.5);
         let on_timeout = rng.one_of(&[OnTimeout::Kill, OnTimeout::Exit]);
         let limit = limit(rng).max(Duration::from_nanos(1));
-        let options = StreamOptions::new(rng.one_of(&[1, 2, 4]))
+        let concurrency = rng.one_of(&[1, 2, 4]);
+        let options = StreamOptions::new(concurrency)
             .ordered(is_ordered)
             .waiting_max(rng.one_of(&[1, 2, 100]))
             .timeout(limit, on_timeout)
             .keep_inputs();
         let (tasks, group) = (&self.group.tasks, self.group.clone());
+        let caller = self.context.id();
+        let running = Arc::new(());
         let body = move |task, input: u64| {
-            let work = work(task, group.clone());
-            async move { (input, work.await) }
+            // Each body holds a weak reference until it returns or is dropped.
+            let slot = Arc::downgrade(&running);
+            let count = slot.weak_count();
+            ensure(
+                &group.runtime,
+                count <= concurrency,
+                STREAM_WITHIN_LIMIT,
+                count,
+            );
+            let work = work(task, group.clone(), caller);
+            async move {
+                let _slot = slot;
+                (input, work.await)
+            }
         };
         let mut left = Vec::from_iter(0..rng.between(0, 5));
         let stream = if rng.chance(0.5) {
@@ -183,7 +280,7 @@ impl Program {
             let next = async {
                 let next = self.group.promptly("next", limit < LONG, stream.next());
                 let (input, is_last) = match next.await {
-                    None => return self.ensure(left.is_empty(), ("missing results", &left)),
+                    None => return self.require(left.is_empty(), STREAM_COMPLETE, &left),
                     Some(Ok((input, value))) => {
                         self.check_result(value.creator, Ok(Some(value)));
                         (Some(input), false)
@@ -198,7 +295,7 @@ impl Program {
                 };
                 let index = left.iter().position(|other| Some(*other) == input);
                 let is_due = index.is_some_and(|index| index == 0 || !is_ordered || is_last);
-                self.ensure(is_due, ("a result out of turn", input, &left));
+                self.require(is_due, STREAM_ORDERED, (input, &left));
                 left.retain(|other| Some(*other) != input && !is_last);
             };
             self.group.attempt(rng, Box::pin(next)).await;

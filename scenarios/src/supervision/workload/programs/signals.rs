@@ -1,0 +1,224 @@
+//! A program's use of children, links, monitors and signals.
+//!
+//! Under [`Focus::Signals`](super::Focus::Signals), each of them is also recorded for the checker
+//! `Signals`, which predicts every signal and exit reason.
+
+use futures_util::FutureExt as _;
+use steadfast::process::{ExitReason, FullPolicy, Next, ProcessId, ProcessSpec, Signal};
+use steadfast::runtime::timeout;
+use steadfast_sim::__private::notes::SignalNote;
+
+use super::outcomes::Act;
+use super::process::{Program, run};
+use super::timing::limit;
+use crate::common::invariants;
+
+invariants! {
+    PREVIOUS_TRAP_SETTING = "trap_exit returns the previous setting";
+    NO_MESSAGE_WHILE_EXITING = "a process that must exit receives no message";
+    LIVE_HAS_PATH = "a process that is alive has a path": "a live process has a path";
+}
+
+/// The name of each process that a program spawns.
+const CHILD: &str = "child";
+
+impl Program {
+    fn record(&self, note: SignalNote) {
+        if self.group.focus.is_signals() {
+            self.group.runtime.fact(note);
+        }
+    }
+
+    /// Records the reason with which the body is about to return or panic.
+    pub(super) fn note_end(&self, reason: ExitReason) {
+        let process = self.context.id();
+        self.record(SignalNote::Ends { process, reason });
+    }
+
+    pub(super) fn trap(&mut self) {
+        let (process, traps) = (self.context.id(), self.rng.chance(0.5));
+        let previous = self.context.trap_exit(traps);
+        self.note(Act::Traps(traps));
+        if let Some(expected) = self.traps.replace(traps) {
+            self.require(previous == expected, PREVIOUS_TRAP_SETTING, previous);
+            self.record(SignalNote::Traps { process, traps });
+        } else {
+            self.group.state.lock().programs.push(process);
+            self.record(SignalNote::Begins { process, traps });
+        }
+    }
+
+    pub(super) fn spawn(&mut self) {
+        // `Signals` follows the exit of a process only as far as its children.
+        if self.group.focus.is_signals() && self.context.path().ends_with(CHILD) {
+            return;
+        }
+        let traps = self.rng.chance(0.5);
+        let spec = ProcessSpec::new(CHILD).trap_exit(traps);
+        let group = self.group.clone();
+        let child = self.context.spawn_child(spec, |child| run(child, group));
+        self.ensure(child.is_ok(), child);
+        let Ok(process) = child else { return };
+        self.record(SignalNote::Traps { process, traps });
+        self.group.add(process);
+        if self.rng.chance(0.3) {
+            self.link(process);
+        }
+        if self.rng.chance(0.3) {
+            self.monitor(process);
+        }
+    }
+
+    pub(super) fn link(&self, other: ProcessId) {
+        let process = self.context.id();
+        // A handle may remove the link between a task and its caller at any time.
+        let pairs = [(process, other), (other, process)];
+        let has_handle = self.handles.iter().any(|task| task.id() == other)
+            || (self.group.state.lock().callers.iter()).any(|pair| pairs.contains(pair));
+        if !has_handle {
+            self.note(Act::Links(other));
+        }
+        self.record(SignalNote::Links { process, other });
+        self.context.link(other);
+        if self.has_exited(other) && self.traps == Some(false) {
+            self.check_terminated();
+        }
+    }
+
+    pub(super) fn unlink(&self, other: ProcessId) {
+        let process = self.context.id();
+        self.note(Act::MayUnlink(other));
+        self.record(SignalNote::Unlinks { process, other });
+        self.context.unlink(other);
+    }
+
+    pub(super) fn monitor(&mut self, other: ProcessId) {
+        let (process, monitor) = (self.context.id(), self.context.monitor(other));
+        self.monitors.push(monitor);
+        self.record(SignalNote::Monitors {
+            process,
+            other,
+            monitor,
+        });
+    }
+
+    pub(super) fn demonitor(&mut self) {
+        if let Some(monitor) = self.monitors.pop() {
+            let process = self.context.id();
+            self.record(SignalNote::Demonitors { process, monitor });
+            self.context.demonitor(monitor);
+        }
+    }
+
+    pub(super) fn exit(&mut self, process: ProcessId) {
+        let reason = match self.rng.between(0, 3) {
+            0 => ExitReason::Normal,
+            1 => ExitReason::failed(format!("request to {process}")),
+            _ => ExitReason::SHUTDOWN,
+        };
+        self.note(Act::Signals(process, reason.clone()));
+        self.context.exit(process, &reason);
+        let from = Some(self.context.id());
+        if from == Some(process) && self.traps == Some(false) && reason != ExitReason::Normal {
+            self.check_terminated();
+        }
+        self.record(SignalNote::Asked {
+            from,
+            process,
+            reason,
+        });
+    }
+
+    pub(super) fn kill(&self, process: ProcessId) {
+        self.note(Act::Kills(process));
+        self.record(SignalNote::Killed { process });
+        self.context.node().kill(process);
+        if process == self.context.id() {
+            self.check_terminated();
+        }
+    }
+
+    /// Checks that a process that has just terminated itself receives no further input.
+    fn check_terminated(&self) {
+        let (address, mut mailbox) = self.context.mailbox(1, FullPolicy::Reject);
+        let sent = address.try_send(());
+        let next = self.context.next(&mut mailbox).now_or_never();
+        let is_left = sent.is_ok() && mailbox.try_receive().is_some();
+        self.require(next.is_none() && is_left, NO_MESSAGE_WHILE_EXITING, next);
+    }
+
+    pub(super) async fn await_exit(&mut self, process: ProcessId) {
+        let node = self.context.node();
+        let has_path = node.path(process).is_some();
+        self.require(has_path == node.is_alive(process), LIVE_HAS_PATH, process);
+        let limit = limit(&mut self.rng);
+        if let Ok(reason) = timeout(&self.group.runtime, limit, node.exited(process)).await {
+            self.ensure(self.has_exited(process), ("exited", process));
+            self.note(Act::Reads(reason.clone()));
+            if self.group.state.lock().programs.contains(&process) {
+                self.record(SignalNote::Awaited { process, reason });
+            }
+        }
+        // Several such waits in a row would exceed the time that `Signals` allows a signal.
+        while self.group.focus.is_signals()
+            && let Some(signal) = self.context.try_signal()
+        {
+            self.read(signal, false);
+        }
+    }
+
+    /// Waits for an exit signal.
+    pub(super) async fn await_request(&mut self) {
+        if !self.group.focus.is_signals() {
+            return self.note(Act::Reads(self.context.exit_requested().await));
+        }
+        // `exit_requested` would discard other signals before they are recorded.
+        loop {
+            let signal = self.context.signal().await;
+            let is_request = matches!(signal, Signal::Exit { linked: false, .. });
+            self.read(signal, false);
+            if is_request {
+                return;
+            }
+        }
+    }
+
+    pub(super) async fn receive(&mut self) {
+        match self.rng.between(0, 4) {
+            0 => self.await_request().await,
+            1 => {
+                let signal = self.context.signal().await;
+                self.read(signal, false);
+            }
+            2 => {
+                let (_address, mut mailbox) = self.context.mailbox::<()>(1, FullPolicy::Wait);
+                let Next::Signal(signal) = self.context.next(&mut mailbox).await else {
+                    return self.ensure(false, "`next` has returned without an input");
+                };
+                self.read(signal, true);
+            }
+            _ => {
+                if let Some(signal) = self.context.try_signal() {
+                    self.read(signal, false);
+                }
+            }
+        }
+    }
+
+    /// Records a received signal. `urgent_first` is whether the call prefers exit requests.
+    fn read(&mut self, signal: Signal, urgent_first: bool) {
+        self.record(SignalNote::Told {
+            process: self.context.id(),
+            signal: signal.clone().into(),
+            urgent_first,
+        });
+        if let Signal::Down { monitor, .. } = &signal {
+            self.ensure(self.monitors.contains(monitor), &signal);
+            self.monitors.retain(|other| other != monitor);
+        }
+        let (Signal::Exit { reason, .. }
+        | Signal::Down { reason, .. }
+        | Signal::ChildExited { reason, .. }) = signal;
+        self.note(Act::Reads(reason));
+    }
+}
