@@ -10,13 +10,13 @@ use crate::{cluster, coordination, membership, registry, runtime, store, supervi
 /// Returns all scenarios, in the order in which they are listed and run.
 #[must_use]
 pub fn catalogue() -> Vec<Arc<dyn Scenario>> {
-    let mut scenarios = Vec::from(supervision::scenarios::storm::scenarios());
+    let mut scenarios = Vec::from(supervision::scenarios::supervisors::presets::storms());
     scenarios.extend([
         supervision::scenarios::programs::processes(),
-        supervision::scenarios::restart_loop::scenario(),
+        supervision::scenarios::supervisors::presets::restart_loop(),
         supervision::scenarios::flapping::scenario(),
-        supervision::scenarios::shutdown::scenario(),
-        supervision::scenarios::supervisors::scenario(),
+        supervision::scenarios::supervisors::presets::shutdown_under_load(),
+        supervision::scenarios::supervisors::presets::supervisors(),
         supervision::scenarios::programs::tasks(),
         supervision::scenarios::ownership::scenario(),
         supervision::scenarios::boot::scenario(),

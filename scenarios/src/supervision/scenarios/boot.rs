@@ -114,8 +114,6 @@ enum Condition {
 #[derive(Default)]
 struct State {
     conditions: SortedMap<(NodeId, Label), Condition>,
-    /// Number of upcoming starts that fail, per service.
-    start_failures: SortedMap<(NodeId, Label), u64>,
     boots: SortedMap<NodeId, BootRef<SimRuntime>>,
 }
 
@@ -127,27 +125,12 @@ impl Injected {
     fn with<T>(&self, action: impl FnOnce(&mut State) -> T) -> T {
         action(&mut self.0.lock())
     }
-
-    /// Consumes one injected start failure. Returns `false` if none is left.
-    fn take_start_failure(&self, node: NodeId, service: &Label) -> bool {
-        match self
-            .0
-            .lock()
-            .start_failures
-            .get_mut(&(node, service.clone()))
-        {
-            Some(left) if *left > 0 => {
-                *left -= 1;
-                true
-            }
-            _ => false,
-        }
-    }
 }
 
 async fn serve(context: Context<SimRuntime>, service: Label) -> ExitReason {
-    let injected = context.runtime().shared_state::<Injected>();
-    if injected.take_start_failure(context.id().node, &service) {
+    let workers = context.runtime().shared_state::<Workers>();
+    let node = context.id().node;
+    if workers.take_start_failure(node, &service).is_some() {
         return ExitReason::failed("injected start failure");
     }
     if &*service == WARMUP && context.id().local.is_multiple_of(2) {
@@ -367,12 +350,8 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
         check_invalid_specs(&node).await?;
         // The first boot may fail a few times before it succeeds.
         let (name, ..) = SERVICES[rng.between(0, SERVICES.len() as u64 - 1) as usize];
-        let start_failures = rng.between(0, 3);
-        injected.with(|state| {
-            state
-                .start_failures
-                .insert((id, name.into()), start_failures)
-        });
+        let workers = runtime.shared_state::<Workers>();
+        workers.fail_starts(id, name, rng.between(0, 3));
     }
     loop {
         let started = if nested {
@@ -503,7 +482,7 @@ async fn drive(world: World) -> Result<(), TestError> {
                 workers.send(operation.node, name, command);
             }
             Step::FailStarts { count } => {
-                injected.with(|state| state.start_failures.insert(key, count));
+                workers.fail_starts(operation.node, name, count);
                 workers.send(operation.node, name, Command::Panic);
             }
             Step::SetCondition(condition) => {
@@ -531,10 +510,13 @@ async fn drive(world: World) -> Result<(), TestError> {
 
 async fn settle(world: World) -> Result<(), TestError> {
     let injected = world.shared_state::<Injected>();
-    injected.with(|state| {
-        state.conditions.clear();
-        state.start_failures.clear();
-    });
+    injected.with(|state| state.conditions.clear());
+    let workers = world.shared_state::<Workers>();
+    for node in world.plan().topology.ids() {
+        for (name, ..) in SERVICES {
+            workers.fail_starts(node, name, 0);
+        }
+    }
     let healthy = |node: &NodeId| {
         let boot = injected.with(|state| state.boots.get(node).cloned());
         boot.is_some_and(|boot| boot.status().overall() == HealthStatus::Healthy)

@@ -4,9 +4,6 @@ pub(crate) mod boot;
 pub(crate) mod flapping;
 pub(crate) mod ownership;
 pub(crate) mod programs;
-pub(crate) mod restart_loop;
-pub(crate) mod shutdown;
-pub(crate) mod storm;
 pub(crate) mod supervisors;
 
 #[cfg(test)]

@@ -69,11 +69,26 @@ impl WorkerAction {
 #[derive(Default)]
 pub(crate) struct Workers {
     workers: Mutex<SortedMap<(NodeId, Label), Address<Command>>>,
+    /// The number of upcoming starts that fail, per worker.
+    start_failures: Mutex<SortedMap<(NodeId, Label), u64>>,
 }
 
 impl Workers {
     fn add(&self, node: NodeId, worker: Label, address: Address<Command>) {
         self.workers.lock().insert((node, worker), address);
+    }
+
+    /// Makes the next `count` starts of a worker fail.
+    pub(crate) fn fail_starts(&self, node: NodeId, worker: &str, count: u64) {
+        let key = (node, worker.into());
+        self.start_failures.lock().insert(key, count);
+    }
+
+    /// Consumes a start failure, if any is left. Returns their number before that.
+    pub(crate) fn take_start_failure(&self, node: NodeId, worker: &str) -> Option<u64> {
+        let mut failures = self.start_failures.lock();
+        let left = failures.get_mut(&(node, worker.into()))?;
+        Some(std::mem::replace(left, left.checked_sub(1)?))
     }
 
     /// Sends a command to a worker. Returns whether its mailbox accepted the command.

@@ -1,35 +1,31 @@
-//! Exercises the whole supervisor API while children fail, start slowly or decline to
-//! start. Specs and responses are recorded as notes and checked against the trace.
+//! A supervision tree whose children fail, start slowly or decline to start, and concurrent callers
+//! that use the whole supervisor API. Specs and responses are recorded as notes, which the scenario
+//! `supervisors` checks against the trace. The other `presets` use a part of the operations.
 
 mod operation;
+pub(crate) mod presets;
 
-use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::Poll;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use steadfast::Label;
 use steadfast::process::{Context, ExitReason, Node};
-use steadfast::runtime::{Clock as _, Entropy as _, NodeId};
+use steadfast::runtime::{Clock as _, Entropy as _};
 use steadfast::supervision::{
     AutoShutdown, Backoff, ChildSpec, DynamicSupervisorFlags, DynamicSupervisorSpec, Restart,
     RestartLimit, ShutdownPolicy, Strategy, SupervisorFlags, SupervisorRef, SupervisorSpec,
 };
 use steadfast_sim::__private::notes::{
-    BackoffRules, ChildRules, SupervisorAnswer, SupervisorNote, SupervisorRules,
+    BackoffRules, ChildRules, LimitRules, SupervisorNote, SupervisorRules,
 };
-use steadfast_sim::check::builtin::{ChildFailures, Significance, Supervisors};
-use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{SimRuntime, TestError, World};
 
-use self::operation::{
-    Action, GroupAction, GroupCall, Job, JobOutcome, PoolAction, PoolCall, Step,
-};
-use crate::common::tree::{kill_child, one_for_one, start_top, top_supervisor};
-use crate::common::{Accepts as _, PlanAction as _, Rng, cues, fault_profiles, panics};
+use self::operation::{find, list_children, perform};
+use crate::common::tree::{one_for_one, start_top, top_supervisor};
+use crate::common::{Rng, cues};
 use crate::supervision::workload::{
-    StopBehavior, SupervisorClient, WorkerAction, Workers, call_own_supervisor, execute_commands,
-    form_bursts, invalid_specs, limit_rules, worker_spec,
+    StopBehavior, Workers, call_own_supervisor, execute_commands, worker_spec,
 };
 
 const GROUP: &str = "group";
@@ -40,8 +36,6 @@ const CHILDREN: [&str; 8] = ["a", "b", "c", "d", "e", "x", "y", "z"];
 const INITIAL_CHILDREN: usize = 5;
 /// Timeout for a child's start acknowledgement.
 const START_LIMIT: Duration = Duration::from_millis(300);
-/// Timeout of a query. Supervisors respond to queries immediately.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Set in the settle phase to stop children from misbehaving at start.
 #[derive(Default)]
@@ -55,6 +49,8 @@ struct Child {
     shutdown: ShutdownPolicy,
     significant: bool,
     stop: StopBehavior,
+    /// Whether it may misbehave at its start, and calls its supervisor while that waits for it.
+    is_erratic: bool,
     backoff: Option<Backoff>,
     limit: Option<RestartLimit>,
     rules: ChildRules,
@@ -78,10 +74,19 @@ fn backoff_rules(backoff: Backoff) -> BackoffRules {
     }
 }
 
+const fn limit_rules(limit: RestartLimit) -> LimitRules {
+    LimitRules {
+        intensity: limit.intensity,
+        period: limit.period,
+    }
+}
+
 /// A group configuration generated from the seed.
 struct Group {
     flags: SupervisorFlags,
     children: Vec<Child>,
+    /// Whether its last child is a supervisor with two workers.
+    has_nest: bool,
 }
 
 fn backoff(rng: &mut Rng) -> Backoff {
@@ -122,7 +127,11 @@ impl Group {
                 Child::generate(rng, index, auto_shutdown != AutoShutdown::Never, may_end)
             })
             .collect();
-        Self { flags, children }
+        Self {
+            flags,
+            children,
+            has_nest: !flags.stop_when_all_ended,
+        }
     }
 
     fn rules(&self) -> SupervisorRules {
@@ -140,10 +149,10 @@ impl Group {
 
     fn spec(&self) -> SupervisorSpec<SimRuntime> {
         let mut spec = with_flags(self.flags);
-        for child in &self.children[..INITIAL_CHILDREN] {
+        for child in self.children.iter().take(INITIAL_CHILDREN) {
             spec = spec.child(child.spec());
         }
-        if self.flags.stop_when_all_ended {
+        if !self.has_nest {
             return spec;
         }
         let nested = SupervisorSpec::new(Strategy::OneForAll)
@@ -207,6 +216,7 @@ impl Child {
                 delay: rng.time(Duration::ZERO, Duration::from_millis(150)),
                 fails: rng.chance(0.1),
             },
+            is_erratic: false,
             backoff: rng.chance(0.3).then(|| backoff(&mut rng)),
             limit: rng.chance(0.3).then(|| limit(&mut rng, 6)),
             rules: ChildRules {
@@ -218,31 +228,34 @@ impl Child {
                 peers: peer.into_iter().map(Label::from).collect(),
             },
         };
+        child.is_erratic = child.rules.acknowledged.is_some();
         child.rules.backoff = child.backoff.map(backoff_rules);
         child.rules.limit = child.limit.map(limit_rules);
         child
     }
 
     fn spec(&self) -> ChildSpec<SimRuntime> {
-        let id = self.id;
-        let stop = self.stop;
-        let acknowledged = self.rules.acknowledged;
-        let mut spec = ChildSpec::worker(id, move |context| {
-            run_child(context, id, stop, acknowledged.is_some())
-        })
-        .restart(self.restart)
-        .shutdown(self.shutdown)
-        .significant(self.significant)
-        .peers(self.rules.peers.iter().cloned())
-        .depends_on(self.rules.depends_on.iter().cloned())
-        .trap_exit(true);
+        let Self {
+            id,
+            stop,
+            is_erratic,
+            ..
+        } = *self;
+        let mut spec =
+            ChildSpec::worker(id, move |context| run_child(context, id, stop, is_erratic))
+                .restart(self.restart)
+                .shutdown(self.shutdown)
+                .significant(self.significant)
+                .peers(self.rules.peers.iter().cloned())
+                .depends_on(self.rules.depends_on.iter().cloned())
+                .trap_exit(true);
         if let Some(backoff) = self.backoff {
             spec = spec.backoff(backoff);
         }
         if let Some(limit) = self.limit {
             spec = spec.limit(limit);
         }
-        if let Some(limit) = acknowledged {
+        if let Some(limit) = self.rules.acknowledged {
             spec = spec.acknowledged(limit);
         }
         spec
@@ -254,10 +267,21 @@ async fn run_child(
     context: Context<SimRuntime>,
     id: &'static str,
     stop: StopBehavior,
-    acknowledges: bool,
+    is_erratic: bool,
 ) -> ExitReason {
     let runtime = context.runtime();
-    if acknowledges && !runtime.shared_state::<Settling>().0.load(Ordering::Relaxed) {
+    let workers = runtime.shared_state::<Workers>();
+    if let Some(left) = workers.take_start_failure(context.id().node, id) {
+        context.sleep(Duration::from_millis(left % 7)).await;
+        return match left % 4 {
+            0 => panic!("injected panic during startup"),
+            1 => ExitReason::failed("injected start failure"),
+            2 => ExitReason::Normal,
+            // Never acknowledges its start, so the supervisor times out.
+            _ => std::future::pending().await,
+        };
+    }
+    if is_erratic && !runtime.shared_state::<Settling>().0.load(Ordering::Relaxed) {
         let mut rng = runtime.stream(&format!("start of {}", context.id()));
         match rng.below(20) {
             0 => return ExitReason::failed("injected start failure"),
@@ -271,77 +295,14 @@ async fn run_child(
     }
     runtime.fact(SupervisorNote::Ready(context.id()));
     let reason = execute_commands(&context, id.into(), stop).await;
-    if acknowledges {
+    if is_erratic {
         call_own_supervisor(&context).await;
     }
     reason
 }
 
-/// Builds the scenario.
-pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    panics::builder(
-        "supervisors",
-        "concurrent callers use the whole supervisor API; results and delays are checked against \
-         specs",
-    )
-    .plan(plan)
-    .boot(boot)
-    .accepts(cues::or(Action::is_known))
-    .drive(drive)
-    .settle(settle)
-    .single_threaded()
-    .checker(Supervisors::new)
-    .checker(Significance::new)
-    .checker(ChildFailures::new)
-    .build()
-}
-
-fn plan(plan: &mut Plan) {
-    let mut rng = Rng::new(plan.seed, "supervisors");
-    plan.topology.nodes = 1;
-    let count = rng.between(20, 90);
-    let actions = [
-        Action::Worker(WorkerAction::Panic),
-        Action::Worker(WorkerAction::Fail),
-        Action::Worker(WorkerAction::Exit),
-        Action::Worker(WorkerAction::Shutdown),
-        Action::Group(GroupAction::KillChild),
-        Action::Worker(WorkerAction::Panic),
-        Action::Worker(WorkerAction::Fail),
-        Action::Worker(WorkerAction::Exit),
-        Action::Worker(WorkerAction::StopItself),
-        Action::Group(GroupAction::StartChild),
-        Action::Group(GroupAction::RestartChild),
-        Action::Group(GroupAction::RestartGroup),
-        Action::Group(GroupAction::TerminateChild),
-        Action::Group(GroupAction::DeleteChild),
-        Action::Group(GroupAction::WhichChildren),
-        Action::Group(GroupAction::WhichChild),
-        Action::Group(GroupAction::CountChildren),
-        Action::Group(GroupAction::FindSupervisor),
-        Action::Group(GroupAction::Reconfigure),
-        Action::Group(GroupAction::Upgrade),
-        Action::Group(GroupAction::Stop),
-        Action::Pool(PoolAction::StartChild),
-        Action::Pool(PoolAction::StartChild),
-        Action::Pool(PoolAction::EndChild),
-        Action::Pool(PoolAction::TerminateChild),
-        Action::Pool(PoolAction::CountChildren),
-        Action::Pool(PoolAction::Reconfigure),
-        Action::Pool(PoolAction::Stop),
-    ];
-    plan.operations = rng.operations(count, Duration::from_secs(9), 1, &actions, 1_000);
-    form_bursts(plan);
-    cues::add_cues(plan, cues::SUPERVISION);
-    plan.episodes = fault_profiles::clocks(plan);
-}
-
-async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
-    if plan.seed.is_multiple_of(8) {
-        invalid_specs::check_rejected(&node).await?;
-    }
-    let group = Group::generate(plan.seed);
-    let pool = pool_flags(plan.seed);
+async fn boot(node: Node<SimRuntime>, seed: u64, group: Group) -> Result<(), TestError> {
+    let pool = pool_flags(seed);
     let specs = [
         (
             "top",
@@ -384,156 +345,16 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
 /// Number of concurrent callers. Each makes one call at a time.
 const CALLERS: usize = 3;
 
-async fn drive(world: World) -> Result<(), TestError> {
-    let callers = (0..CALLERS).map(|caller| -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        let world = world.clone();
-        Box::pin(async move {
-            let plan = world.plan().clone();
-            let group = Group::generate(plan.seed);
-            let pool = pool_flags(plan.seed);
-            for planned in cues::planned(&plan).iter().skip(caller).step_by(CALLERS) {
-                let operation = planned.due(&world).await;
-                let step = Step::decode(operation, &group, pool);
-                perform(&world, operation.node, step).await;
-            }
-        })
+async fn drive(world: World, group: Group) -> Result<(), TestError> {
+    let (world, group) = (&world, &group);
+    let planned = &cues::planned(world.plan());
+    let callers = (0..CALLERS).map(|caller| async move {
+        for planned in planned.iter().skip(caller).step_by(CALLERS) {
+            perform(world, group, planned.due(world).await).await;
+        }
     });
-    let mut callers: Vec<_> = callers.collect();
-    std::future::poll_fn(|task| {
-        callers.retain_mut(|caller| caller.as_mut().poll(task).is_pending());
-        if callers.is_empty() {
-            Poll::Ready(Ok(()))
-        } else {
-            Poll::Pending
-        }
-    })
-    .await
-}
-
-async fn perform(world: &World, node: NodeId, step: Step<'_>) {
-    let client = SupervisorClient::new(world, QUERY_TIMEOUT);
-    match step {
-        Step::Send { worker, command } => {
-            world.shared_state::<Workers>().send(node, worker, command);
-        }
-        Step::CallGroup {
-            call,
-            child,
-            timeout,
-        } => {
-            if let Some(top) = top_supervisor(world, node)
-                && let Some(group) = client.child_supervisor(&top, GROUP).await
-            {
-                call_group(world, &group, call, child, timeout).await;
-            }
-        }
-        Step::CallPool(call) => {
-            if let Some(top) = top_supervisor(world, node) {
-                call_pool(client, &top, call).await;
-            }
-        }
-    }
-}
-
-async fn call_group(
-    world: &World,
-    group: &SupervisorRef<SimRuntime>,
-    call: GroupCall,
-    child: &Child,
-    timeout: Duration,
-) {
-    let reader = SupervisorClient::new(world, QUERY_TIMEOUT);
-    let writer = SupervisorClient::new(world, timeout);
-    match call {
-        GroupCall::KillChild => kill_child(world, group, child.id).await,
-        GroupCall::StartChild { is_invalid } => {
-            let mut spec = child.spec();
-            if is_invalid {
-                spec = spec.limit(RestartLimit {
-                    intensity: 1,
-                    period: Duration::ZERO,
-                });
-            }
-            writer.start_child(group, spec, is_invalid).await;
-        }
-        GroupCall::RestartChild => writer.restart_child(group, child.id).await,
-        GroupCall::RestartGroup => writer.restart_group(group, child.id).await,
-        GroupCall::TerminateChild => writer.terminate_child(group, child.id).await,
-        GroupCall::DeleteChild => writer.delete_child(group, child.id).await,
-        // Discarded: the client has passed the response to the checker.
-        GroupCall::WhichChildren => drop(reader.which_children(group).await),
-        GroupCall::WhichChild => reader.which_child(group, child.id).await,
-        GroupCall::CountChildren => reader.count_children(group).await,
-        // Discarded: the client has passed the response to the checker.
-        GroupCall::FindSupervisor => drop(reader.child_supervisor(group, NEST).await),
-        GroupCall::Reconfigure(flags) => {
-            let is_invalid = flags.limit.period.is_zero();
-            writer.reconfigure(group, flags, is_invalid).await;
-        }
-        GroupCall::Upgrade { flags, shutdown } => {
-            let is_invalid = flags.limit.period.is_zero()
-                || (child.significant && flags.auto_shutdown == AutoShutdown::Never);
-            let changed = Child {
-                shutdown,
-                ..child.clone()
-            };
-            let spec = with_flags(flags).child(changed.spec());
-            writer.upgrade(group, spec, &[child.id], is_invalid).await;
-        }
-        GroupCall::Stop { timeout } => SupervisorClient::new(world, timeout).stop(group).await,
-    }
-}
-
-async fn call_pool(client: SupervisorClient<'_>, top: &SupervisorRef<SimRuntime>, call: PoolCall) {
-    let Some(pool) = client.child_dynamic_supervisor(top, POOL).await else {
-        return;
-    };
-    let pool = client.pool(&pool);
-    match call {
-        PoolCall::StartChild {
-            job,
-            restart,
-            is_invalid,
-        } => {
-            let mut spec = ChildSpec::worker("job", move |context| run_job(context, job))
-                .restart(restart)
-                .shutdown(ShutdownPolicy::Timeout(Duration::from_millis(50)))
-                .significant(is_invalid);
-            if matches!(job, Job::DeclinesToStart) {
-                spec = spec.acknowledged(START_LIMIT);
-            }
-            pool.start_child(spec, is_invalid).await;
-        }
-        PoolCall::TerminateChild { index } => {
-            let SupervisorAnswer::Children(jobs) = pool.which_children().await else {
-                return;
-            };
-            let job = jobs.get(index % jobs.len().max(1));
-            if let Some(process) = job.and_then(|job| job.process) {
-                pool.terminate_child(process).await;
-            }
-        }
-        PoolCall::CountChildren => pool.count_children().await,
-        PoolCall::Reconfigure(flags) => {
-            let is_invalid = flags.limit.period.is_zero();
-            pool.reconfigure(flags, is_invalid).await;
-        }
-        PoolCall::Stop => pool.stop().await,
-        PoolCall::LookUp => {}
-    }
-}
-
-async fn run_job(context: Context<SimRuntime>, job: Job) -> ExitReason {
-    let Job::Runs { duration, outcome } = job else {
-        return context.ignore();
-    };
-    context.sleep(duration).await;
-    match outcome {
-        JobOutcome::Succeeds => ExitReason::Normal,
-        JobOutcome::Fails => ExitReason::failed("injected failure in a job"),
-        JobOutcome::Panics => panic!("injected panic in a job"),
-        JobOutcome::Hangs => std::future::pending().await,
-    }
+    join_all(callers).await;
+    Ok(())
 }
 
 async fn settle(world: World) -> Result<(), TestError> {
@@ -541,14 +362,13 @@ async fn settle(world: World) -> Result<(), TestError> {
         .shared_state::<Settling>()
         .0
         .store(true, Ordering::Relaxed);
-    let client = SupervisorClient::new(&world, QUERY_TIMEOUT);
     // Long enough for all delayed restarts.
     world.sleep(Duration::from_secs(2)).await;
     for node in world.core() {
         let Some(top) = top_supervisor(&world, node) else {
             continue;
         };
-        while !tree_matches(client, &top).await? {
+        while !tree_matches(&world, &top).await? {
             world.sleep(Duration::from_millis(200)).await;
         }
     }
@@ -557,15 +377,12 @@ async fn settle(world: World) -> Result<(), TestError> {
 
 /// Returns whether the tree snapshot matches the supervisor's list of children. Returns
 /// `false` if the tree changed during the comparison, because children may still fail.
-async fn tree_matches(
-    client: SupervisorClient<'_>,
-    top: &SupervisorRef<SimRuntime>,
-) -> Result<bool, TestError> {
+async fn tree_matches(world: &World, top: &SupervisorRef<SimRuntime>) -> Result<bool, TestError> {
     let before = top.tree().await?;
-    let Some(group) = client.child_supervisor(top, GROUP).await else {
+    let Some(group) = find(world, top, GROUP).await else {
         return Ok(false);
     };
-    let SupervisorAnswer::Children(children) = client.which_children(&group).await else {
+    let Some(children) = list_children(world, &group).await else {
         return Ok(false);
     };
     if before != top.tree().await? {
