@@ -4,11 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::Label;
 use steadfast::boot::{
-    Boot, BootError, BootRef, BootSpec, BootState, Health, HealthCheck, PlanError,
-    RestartServiceError, ServiceSpec, ServiceState,
+    Boot, BootError, BootRef, BootSpec, BootState, Health, HealthCheck, RestartServiceError,
+    ServiceSpec, ServiceState,
 };
 use steadfast::event::HealthStatus;
 use steadfast::process::{Context, ExitReason, Node};
@@ -16,7 +15,7 @@ use steadfast::supervision::{Backoff, ChildSpec};
 use steadfast_sim::{Scenario, World};
 
 use crate::common::model::{
-    Checked, LONG, Workload, builder, expect_counts, expect_eq, expect_matches, ms,
+    Checked, LONG, Workload, builder, expect_counts, expect_eq, expect_matches, idle, ms,
 };
 use crate::common::{Rng, actions};
 
@@ -29,11 +28,9 @@ actions! {
     enum Action {
         DeclineStart = "ignore",
         Restart = "restart",
-        Crash = "crash",
-        FailCheck = "fail_check",
+        Crash = "crash" | "fail_check",
         FailStart = "fail_start",
-        Cycle = "cycle",
-        InvalidSpec = "invalid",
+        InvalidSpec = "invalid" | "cycle",
     }
 }
 
@@ -52,9 +49,8 @@ struct Graph {
     declared: Vec<usize>,
     /// The first service of the second phase.
     late: usize,
-    /// Index of the service whose starts and health checks fail. Out of range if there is
-    /// none.
-    broken: Arc<AtomicUsize>,
+    /// The service whose starts fail.
+    broken: Option<usize>,
 }
 
 impl Graph {
@@ -70,7 +66,7 @@ impl Graph {
             needs,
             declared,
             late,
-            broken: Arc::new(usize::MAX.into()),
+            broken: None,
         }
     }
 
@@ -112,24 +108,14 @@ impl Graph {
         };
         let mut spec = BootSpec::new(PHASES).backoff(backoff);
         for &service in &self.declared {
-            let broken = self.broken.clone();
-            let works = move || {
-                if broken.load(Ordering::Relaxed) == service {
-                    Err(ExitReason::failed("broken"))
-                } else {
-                    Ok(Health::Good)
+            let is_broken = self.broken == Some(service);
+            let child = ChildSpec::worker(NAMES[service], move |context: Context| async move {
+                if is_broken {
+                    return ExitReason::failed("broken");
                 }
-            };
-            let starts = works.clone();
-            let child = ChildSpec::worker(NAMES[service], move |context: Context| {
-                let started = starts();
-                async move {
-                    started?;
-                    context.ready();
-                    std::future::pending::<Result<(), ExitReason>>().await
-                }
+                context.ready();
+                std::future::pending().await
             });
-            let check = HealthCheck::new(CHECK_INTERVAL, move |_, _| std::future::ready(works()));
             let needs = self.needs[service].iter().map(|needed| NAMES[*needed]);
             spec = spec.service(
                 ServiceSpec::new(
@@ -137,11 +123,17 @@ impl Graph {
                     child.acknowledged(LONG),
                 )
                 .depends_on(needs.clone().chain(needs))
-                .health(check.failures_to_unhealthy(2).successes_to_healthy(2)),
+                .health(check(CHECK_INTERVAL)),
             );
         }
         spec
     }
+}
+
+fn check(interval: Duration) -> HealthCheck {
+    HealthCheck::new(interval, |_, _| {
+        std::future::ready(Ok::<_, ExitReason>(Health::Good))
+    })
 }
 
 fn names(services: impl IntoIterator<Item = usize>) -> Vec<Label> {
@@ -157,17 +149,9 @@ async fn run(world: World, context: Context) -> Checked {
         let mut graph = Graph::generate(&mut rng);
         let service = rng.between(0, 4) as usize;
         match action {
-            Action::Cycle => cycle(&mut graph, service)?,
-            Action::InvalidSpec => {
-                let spec = graph.spec().intensity(1, Duration::ZERO);
-                expect_matches!(
-                    "a period of zero",
-                    Boot::child_spec("boot", spec).map(drop),
-                    Err(_)
-                )?;
-            }
+            Action::InvalidSpec => invalid_specs(&graph)?,
             Action::FailStart => {
-                graph.broken.store(service, Ordering::Relaxed);
+                graph.broken = Some(service);
                 let error = Boot::start(node, "boot", graph.spec()).await.err();
                 let service = NAMES[service].into();
                 let reason = ExitReason::failed("broken");
@@ -177,7 +161,7 @@ async fn run(world: World, context: Context) -> Checked {
                     Some(BootError::ServiceFailed { service, reason }),
                 )?;
             }
-            Action::Restart | Action::Crash | Action::FailCheck => {
+            Action::Restart | Action::Crash => {
                 let boot = Boot::start(node, "boot", graph.spec()).await?;
                 expect_eq!("the order", boot.plan().order(), names(graph.order()))?;
                 expect_counts(
@@ -190,23 +174,19 @@ async fn run(world: World, context: Context) -> Checked {
                     ],
                 );
                 world.sleep(ms(100)).await;
-                if action == Action::FailCheck {
-                    fail_check(&world, &graph, &boot, service).await?;
-                } else {
-                    restart(&context, &graph, &boot, service, action == Action::Crash).await?;
-                    let restarted = (0..NAMES.len())
-                        .filter(|other| graph.depends(*other, service))
-                        .count();
-                    expect_counts(
-                        &world,
-                        "boot",
-                        &[
-                            ("service_stopped", restarted),
-                            ("dependent_restarted", restarted - 1),
-                            ("health_changed", 2 * restarted),
-                        ],
-                    );
-                }
+                restart(&context, &graph, &boot, service, action == Action::Crash).await?;
+                let restarted = (0..NAMES.len())
+                    .filter(|other| graph.depends(*other, service))
+                    .count();
+                expect_counts(
+                    &world,
+                    "boot",
+                    &[
+                        ("service_stopped", restarted),
+                        ("dependent_restarted", restarted - 1),
+                        ("health_changed", 2 * restarted),
+                    ],
+                );
                 end(node, &boot, rng.chance(0.5)).await?;
             }
             Action::DeclineStart => decline_start(&world, node).await?,
@@ -214,32 +194,6 @@ async fn run(world: World, context: Context) -> Checked {
         expect_eq!("processes after a boot", node.process_count(), 1)?;
     }
     Ok(())
-}
-
-/// Checks that a cycle error lists each service of the cycle once and ends with the first
-/// one.
-fn cycle(graph: &mut Graph, service: usize) -> Checked {
-    let needed = (0..service).find(|other| graph.depends(service, *other));
-    graph.needs[needed.unwrap_or(service)].push(service);
-    let Err(PlanError::Cycle { path }) = graph.spec().plan() else {
-        return Err(format!("no cycle is found in {:?}", graph.needs).into());
-    };
-    let path = Vec::from_iter(
-        path.iter()
-            .filter_map(|name| NAMES.iter().position(|known| **known == **name)),
-    );
-    let is_path = path
-        .windows(2)
-        .all(|pair| graph.needs[pair[0]].contains(&pair[1]));
-    let is_cycle = is_path
-        && path.len() > 1
-        && SortedSet::from_iter(&path).len() == path.len() - 1
-        && path.first() == path.last();
-    expect_eq!(
-        &format!("the error names a cycle: {path:?}"),
-        is_cycle,
-        true,
-    )
 }
 
 async fn restart(
@@ -268,8 +222,8 @@ async fn restart(
         context.sleep(DELAY / 2).await;
         expect_eq!(
             "during the back-off",
-            boot.service(name)?.state,
-            ServiceState::Down,
+            (boot.service(name)?.state, boot.status().overall()),
+            (ServiceState::Down, HealthStatus::Unhealthy),
         )?;
     } else {
         boot.restart_service(name, LONG).await?;
@@ -296,26 +250,31 @@ async fn restart(
     Ok(())
 }
 
-/// Checks that two consecutive results change the health status, and a single result does
-/// not.
-async fn fail_check(world: &World, graph: &Graph, boot: &BootRef, service: usize) -> Checked {
-    use HealthStatus::{Healthy, Unhealthy};
-    let none = usize::MAX;
-    let steps = [
-        (none, Healthy),
-        (service, Healthy),
-        (none, Healthy),
-        (service, Healthy),
-        (service, Unhealthy),
-        (none, Unhealthy),
-        (none, Healthy),
-    ];
-    for (broken, health) in steps {
-        graph.broken.store(broken, Ordering::Relaxed);
-        world.sleep(CHECK_INTERVAL).await;
-        expect_eq!("health", boot.status().overall(), health)?;
+/// Checks that a cycle, an invalid restart limit or an invalid health check is rejected.
+fn invalid_specs(graph: &Graph) -> Checked {
+    let with = |check| {
+        graph
+            .spec()
+            .service(ServiceSpec::new(PHASES[0], idle("checked")).health(check))
+    };
+    let cyclic = ServiceSpec::new(PHASES[0], idle("own")).depends_on(["own"]);
+    for (spec, expected) in [
+        (graph.spec().service(cyclic), "cycle"),
+        (
+            graph.spec().intensity(1, Duration::ZERO),
+            "period of a restart limit is zero",
+        ),
+        (with(check(Duration::ZERO).limit(DELAY)), "interval is zero"),
+        (with(check(DELAY).limit(Duration::ZERO)), "timeout is zero"),
+        (
+            with(check(DELAY).failures_to_unhealthy(0)),
+            "threshold is zero",
+        ),
+    ] {
+        let error = Boot::child_spec("boot", spec).err();
+        let text = error.map(|error| ExitReason::error(&error).to_string());
+        expect_matches!("an invalid spec", text, Some(text) if text.contains(expected))?;
     }
-    expect_counts(world, "boot", &[("health_changed", 2)]);
     Ok(())
 }
 

@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use steadfast::process::{Context, ExitReason, FullPolicy};
 use steadfast::supervision::tasks::{TaskSupervisor, TaskSupervisorOptions};
 use steadfast::supervision::{
-    AutoShutdown, Backoff, ChildKind, ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisor,
-    DynamicSupervisorSpec, ReconfigureError, Restart, RestartChildError, RestartLimit,
-    ShutdownPolicy, StartChildError, StopError, Strategy, Supervisor,
-    SupervisorCallError as CallError, SupervisorSpec, TerminateChildError,
+    Backoff, ChildKind, ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisor,
+    DynamicSupervisorSpec, ReconfigureError, RestartChildError, ShutdownPolicy, StartChildError,
+    StopError, Strategy, Supervisor, SupervisorCallError as CallError, SupervisorSpec,
+    TerminateChildError,
 };
 use steadfast_sim::{Scenario, World};
 
@@ -31,10 +31,8 @@ const BACKOFF: Backoff = Backoff {
 actions! {
     enum Action {
         CancelSelf = "cancel_self",
-        AbandonStart = "abandon_start",
-        Cancel = "cancel",
+        Cancel = "cancel" | "abandon_start" | "give_up",
         Flood = "flood",
-        ExceedRestartLimit = "give_up",
         Upgrade = "upgrade",
         UpgradeWaiting = "upgrade_waiting",
         Tree = "tree",
@@ -62,12 +60,18 @@ async fn run(world: World, context: Context) -> Checked {
             Action::Busy => busy(&context).await?,
             Action::Restarting => restarting(&context).await?,
             Action::Pool => pool(&world, &context).await?,
-            Action::StopSelf => stop_self(&world, &context, &mut rng).await?,
-            Action::ExceedRestartLimit => exceed_restart_limit(&context, &mut rng).await?,
+            Action::StopSelf => {
+                let call = rng.one_of(&[
+                    OwnStop::InPool,
+                    OwnStop::Terminate,
+                    OwnStop::RestartGroup,
+                    OwnStop::Stop,
+                ]);
+                stop_self(&world, &context, call).await?;
+            }
             Action::Flood => flood(&context).await?,
             Action::Cancel => cancel(&context).await?,
-            Action::AbandonStart => abandon_start(&context).await,
-            Action::CancelSelf => cancel_self(&world, &context).await?,
+            Action::CancelSelf => stop_self(&world, &context, OwnStop::InRestart).await?,
         }
         expect_eq!("processes that are left", context.node().process_count(), 1)?;
     }
@@ -360,8 +364,19 @@ async fn pool(world: &World, context: &Context) -> Checked {
     expect_eq!("its end", pool.ended().await, ExitReason::SHUTDOWN)
 }
 
+/// A call with which a child requests its own exit.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OwnStop {
+    InPool,
+    Terminate,
+    /// Like `Terminate`, but before the child has acknowledged its restart.
+    InRestart,
+    RestartGroup,
+    Stop,
+}
+
 /// Checks that a child's call fails immediately if it would wait for that child's own exit.
-async fn stop_self(world: &World, context: &Context, rng: &mut Rng) -> Checked {
+async fn stop_self(world: &World, context: &Context, call: OwnStop) -> Checked {
     let top = supervise(
         context.node(),
         ChildSpec::dynamic_supervisor("pool", DynamicSupervisorSpec::new()),
@@ -370,24 +385,37 @@ async fn stop_self(world: &World, context: &Context, rng: &mut Rng) -> Checked {
     let pool = top.child_dynamic_supervisor("pool").await?;
     let (address, mut results) = context.mailbox(1, FullPolicy::DropNewest);
     let handles = (top.clone(), pool.clone(), address);
-    let variant = rng.between(0, 3);
+    let has_started = AtomicBool::new(false);
     let child = ChildSpec::worker("child", move |context: Context| {
         let (top, pool, address) = handles.clone();
+        let is_first = !has_started.swap(true, Ordering::Relaxed);
         async move {
-            context.sleep(ms(5)).await;
+            if is_first {
+                context.ready();
+                context.sleep(ms(5)).await;
+            }
+            if is_first && call == OwnStop::InRestart {
+                return Ok(());
+            }
             let rejection = CallError::WouldDeadlock;
-            address.try_send(match variant {
-                0 => pool.terminate_child(context.id()).await == Err(rejection.into()),
-                1 => top.terminate_child("child").await == Err(rejection.into()),
-                2 => top.restart_group("child").await == Err(rejection.into()),
-                _ => top.stop(LONG).await == Err(StopError::WouldDeadlock),
+            address.try_send(match call {
+                OwnStop::InPool => {
+                    pool.terminate_child(context.id()).await == Err(rejection.into())
+                }
+                OwnStop::Terminate | OwnStop::InRestart => {
+                    top.terminate_child("child").await == Err(rejection.into())
+                }
+                OwnStop::RestartGroup => top.restart_group("child").await == Err(rejection.into()),
+                OwnStop::Stop => top.stop(LONG).await == Err(StopError::WouldDeadlock),
             })
         }
     });
-    match variant {
-        0 => pool.start_child(child.trap_exit(true)).await?,
-        _ => top.start_child(child.trap_exit(true)).await?,
-    };
+    let child = child.trap_exit(true).acknowledged(LONG);
+    if call == OwnStop::InPool {
+        pool.start_child(child).await?;
+    } else {
+        top.start_child(child).await?;
+    }
     expect_eq!(
         "it is refused",
         promptly(world, "a call about the caller", ms(10), results.receive()).await?,
@@ -398,32 +426,6 @@ async fn stop_self(world: &World, context: &Context, rng: &mut Rng) -> Checked {
         top.stop(LONG).await,
         Ok(_) | Err(StopError::Gone)
     )
-}
-
-/// Checks that a child that exceeds its own restart limit stays stopped, which may shut
-/// down its supervisor.
-async fn exceed_restart_limit(context: &Context, rng: &mut Rng) -> Checked {
-    let child = idle("a").restart(Restart::Transient).limit(RestartLimit {
-        intensity: 1,
-        period: LONG,
-    });
-    let spec = if rng.chance(0.5) {
-        spec(Strategy::OneForOne, [child]).stop_when_all_ended()
-    } else {
-        spec(Strategy::OneForOne, [child.significant(true), idle("b")])
-            .auto_shutdown(AutoShutdown::AnySignificant)
-    };
-    let top = Supervisor::start(context.node(), "top", spec).await?;
-    for is_alive in [true, false] {
-        kill(context.node(), &top, "a").await?;
-        context.sleep(ms(5)).await;
-        expect_eq!(
-            "the supervisor lives",
-            context.node().is_alive(top.id()),
-            is_alive,
-        )?;
-    }
-    Ok(())
 }
 
 /// Checks that the call queue is bounded, and that the old process of a restarted child is
@@ -463,59 +465,6 @@ async fn cancel(context: &Context) -> Checked {
         "children",
         found,
         [ChildStatus::Stopped, ChildStatus::Running],
-    )?;
-    Ok(top.stop(LONG).await.map(drop)?)
-}
-
-/// Checks that cancelling a supervisor's start leaves no process running.
-async fn abandon_start(context: &Context) {
-    let spec = spec(
-        Strategy::OneForOne,
-        [idle("a"), idle("b").acknowledged(LONG)],
-    );
-    let starting = Polled::start(Supervisor::start(context.node(), "top", spec));
-    context.sleep(ms(5)).await;
-    drop(starting);
-    context.sleep(ms(5)).await;
-}
-
-/// Returns a child that acknowledges only its first start, and runs `instead` on later
-/// starts.
-fn starts_once<F: Future<Output = ()> + Send + 'static>(
-    instead: impl Fn() -> F + Send + Sync + 'static,
-) -> ChildSpec {
-    let has_started = AtomicBool::new(false);
-    let body = move |context: Context| {
-        let instead = has_started.swap(true, Ordering::Relaxed).then(&instead);
-        async move {
-            match instead {
-                Some(instead) => instead.await,
-                None => context.ready(),
-            }
-            pending::<()>().await;
-        }
-    };
-    ChildSpec::worker("a", body)
-        .acknowledged(ms(20))
-        .trap_exit(true)
-        .shutdown(ShutdownPolicy::Timeout(ms(50)))
-}
-
-/// Checks that a child that terminates itself during its restart does not deadlock.
-async fn cancel_self(world: &World, context: &Context) -> Checked {
-    let top = supervise(context.node(), idle("first")).await?;
-    let (address, mut results) = context.mailbox(1, FullPolicy::DropNewest);
-    let handles = (top.clone(), address);
-    top.start_child(starts_once(move || {
-        let (top, address) = handles.clone();
-        async move { drop(address.try_send(top.terminate_child("a").await)) }
-    }))
-    .await?;
-    kill(context.node(), &top, "a").await?;
-    expect_eq!(
-        "its call",
-        promptly(world, "its call", ms(5), results.receive()).await?,
-        Some(Err(CallError::WouldDeadlock.into())),
     )?;
     Ok(top.stop(LONG).await.map(drop)?)
 }

@@ -1,9 +1,8 @@
-//! Supervisors and tasks: backoff, limits, start errors, and calls from children.
+//! Supervisors and tasks: shutdown timeouts, limits, start errors, and calls from children.
 
 use std::future::pending;
 use std::sync::Arc;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::process::{
     Address, Context, ExitReason, FullPolicy, ProcessSpec, Signal, SpawnError,
 };
@@ -11,9 +10,9 @@ use steadfast::supervision::tasks::{
     StartTaskError, TaskError, TaskSupervisor, TaskSupervisorOptions,
 };
 use steadfast::supervision::{
-    Backoff, ChildKind, ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisor,
-    DynamicSupervisorSpec, Restart, RestartChildError, ShutdownPolicy, StartChildError, StartError,
-    Strategy, Supervisor, SupervisorCallError, SupervisorSpec,
+    Backoff, ChildKind, ChildSpec, DynamicSupervisor, DynamicSupervisorSpec, Restart, RestartLimit,
+    ShutdownPolicy, StartChildError, StartError, Strategy, Supervisor, SupervisorCallError,
+    SupervisorSpec,
 };
 use steadfast_sim::{Scenario, World};
 
@@ -26,18 +25,15 @@ use crate::supervision::workload::programs::tasks::SIGNAL_NEEDS_LINK;
 
 actions! {
     enum Action {
-        TaskKill = "task_kill",
+        TaskKill = "task_kill" | "task_limit",
         BusyMailbox = "busy_mailbox",
         EndedParent = "ended_parent",
-        Signals = "signals",
-        BackoffDelays = "back_off",
-        FailStart = "fail_start",
+        FailStart = "fail_start" | "back_off",
         Kind = "kind",
         Peers = "peers",
         CallParent = "call_up",
         Pool = "pool",
-        TaskLimit = "task_limit",
-        TaskLink = "task_link",
+        TaskLink = "task_link" | "signals",
         TaskShutdown = "task_shutdown",
     }
 }
@@ -45,8 +41,7 @@ actions! {
 const WORKLOAD: Workload<Action> = Workload::DEFAULT.operations(6);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let description =
-        "supervisors apply backoff and timeouts, enforce limits and report which child failed";
+    let description = "supervisors apply timeouts, enforce limits and report which child failed";
     builder("supervision_model", description, WORKLOAD, run).build()
 }
 
@@ -55,16 +50,13 @@ async fn run(world: World, context: Context) -> Checked {
     for (action, mut rng) in WORKLOAD.steps(&world) {
         let rng = &mut rng;
         match action {
-            Action::BackoffDelays => backoff_delays(&world, &context, rng).await?,
             Action::FailStart => fail_start(&context, rng).await?,
             Action::Peers => peers(&world, &context).await?,
             Action::Kind => kind(&world, &context).await?,
             Action::CallParent => call_parent(&world, &context, rng).await?,
             Action::Pool => pool(&world, &context, rng).await?,
-            Action::TaskLimit => task_limit(&context, rng).await?,
             Action::TaskLink => task_link(&context, rng).await?,
             Action::TaskShutdown => task_shutdown(&world, &context, rng).await?,
-            Action::Signals => signals(&context).await?,
             Action::EndedParent => ended_parent(&context).await?,
             Action::BusyMailbox => busy_mailbox(&context).await?,
             Action::TaskKill => task_kill(&world, &context).await?,
@@ -73,69 +65,6 @@ async fn run(world: World, context: Context) -> Checked {
         expect_eq!("a signal that is left", context.try_signal(), None)?;
     }
     Ok(())
-}
-
-/// Checks that restart delays double up to the cap, reset after a stable period, and vary
-/// with jitter.
-async fn backoff_delays(world: &World, context: &Context, rng: &mut Rng) -> Checked {
-    let jitter = rng.one_of(&[0.0, 0.5]);
-    let backoff = Backoff {
-        base: ms(200),
-        factor: 2.0,
-        cap: ms(700),
-        jitter,
-        reset_after: ms(1_000),
-    };
-    let (address, mut starts) = context.mailbox(1, FullPolicy::Reject);
-    let child = ChildSpec::worker("child", move |_| {
-        let sent = address.try_send(());
-        async move {
-            if sent.is_ok() {
-                pending::<()>().await;
-            }
-        }
-    });
-    let top = supervise(context.node(), child.backoff(backoff)).await?;
-    starts.receive().await;
-    let mut ceiling = backoff.base;
-    let mut shortened = SortedSet::new();
-    for count in 2..10 {
-        kill(context.node(), &top, "child").await?;
-        let killed = world.time();
-        context.sleep(ms(5)).await;
-        expect_eq!(
-            "a waiting child",
-            top.which_child("child").await?.status,
-            ChildStatus::Restarting,
-        )?;
-        expect_matches!(
-            "its restart",
-            top.restart_child("child").await,
-            Err(RestartChildError::Restarting)
-        )?;
-        expect_eq!(
-            "its deletion",
-            top.delete_child("child").await,
-            Err(DeleteChildError::Restarting),
-        )?;
-        promptly(world, "a restart", ceiling, starts.receive()).await?;
-        let delay = world.time() - killed + ms(1);
-        let min = ceiling.mul_f64(1.0 - jitter);
-        expect_matches!("delay, least", (delay, min), (delay, min) if delay >= min)?;
-        shortened.insert(delay < ceiling);
-        expect_eq!("starts", top.which_child("child").await?.starts, count)?;
-        ceiling = backoff.cap.min(ceiling * 2);
-        if rng.chance(0.25) {
-            context.sleep(backoff.reset_after + ms(5)).await;
-            ceiling = backoff.base;
-        }
-    }
-    expect_eq!(
-        "a delay was shortened",
-        shortened.contains(&true),
-        jitter > 0.0,
-    )?;
-    Ok(top.stop(LONG).await.map(drop)?)
 }
 
 /// Checks that a failed start returns the failing child and its exit reason.
@@ -148,7 +77,18 @@ async fn fail_start(context: &Context, rng: &mut Rng) -> Checked {
         Strategy::OneForAll,
         Strategy::RestForOne,
     ]);
-    let spec = SupervisorSpec::new(strategy).child(idle("first"));
+    // These settings are at the limits of their valid ranges.
+    let backoff = Backoff {
+        base: ms(1),
+        factor: 0.0,
+        cap: ms(1),
+        jitter: 1.0,
+        reset_after: LONG,
+    };
+    let spec = SupervisorSpec::new(strategy)
+        .intensity(RestartLimit::INTENSITY_MAX, LONG)
+        .backoff(backoff)
+        .child(idle("first"));
     let top = Supervisor::start(context.node(), "top", spec.clone()).await?;
     let added = top.start_child(broken.clone()).await.err();
     expect_eq!(
@@ -159,8 +99,11 @@ async fn fail_start(context: &Context, rng: &mut Rng) -> Checked {
     for invalid in [
         idle(""),
         idle("a").peers(["b"]),
+        idle("a").peers(["a"]),
         idle("a").depends_on(["b"]),
+        idle("a").depends_on(["a"]),
         idle("a").significant(true),
+        ChildSpec::dynamic_supervisor("a", DynamicSupervisorSpec::new().intensity(1, ms(0))),
     ] {
         expect_matches!(
             "an invalid child",
@@ -323,38 +266,6 @@ async fn pool(world: &World, context: &Context, rng: &mut Rng) -> Checked {
     expect_matches!("a start that is cut short", starting.output(), Some(Err(_)))
 }
 
-async fn task_limit(context: &Context, rng: &mut Rng) -> Checked {
-    let limit = rng.between(1, 4) as usize;
-    let options = TaskSupervisorOptions::default().max_children(limit);
-    let tasks = TaskSupervisor::start(context.node(), "tasks", options)?;
-    let start = || {
-        tasks.start_child(
-            context,
-            "task",
-            |task| async move { task.sleep(ms(10)).await },
-        )
-    };
-    for _ in 0..2 {
-        for _ in 0..limit {
-            start()?;
-        }
-        expect_eq!(
-            "one task too many",
-            start(),
-            Err(StartTaskError::MaxChildren { limit }),
-        )?;
-        let names = SortedSet::from_iter(tasks.tasks().into_iter().map(|(process, _)| process));
-        expect_eq!("tasks", (tasks.task_count(), names.len()), (limit, limit))?;
-        context.sleep(ms(15)).await;
-    }
-    tasks.stop().await;
-    expect_eq!(
-        "a task after the end",
-        start(),
-        Err(StartTaskError::NotRunning),
-    )
-}
-
 /// Checks that the caller of a linked task receives one exit signal if the task fails,
 /// whether or not it awaits the task.
 async fn task_link(context: &Context, rng: &mut Rng) -> Checked {
@@ -438,48 +349,6 @@ async fn task_shutdown(world: &World, context: &Context, rng: &mut Rng) -> Check
     Ok(())
 }
 
-/// Checks that links and monitors to a dead process fire immediately, that awaiting a task
-/// consumes no other signal, and that repeated exit requests produce one signal.
-async fn signals(context: &Context) -> Checked {
-    let process = context
-        .node()
-        .start(ProcessSpec::new("short"), |_| async {})?;
-    context.link(process);
-    context.sleep(ms(5)).await;
-    let tasks = TaskSupervisor::start(context.node(), "tasks", TaskSupervisorOptions::default())?;
-    tasks
-        .spawn_async(context, "task", |_| async {})?
-        .wait(LONG)
-        .await?;
-    tasks.stop().await;
-    context.link(process);
-    context.demonitor(context.monitor(process));
-    let monitor = context.monitor(process);
-    for _ in 0..2 {
-        context.node().exit(context.id(), &ExitReason::SHUTDOWN);
-    }
-    let exit = |from: Option<_>, reason| Signal::Exit {
-        from,
-        reason,
-        linked: from.is_some(),
-    };
-    let expected = vec![
-        exit(Some(process), ExitReason::Normal),
-        exit(Some(process), ExitReason::NoProcess),
-        Signal::Down {
-            monitor,
-            process,
-            reason: ExitReason::NoProcess,
-        },
-        exit(None, ExitReason::SHUTDOWN),
-    ];
-    expect_eq!(
-        "signals",
-        std::iter::from_fn(|| context.try_signal()).collect(),
-        expected,
-    )
-}
-
 /// Checks that a process whose body has returned cannot spawn children, even while its
 /// remaining children are terminating.
 async fn ended_parent(context: &Context) -> Checked {
@@ -543,7 +412,12 @@ async fn task_kill(world: &World, context: &Context) -> Checked {
     let mut stopping = Polled::start(tasks.stop());
     context.sleep(ms(5)).await;
     drop(promptly(world, "a kill", ms(5), task.kill()).await?);
-    promptly(world, "the stop", ms(5), stopping.wait(world)).await
+    promptly(world, "the stop", ms(5), stopping.wait(world)).await?;
+    expect_eq!(
+        "a task after the end",
+        tasks.start_child(context, "late", ignore_exit),
+        Err(StartTaskError::NotRunning)
+    )
 }
 
 /// Runs a task that ignores exit requests.

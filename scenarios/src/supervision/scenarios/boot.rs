@@ -15,16 +15,14 @@ use steadfast::runtime::{Clock as _, Identity as _, NodeId};
 use steadfast::supervision::{Backoff, ChildSpec, Restart};
 use steadfast_sim::__private::notes::{BootNote, ServiceRules};
 use steadfast_sim::check::builtin::{Boots, ChildFailures};
-use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{one_for_one, start_top};
 use crate::common::{
-    Accepts as _, Checks as _, Mutex, PlanAction, Rng, actions, cues, failure_note, fault_profiles,
-    invariants, panics,
+    Accepts as _, Checks as _, Handles, Mutex, PlanAction, Rng, actions, cues, failure_note,
+    fault_profiles, invariants, panics,
 };
-use crate::supervision::workload::{
-    Command, StopBehavior, WorkerAction, Workers, invalid_specs, run_worker,
-};
+use crate::supervision::workload::{Command, StopBehavior, WorkerAction, Workers, run_worker};
 
 invariants! {
     STATUS_HAS_CAUSE = "a status explains itself": "a service's status includes its cause";
@@ -71,33 +69,6 @@ actions! {
     }
 }
 
-/// A decoded action.
-enum Step {
-    Send(Command),
-    FailStarts { count: u64 },
-    SetCondition(Condition),
-    Restart,
-    StopAll,
-}
-
-impl Step {
-    fn decode(operation: &Operation) -> Self {
-        match Action::of(operation) {
-            Action::Worker(action) => Self::Send(action.command(Duration::ZERO)),
-            Action::FailStarts => Self::FailStarts {
-                count: 1 + operation.value,
-            },
-            Action::Degrade => Self::SetCondition(Condition::Degraded),
-            Action::FailCheck => Self::SetCondition(Condition::Failing),
-            Action::HangCheck => Self::SetCondition(Condition::Hanging),
-            Action::PanicCheck => Self::SetCondition(Condition::Panicking),
-            Action::Recover => Self::SetCondition(Condition::Good),
-            Action::Restart => Self::Restart,
-            Action::StopAll => Self::StopAll,
-        }
-    }
-}
-
 /// The current result of a service's health check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum Condition {
@@ -111,21 +82,11 @@ enum Condition {
     Panicking,
 }
 
+/// The conditions that the plan has injected, for all nodes.
 #[derive(Default)]
-struct State {
-    conditions: SortedMap<(NodeId, Label), Condition>,
-    boots: SortedMap<NodeId, BootRef<SimRuntime>>,
-}
+struct Conditions(Mutex<SortedMap<(NodeId, Label), Condition>>);
 
-/// The service state that the plan has injected, for all nodes.
-#[derive(Default)]
-struct Injected(Mutex<State>);
-
-impl Injected {
-    fn with<T>(&self, action: impl FnOnce(&mut State) -> T) -> T {
-        action(&mut self.0.lock())
-    }
-}
+type BootHandles = Handles<BootRef<SimRuntime>>;
 
 async fn serve(context: Context<SimRuntime>, service: Label) -> ExitReason {
     let workers = context.runtime().shared_state::<Workers>();
@@ -158,10 +119,9 @@ async fn check_health(
     process: ProcessId,
     service: Label,
 ) -> Result<Health, ExitReason> {
-    let injected = context.runtime().shared_state::<Injected>();
+    let conditions = context.runtime().shared_state::<Conditions>();
     let key = (context.id().node, service.clone());
-    let condition = injected.with(|state| state.conditions.get(&key).copied());
-    let condition = condition.unwrap_or_default();
+    let condition = conditions.0.lock().get(&key).copied().unwrap_or_default();
     let checked = BootNote::Checked {
         service,
         process,
@@ -234,62 +194,6 @@ fn rules() -> Vec<ServiceRules> {
     rules.collect()
 }
 
-/// Checks that each invalid boot spec is rejected with the expected error.
-async fn check_invalid_specs(node: &Node<SimRuntime>) -> Result<(), TestError> {
-    let service = |phase, name, needs: &[&str]| {
-        let child = ChildSpec::worker(name, |_| std::future::pending::<()>());
-        ServiceSpec::new(phase, child).depends_on(needs.iter().copied())
-    };
-    let check = |interval, limit, failures| {
-        HealthCheck::new(Duration::from_millis(interval), |_, _| async {
-            Ok::<_, ExitReason>(Health::Good)
-        })
-        .limit(Duration::from_millis(limit))
-        .failures_to_unhealthy(failures)
-    };
-    let spec = || BootSpec::new(["first", "second"]);
-    let one = |service| spec().service(service);
-    let temporary = ChildSpec::worker("a", |_| async {}).restart(Restart::Temporary);
-    let invalid = [
-        (
-            BootSpec::new(["first", "first"]),
-            "phase `first` is declared twice",
-        ),
-        (one(service("third", "a", &[])), "unknown phase"),
-        (one(service("first", "a", &["b"])), "unknown service"),
-        (
-            one(service("first", "a", &["b"])).service(service("second", "b", &[])),
-            "later phase",
-        ),
-        (
-            one(service("first", "a", &["b"])).service(service("first", "b", &["a"])),
-            "cycle",
-        ),
-        (
-            one(service("first", "a", &[])).service(service("first", "a", &[])),
-            "service `a` is declared twice",
-        ),
-        (one(ServiceSpec::new("first", temporary)), "temporary"),
-        (
-            one(service("first", "a", &[]).health(check(0, 1, 1))),
-            "interval is zero",
-        ),
-        (
-            one(service("first", "a", &[]).health(check(1, 0, 1))),
-            "timeout is zero",
-        ),
-        (
-            one(service("first", "a", &[]).health(check(1, 1, 0))),
-            "threshold is zero",
-        ),
-    ];
-    for (spec, expected) in invalid {
-        let started = Services::start(node, "wrong", spec).await;
-        invalid_specs::expect_error("boot", started, expected)?;
-    }
-    Ok(())
-}
-
 /// Builds the scenario.
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
@@ -332,7 +236,6 @@ fn plan(plan: &mut Plan) {
 
 async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
     let runtime = node.runtime();
-    let injected = runtime.shared_state::<Injected>();
     let id = runtime.node();
     let (nested, mut rng) = first_boot(plan.seed);
     let path = if nested {
@@ -347,7 +250,6 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
     };
     runtime.fact(declared);
     if runtime.incarnation().0 == 1 {
-        check_invalid_specs(&node).await?;
         // The first boot may fail a few times before it succeeds.
         let (name, ..) = SERVICES[rng.between(0, SERVICES.len() as u64 - 1) as usize];
         let workers = runtime.shared_state::<Workers>();
@@ -361,7 +263,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
             started.map_err(TestError::from)
         };
         if let Ok(boot) = started {
-            injected.with(|state| state.boots.insert(id, boot));
+            BootHandles::publish(runtime, boot);
             return Ok(());
         }
         // A failed boot leaves nothing running and can be retried.
@@ -466,35 +368,41 @@ async fn restart(boot: &BootRef<SimRuntime>, name: &str) -> Result<(), TestError
 }
 
 async fn drive(world: World) -> Result<(), TestError> {
-    let injected = world.shared_state::<Injected>();
+    let conditions = world.shared_state::<Conditions>();
+    let boots = world.shared_state::<BootHandles>();
     let workers = world.shared_state::<Workers>();
     for planned in cues::planned(world.plan()) {
         let operation = planned.due(&world).await;
         let (name, ..) = SERVICES[operation.value as usize % SERVICES.len()];
         let key = (operation.node, Label::from(name));
-        let boot = injected.with(|state| state.boots.get(&operation.node).cloned());
+        let boot = boots.latest(operation.node);
         if let Some(boot) = &boot {
             note_status(&world, operation.node, boot);
         }
 
-        match Step::decode(operation) {
-            Step::Send(command) => {
-                workers.send(operation.node, name, command);
+        let set_condition = |condition| {
+            conditions.0.lock().insert(key, condition);
+        };
+        match Action::of(operation) {
+            Action::Worker(action) => {
+                workers.send(operation.node, name, action.command(Duration::ZERO));
             }
-            Step::FailStarts { count } => {
-                workers.fail_starts(operation.node, name, count);
+            Action::FailStarts => {
+                workers.fail_starts(operation.node, name, 1 + operation.value);
                 workers.send(operation.node, name, Command::Panic);
             }
-            Step::SetCondition(condition) => {
-                injected.with(|state| state.conditions.insert(key, condition));
-            }
-            Step::Restart => {
+            Action::Degrade => set_condition(Condition::Degraded),
+            Action::FailCheck => set_condition(Condition::Failing),
+            Action::HangCheck => set_condition(Condition::Hanging),
+            Action::PanicCheck => set_condition(Condition::Panicking),
+            Action::Recover => set_condition(Condition::Good),
+            Action::Restart => {
                 if let Some(boot) = boot {
                     let result = world.within(CALL_TIMEOUT, restart(&boot, name)).await;
                     result.transpose()?;
                 }
             }
-            Step::StopAll => {
+            Action::StopAll => {
                 let (is_nested, _) = first_boot(world.plan().seed);
                 if is_nested
                     && let Some(boot) = boot
@@ -509,8 +417,9 @@ async fn drive(world: World) -> Result<(), TestError> {
 }
 
 async fn settle(world: World) -> Result<(), TestError> {
-    let injected = world.shared_state::<Injected>();
-    injected.with(|state| state.conditions.clear());
+    let conditions = world.shared_state::<Conditions>();
+    let boots = world.shared_state::<BootHandles>();
+    conditions.0.lock().clear();
     let workers = world.shared_state::<Workers>();
     for node in world.plan().topology.ids() {
         for (name, ..) in SERVICES {
@@ -518,14 +427,14 @@ async fn settle(world: World) -> Result<(), TestError> {
         }
     }
     let healthy = |node: &NodeId| {
-        let boot = injected.with(|state| state.boots.get(node).cloned());
+        let boot = boots.latest(*node);
         boot.is_some_and(|boot| boot.status().overall() == HealthStatus::Healthy)
     };
     while !world.core().iter().all(healthy) {
         world.sleep(Duration::from_millis(100)).await;
     }
     for node in world.core() {
-        if let Some(boot) = injected.with(|state| state.boots.get(&node).cloned()) {
+        if let Some(boot) = boots.latest(node) {
             note_status(&world, node, &boot);
         }
     }

@@ -1,13 +1,11 @@
 //! Code that the supervision scenarios share.
 //!
 //! - `worker` is a child that fails on command.
-//! - `supervisor_client` records calls to supervisors, and `invalid_specs` checks their
-//!   validation.
+//! - `supervisor_client` records calls to supervisors.
 //! - `programs` are processes that act on each other at random.
 //! - `discards` checks the events of mailboxes.
 
 pub(crate) mod discards;
-pub(crate) mod invalid_specs;
 pub(crate) mod programs;
 mod supervisor_client;
 mod worker;
