@@ -378,8 +378,8 @@ fn job(value: u64) -> ChildSpec<SimRuntime> {
         }
         context.sleep(Duration::from_millis(60 * variant)).await;
         match variant {
-            0..3 => ExitReason::Normal,
-            4..7 => ExitReason::failed("injected failure in a job"),
+            0..=2 => ExitReason::Normal,
+            4..=6 => ExitReason::failed("injected failure in a job"),
             7 => panic!("injected panic in a job"),
             _ => std::future::pending().await,
         }
