@@ -353,6 +353,7 @@ async fn drive(world: World, group: Group) -> Result<(), TestError> {
             perform(world, group, planned.due(world).await).await;
         }
     });
+    // Discarded: the callers return no value.
     join_all(callers).await;
     Ok(())
 }
