@@ -1,13 +1,11 @@
 //! Code that the supervision scenarios share.
 //!
 //! - `worker` is a child that fails on command.
-//! - `supervisor_client` records calls to supervisors, and `invalid_specs` checks their
-//!   validation.
+//! - `supervisor_client` records calls to supervisors.
 //! - `programs` are processes that act on each other at random.
 //! - `discards` checks the events of mailboxes.
 
 pub(crate) mod discards;
-pub(crate) mod invalid_specs;
 pub(crate) mod programs;
 mod supervisor_client;
 mod worker;
@@ -16,7 +14,7 @@ use steadfast_sim::Plan;
 
 use crate::common::Rng;
 
-pub(crate) use supervisor_client::{SupervisorClient, limit_rules};
+pub(crate) use supervisor_client::SupervisorClient;
 pub(crate) use worker::{
     Command, StopBehavior, WorkerAction, Workers, call_own_supervisor, execute_commands,
     run_worker, send_commands, worker_spec,
@@ -44,5 +42,10 @@ pub(crate) const INVARIANT_NAMES: &[Names] = &[
         "random programs",
         &[programs::outcomes::INVARIANTS],
     ),
-    claims(&[supervisor_client::INVARIANTS, worker::INVARIANTS]),
+    claims(&[
+        programs::signals::INVARIANTS,
+        programs::tasks::INVARIANTS,
+        supervisor_client::INVARIANTS,
+        worker::INVARIANTS,
+    ]),
 ];
