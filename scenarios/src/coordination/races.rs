@@ -71,6 +71,7 @@ impl Site {
             ttl: TTL,
             may_orphan: true,
             may_vary_participants: true,
+            preset: None,
             fail_value: Box::new(fail),
         }
     }

@@ -1,11 +1,14 @@
 //! Holders and waiters of barriers, and participants of double barriers.
 
+use std::time::Duration;
+
 use futures_util::future::try_join_all;
 use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::coordination::{
     Barrier, BarrierError, BarrierGuard, DoubleBarrier, DoubleBarrierGuard, FencingToken,
 };
 use steadfast::store::{Entry, LeaseId, Revision};
+use steadfast_sim::__private::notes::Leaving;
 
 use super::client::{Client, NAMES, expect};
 use super::sessions::{Reuse, SessionUse, is_own};
@@ -47,7 +50,8 @@ impl Client {
                 self.pass(&barrier).await?;
                 continue;
             }
-            match self.or_cancel(Barrier::hold(&barrier)).await {
+            let hold = self.in_time(Duration::ZERO, Barrier::hold(&barrier));
+            match self.or_cancel(hold).await {
                 None => {}
                 Some(Err(BarrierError::AlreadyHeld { .. })) => self.pass(&barrier).await?,
                 Some(guard) => self.hold_barrier(&guard?).await?,
@@ -76,7 +80,8 @@ impl Client {
     async fn pass(&mut self, barrier: &Barrier) -> Checked {
         let before = self.entries(SINGLE, &self.name).await?;
         let (within, is_short) = self.wait_limit();
-        match self.or_cancel(Barrier::wait(barrier, within)).await {
+        let wait = self.in_time(within, Barrier::wait(barrier, within));
+        match self.or_cancel(wait).await {
             None => return Ok(()),
             Some(Err(BarrierError::TimedOut { .. })) if is_short => return Ok(()),
             Some(passed) => passed?,
@@ -104,7 +109,8 @@ impl Client {
             return self.reset(&barrier).await;
         }
         let within = self.moment() * self.rng.one_of(&[1, 3, 30]);
-        let result = match self.or_cancel(DoubleBarrier::enter(&barrier, within)).await {
+        let enter = self.in_time(within, DoubleBarrier::enter(&barrier, within));
+        let result = match self.or_cancel(enter).await {
             None | Some(Err(BarrierError::TooMany { .. })) => Ok(()),
             Some(Err(BarrierError::Mismatch { found, .. })) if varies && found != count => Ok(()),
             Some(Err(BarrierError::Incomplete { .. })) => {
@@ -122,10 +128,9 @@ impl Client {
                 }
                 let generation = guard.generation();
                 let (within, is_short) = self.wait_limit();
-                match self
-                    .or_cancel(DoubleBarrierGuard::leave(guard, within))
-                    .await
-                {
+                self.note_leaving(&guard);
+                let leave = self.in_time(within, DoubleBarrierGuard::leave(guard, within));
+                match self.or_cancel(leave).await {
                     None => Ok(()),
                     Some(Err(BarrierError::TimedOut { .. })) if is_short => Ok(()),
                     Some(Err(error)) => Err(error),
@@ -139,6 +144,11 @@ impl Client {
         }
     }
 
+    fn note_leaving(&self, guard: &DoubleBarrierGuard) {
+        let (barrier, session) = (self.name.as_str(), guard.session().id());
+        self.note(Leaving { barrier, session });
+    }
+
     fn was_reset(&self) -> bool {
         self.attendance(|all| all.reset.contains(&self.name))
     }
@@ -146,7 +156,9 @@ impl Client {
     async fn reset(&self, barrier: &DoubleBarrier) -> Checked {
         self.attendance(|all| all.reset.insert(self.name.clone()));
         let before = self.entries(DOUBLE, &self.name).await?;
-        let ended = DoubleBarrier::reset(barrier).await?;
+        let ended = self
+            .in_time(Duration::ZERO, DoubleBarrier::reset(barrier))
+            .await?;
         let after = self.entries(DOUBLE, &self.name).await?;
         let current = before.iter().find(|it| it.lease.is_none());
         for generation in current
@@ -177,6 +189,7 @@ impl Client {
                 let guard = this.within(barrier.enter(this.limit * 2)).await??;
                 let generation = guard.generation();
                 this.check_entry(&guard, count).await?;
+                this.note_leaving(&guard);
                 guard.leave(this.limit).await?;
                 this.check_exit(generation).await?;
             }

@@ -8,6 +8,7 @@ use steadfast::runtime::{Clock as _, timeout};
 use steadfast::store::{Entry, KeyRange, Order, Read, ReadError, Revision, Store};
 use steadfast_sim::SimRuntime;
 
+use super::Preset;
 use crate::common::model::{Checked, ms};
 use crate::common::{Cancel, Rng, ensure, poll_at_most};
 
@@ -35,6 +36,8 @@ pub(crate) struct Client {
     /// participant has its own session, that a name has one count, and that resets are announced
     /// before their effects.
     pub(crate) may_vary_participants: bool,
+    /// The settings of a scenario of one primitive, whose store is replicated.
+    pub(crate) preset: Option<Preset>,
     /// Reports a violated invariant of a counter or a decision. The stored outcomes of
     /// `whole_system` attribute these to its own checker.
     pub(crate) fail_value: Box<Fail>,
@@ -55,9 +58,10 @@ impl Client {
     }
 
     /// Returns one of a few short durations, so that deadlines coincide with each other and with
-    /// the first retries.
+    /// the first retries. A replicated store takes about ten times as long for each request.
     pub(super) fn moment(&mut self) -> Duration {
-        ms(self.rng.one_of(&[0, 1, 2, 5, 10, 10, 30]))
+        let scale = if self.preset.is_some() { 10 } else { 1 };
+        ms(scale * self.rng.one_of(&[0, 1, 2, 5, 10, 10, 30]))
     }
 
     /// Returns the timeout of a wait, and whether contention can exhaust it.

@@ -9,6 +9,7 @@ use steadfast::runtime::timeout;
 use steadfast::store::{Done, Entry, Operation, Revision};
 
 use super::client::{Client, expect, keys_of};
+use super::preset::{MATCHES_PROCLAMATION, WRITES_IN_TERM_ORDER};
 use super::sessions::{Reuse, SessionUse, is_own};
 use super::{ENDED_IS_FINAL, LEADER_IS_STORED, WRITE_IS_FENCED};
 use crate::common::CONFIRMED_HOLDS;
@@ -108,7 +109,9 @@ impl Client {
             let lost = timeout(&self.runtime, pause, leadership.lost()).await;
             expect(lost.is_err(), "a leader stays elected", lost)?;
         }
-        let leader = Election::leader(election).await?;
+        let leader = Election::leader(election).await;
+        self.check_leading(election, leadership, &leader);
+        let leader = leader?;
         let is_valid = leader.term >= leadership.term();
         self.ensure(is_valid, LEADER_IS_STORED, (&leader, leadership));
         let own = election
@@ -139,10 +142,16 @@ impl Client {
             return Ok(());
         };
         let done = done?;
-        let is_fenced = matches!(&done.done[..], [Done::Put { previous }, Done::Read(queue)]
-            if previous.as_ref().is_none_or(|it| it.value.as_bytes() <= &value[..])
-                && queue.entries.first().is_some_and(|it| is_own(it, leadership.session(), term)));
-        self.ensure(is_fenced, WRITE_IS_FENCED, (term, done));
+        let is_fenced = matches!(&done.done[..], [Done::Put { .. }, Done::Read(queue)]
+            if queue.entries.first().is_some_and(|entry| is_own(entry, leadership.session(), term)));
+        self.ensure(is_fenced, WRITE_IS_FENCED, (term, &done));
+        if let Some(Done::Put {
+            previous: Some(previous),
+        }) = done.done.first()
+        {
+            let is_ordered = previous.value.as_bytes() <= &value[..];
+            self.ensure(is_ordered, WRITES_IN_TERM_ORDER, (term, previous));
+        }
         Ok(())
     }
 
@@ -214,8 +223,15 @@ impl Client {
 
     async fn check_change(&self, last: Option<&LeaderChange>, change: &LeaderChange) -> Checked {
         if let Some(queue) = self.entries_at(RECIPE, change.revision).await? {
-            let is_valid = leader_of(&queue) == change.leader;
-            self.ensure(is_valid, LEADER_IS_STORED, (change, queue));
+            let stored = leader_of(&queue);
+            let term = |leader: &Option<Leader>| leader.as_ref().map(|leader| leader.term);
+            let is_first = term(&stored) == term(&change.leader);
+            self.ensure(is_first, LEADER_IS_STORED, (change, &queue));
+            self.ensure(
+                stored == change.leader,
+                MATCHES_PROCLAMATION,
+                (change, queue),
+            );
         }
         let Some(last) = last else { return Ok(()) };
         let is_new = change.revision > last.revision && change.leader != last.leader;

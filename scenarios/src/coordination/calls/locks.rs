@@ -8,13 +8,17 @@ use steadfast::coordination::{
     LockError, LockGuard, LockKind, MultiLock, Mutex, PermitRequest, ReadWriteLock, Semaphore,
     Session, WriteGuard,
 };
-use steadfast::runtime::timeout;
+use steadfast::runtime::{Clock as _, Timestamp, timeout};
 use steadfast::store::Entry;
 
 use super::client::{Client, NAMES, expect};
+use super::preset::NO_EARLY_TIMEOUT;
 use super::sessions::{SessionUse, is_own};
 use super::{Call, GRANT_FITS};
 use crate::common::model::Checked;
+
+/// The names from which a multi-lock takes its further mutexes.
+pub(crate) const MUTEXES: [&str; 4] = [NAMES[0], NAMES[1], NAMES[2], "b"];
 
 enum Guard {
     Lock(LockGuard),
@@ -102,10 +106,13 @@ impl Client {
             let (names, kind) = self.lock_request(call);
             let (within, is_short) = self.wait_limit();
             let within = self.rng.chance(0.7).then_some(within);
-            match self
-                .or_cancel(acquire(&used.session, &names, kind, within))
-                .await
-            {
+            let deadline = within.map(|within| self.runtime.now() + within);
+            let request = acquire(&used.session, &names, kind, within);
+            let result = self.or_cancel(request).await;
+            if let Some(result) = &result {
+                self.check_result(&names[0], &used.session, deadline, result);
+            }
+            match result {
                 None => {}
                 Some(Err(LockError::Locked { .. })) if within.is_none() => {}
                 Some(Err(LockError::TimedOut { .. })) if is_short && within.is_some() => {}
@@ -127,12 +134,31 @@ impl Client {
         Ok(())
     }
 
+    fn check_result(
+        &self,
+        name: &str,
+        session: &Session,
+        deadline: Option<Timestamp>,
+        result: &Result<Guard, LockError>,
+    ) {
+        match result {
+            Ok(_) => self.note_result(name, session, "granted"),
+            Err(error @ (LockError::TimedOut { .. } | LockError::Locked { .. })) => {
+                self.note_result(name, session, "refused");
+                let is_due = deadline.is_none_or(|deadline| self.runtime.now() >= deadline);
+                self.ensure(is_due, NO_EARLY_TIMEOUT, error);
+            }
+            // Some other errors occur before a request is made.
+            Err(_) => {}
+        }
+    }
+
     fn lock_request(&mut self, call: Call) -> (Vec<String>, LockKind) {
         let mut names = vec![self.name.clone()];
         let mut kind = LockKind::Mutex;
         if call == Call::MultiLock {
             for _ in 0..self.rng.between(1, 2) {
-                names.push(self.rng.one_of(&[&NAMES[..], &["b"]].concat()).to_owned());
+                names.push(self.rng.one_of(&MUTEXES).to_owned());
             }
         } else if call == Call::ReadWriteLock {
             kind = self.rng.one_of(&[LockKind::Read, LockKind::Write]);
@@ -179,6 +205,7 @@ impl Client {
     }
 
     async fn hold(&mut self, guard: &LockGuard, name: &str, kind: LockKind) -> Checked {
+        self.use_resource(guard, name, kind).await;
         if self.rng.chance(0.2) {
             return Ok(());
         }

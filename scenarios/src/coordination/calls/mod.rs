@@ -1,12 +1,13 @@
-//! Random calls of every coordination primitive, which `whole_system` and `session_races` run
-//! concurrently. Each compares its results with the keys in the store.
+//! Random calls of every coordination primitive, which `whole_system`, `session_races` and the
+//! scenarios of one primitive run concurrently. Each compares its results with the keys in the store.
 //!
 //! A call succeeds on an undisturbed system whatever else runs, and may be dropped at any `await`.
 //! It reports a violation if an invariant that holds under all faults is broken. It returns any
 //! other failure as an error, for which its scenario must find a cause.
 //!
 //! `client` has the arguments and the cancellation of a call, and `sessions` selects and ends its
-//! session. The other modules use one kind of primitive each.
+//! session. `preset` has the checks that only the last kind of scenario can make. The other
+//! modules use one kind of primitive each.
 //!
 //! As in `system`, write `Type::method(value)` for `tests/suite/generated_operations.rs`.
 
@@ -14,12 +15,15 @@ mod barriers;
 mod client;
 mod elections;
 mod locks;
+pub(crate) mod preset;
 mod sessions;
 pub(crate) mod values;
 
 use crate::common::{actions, invariants};
 
 pub(crate) use client::{Client, NAMES};
+pub(crate) use locks::MUTEXES;
+pub(crate) use preset::Preset;
 pub(crate) use sessions::is_request;
 
 invariants! {

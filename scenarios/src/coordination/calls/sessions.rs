@@ -63,7 +63,7 @@ impl Client {
             Call::Observe => self.in_session(Reuse::Any, |it, used| Box::pin(it.observe(used))),
             Call::Barrier => self.in_session(Reuse::Any, |it, used| Box::pin(it.barrier(used))),
             Call::DoubleBarrier => {
-                let reuse = if self.may_vary_participants {
+                let reuse = if self.may_vary_participants && self.preset.is_none() {
                     Reuse::Any
                 } else {
                     Reuse::Never
@@ -155,7 +155,8 @@ impl Client {
     pub(super) async fn session(&mut self, reuse: Reuse) -> Checked<SessionUse> {
         let is_pooled = reuse != Reuse::Never && self.rng.chance(0.6);
         let index = self.rng.between(0, POOL_LEN as u64 - 1) as usize;
-        let fits = |it: &&Arc<Session>| is_pooled && (reuse == Reuse::Any || is_idle(it));
+        let may_share = reuse == Reuse::Any && self.preset.is_none();
+        let fits = |session: &&Arc<Session>| is_pooled && (may_share || is_idle(session));
         if let Some(session) = self.pool(|pool| pool.get(index).filter(fits).cloned()) {
             return Ok(SessionUse {
                 session,
@@ -166,9 +167,12 @@ impl Client {
         let options = SessionOptions::ttl(self.ttl - shift).delay(self.ttl / 10 + shift);
         let coordinator = self.coordinator.clone();
         let session = loop {
+            let requested_at = self.runtime.now();
             let opening = Coordinator::session(&coordinator, options);
             if let Some(session) = self.or_cancel(opening).await {
-                break Arc::new(session?);
+                let session = session?;
+                self.check_ttl(&session, requested_at, self.ttl - shift);
+                break Arc::new(session);
             }
         };
         let is_private = self.pool(|pool| {
@@ -210,6 +214,10 @@ impl Client {
             return Ok(());
         }
         let released = self.or_cancel(release()).await;
+        let is_lock = !matches!(recipe, "election" | "barrier");
+        if is_lock && matches!(released, Some(Ok(()))) {
+            self.note_result(name, session, "removed");
+        }
         let again = Box::pin(release()).await;
         let has_ended = matches!(
             again,

@@ -3,6 +3,7 @@
 use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::coordination::{Consensus, ConsensusError, Counter, CounterError, Decision};
 use steadfast::store::Value;
+use steadfast_sim::__private::notes::ProposalAnswer;
 
 use super::client::Client;
 use crate::common::model::Checked;
@@ -116,11 +117,16 @@ impl Client {
     pub(super) async fn consensus(&mut self) -> Checked {
         let consensus = Consensus::new(&self.coordinator, &*self.name);
         if self.rng.chance(0.8) {
-            let value = Value::from(self.rng.one_of(&["", "x", "y", "z"]));
+            let value = match self.preset {
+                // The checker can tell that a failed proposal was chosen only by its value.
+                Some(_) => Value::from(self.rng.between(0, 1_000_000).to_string()),
+                None => Value::from(self.rng.one_of(&["", "x", "y", "z"])),
+            };
             self.history(|it: &mut Proposals| *it.possible.entry(value.clone()).or_default() += 1);
-            let result = self
-                .or_cancel(Consensus::propose(&consensus, &value, self.limit))
-                .await;
+            let proposal = Consensus::propose(&consensus, &value, self.limit);
+            let result = self.or_cancel(self.in_time(self.limit, proposal)).await;
+            let (instance, decided) = (self.name.as_str(), matches!(result, Some(Ok(_))));
+            self.note(ProposalAnswer { instance, decided });
             if let Some(Err(
                 ConsensusError::Aborted { .. } | ConsensusError::TimedOut { pending: false, .. },
             )) = result
@@ -130,7 +136,8 @@ impl Client {
             self.check_decision(result.transpose()?);
         }
         let was_decided = self.history(|it: &mut Proposals| it.decision.is_some());
-        let learned = Consensus::learn(&consensus, self.limit).await?;
+        let learning = Consensus::learn(&consensus, self.limit);
+        let learned = self.in_time(self.limit, learning).await?;
         self.ensure_value(learned.is_some() || !was_decided, DECISION_FINAL, &learned);
         self.check_decision(learned);
         Ok(())
@@ -138,11 +145,14 @@ impl Client {
 
     fn check_decision(&self, decision: Option<Decision>) {
         let Some(decision) = decision else { return };
+        // A real process has only the history of its own proposals.
+        let is_partial = self.runtime.shared_folder().is_some();
         self.history(|it: &mut Proposals| {
-            let is_proposed = it
-                .possible
-                .get(&decision.value)
-                .is_some_and(|count| *count > 0);
+            let is_proposed = is_partial
+                || it
+                    .possible
+                    .get(&decision.value)
+                    .is_some_and(|count| *count > 0);
             let is_same = *it.decision.get_or_insert_with(|| decision.clone()) == decision;
             self.ensure_value(is_proposed && is_same, DECISION_FINAL, (decision, it));
         });

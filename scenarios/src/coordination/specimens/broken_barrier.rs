@@ -10,7 +10,7 @@ use steadfast::runtime::{Clock as _, Entropy as _, EntropyStream, Observer as _}
 use steadfast::store::{Compare, KeyRange, Operation, ReadError, Revision, Transaction};
 use steadfast_sim::SimRuntime;
 
-use crate::coordination::workload::{FencedResources, TTL, millis};
+use crate::coordination::workload::{TTL, pause};
 
 /// The barrier's name, and the key that exists while it is held.
 const GATE: &str = "gate";
@@ -39,9 +39,8 @@ pub(super) async fn use_broken_barrier(
 ) {
     let runtime = context.runtime();
     let mut rng = runtime.stream("guarding");
-    let resources = runtime.shared_state::<FencedResources>();
-    while !resources.is_closing() {
-        runtime.sleep(millis(&mut rng, 50)).await;
+    loop {
+        pause(runtime, &mut rng, 50).await;
         if let Ok(session) = coordinator.session(SessionOptions::ttl(TTL)).await {
             let participant = BrokenBarrier {
                 runtime,
@@ -55,7 +54,6 @@ pub(super) async fn use_broken_barrier(
             participant.hold(&mut rng).await;
         }
     }
-    std::future::pending::<()>().await;
 }
 
 /// The revisions of the key of a held barrier.

@@ -5,14 +5,15 @@ use std::time::Duration;
 use steadfast::Label;
 use steadfast::coordination::Coordinator;
 use steadfast::event::{ConsensusEvent, CoordinationEvent, Event};
-use steadfast::runtime::{BoxFuture, Clock as _, Observer as _, Timestamp};
+use steadfast::process::Context;
+use steadfast::runtime::{Clock as _, Entropy as _, Observer as _, Timestamp};
 use steadfast::store::{
     Compare, Consistency, KeyRange, Operation, Read, Reading, Revision, Store, TransactError,
     Transaction,
 };
 use steadfast_sim::SimRuntime;
 
-use crate::coordination::workload::BrokenConsensus;
+use crate::coordination::workload::{draw_round, pause};
 
 /// Time that the clock-based implementation waits for other proposals.
 const COLLECTION_TIME: Duration = Duration::from_millis(60);
@@ -29,22 +30,27 @@ pub(super) enum ConsensusBug {
     AssumesAborted,
 }
 
-impl BrokenConsensus for ConsensusBug {
-    fn propose<'a>(
-        &'a self,
-        coordinator: &'a Coordinator<SimRuntime>,
-        instance: &'a str,
-        value: &'a str,
-    ) -> BoxFuture<'a, bool> {
-        let runtime = coordinator.node().runtime();
-        let proposal = Proposal {
-            store: coordinator.store(),
-            runtime,
-            instance,
-            value,
-            started_at: runtime.now(),
-        };
-        Box::pin(async move { proposal.decide(*self).await })
+impl ConsensusBug {
+    /// Proposes values until the workload is closed.
+    pub(super) async fn run(
+        self,
+        context: Context<SimRuntime>,
+        name: &'static str,
+        coordinator: Coordinator<SimRuntime>,
+    ) {
+        let runtime = context.runtime();
+        let mut rng = runtime.stream(name);
+        loop {
+            pause(runtime, &mut rng, 150).await;
+            let proposal = Proposal {
+                store: coordinator.store(),
+                runtime,
+                instance: &draw_round(runtime, &mut rng),
+                value: &rng.below(1_000_000).to_string(),
+                started_at: runtime.now(),
+            };
+            proposal.decide(self).await;
+        }
     }
 }
 
@@ -63,27 +69,25 @@ impl Proposal<'_> {
         self.runtime.observe(&event);
     }
 
-    fn committed(&self, value: &str, index: Revision) -> bool {
+    fn committed(&self, value: &str, index: Revision) {
         self.emit(ConsensusEvent::Committed {
             instance: self.instance.into(),
             value: value.into(),
             index,
             took: self.runtime.now().since(self.started_at),
         });
-        true
     }
 
-    fn aborted(&self, why: &str) -> bool {
+    fn aborted(&self, why: &str) {
         self.emit(ConsensusEvent::Aborted {
             instance: self.instance.into(),
             value: self.value.into(),
             why: why.into(),
         });
-        false
     }
 
-    /// Emits the event for a failed transaction and returns `false`.
-    fn failed(&self, error: &TransactError) -> bool {
+    /// Emits the event for a failed transaction.
+    fn failed(&self, error: &TransactError) {
         if !matches!(error, TransactError::Unknown(_)) {
             return self.aborted("refused");
         }
@@ -93,10 +97,9 @@ impl Proposal<'_> {
             waited: self.runtime.now().since(self.started_at),
             pending: true,
         });
-        false
     }
 
-    async fn decide(&self, bug: ConsensusBug) -> bool {
+    async fn decide(&self, bug: ConsensusBug) {
         self.emit(ConsensusEvent::Proposed {
             instance: self.instance.into(),
             value: Label::from(self.value),
@@ -108,7 +111,7 @@ impl Proposal<'_> {
         }
     }
 
-    async fn decide_locally(&self) -> bool {
+    async fn decide_locally(&self) {
         let key = format!("homemade/{}", self.instance);
         let read = Read::new(KeyRange::key(key.as_str())).consistency(Consistency::Local);
         let known = self.store.read(read).await.map(Reading::into_first);
@@ -121,7 +124,7 @@ impl Proposal<'_> {
         }
     }
 
-    async fn decide_by_clock(&self) -> bool {
+    async fn decide_by_clock(&self) {
         let all = format!("homemade/{}/", self.instance);
         let proposal = format!("{} {}", self.runtime.unix_time().as_micros(), self.value);
         let own = format!("{all}{}", self.value);
@@ -130,7 +133,7 @@ impl Proposal<'_> {
         }
         self.runtime.sleep(COLLECTION_TIME).await;
         let Ok(found) = self.store.read(Read::new(KeyRange::prefix(all))).await else {
-            return false;
+            return;
         };
         let first = found.entries.iter().filter_map(|entry| {
             let proposal = entry.value.to_string();
@@ -138,11 +141,12 @@ impl Proposal<'_> {
             let time: u128 = time.parse().ok()?;
             Some((time, value.to_owned(), entry.create_revision))
         });
-        let first = first.min();
-        first.is_some_and(|(_, value, index)| self.committed(&value, index))
+        if let Some((_, value, index)) = first.min() {
+            self.committed(&value, index);
+        }
     }
 
-    async fn decide_once(&self) -> bool {
+    async fn decide_once(&self) {
         let key = format!("homemade/{}", self.instance);
         let change = Transaction::when([Compare::missing(key.as_str())])
             .then([Operation::put(key.as_str(), self.value)])
@@ -151,10 +155,9 @@ impl Proposal<'_> {
             Ok(done) if done.succeeded => self.committed(self.value, done.revision),
             Ok(done) => {
                 let reading = done.readings().next().cloned();
-                let entry = reading.and_then(Reading::into_first);
-                entry.is_some_and(|entry| {
-                    self.committed(&entry.value.to_string(), entry.create_revision)
-                })
+                if let Some(entry) = reading.and_then(Reading::into_first) {
+                    self.committed(&entry.value.to_string(), entry.create_revision);
+                }
             }
             Err(_) => self.aborted("the store did not respond"),
         }

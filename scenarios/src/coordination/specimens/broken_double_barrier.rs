@@ -12,7 +12,7 @@ use steadfast::store::{Compare, KeyRange, Operation, Read, Revision, Transaction
 use steadfast_sim::__private::notes::Leaving;
 use steadfast_sim::SimRuntime;
 
-use crate::coordination::workload::{FencedResources, TTL, millis};
+use crate::coordination::workload::{TTL, millis, pause};
 
 /// Name of the barrier.
 const ROUND: &str = "round";
@@ -44,9 +44,8 @@ pub(super) async fn use_broken_double_barrier(
 ) {
     let runtime = context.runtime();
     let mut rng = runtime.stream("mustering");
-    let resources = runtime.shared_state::<FencedResources>();
-    while !resources.is_closing() {
-        runtime.sleep(millis(&mut rng, 150)).await;
+    loop {
+        pause(runtime, &mut rng, 150).await;
         if let Ok(session) = coordinator.session(SessionOptions::ttl(TTL)).await {
             let participant = BrokenDoubleBarrier {
                 runtime,
@@ -56,7 +55,6 @@ pub(super) async fn use_broken_double_barrier(
             participant.run(&mut rng).await;
         }
     }
-    std::future::pending::<()>().await;
 }
 
 /// A participant with one session.

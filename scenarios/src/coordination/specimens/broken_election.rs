@@ -4,13 +4,17 @@
 use std::time::Duration;
 
 use steadfast::Label;
-use steadfast::coordination::{FencingToken, Session};
+use steadfast::coordination::{Coordinator, FencingToken, Session, SessionOptions};
 use steadfast::event::{CoordinationEvent, ElectionEvent, Event};
-use steadfast::runtime::{BoxFuture, Clock as _, EntropyStream, Observer as _, Timestamp, timeout};
+use steadfast::process::Context;
+use steadfast::runtime::{
+    Clock as _, Entropy as _, EntropyStream, Observer as _, Timestamp, timeout,
+};
 use steadfast::store::{Compare, KeyRange, Operation, Read, Revision, Transaction};
 use steadfast_sim::SimRuntime;
 
-use crate::coordination::workload::{BrokenElection, millis};
+use super::LONG;
+use crate::coordination::workload::{millis, pause};
 
 /// The election's name, and its leader key.
 const NAME: &str = "homemade";
@@ -33,29 +37,37 @@ pub(super) enum ElectionBug {
     ReportsStaleLeader,
 }
 
-impl BrokenElection for ElectionBug {
-    fn run_round<'a>(
-        &self,
-        runtime: &'a SimRuntime,
-        session: &'a Session<SimRuntime>,
-        rng: &'a mut EntropyStream,
-    ) -> BoxFuture<'a, ()> {
-        let participant = Participant {
-            runtime,
-            session,
-            bug: *self,
-        };
-        Box::pin(async move {
-            // Observer IDs must be unique on this node.
-            let observer = rng.next_u64();
-            participant.watch(observer, rng).await;
-            participant.campaign(rng).await;
-        })
+impl ElectionBug {
+    /// Alternately observes the election and campaigns, until the workload is closed.
+    pub(super) async fn run(
+        self,
+        context: Context<SimRuntime>,
+        name: &'static str,
+        coordinator: Coordinator<SimRuntime>,
+    ) {
+        let runtime = context.runtime();
+        let mut rng = runtime.stream(name);
+        loop {
+            pause(runtime, &mut rng, 200).await;
+            let Ok(session) = coordinator.session(SessionOptions::ttl(LONG)).await else {
+                continue;
+            };
+            let participant = Participant {
+                runtime,
+                session: &session,
+                bug: self,
+            };
+            for _ in 0..1 + rng.below(4) {
+                // Observer IDs must be unique on this node.
+                participant.watch(rng.next_u64(), &mut rng).await;
+                participant.campaign(&mut rng).await;
+            }
+        }
     }
 }
 
 /// A participant with one session.
-pub(crate) struct Participant<'a> {
+struct Participant<'a> {
     runtime: &'a SimRuntime,
     session: &'a Session<SimRuntime>,
     bug: ElectionBug,

@@ -4,15 +4,24 @@
 use std::time::Duration;
 
 use steadfast::Label;
-use steadfast::coordination::{FencingToken, LockKind, Session};
+use steadfast::coordination::{Coordinator, FencingToken, LockKind, Session, SessionOptions};
 use steadfast::event::{CoordinationEvent, Event, LockEvent};
-use steadfast::runtime::{BoxFuture, Clock as _, Observer as _, Timestamp, timeout};
+use steadfast::process::Context;
+use steadfast::runtime::{Clock as _, Entropy as _, Observer as _, Timestamp, timeout};
 use steadfast::store::{
     Compare, KeyRange, Operation, Order, Read, Revision, Store, TransactError, Transaction,
 };
 use steadfast_sim::SimRuntime;
 
-use crate::coordination::workload::{BrokenGuard, BrokenLock, LOCKS};
+use super::LONG;
+use crate::coordination::workload::{
+    FINAL_TIMEOUT, FencedResources, millis, pause, probe_in_session,
+};
+
+const LOCKS: [&str; 2] = ["left", "right"];
+
+/// A session TTL so short that a brief outage makes the session expire.
+const SHORT: Duration = Duration::from_millis(600);
 
 /// Polling interval of a request.
 const POLL_INTERVAL: Duration = Duration::from_millis(30);
@@ -52,27 +61,85 @@ impl LockBug {
 /// All broken locks are mutexes.
 const KIND: LockKind = LockKind::Mutex;
 
-impl BrokenLock for LockBug {
-    fn acquire(
-        &self,
+impl LockBug {
+    /// Acquires locks until the workload is closed.
+    ///
+    /// Released capsules of `double_grant` depend on the number and order of the random draws.
+    pub(super) async fn run(
+        self,
+        context: Context<SimRuntime>,
+        name: &'static str,
+        coordinator: Coordinator<SimRuntime>,
+    ) {
+        let runtime = context.runtime();
+        let mut rng = runtime.stream(name);
+        let expires = self == Self::OutlivesItsSession;
+        let (ttl, hold_max) = if expires { (SHORT, 1_500) } else { (LONG, 250) };
+        loop {
+            pause(runtime, &mut rng, 200).await;
+            let Ok(session) = coordinator.session(SessionOptions::ttl(ttl)).await else {
+                continue;
+            };
+            for _ in 0..1 + rng.below(8) {
+                if !session.is_alive() {
+                    break;
+                }
+                if runtime.shared_state::<FencedResources>().is_closing() {
+                    // Keep the session alive, so that any leaked entry stays in the queue.
+                    std::future::pending::<()>().await;
+                }
+                let name = LOCKS[usize::from(rng.next_u64() % 9 == 2)];
+                let [within, _, hold, _] = [2_000, 1, hold_max, 1].map(|max| millis(&mut rng, max));
+                let request = self.request(&session, runtime, name);
+                if let Some(guard) = request.acquire(within).await {
+                    runtime.sleep(hold).await;
+                    guard.release().await;
+                }
+                runtime.sleep(millis(&mut rng, 80)).await;
+            }
+            match rng.below(4) {
+                // If this fails, the session expires.
+                0 | 1 => drop(session.close().await),
+                2 => session.orphan(),
+                _ => drop(session),
+            }
+        }
+    }
+
+    /// Returns whether every lock can be acquired in turn.
+    pub(super) async fn is_available(self, coordinator: Coordinator<SimRuntime>) -> bool {
+        let runtime = coordinator.node().runtime();
+        let probe = |session| async move {
+            for name in LOCKS {
+                let guard = self
+                    .request(&session, runtime, name)
+                    .acquire(FINAL_TIMEOUT)
+                    .await;
+                guard.ok_or("the lock is not available")?.release().await;
+            }
+            Ok(())
+        };
+        probe_in_session(&coordinator, probe).await
+    }
+
+    fn request(
+        self,
         session: &Session<SimRuntime>,
         runtime: &SimRuntime,
         name: &'static str,
-        within: Duration,
-    ) -> BoxFuture<'static, Option<Box<dyn BrokenGuard>>> {
+    ) -> Request {
         let suffix = if self.queues() {
             format!("{}-{}", session.id(), runtime.now().0)
         } else {
             "taken".to_owned()
         };
-        let request = Request {
+        Request {
             session: session.clone(),
             runtime: runtime.clone(),
-            bug: *self,
+            bug: self,
             name,
             key: format!("{}{suffix}", key_prefix(name)),
-        };
-        Box::pin(request.acquire(within))
+        }
     }
 }
 
@@ -82,7 +149,6 @@ struct Request {
     runtime: SimRuntime,
     bug: LockBug,
     name: &'static str,
-
     key: String,
 }
 
@@ -105,7 +171,7 @@ impl Request {
     }
 
     /// Acquires the lock, waiting at most `within`.
-    async fn acquire(self, within: Duration) -> Option<Box<dyn BrokenGuard>> {
+    async fn acquire(self, within: Duration) -> Option<Guard> {
         let started_at = self.runtime.now();
         let deadline = started_at + within;
         let lock = Label::from(self.name);
@@ -144,7 +210,7 @@ impl Request {
             released: false,
         };
         guard.emit_grant(guard.lock.runtime.now().since(started_at));
-        Some(Box::new(guard))
+        Some(guard)
     }
 
     /// Polls until the lock's single key is free, and creates it.
@@ -281,19 +347,15 @@ impl Guard {
             held: self.lock.runtime.now().since(self.since),
         });
     }
-}
 
-impl BrokenGuard for Guard {
-    fn release(mut self: Box<Self>) -> BoxFuture<'static, ()> {
-        Box::pin(async move {
-            self.emit_release();
-            let releases_any_holder = self.lock.bug == LockBug::ReleasesAnyHolder;
-            let created = (!releases_any_holder).then_some(self.created);
+    async fn release(mut self) {
+        self.emit_release();
+        let releases_any_holder = self.lock.bug == LockBug::ReleasesAnyHolder;
+        let created = (!releases_any_holder).then_some(self.created);
+        self.lock.leave(created).await;
+        if releases_any_holder {
+            self.lock.runtime.sleep(POLL_INTERVAL * 10).await;
             self.lock.leave(created).await;
-            if releases_any_holder {
-                self.lock.runtime.sleep(POLL_INTERVAL * 10).await;
-                self.lock.leave(created).await;
-            }
-        })
+        }
     }
 }

@@ -12,14 +12,15 @@ use std::time::Duration;
 
 use steadfast::process::Node;
 use steadfast::supervision::ChildSpec;
-use steadfast_sim::check::builtin::{Barriers, DoubleBarriers};
+use steadfast_sim::check::builtin::{
+    Barriers, Decisions, DoubleBarriers, Leaderships, LockHolders, Observers,
+};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
 
 use crate::common::{await_safety_end, bare_builder, fault_profiles, specimen, violation};
-use crate::coordination::scenarios::{with_consensus, with_counters, with_election, with_locks};
-use crate::coordination::workload::{
-    ConsensusImpl, CounterImpl, ElectionImpl, Fixture, LockClient, LockImpl,
-};
+use crate::coordination::calls::Preset;
+use crate::coordination::scenarios::{with_counters, with_fencing};
+use crate::coordination::workload::{CounterImpl, Fixture, builder};
 use crate::{CaughtBy, Specimen};
 use broken_barrier::{BarrierBug, use_broken_barrier};
 use broken_consensus::ConsensusBug;
@@ -44,29 +45,19 @@ pub(crate) fn all() -> Vec<Specimen> {
 /// A session TTL so long that, in most runs, only a crash makes the session expire.
 const LONG: Duration = Duration::from_secs(4);
 
-/// A session TTL so short that a brief outage makes the session expire.
-const SHORT: Duration = Duration::from_millis(600);
-
-/// Builds a scenario with a broken lock. A bug that appears on session expiry needs short
-/// sessions, long hold times and partitions; the other bugs need sessions that stay alive.
-fn lock_scenario(
-    name: &'static str,
-    description: &'static str,
-    bug: &'static LockBug,
-) -> Arc<dyn Scenario> {
-    let mut client = LockClient {
-        implementation: LockImpl::Broken(bug),
-        ttl: LONG,
-        checks_tokens: false,
-        ..LockClient::STRICT
-    };
-    let faults = if *bug == LockBug::OutlivesItsSession {
-        (client.ttl, client.hold_max) = (SHORT, 1_500);
+/// Builds a scenario with a broken lock. A bug that appears on session expiry needs partitions;
+/// the other bugs need sessions that stay alive.
+fn lock_scenario(name: &'static str, description: &'static str, bug: LockBug) -> Arc<dyn Scenario> {
+    let faults = if bug == LockBug::OutlivesItsSession {
         fault_profiles::replicas_without_pauses
     } else {
         fault_profiles::replicas_without_expiry
     };
-    with_locks(name, description, faults, client)
+    let body = move |context, name, coordinator| bug.run(context, name, coordinator);
+    let probe = move |coordinator| bug.is_available(coordinator);
+    builder(name, description, faults, body, probe)
+        .checker(LockHolders::new)
+        .build()
 }
 
 fn broken_locks() -> Vec<Specimen> {
@@ -78,44 +69,44 @@ fn broken_locks() -> Vec<Specimen> {
         lock(
             "double_grant",
             "check-then-act race: two clients find a lock free and both acquire it",
-            &LockBug::ChecksThenTakes,
+            LockBug::ChecksThenTakes,
             holders("holders_fit"),
         ),
         lock(
             "late_unlock",
             "a retried release removes the lock of the next holder",
-            &LockBug::ReleasesAnyHolder,
+            LockBug::ReleasesAnyHolder,
             holders("holders_fit"),
         ),
         lock(
             "inverted_lock",
             "an inverted conflict check excludes requests for different locks instead of the \
              same lock",
-            &LockBug::Inverted,
+            LockBug::Inverted,
             holders("holders_fit"),
         ),
         lock(
             "zombie_request",
             "a timed-out lock request stays in the queue and blocks later requests",
-            &LockBug::StaysQueued,
+            LockBug::StaysQueued,
             CaughtBy::Stalled,
         ),
         lock(
             "lost_wake_up",
             "a waiter misses a release that happened before it started to watch",
-            &LockBug::MissesWakeUps,
+            LockBug::MissesWakeUps,
             CaughtBy::Stalled,
         ),
         lock(
             "clock_token",
             "fencing tokens are derived from skewed node clocks",
-            &LockBug::CountsByClock,
+            LockBug::CountsByClock,
             holders("tokens_grow"),
         ),
         lock(
             "stale_lease",
             "a lock holder does not check whether its session has expired",
-            &LockBug::OutlivesItsSession,
+            LockBug::OutlivesItsSession,
             CaughtBy::Checker("lock_holders"),
         ),
     ]
@@ -123,50 +114,48 @@ fn broken_locks() -> Vec<Specimen> {
 
 /// Returns a specimen with correct locks and a resource that ignores fencing tokens.
 fn unfenced() -> Specimen {
-    let client = LockClient {
+    let preset = Preset {
         checks_tokens: false,
-        ..LockClient::FENCED
+        ..Preset::FENCED
     };
     specimen(
-        with_locks(
+        with_fencing(
             "unfenced",
             "the resource accepts stale fencing tokens from paused lock holders",
-            fault_profiles::replicas,
-            client,
+            preset,
         ),
         CaughtBy::Checker("fencing"),
     )
 }
 
 fn broken_elections() -> Vec<Specimen> {
-    let election = |name, description, bug, checker, invariant| {
-        let caught_by = violation(checker, invariant);
-        let implementation = ElectionImpl::Broken(bug);
+    let election = |name, description, bug: ElectionBug, checker, invariant| {
         let faults = fault_profiles::replicas_without_expiry;
-        specimen(
-            with_election(name, description, faults, implementation),
-            caught_by,
-        )
+        let body = move |context, name, coordinator| bug.run(context, name, coordinator);
+        let scenario = builder(name, description, faults, body, |_| async { true })
+            .checker(Leaderships::new)
+            .checker(Observers::new);
+        specimen(scenario.build(), violation(checker, invariant))
     };
     vec![
         election(
             "two_leaders",
             "check-then-act race: two candidates see no leader and both become leader",
-            &ElectionBug::ChecksThenLeads,
+            ElectionBug::ChecksThenLeads,
             "leaderships",
             "one_leads",
         ),
         election(
             "clock_term",
             "election terms are derived from skewed node clocks",
-            &ElectionBug::CountsByClock,
+            ElectionBug::CountsByClock,
             "leaderships",
             "terms_grow",
         ),
         election(
             "backward_observer",
             "an observer whose read fails falls back to the first leader that it saw",
-            &ElectionBug::ReportsStaleLeader,
+            ElectionBug::ReportsStaleLeader,
             "observers",
             "an_observer_never_goes_back",
         ),
@@ -197,28 +186,31 @@ fn broken_counters() -> Vec<Specimen> {
 }
 
 fn broken_consensus() -> Vec<Specimen> {
-    let consensus = |name, description, bug, invariant| {
-        let implementation = ConsensusImpl::Broken(bug);
-        let caught_by = violation("decisions", invariant);
-        specimen(with_consensus(name, description, implementation), caught_by)
+    let consensus = |name, description, bug: ConsensusBug, invariant| {
+        let faults = fault_profiles::replicas;
+        let body = move |context, name, coordinator| bug.run(context, name, coordinator);
+        let scenario = builder(name, description, faults, body, |_| async { true })
+            .single_threaded()
+            .checker(Decisions::new);
+        specimen(scenario.build(), violation("decisions", invariant))
     };
     vec![
         consensus(
             "lonely_decision",
             "a proposer that sees no decision treats its own proposal as decided",
-            &ConsensusBug::ReadsLocally,
+            ConsensusBug::ReadsLocally,
             "one_value_is_decided",
         ),
         consensus(
             "decision_by_clock",
             "the proposal with the earliest timestamp wins, although node clocks are skewed",
-            &ConsensusBug::TrustsClocks,
+            ConsensusBug::TrustsClocks,
             "one_value_is_decided",
         ),
         consensus(
             "aborted_and_decided",
             "an indeterminate proposal is reported as aborted although it may have been decided",
-            &ConsensusBug::AssumesAborted,
+            ConsensusBug::AssumesAborted,
             "what_came_to_nothing_is_not_decided",
         ),
     ]

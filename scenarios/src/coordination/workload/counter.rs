@@ -4,14 +4,11 @@ use std::time::Duration;
 
 use steadfast::coordination::{Coordinator, Counter, CounterError};
 use steadfast::process::Context;
-use steadfast::runtime::{
-    BoxFuture, Clock as _, Entropy as _, EntropyStream, Identity as _, timeout,
-};
+use steadfast::runtime::{BoxFuture, Entropy as _, EntropyStream, Identity as _, timeout};
 use steadfast_sim::SimRuntime;
 use steadfast_sim::history::{HistoryRecorder, RecordedCall, Value};
 
-use super::fenced_resources::FencedResources;
-use super::fixture::millis;
+use super::fixture::{millis, pause};
 
 /// A counter with a planted bug.
 pub(crate) trait BrokenCounter: Sync {
@@ -177,10 +174,9 @@ pub(crate) async fn use_counters(
         recorder: HistoryRecorder::of_node(runtime, COUNTERS),
         process: format!("{}/{name}", context.id().node),
     };
-    let resources = runtime.shared_state::<FencedResources>();
     let mut seen = 0;
-    while !resources.is_closing() {
-        runtime.sleep(millis(&mut rng, 120)).await;
+    loop {
+        pause(runtime, &mut rng, 120).await;
         let (counter, request) = generate(&mut rng, seen);
         let within = millis(&mut rng, 1_500);
         let is_cancelled = rng.below(10) == 0 && implementation.is_library();
@@ -198,7 +194,6 @@ pub(crate) async fn use_counters(
             seen = value;
         }
     }
-    std::future::pending::<()>().await;
 }
 
 /// Returns whether both counters can be read at the end of the run. The reads are recorded

@@ -65,7 +65,7 @@ fn access_file(
     token: u64,
     checks_tokens: bool,
 ) -> io::Result<bool> {
-    let path = folder.join(name);
+    let path = folder.join(name.replace('/', "-"));
     let mut options = OpenOptions::new();
     let options = options.create(true).truncate(false).read(true).write(true);
     let mut file = options.open(path)?;

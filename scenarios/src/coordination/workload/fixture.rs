@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use steadfast::coordination::{Coordinator, CoordinatorOptions, Session};
+use steadfast::coordination::{Coordinator, CoordinatorOptions};
 use steadfast::process::{Context, Node};
-use steadfast::runtime::{EntropyStream, NodeId};
+use steadfast::runtime::{Clock as _, EntropyStream, NodeId};
 use steadfast::store::{Limits, RaftOptions, RaftStore};
 use steadfast::supervision::{ChildSpec, Supervisor};
 use steadfast_sim::fault::Episode;
@@ -14,7 +14,7 @@ use steadfast_sim::{Plan, ScenarioBuilder, SimRuntime, TestError, World};
 use super::fenced_resources::FencedResources;
 use crate::common::fault_profiles::set_length_and_faults;
 use crate::common::tree::one_for_one;
-use crate::common::{Checks as _, Handles, await_safety_end, generate_latency, panics};
+use crate::common::{Handles, await_safety_end, generate_latency, panics};
 
 /// Number of voters, unless the plan has more nodes.
 pub(crate) const NODES: u32 = 3;
@@ -120,22 +120,13 @@ where
         .settle(move |world| async move { Fixture::settle(&world, probe).await })
 }
 
-/// Closes a session. If that fails, the session expires.
-pub(crate) async fn close(runtime: &SimRuntime, session: &Session<SimRuntime>) {
-    runtime.check("close", &session.close().await, |()| !session.is_alive());
-}
-
-/// Closes, orphans or drops a session.
-pub(super) async fn end_session(
-    runtime: &SimRuntime,
-    session: Session<SimRuntime>,
-    rng: &mut EntropyStream,
-) {
-    match rng.below(3) {
-        0 => close(runtime, &session).await,
-        1 => session.orphan(),
-        _ => drop(session),
+/// Waits for up to `millis_max` milliseconds before a client's next step, or forever once the
+/// workload is closed.
+pub(crate) async fn pause(runtime: &SimRuntime, rng: &mut EntropyStream, millis_max: u64) {
+    if runtime.shared_state::<FencedResources>().is_closing() {
+        std::future::pending::<()>().await;
     }
+    runtime.sleep(millis(rng, millis_max)).await;
 }
 
 /// Time for which a client relies on its session after a renewal.

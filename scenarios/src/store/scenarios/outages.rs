@@ -11,7 +11,8 @@ use steadfast_sim::check::linearizability::{Linearizable, Register};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
 
 use crate::common::{await_safety_end, fault_profiles, generate_latency, panics, retry_start};
-use crate::coordination::workload::{Fixture, LockClient};
+use crate::coordination::calls::Preset;
+use crate::coordination::workload::{Fixture, Primitive};
 use crate::store::workload::{ClientBehavior, HISTORY, Recoverable, register_client};
 
 /// Delay before a failed node start is retried.
@@ -45,7 +46,7 @@ async fn start(node: Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
     let store = fixture.coordinator.store();
     let clients = vec![
         ChildSpec::worker("player", move |context| {
-            LockClient::FENCED.run(context, "player", locks.clone())
+            Primitive::Locks.run(Preset::FENCED, context, "player", locks.clone())
         }),
         register_client("client", store, ClientBehavior::Correct),
     ];

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::coordination::{Coordinator, Mutex, SessionOptions};
+use steadfast::coordination::{Coordinator, Mutex};
 use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 use steadfast::store::RaftStore;
@@ -15,9 +15,8 @@ use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::{Accepts as _, Handles, Rng, await_safety_end, fault_profiles, panics, tree};
-use crate::coordination::workload::{
-    ElectionImpl, FINAL_TIMEOUT, Fixture, LockClient, NODES, close, use_election,
-};
+use crate::coordination::calls::Preset;
+use crate::coordination::workload::{FINAL_TIMEOUT, Fixture, NODES, Primitive, probe_in_session};
 use crate::store::workload::{
     Availability, CRASH, CallTimeouts, ClientBehavior, HISTORY, LeaderCalls, Recoverable,
     hold_session, register_client,
@@ -125,18 +124,11 @@ async fn shut_down(world: &World, node: NodeId) {
 
 /// Returns whether a session can be opened and a lock acquired.
 async fn can_lock(coordinator: Coordinator<SimRuntime>) -> bool {
-    let Ok(session) = coordinator
-        .session(SessionOptions::ttl(FINAL_TIMEOUT))
-        .await
-    else {
-        return false;
+    let lock = |session| async move {
+        let guard = Mutex::new(&session, "last").lock(FINAL_TIMEOUT).await?;
+        Ok(guard.release().await?)
     };
-    let locked = Mutex::new(&session, "last")
-        .lock(FINAL_TIMEOUT)
-        .await
-        .is_ok();
-    close(coordinator.node().runtime(), &session).await;
-    locked
+    probe_in_session(&coordinator, lock).await
 }
 
 /// Builds the scenario.
@@ -186,15 +178,10 @@ async fn boot(node: Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
             hold_session(context, keeper.clone())
         }),
         ChildSpec::worker("player", move |context| {
-            LockClient::STRICT.run(context, "player", locks.clone())
+            Primitive::Locks.run(Preset::STRICT, context, "player", locks.clone())
         }),
         ChildSpec::worker("candidate", move |context| {
-            use_election(
-                context,
-                "candidate",
-                elections.clone(),
-                ElectionImpl::Library,
-            )
+            Primitive::Elections.run(Preset::STRICT, context, "candidate", elections.clone())
         }),
         register_client("client", store, ClientBehavior::Correct),
     ];

@@ -41,6 +41,7 @@ fn client(caller: &mut Caller, name: String) -> Result<Client, TestError> {
         ttl: caller.system.config().session_ttl,
         may_orphan: name == caller.own_name(),
         may_vary_participants: false,
+        preset: None,
         fail_value: Box::new(move |runtime, invariant, detail| {
             runtime.fact(Scope::Always.complaint(invariant, &topic, detail));
         }),
