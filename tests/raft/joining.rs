@@ -9,15 +9,14 @@ use steadfast::Label;
 use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, NodeId, timeout};
 use steadfast::store::{
-    Backup, ChangeMembersError, ClusterId, FoundError, KeyRange, Limits, RaftOptions, RaftStatus,
-    RaftStore, WatchError,
+    Backup, ClusterId, FoundError, KeyRange, Limits, RaftOptions, RaftStatus, RaftStore, WatchError,
 };
 use steadfast_sim::fault::{Episode, Target};
-use steadfast_sim::{SimRuntime, TestError, World, test};
+use steadfast_sim::{SimRuntime, TestError, World};
 
 use crate::fixture::{
-    CUT, WATCHDOG, WIPE, boot_with, ensure, leader, lock, make_leader, on_note, put, replica_of,
-    simulation, status, store_of, until_status,
+    CUT, WIPE, boot_with, ensure, leader, lock, make_leader, on_note, put, replica_of, simulation,
+    status, store_of, until_status,
 };
 use crate::matching::assert_matches;
 
@@ -260,22 +259,4 @@ fn node_of_the_old_cluster_does_not_block_a_join_after_a_restore() {
             })
             .await
         });
-}
-
-async fn remove_the_last(world: World) -> Result<(), TestError> {
-    let first = leader(&world).await?;
-    let rejected = first.raft.remove_node(FIRST, LIMIT).await;
-    assert_matches!(rejected, Err(ChangeMembersError::Refused { .. }));
-    put(&world, FIRST, "a").await?;
-    Ok(())
-}
-
-#[test]
-fn only_voter_cannot_be_removed() {
-    test("raft_only_voter")
-        .nodes(1)
-        .seeds(0..2)
-        .watchdog(WATCHDOG)
-        .boot(boot)
-        .run(remove_the_last);
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 use steadfast::runtime::timeout;
 use steadfast::store::contract::Harness as _;
-use steadfast::store::{Consistency, KeyRange, Operation, Read, Transaction};
+use steadfast::store::{Consistency, KeyRange, Read};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::{Key, TestError, World};
 
@@ -139,31 +139,6 @@ fn logs_converge_after_the_last_fault() {
     simulation("raft_recovery", 0..10)
         .faults(random_faults)
         .run(recover);
-}
-
-/// Reads more in one transaction than fits in a message.
-async fn read_large_response(world: World) -> Result<(), TestError> {
-    let store = leader(&world).await?.raft.store();
-    let many = 20;
-    let value = vec![0_u8; store.limits().value_len_max];
-    let key = |number: usize| format!("l{number:02}");
-    for number in 0..many {
-        store.put(key(number), value.clone()).await?;
-    }
-    for node in NODES {
-        let store = store_of(&world, node)?;
-        let all = (0..many).map(|number| Operation::read(key(number)));
-        let response = store.transact(Transaction::of(all)).await?;
-        let readings = response.readings();
-        let found: usize = readings.map(|reading| reading.entries.len()).sum();
-        ensure!(found == many, "{node} received {found} entries");
-    }
-    Ok(())
-}
-
-#[test]
-fn response_larger_than_a_message_reaches_every_node() {
-    simulation("raft_long_answers", 0..2).run(read_large_response);
 }
 
 const CUT_AT: Duration = Duration::from_secs(3);

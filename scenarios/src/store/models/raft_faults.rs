@@ -212,17 +212,11 @@ async fn large(model: &mut Model<'_>, [leader, second, third]: &[Member; 3]) -> 
         model.write(second, 90_000, SOON).await?;
     }
     let reads = Transaction::of([KEY; 4].map(Operation::read));
-    expect_eq!(
-        "readings",
-        second
-            .handle
-            .store()
-            .transact(reads)
-            .await?
-            .readings()
-            .count(),
-        4,
-    )?;
+    for member in [leader, second] {
+        let done = member.handle.store().transact(reads.clone()).await?;
+        let entries = done.readings().flat_map(|reading| &reading.entries);
+        expect_eq!("readings", entries.count(), 4)?;
+    }
     third.top.restart_child(STORE).await?;
     model.converge().await?;
     expect_emitted(model.world, 0, "failure.incident");
@@ -379,17 +373,22 @@ async fn transfer_leadership(
             limit,
         })),
     )?;
-    // From here on, the target also lacks an entry.
+    // The target has the whole log in the first round, and lacks an entry in the second.
     let store = raft.store().within(ms(550));
-    store.put(KEY, "").await?;
-    let lagging = raft.transfer_lead(third.id, ms(600));
-    let (transferred, written) = join(lagging, store.put(KEY, "")).await;
-    model.revision = written?;
-    expect_matches!(
-        "a transfer to a silent member",
-        transferred,
-        Err(TransferError::TimedOut { .. })
-    )?;
+    for _ in 0..2 {
+        let transfer = raft.transfer_lead(third.id, ms(600));
+        let write = async {
+            world.sleep(ms(10)).await;
+            store.put(KEY, "").await
+        };
+        let (transferred, written) = join(transfer, write).await;
+        model.revision = written?;
+        expect_matches!(
+            "a transfer to a silent member",
+            transferred,
+            Err(TransferError::TimedOut { .. })
+        )?;
+    }
     let removed = raft.remove_node(second.id, TIMEOUT).await;
     expect_matches!(
         "a removal that leaves no majority",
@@ -459,6 +458,7 @@ async fn foreign_cluster(world: &World, [leader, ..]: &[Member; 3]) -> Checked {
         other.handle.remove_node(FOURTH, TIMEOUT).await,
         Err(ChangeMembersError::Refused { .. })
     )?;
+    other.handle.store().put(KEY, "").await?;
     Ok(leader.handle.remove_learner(FOURTH, TIMEOUT).await?)
 }
 
