@@ -23,6 +23,10 @@ mod common;
 mod manual;
 mod specimens;
 
+#[doc(hidden)]
+#[path = "private.rs"]
+pub mod __private;
+
 pub use catalogue::catalogue;
 pub use command_line::command_line;
 pub use specimens::specimens;

@@ -27,8 +27,10 @@ const REJECTED_MAX: u32 = 100;
 const BACKOFF_MIN: Duration = ms(10);
 const BACKOFF_MAX: Duration = ms(500);
 
+/// A fault of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fault {
+#[non_exhaustive]
+pub enum Fault {
     /// Requests are rejected for a short time.
     Outage,
     /// A transaction is applied, but its response is lost.
@@ -36,9 +38,14 @@ pub(crate) enum Fault {
     /// A transaction times out, and is applied much later.
     LateRequest,
     /// A transaction fails as it would on an etcd cluster that is over its quota.
-    Full { is_applied: bool },
+    Full {
+        /// Whether the transaction takes effect.
+        is_applied: bool,
+    },
     /// A transaction is delayed by this duration.
     Slow(Duration),
+    /// The response to a transaction whose conditions do not hold is delayed by this duration.
+    SlowConflict(Duration),
     /// One request is rejected.
     Rejected,
     /// The whole history is compacted before a request arrives.
@@ -79,11 +86,12 @@ impl State {
     }
 }
 
+/// A store whose faults, unlike the simulator's `StoreErrors`, occur when its user chooses.
 #[derive(Debug)]
-pub(crate) struct FaultyStore {
+pub struct FaultyStore {
     world: World,
     /// The underlying store, which never fails.
-    pub(crate) inner: Store,
+    pub inner: Store,
     state: Arc<Mutex<State>>,
 }
 
@@ -94,7 +102,11 @@ impl FaultyStore {
     }
 
     /// Starts a store with the given limits.
-    pub(crate) fn with_limits(world: &World, node: &Node, limits: Limits) -> Checked<Arc<Self>> {
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node cannot start the store's process.
+    pub fn with_limits(world: &World, node: &Node, limits: Limits) -> Checked<Arc<Self>> {
         let options = LocalOptions::default().limits(limits);
         Ok(Arc::new(Self {
             world: world.clone(),
@@ -145,7 +157,7 @@ impl FaultyStore {
 
     /// Applies a fault to all requests until the store is healed. Such an outage also
     /// affects lease renewals.
-    pub(crate) fn fail_always(&self, fault: Fault) {
+    pub fn fail_always(&self, fault: Fault) {
         self.state.lock().always = Some(fault);
     }
 
@@ -157,13 +169,18 @@ impl FaultyStore {
     }
 
     /// Withholds the changes of all watches, or delivers them again. Requests still succeed.
-    pub(crate) fn stall_watches(&self, is_stalled: bool) {
+    pub fn stall_watches(&self, is_stalled: bool) {
         let mut state = self.state.lock();
         state.are_watches_stalled = is_stalled;
         state.watchers.drain(..).for_each(Waker::wake);
     }
 
-    pub(crate) fn heal(&self) -> Checked {
+    /// Ends all faults of requests.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a client has retried without backoff.
+    pub fn heal(&self) -> Checked {
         let mut state = self.state.lock();
         state.next.clear();
         state.occurred.clear();
@@ -191,13 +208,15 @@ impl FaultyStore {
         self.state.lock().backoff = Duration::ZERO;
     }
 
-    /// Returns the scheduled faults that have occurred since the store was last healed.
-    pub(crate) fn occurred(&self) -> Vec<Fault> {
+    /// Returns the scheduled faults and slow conflicts that have occurred since the store was last healed.
+    #[must_use]
+    pub fn occurred(&self) -> Vec<Fault> {
         self.state.lock().occurred.clone()
     }
 
     /// Returns whether a transaction is delayed.
-    pub(crate) fn has_late(&self) -> bool {
+    #[must_use]
+    pub fn has_late(&self) -> bool {
         !self.state.lock().late.is_empty()
     }
 
@@ -212,7 +231,7 @@ impl FaultyStore {
     }
 
     /// Applies the delayed transactions.
-    pub(crate) async fn deliver_late(&self) {
+    pub async fn deliver_late(&self) {
         let late = std::mem::take(&mut self.state.lock().late);
         for transaction in late {
             let result = self.inner.transact(transaction.clone()).await;
@@ -299,6 +318,14 @@ impl Engine for FaultyStore {
                 Some(Fault::Slow(delay)) => {
                     self.world.sleep(delay).await;
                     return self.inner.transact(transaction).await;
+                }
+                Some(fault @ Fault::SlowConflict(delay)) => {
+                    let done = self.inner.transact(transaction).await?;
+                    if !done.succeeded {
+                        self.state.lock().occurred.push(fault);
+                        self.world.sleep(delay).await;
+                    }
+                    return Ok(done);
                 }
                 Some(Fault::Full { is_applied }) => {
                     if is_applied {

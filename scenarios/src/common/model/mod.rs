@@ -13,7 +13,7 @@
 mod attribution;
 mod expected_events;
 mod faulty_runtime;
-mod faulty_store;
+pub(crate) mod faulty_store;
 mod harness;
 mod host;
 mod link;
