@@ -81,6 +81,7 @@ impl Client {
     }
 
     async fn lead(&mut self, election: &Election, leadership: &Leadership, value: &str) -> Checked {
+        self.await_faults().await;
         // The last confirmed value, and those of the cancelled calls since then.
         let mut possible = vec![value];
         for _ in 0..self.rng.one_of(&[0, 1, 2, 4]) {

@@ -205,7 +205,9 @@ impl Client {
     }
 
     async fn hold(&mut self, guard: &LockGuard, name: &str, kind: LockKind) -> Checked {
-        self.use_resource(guard, name, kind).await;
+        self.access(guard, name, kind);
+        self.await_faults().await;
+        self.access(guard, name, kind);
         if self.rng.chance(0.2) {
             return Ok(());
         }

@@ -100,18 +100,16 @@ impl Client {
         }
     }
 
-    /// Accesses a resource twice, with time for a fault in between.
-    pub(super) async fn use_resource(&mut self, guard: &LockGuard, name: &str, kind: LockKind) {
+    /// Keeps a lock or a leadership for long enough that faults can begin meanwhile.
+    pub(super) async fn await_faults(&mut self) {
         if self.preset.is_some() {
-            self.access(guard, name, kind);
             let hold = Duration::from_millis(self.rng.between(1, 400));
             self.runtime.sleep(hold).await;
-            self.access(guard, name, kind);
         }
     }
 
     /// Accesses the resource that a lock protects, if the lock is exclusive.
-    fn access(&self, guard: &LockGuard, name: &str, kind: LockKind) {
+    pub(super) fn access(&self, guard: &LockGuard, name: &str, kind: LockKind) {
         let (Some(preset), LockKind::Mutex | LockKind::Write) = (self.preset, kind) else {
             return;
         };

@@ -46,8 +46,7 @@ impl Primitive {
     const fn pause_max(self) -> u64 {
         match self {
             Self::Barriers | Self::Consensus => 200,
-            Self::Locks => 350,
-            Self::Elections => 700,
+            Self::Locks | Self::Elections => 350,
         }
     }
 
@@ -59,7 +58,7 @@ impl Primitive {
             (Self::Locks, 4 | 5) => (Call::MultiLock, MUTEXES[0]),
             (Self::Locks, 6..9) => (Call::ReadWriteLock, READ_WRITE_LOCK),
             (Self::Locks, _) => (Call::Semaphore, SEMAPHORE),
-            (Self::Elections, 0..8) => (Call::Campaign, ELECTION),
+            (Self::Elections, 0..9) => (Call::Campaign, ELECTION),
             (Self::Elections, _) => (Call::Observe, ELECTION),
             (Self::Barriers, 0) => return (Call::Rendezvous, rng.next_u64().to_string()),
             (Self::Barriers, 1..4) => (Call::Barrier, BARRIER),
