@@ -58,8 +58,17 @@ pub enum ExtendedEvidence {
     Mode(String),
     /// Evidence about the compatibility of two releases of the user's service.
     Upgrade(UpgradeEvidence),
-    /// A transaction, or a read of the user's keys, has ended. Emitted only for a report.
+    /// No longer emitted. [`StoreRequest`](Self::StoreRequest) replaces it.
     StoreCall {
+        /// The first key of the request.
+        key: Label,
+        /// The request and its result.
+        text: String,
+        /// Whether it has failed or was cancelled.
+        is_error: bool,
+    },
+    /// A transaction, a read of the user's keys or a failed renewal has ended. Emitted only for a report.
+    StoreRequest {
         /// The keys of the operations, and then those of the comparisons.
         keys: Vec<Vec<u8>>,
         /// Whether the first key belongs to this crate.

@@ -3,8 +3,8 @@
 use std::fmt::Display;
 
 use super::{
-    Compare, Consistency, Engine, Entry, Operand, Operation, Read, Reading, Relation, Transacted,
-    Transaction,
+    Compare, Consistency, Engine, Entry, LeaseId, Operand, Operation, Read, Reading, Relation,
+    Transacted, Transaction,
 };
 use crate::runtime::audit::{ExtendedEvidence, STEPS_TARGET};
 use crate::runtime::{AnyRuntime, Observer as _};
@@ -49,6 +49,13 @@ impl Call {
         })
     }
 
+    /// Attests a renewal that has failed. The keys of its lease may have expired without an event.
+    pub(super) fn failed_renewal(engine: &dyn Engine, lease: LeaseId, error: &dyn Display) {
+        if let Some(mut call) = Self::start(engine, &|| (Vec::new(), format!("renew {lease}"))) {
+            call.result = Err(format!("error: {error}"));
+        }
+    }
+
     /// `describe` returns the keys and the description of the request.
     fn start(
         engine: &dyn Engine,
@@ -81,13 +88,14 @@ impl Call {
 impl Drop for Call {
     fn drop(&mut self) {
         let (Ok(result) | Err(result)) = &self.result;
-        self.runtime.audit_extended(&ExtendedEvidence::StoreCall {
-            is_internal: self.keys.first().is_some_and(|key| is_internal(key)),
-            keys: std::mem::take(&mut self.keys),
-            request: std::mem::take(&mut self.request),
-            result: result.clone(),
-            is_error: self.result.is_err(),
-        });
+        self.runtime
+            .audit_extended(&ExtendedEvidence::StoreRequest {
+                is_internal: self.keys.first().is_some_and(|key| is_internal(key)),
+                keys: std::mem::take(&mut self.keys),
+                request: std::mem::take(&mut self.request),
+                result: result.clone(),
+                is_error: self.result.is_err(),
+            });
     }
 }
 

@@ -496,7 +496,8 @@ impl Store {
     pub async fn keep_alive(&self, lease: LeaseId) -> Result<Duration, LeaseError> {
         let (_permit, limit) = self.admit_lease_call().await?;
         let send = || self.engine.keep_alive(lease, limit);
-        self.write("keep_alive", Demand::Exempt, send).await
+        let result = self.write("keep_alive", Demand::Exempt, send).await;
+        result.inspect_err(|error| Call::failed_renewal(&*self.engine, lease, error))
     }
 
     /// Revokes a lease and deletes its keys, in one revision.

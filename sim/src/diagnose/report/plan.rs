@@ -157,9 +157,13 @@ fn describe_start(start: &Start) -> String {
         Trigger::LeaderStored => format!("on write {count} to the leader's disk"),
         Trigger::FollowerStored => format!("on write {count} to a follower's disk"),
         Trigger::LeaderApplied => format!("on commit {count} applied by the leader"),
-        Trigger::Note(text) => match event.event_spec() {
-            Some(event) => format!("at occurrence {count} of {event}"),
-            None => format!("on note {count} {text:?}"),
+        Trigger::Note(text) => match (event.timing(), event.event_spec()) {
+            (Some((event, timing)), _) => {
+                let (delay, start) = (timing.delay, timing.window.start);
+                format!("{delay:?} after occurrence {count} of {event} since {start:?}")
+            }
+            (None, Some(event)) => format!("at occurrence {count} of {event}"),
+            (None, None) => format!("on note {count} {text:?}"),
         },
     }
 }

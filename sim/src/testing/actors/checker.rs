@@ -30,6 +30,10 @@ const BRIEF_STEPS: u64 = 200_000;
 /// The invariant of the comparison of states.
 const KEEPS_STATE: &str = "acknowledged changes survive a restart";
 
+/// The likely cause of a violation by an actor that has had only one instance.
+const UNSERIALIZED: &str = "the actor never restarted, but the model reloads its state before each call: \
+                            check for a reply that depends on a field that is not serialized\n";
+
 pub(super) struct ActorChecker {
     actor_type: &'static str,
     model: ActorModel,
@@ -103,6 +107,9 @@ impl Checker for ActorChecker {
             let (verdict, caveat) =
                 check_actor(&self.model, key, &operations, handled, BRIEF_STEPS);
             last_caveat = caveat;
+            if handled.is_some_and(|instances| instances.len() == 1) {
+                last_caveat.push_str(UNSERIALIZED);
+            }
             verdict
         }));
         match &self.losses.first {
@@ -115,7 +122,7 @@ impl Checker for ActorChecker {
                 let detail = format!(
                     "the actor {name}/{key} restarted at +{time:?} with a state from before an \
                      acknowledged change\ncall `context.checkpoint()` in each handler that changes \
-                     the state"
+                     the state, or mark the fields that may be lost with `#[serde(skip)]`"
                 );
                 findings.violated(KEEPS_STATE, detail);
             }

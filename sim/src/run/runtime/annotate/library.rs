@@ -52,7 +52,7 @@ pub(crate) fn annotate_evidence(
                 step: Vec::from_iter(phrases).join(" "),
             }
         }
-        ExtendedEvidence::StoreCall {
+        ExtendedEvidence::StoreRequest {
             keys,
             is_internal,
             request,

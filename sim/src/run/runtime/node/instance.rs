@@ -340,7 +340,7 @@ impl Observer for SimRuntime {
             if !matches!(
                 evidence,
                 ExtendedEvidence::Mode(_)
-                    | ExtendedEvidence::StoreCall { .. }
+                    | ExtendedEvidence::StoreRequest { .. }
                     | ExtendedEvidence::StoreOutage(_)
                     | ExtendedEvidence::ActorStep { .. }
             ) {
