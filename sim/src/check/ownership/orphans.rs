@@ -177,9 +177,11 @@ impl Suspect<'_> {
         // An idle worker, or the driver of a pooled connection.
         let is_worker = awaits(&[Queue, Unknown]) && !was_forgotten
             || awaits(&[Socket]) && self.upstream.is_some_and(|status| status.is_connected);
-        // It awaits `pending()` and has never used a connection, so no event has left it behind. If each
-        // request leaves such a task, the census finds that.
+        // It awaits `pending()`, has never used a connection, and nothing shows that it was meant to be
+        // stopped. If each request leaves such a task, the census finds that.
         let is_parked = operations.is_empty()
+            && self.siblings.aborted == 0
+            && self.task.purpose.spawner != Spawner::Failed
             && self.task.purpose.link.is_none()
             && !self.request.is_some_and(|status| status.is_held);
         self.causes().find(|cause| match cause {

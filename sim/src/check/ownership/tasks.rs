@@ -199,6 +199,8 @@ pub(super) struct SiteHistory {
     pub(super) spawned: u64,
     /// The number of tasks that have returned without an error.
     pub(super) succeeded: u64,
+    /// The number of tasks that were aborted.
+    pub(super) aborted: u64,
     /// The number of times that the program has checked whether they have finished.
     checks: u64,
     /// The latest task that was spawned for a connection to each address.
@@ -371,6 +373,7 @@ impl Ownership {
     ) -> u64 {
         let tasks = &mut self.tasks;
         tasks.last_number += 1;
+        tasks.joins.period += 1;
         let number = tasks.last_number;
         spawn.source.task = spawn.site.as_ref().map(|it| (number, it.place.clone()));
         let origin = tasks.inherited_link(&spawn, |link| status(link.end).is_held);
@@ -415,7 +418,7 @@ impl Ownership {
             TaskEvent::Polled(timers) => tasks.polled(now, number, timers)?,
             TaskEvent::Logged(line) => tasks.running.get_mut(&number)?.log.add(now, line),
             TaskEvent::TimedOut { since } => {
-                tasks.joins.timeouts += 1;
+                tasks.joins.period += 1;
                 tasks.update_children(number, since, |it| it.has_timed_out = true);
             }
             TaskEvent::Ended(end) => self.ended(now, number, end)?,
@@ -441,6 +444,8 @@ impl Ownership {
         if end == TaskChange::Returned {
             tasks.sites.get_mut(&group)?.succeeded += 1;
             spawner = Spawner::Returned;
+        } else if end == TaskChange::Dropped {
+            tasks.sites.get_mut(&group)?.aborted += 1;
         }
         tasks.update_children(number, 0, |child| child.spawner = spawner);
         self.counts.change(now, group.clone(), |count| count - 1);
@@ -485,8 +490,8 @@ impl Ownership {
             self.counts.change(now, group, |count| count - 1);
         }
         let unread = tasks.unread.remove(&number);
-        if unread.is_some() && dropped.is_none() {
-            tasks.joins.on_error_read(number);
+        if dropped.is_none() {
+            tasks.joins.on_read(number, unread.is_some());
         }
         let is_secondary = tasks.joins.remove(number);
         let Some(unread) = unread else {

@@ -430,6 +430,13 @@ fn parked_tasks_of_requests_are_found_unless_they_are_bounded_and_hold_no_connec
     test(8, false).check_tasks().run_programs();
     assert_found(test(1, true), &["orphan: 1 task"]);
     assert_found(test(u32::MAX, false), &["leak: 2, 4"]);
+    let forgets_one = server(async |_stream| {
+        let helper = tokio::spawn(pending::<()>());
+        if REQUESTS.fetch_add(1, Ordering::Relaxed) > 0 {
+            helper.abort();
+        }
+    });
+    assert_found(forgets_one, &["orphan: 1 task"]);
 }
 
 #[test]

@@ -235,7 +235,24 @@ fn independent_error_beside_one_that_is_read_is_swallowed() {
         JoinSet::from_iter([refuse(), refuse()]).join_next().await;
         sleep(3 * SECOND).await;
     });
+    let lost_to_a_timer = host(async || {
+        let mut other = tokio::spawn(follow());
+        tokio::select! { biased; _ = &mut other => {}, () = sleep(SECOND / 2) => {} }
+        tokio::spawn(refuse()).await
+    });
+    let set_joined_again = host(async || {
+        let mut set = JoinSet::from_iter([follow()]);
+        set.spawn(refuse());
+        set.spawn(async {
+            sleep(SECOND * 3 / 2).await;
+            Ok(())
+        });
+        drop([set.join_next().await, set.join_next().await]);
+        sleep(3 * SECOND).await;
+    });
     for test in [
+        lost_to_a_timer,
+        set_joined_again,
         awaited_earlier,
         awaited_again,
         after_a_success,
