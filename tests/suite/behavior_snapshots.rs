@@ -1,6 +1,7 @@
 //! `assert_behavior!` shows the actions of the user's code, independently of the schedule.
 
 use std::future::pending;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -9,7 +10,7 @@ use steadfast::cluster::{Child, ChildType};
 use steadfast::coordination::{Barrier, Election, Semaphore};
 use steadfast::process::ProcessId;
 use steadfast::registry::{Metadata, Registration};
-use steadfast::runtime::{Clock as _, Entropy as _, Timestamp};
+use steadfast::runtime::Entropy as _;
 use steadfast::{Context, SystemBuilder};
 use steadfast_sim::trace::StableTrace;
 use steadfast_sim::{NodeId, Test, assert_behavior, this_test};
@@ -477,18 +478,27 @@ fn timeouts_of_a_partitioned_leader_are_omitted() {
 }
 
 #[test]
-fn new_errors_and_those_without_a_fault_or_refusal_are_shown() {
+fn new_errors_and_those_without_a_failed_request_are_shown() {
     async fn feed(context: Context) -> ActorResult {
-        context.sleep(SECOND / 2).await;
-        let is_late = context.runtime().now() > Timestamp::ZERO + SECOND * 2;
-        Err(if is_late { "bad input" } else { "no input" }.into())
+        static STARTS: AtomicUsize = AtomicUsize::new(0);
+        context.sleep(SECOND / 4).await;
+        drop(context.register("api", "live").await);
+        match ["no input", "no input", "bad input"].get(STARTS.fetch_add(1, Ordering::Relaxed)) {
+            Some(error) => Err((*error).into()),
+            None => pending().await,
+        }
     }
-    let test = || cluster(2, |system| system.worker("feed", feed));
-    let failure = |error| format!("    exited: error: {error}\n    restarted\n");
-    assert_shows(test(), &failure("no input").repeat(2));
-    let faulty = test().partition("n2", Duration::ZERO..SECOND * 3);
+    async fn holder(context: Context) -> ActorResult {
+        context.register("api", "live").await?;
+        pending().await
+    }
+    let service = |system: SystemBuilder| system.names("api").worker("feed", feed);
+    let failure = |error| format!("  exited: error: {error}\n  restarted\n");
+    let slow = cluster(1, service).pause("n1", Duration::ZERO..SECOND / 10);
+    assert_shows(slow, &failure("no input").repeat(2));
+    let refused = cluster(1, move |system| service(system).worker("holder", holder));
     let folded = [failure("no input"), failure("bad input")].concat();
-    assert_shows(faulty, &format!("an instance\n{folded}"));
+    assert_shows(refused, &format!("process \"feed\"\n{folded}"));
 }
 
 #[test]

@@ -51,7 +51,7 @@ use crate::trace::render::{Options, render};
 ///   twice in a row in the same way. The first attempt remains, before the worker's next success.
 /// - The error and restart of an instance that follows a failed one and achieves nothing that the
 ///   snapshot shows, in two cases: its error comes from an unavailable store or a failed request to
-///   an actor, or it repeats an earlier one after a refusal or during a fault. Panics are always shown.
+///   an actor, or it repeats an earlier one after a refusal or such a failure on its node. Panics are always shown.
 /// - After a fault has started, the repetitions of `request failed` and `cannot save`.
 /// - The stop and start of a child that is rebalanced, with the steps of an actor's hooks, but not
 ///   the state that they save. Its moves for a stop, a drain or `move_child` are shown.

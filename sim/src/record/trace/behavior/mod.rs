@@ -74,7 +74,9 @@ impl Selection {
                         } => {
                             reader.rebalancing(*process, *is_requested);
                         }
-                        SnapshotEvent::RequestFailed(error) => reader.retries.fail_request(error),
+                        SnapshotEvent::RequestFailed(error) => {
+                            reader.retries.fail_request(source.node, error)
+                        }
                     }
                 } else if let ProgramEvent::Truncated(reason) = event {
                     return Err(SelectionError::Truncated(reason.clone()));

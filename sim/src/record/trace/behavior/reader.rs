@@ -121,10 +121,8 @@ impl Reader {
     pub(super) fn record(&mut self, record: &Record, task: Option<&Label>) {
         if let (TraceEvent::Node(event), Some(node)) = (&record.event, record.node) {
             self.node(event, node);
-        } else if let TraceEvent::Fault(FaultEvent::Fired { episode, .. }) = record.event {
-            self.retries.start_fault(episode);
-        } else if let TraceEvent::Fault(FaultEvent::Healed { episode, .. }) = record.event {
-            self.retries.end_fault(episode);
+        } else if let TraceEvent::Fault(FaultEvent::Fired { .. }) = record.event {
+            self.retries.has_met_fault = true;
         }
         let TraceEvent::Core(event) = &record.event else {
             return;

@@ -20,7 +20,7 @@ pub(super) struct Instance {
     pub(super) names: SortedSet<String>,
     /// Whether it has done something else that the snapshot shows, and not only tried to.
     pub(super) has_acted: bool,
-    /// Whether a request of it has failed, or a fault was active while it ran.
+    /// Whether it was refused, or a request of its node has failed while it ran.
     pub(super) was_obstructed: bool,
     failure: Option<String>,
     is_retry: bool,
@@ -29,25 +29,12 @@ pub(super) struct Instance {
 #[derive(Default)]
 pub(super) struct Retries {
     instances: SortedMap<Worker, Instance>,
-    active_faults: SortedSet<u32>,
     /// The errors of the library's requests so far.
     request_errors: SortedSet<String>,
     pub(super) has_met_fault: bool,
 }
 
 impl Retries {
-    pub(super) fn start_fault(&mut self, episode: u32) {
-        self.has_met_fault = true;
-        self.active_faults.insert(episode);
-        for instance in self.instances.values_mut() {
-            instance.was_obstructed = true;
-        }
-    }
-
-    pub(super) fn end_fault(&mut self, episode: u32) {
-        self.active_faults.remove(&episode);
-    }
-
     /// Forgets the workers of a node that starts, so that their next failures are shown.
     pub(super) fn start_node(&mut self, node: NodeId) {
         self.instances.retain(|(other, _), _| *other != Some(node));
@@ -63,7 +50,6 @@ impl Retries {
             earlier_failures: previous.earlier_failures,
             follows_retry: previous.is_retry,
             earlier_names: previous.names,
-            was_obstructed: !self.active_faults.is_empty(),
             ..Instance::default()
         };
         self.instances.insert(worker, instance);
@@ -80,7 +66,10 @@ impl Retries {
         }
     }
 
-    pub(super) fn fail_request(&mut self, error: &str) {
+    pub(super) fn fail_request(&mut self, node: Option<NodeId>, error: &str) {
+        for ((host, _), instance) in &mut self.instances {
+            instance.was_obstructed |= host.is_none() || *host == node;
+        }
         self.request_errors.insert(error.to_owned());
     }
 
