@@ -16,6 +16,7 @@ use super::determinism::check_determinism;
 use super::failovers;
 use super::failure::{Failure, describe};
 use super::summary::{Summary, warn_if_not_isolated};
+use super::takeovers;
 use super::test_id::TestId;
 use super::ways::Purpose;
 use crate::record::Outcome;
@@ -315,6 +316,9 @@ impl Runs {
             .into_iter()
             .flat_map(Reachability::never_held)
             .collect();
+        if self.test.policy.allowed.contains(&takeovers::SITE) {
+            (summary.never_held).retain(|assertion| assertion != takeovers::ASSERTION);
+        }
         let unmet = summary.never_held.iter();
         summary.warnings.extend(
             unmet

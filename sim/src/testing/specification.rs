@@ -173,7 +173,7 @@ impl Specification {
         let mut scheduled = settings.by_workload.operations.iter();
         // A test's own code may read any operation, unless clients or a test file supply them all.
         let is_open =
-            settings.change.is_some() || settings.operations.is_none() && syntax == Syntax::Rust;
+            syntax == Syntax::Rust && (settings.change.is_some() || settings.operations.is_none());
         is_open
             // The simulator's own operations, such as `@upgrade`.
             || action.starts_with('@')

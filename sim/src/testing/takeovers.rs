@@ -17,7 +17,11 @@ pub(super) const ASSERTION: &str = "steadfast.failover.takeover";
 pub(super) const WARNING: &str = "no fault was long enough to take a lock or leadership from a \
     running holder, so missing fencing goes unnoticed\n  a pause or partition must outlast the \
     session's TTL, which is 10 s by default: use `.recommended_faults()` with its default duration, or \
-    raise `.duration(…)` and the swarm's `.lengths(…)` to twice the TTL";
+    raise `.duration(…)` and the swarm's `.lengths(…)` to twice the TTL\n  if it is intended, add \
+    `.allow_site(\"fencing\")`";
+
+/// The site by which a test accepts that.
+pub(super) const SITE: &str = "fencing";
 
 /// Evaluates that assertion. It reports no violation.
 pub(super) struct Takeovers {

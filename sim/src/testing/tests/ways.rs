@@ -60,7 +60,7 @@ const OPTIONS: [Row; 9] = [
     ("watchdog", |test| test.watchdog(SECOND / 5), [IS_KILLED, IS_KILLED, IS_KILLED, Shows("has no digest"), Warns]),
     ("check_tasks", Test::check_tasks, [SWALLOWS, SWALLOWS, SWALLOWS, Warns, Passes]),
     ("shows", |test| test.shows([Domain::Task]), [Warns, Warns, Shows("task"), Warns, Warns]),
-    ("stable", |test| test.stable(StableTrace::new()), [Warns, Warns, Shows("name \""), Warns, Warns]),
+    ("stable", |test| test.stable(StableTrace::new()), [Warns, Warns, Shows("on node A"), Warns, Warns]),
 ];
 
 async fn body(world: World) -> Result<(), TestError> {
