@@ -195,7 +195,7 @@ impl Runs {
         match check_std_clocks(seeds.map(|seed| scenario.plan(seed))) {
             // Snapshots with such faults may already be stored.
             Err(error) if self.test.purpose == Purpose::Snapshot => {
-                summary.run_warnings.push(error)
+                summary.run_warnings.push(error);
             }
             result => result?,
         }

@@ -3,6 +3,7 @@
 use std::future::pending;
 use std::io;
 
+use futures_util::future::select;
 use steadfast_host::{Process, ProcessHosts as _};
 use steadfast_sim::Test;
 use steadfast_tokio as tokio;
@@ -75,9 +76,11 @@ async fn app() -> Checked {
                 tokio::spawn(sleep(7 * 86_400 * SECOND));
                 let slow = tokio::spawn(sleep(9 * SECOND));
                 timeout(SECOND, slow).await.unwrap_err();
-                let (first, second) = (refuse(false), async { refuse(false).await.or(refuse(false).await) });
+                let (first, second) = (refuse(false), async {
+                    refuse(false).await.or(refuse(false).await)
+                });
                 let (first, second) = (tokio::spawn(first), tokio::spawn(second));
-                tokio::select! { biased; _ = second => {}, () = sleep(SECOND * 9) => {}, _ = first => {} }
+                drop(select(second, first).await);
             }
         }
         Ok(())

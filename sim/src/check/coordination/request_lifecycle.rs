@@ -226,13 +226,7 @@ impl RequestLifecycle {
         let key = (name.clone(), session);
         let entry_key = |token: &FencingToken| (name.clone(), session, *token);
         let mut invalid = |what: &str, token: FencingToken, was: Option<State>| {
-            let was = match was {
-                Some(State::Waits(_)) => "waiting",
-                Some(State::Held(_)) => "held",
-                Some(State::Over) => "over",
-                Some(State::Removed) => "removed",
-                None => "unknown",
-            };
+            let was = was.map_or("unknown", State::word);
             let detail = format!("{name} of {session} with {token} {what}, but was {was}");
             findings.violated(VALID_TRANSITIONS, detail);
         };
@@ -385,6 +379,17 @@ const fn of_election(event: &ElectionEvent) -> Option<(&Label, LeaseId, EntryEve
         E::Removed { election, session, .. } => (election, *session, EntryEvent::Removed(None)),
         E::Observed { .. } => return None,
     })
+}
+
+impl State {
+    const fn word(self) -> &'static str {
+        match self {
+            Self::Waits(_) => "waiting",
+            Self::Held(_) => "held",
+            Self::Over => "over",
+            Self::Removed => "removed",
+        }
+    }
 }
 
 impl Checker for RequestLifecycle {

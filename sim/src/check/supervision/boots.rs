@@ -375,20 +375,7 @@ impl Boot {
     fn boot(&mut self, record: u64, event: &BootEvent, findings: &mut Findings) {
         match event {
             BootEvent::Planned { order } => self.planned(order, findings),
-            BootEvent::PhaseStarted { phase } => {
-                let position = self.phases.iter().position(|known| known == phase);
-                let late = self.rules.iter().find(|rule| {
-                    let of = self.phases.iter().position(|known| *known == rule.phase);
-                    of < position && !self.begun.contains(&rule.service)
-                });
-                if position != Some(self.phases_begun) || late.is_some() {
-                    let late = or_none(late.map(|rule| &rule.service));
-                    let detail =
-                        format!("phase {phase} begins out of order; unstarted service: {late}");
-                    findings.violated(START_ORDER, detail);
-                }
-                self.phases_begun += 1;
-            }
+            BootEvent::PhaseStarted { phase } => self.phase_started(phase, findings),
             BootEvent::ServiceStarted { service, process } => {
                 self.started(record, service, *process, findings);
             }
@@ -447,6 +434,20 @@ impl Boot {
             }
             BootEvent::Failed { .. } => {}
         }
+    }
+
+    fn phase_started(&mut self, phase: &Label, findings: &mut Findings) {
+        let position = self.phases.iter().position(|known| known == phase);
+        let late = self.rules.iter().find(|rule| {
+            let of = self.phases.iter().position(|known| *known == rule.phase);
+            of < position && !self.begun.contains(&rule.service)
+        });
+        if position != Some(self.phases_begun) || late.is_some() {
+            let late = or_none(late.map(|rule| &rule.service));
+            let detail = format!("phase {phase} begins out of order; unstarted service: {late}");
+            findings.violated(START_ORDER, detail);
+        }
+        self.phases_begun += 1;
     }
 
     fn planned(&mut self, order: &[Label], findings: &mut Findings) {

@@ -148,8 +148,7 @@ impl Supervisor {
             }
             E::RestartScheduled { child, .. } => {
                 if last_failed.as_ref() == Some(child) && self.severity != Some(Severity::Warning) {
-                    let detail =
-                        format!("{id}: {child} is restarted without a warning of its failure");
+                    let detail = format!("{id}: {child} is restarted without a warning");
                     findings.violated(RESTART_REPORTED, detail);
                 }
             }

@@ -1,5 +1,10 @@
 //! The default faults find classic bugs, and correct programs pass them.
 
+#![expect(
+    clippy::disallowed_types,
+    reason = "an actor under test reads the wall clock"
+)]
+
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};

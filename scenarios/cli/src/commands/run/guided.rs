@@ -61,12 +61,7 @@ pub(super) fn run_guided(
         runs_max: 0,
     };
     let explored = search.run(&sweep, exploration, seeds, output);
-    let Search {
-        figures,
-        mut groups,
-        runs_max,
-        ..
-    } = search;
+    let (figures, mut groups, runs_max) = (search.figures, search.groups, search.runs_max);
     let first = seeds.range().start;
     let wall = since.elapsed();
     let never_held = reachability.never_held();

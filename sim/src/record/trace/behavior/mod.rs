@@ -75,7 +75,7 @@ impl Selection {
                             reader.rebalancing(*process, *is_requested);
                         }
                         SnapshotEvent::RequestFailed(error) => {
-                            reader.retries.fail_request(source.node, error)
+                            reader.retries.fail_request(source.node, error);
                         }
                     }
                 } else if let ProgramEvent::Truncated(reason) = event {

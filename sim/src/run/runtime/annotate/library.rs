@@ -13,6 +13,10 @@ use crate::trace::conventions::is_library_process;
 const VALUE_MAX: usize = 400;
 
 /// Annotates the evidence that a report shows.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the other evidence is for checkers and snapshots"
+)]
 pub(crate) fn annotate_evidence(
     state: &mut State,
     now: u64,
@@ -84,6 +88,7 @@ fn short_name(rust_type: &'static str) -> String {
     path.rsplit("::").next().unwrap_or(&path).to_owned()
 }
 
+#[expect(clippy::wildcard_enum_match_arm, reason = "most steps change no host")]
 const fn action(part: StepPart) -> Action {
     use StepPart as P;
     match part {
