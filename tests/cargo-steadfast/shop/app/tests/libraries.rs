@@ -90,7 +90,7 @@ fn use_of_the_real_disk_by_a_client_is_reported() {
 
 #[test]
 fn snapshot_is_in_the_project() {
-    steadfast_sim::assert_trace_snapshot!(test().nodes(1), seed = 1);
+    steadfast_sim::assert_trace_snapshot!(test().seeds(1..2).nodes(1), seed = 1);
 }
 
 #[test]
