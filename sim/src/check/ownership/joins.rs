@@ -4,7 +4,7 @@
 //! awaits them again, reads another result or extends their set. It may drop those, whenever they occur: they usually follow from the first.
 //!
 //! Only polls are visible. The rule therefore omits a handle that a `select!` has never reached. It
-//! includes one that has just lost a `select!` when the owner begins to await an existing task.
+//! includes one that the owner polls for the first time just before it awaits the failing task.
 
 use steadfast::__private::collections::{SortedMap, SortedSet};
 
@@ -16,9 +16,20 @@ enum Join {
         waiter: Option<u64>,
         at: u64,
         period: u64,
+        age: Age,
     },
     /// Those in a `JoinSet` with this task.
     Set(u64),
+}
+
+/// The history of a handle at a poll. Those of one join have the same, whereas an owner that turns
+/// from one task to another polls both at one instant too.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Age {
+    /// Its task was spawned at this instant.
+    New,
+    Unpolled,
+    Polled,
 }
 
 /// The joins of a handle.
@@ -35,7 +46,7 @@ pub(super) struct Joins {
     handles: SortedMap<u64, Membership>,
     /// The joins whose last result was an error.
     failed: SortedSet<Join>,
-    /// The number of spawns, timeouts and errors read, each of which separates two joins.
+    /// The number of timeouts and errors read, each of which separates two joins.
     pub(super) period: u64,
 }
 
@@ -45,10 +56,23 @@ impl Joins {
         self.handles.insert(number, Membership { latest, previous });
     }
 
-    /// Records that `waiter` polls the handle of a task.
-    pub(super) fn on_poll(&mut self, at: u64, number: u64, waiter: Option<u64>) {
+    /// Records that `waiter` polls the handle of a task, which `is_new` if it was spawned `at` that time.
+    pub(super) fn on_poll(&mut self, at: u64, number: u64, waiter: Option<u64>, is_new: bool) {
+        let age = match (self.handles.contains_key(&number), is_new) {
+            (true, _) => Age::Polled,
+            (false, true) => Age::New,
+            (false, false) => Age::Unpolled,
+        };
         let period = self.period;
-        self.add(number, Join::Poll { waiter, at, period });
+        self.add(
+            number,
+            Join::Poll {
+                waiter,
+                at,
+                period,
+                age,
+            },
+        );
     }
 
     /// Adds a handle to the `JoinSet` that contains `member`.

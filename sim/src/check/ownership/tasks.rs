@@ -373,7 +373,6 @@ impl Ownership {
     ) -> u64 {
         let tasks = &mut self.tasks;
         tasks.last_number += 1;
-        tasks.joins.period += 1;
         let number = tasks.last_number;
         spawn.source.task = spawn.site.as_ref().map(|it| (number, it.place.clone()));
         let origin = tasks.inherited_link(&spawn, |link| status(link.end).is_held);
@@ -424,7 +423,11 @@ impl Ownership {
             TaskEvent::Ended(end) => self.ended(now, number, end)?,
             TaskEvent::Collected => tasks.running.get_mut(&number)?.handle = Handle::Collected,
             TaskEvent::CollectedWith(member) => tasks.joins.add_beside(number, member),
-            TaskEvent::AwaitedBy(waiter) => tasks.joins.on_poll(now, number, waiter),
+            TaskEvent::AwaitedBy(waiter) => {
+                let task = tasks.running.get(&number);
+                let is_new = task.is_some_and(|task| task.spawned_at == now);
+                tasks.joins.on_poll(now, number, waiter, is_new);
+            }
             TaskEvent::Checked => tasks.checked(number)?,
             TaskEvent::Joined => self.released(now, number, None)?,
             TaskEvent::Detached => self.released(now, number, Some(Handle::Detached(now)))?,

@@ -211,7 +211,13 @@ fn errors_of_tasks_that_were_awaited_with_a_failed_one_are_not_reported() {
         set.join_next().await;
         sleep(3 * SECOND).await;
     };
+    let spawned_within = async || {
+        let slow = async { tokio::spawn(follow()).await? };
+        tokio::try_join!(biased; async { tokio::spawn(refuse()).await? }, slow).unwrap_err();
+        sleep(3 * SECOND).await;
+    };
     let test = host(dropped_at_once).host("later", dropped_later);
+    let test = test.host("within", spawned_within);
     test.host("set", in_set).check_tasks().run_programs();
 }
 
