@@ -1,12 +1,15 @@
 //! The rule for tasks that are awaited together, as by `select!`, `try_join!` or a `JoinSet`.
 //!
 //! Once the owner has read the error of one, the errors of the others are *secondary*, unless it
-//! awaits them again, reads another result or extends their set. It may drop those, whenever they occur: they usually follow from the first.
+//! awaits them again, reads another result or extends their set. It may drop those, whenever they
+//! occur: they usually follow from the first.
 //!
 //! Only polls are visible. The rule therefore omits a handle that a `select!` has never reached. It
 //! includes one that the owner polls for the first time just before it awaits the failing task.
 
 use steadfast::__private::collections::{SortedMap, SortedSet};
+
+use super::Group;
 
 /// Identifies the handles that are awaited together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,6 +49,8 @@ pub(super) struct Joins {
     handles: SortedMap<u64, Membership>,
     /// The joins whose last result was an error.
     failed: SortedSet<Join>,
+    /// The joins of the last error that each waiter has read, by the site of the failed task.
+    last_failures: SortedMap<(Option<u64>, Group), [Join; 2]>,
     /// The number of timeouts and errors read, each of which separates two joins.
     pub(super) period: u64,
 }
@@ -75,6 +80,26 @@ impl Joins {
         );
     }
 
+    /// Records the poll of a new task's handle. If it replaces a failed task of its site, the waiter
+    /// goes on awaiting the other handles that it holds, as in a `FuturesUnordered`.
+    pub(super) fn on_replacement(&mut self, waiter: Option<u64>, group: Group) {
+        for join in self
+            .last_failures
+            .remove(&(waiter, group))
+            .into_iter()
+            .flatten()
+        {
+            self.failed.remove(&join);
+        }
+    }
+
+    /// Records that the owner waits for another result from the `JoinSet` that contains `member`.
+    pub(super) fn on_set_poll(&mut self, member: u64) {
+        if let Some(handle) = self.handles.get(&member) {
+            self.failed.remove(&handle.latest);
+        }
+    }
+
     /// Adds a handle to the `JoinSet` that contains `member`.
     pub(super) fn add_beside(&mut self, number: u64, member: u64) {
         if !self.handles.contains_key(&member) {
@@ -85,12 +110,16 @@ impl Joins {
         self.add(number, set);
     }
 
-    /// Records that the owner has read the result of a task.
-    pub(super) fn on_read(&mut self, number: u64, is_error: bool) {
+    /// Records that the owner has read the result of a task, with its site if that was an error.
+    pub(super) fn on_read(&mut self, number: u64, failed: Option<&Group>) {
         let Some(&Membership { latest, previous }) = self.handles.get(&number) else {
             return;
         };
-        if is_error {
+        if let Some(group) = failed {
+            if let Join::Poll { waiter, .. } = latest {
+                self.last_failures
+                    .insert((waiter, group.clone()), [previous, latest]);
+            }
             self.failed.extend([previous, latest]);
             self.period += 1;
         } else {

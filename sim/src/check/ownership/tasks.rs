@@ -90,6 +90,8 @@ pub(crate) enum TaskEvent {
     CollectedWith(u64),
     /// This task, or else untracked code, is about to poll its handle.
     AwaitedBy(Option<u64>),
+    /// The program waits for the next result of its `JoinSet`.
+    SetAwaited,
     /// The program has checked, without waiting, whether it has finished.
     Checked,
     Joined,
@@ -426,8 +428,12 @@ impl Ownership {
             TaskEvent::AwaitedBy(waiter) => {
                 let task = tasks.running.get(&number);
                 let is_new = task.is_some_and(|task| task.spawned_at == now);
+                if is_new && let Some(group) = task.and_then(|task| task.group(Kind::Tasks)) {
+                    tasks.joins.on_replacement(waiter, group);
+                }
                 tasks.joins.on_poll(now, number, waiter, is_new);
             }
+            TaskEvent::SetAwaited => tasks.joins.on_set_poll(number),
             TaskEvent::Checked => tasks.checked(number)?,
             TaskEvent::Joined => self.released(now, number, None)?,
             TaskEvent::Detached => self.released(now, number, Some(Handle::Detached(now)))?,
@@ -494,7 +500,9 @@ impl Ownership {
         }
         let unread = tasks.unread.remove(&number);
         if dropped.is_none() {
-            tasks.joins.on_read(number, unread.is_some());
+            tasks
+                .joins
+                .on_read(number, unread.as_ref().map(|unread| &unread.group));
         }
         let is_secondary = tasks.joins.remove(number);
         let Some(unread) = unread else {

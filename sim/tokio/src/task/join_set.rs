@@ -231,6 +231,9 @@ impl<T: 'static> JoinSet<T> {
         &mut self,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<(Id, T), JoinError>>> {
+        if let Some(member) = self.owners.values().next() {
+            member.set_awaited();
+        }
         let polled = self.tasks.poll_join_next_with_id(context);
         polled.map(|end| self.joined(end))
     }

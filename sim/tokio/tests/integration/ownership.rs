@@ -256,7 +256,32 @@ fn independent_error_beside_one_that_is_read_is_swallowed() {
         drop([set.join_next().await, set.join_next().await]);
         sleep(3 * SECOND).await;
     });
+    let set_awaited_in_vain = host(async || {
+        let mut set = JoinSet::from_iter([follow()]);
+        set.spawn(refuse());
+        set.join_next().await;
+        timeout(SECOND / 2, set.join_next()).await.unwrap_err();
+        sleep(3 * SECOND).await;
+    });
+    // A `FuturesUnordered` polls only the new handle.
+    let failed_task_replaced = host(async || {
+        let spawn = |is_slow| {
+            tokio::spawn(async move {
+                if is_slow {
+                    follow().await
+                } else {
+                    refuse().await
+                }
+            })
+        };
+        let mut other = spawn(true);
+        tokio::select! { biased; _ = &mut other => {}, _ = spawn(false) => {} }
+        spawn(false).await.unwrap().unwrap_err();
+        sleep(3 * SECOND).await;
+    });
     for test in [
+        set_awaited_in_vain,
+        failed_task_replaced,
         lost_to_a_timer,
         set_joined_again,
         awaited_earlier,

@@ -346,6 +346,11 @@ impl TaskOwner {
         self.send(TaskEvent::AwaitedBy(current_task()));
     }
 
+    /// Records that the program waits for the next result of the task's `JoinSet`.
+    pub fn set_awaited(&self) {
+        self.send(TaskEvent::SetAwaited);
+    }
+
     /// Records that the program has checked, without waiting, whether the task has finished.
     pub fn checked(&self) {
         self.send(TaskEvent::Checked);
