@@ -250,9 +250,12 @@ pub enum ActorFact {
 
 /// The durability of an actor's state when it replies to a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Acknowledged {
     /// The state is stored.
     Saved,
+    /// The state is stored, but its type decodes it as a different one.
+    Altered,
     /// A crash would lose a change.
     Unsaved,
 }

@@ -47,7 +47,7 @@ pub(super) fn warning(assertion: &str) -> Option<String> {
     let missing = match assertion {
         takeovers::ASSERTION => return Some(takeovers::WARNING.to_owned()),
         #[cfg(not(steadfast_minimal))]
-        actors::KEEPS_CHANGES => return Some(actors::LOSS_WARNING.to_owned()),
+        actors::KEEPS_CHANGES => return Some(actors::loss_warning()),
         LOCK => "no lock was granted again after its holder had crashed".to_owned(),
         LEADERSHIP => "no leader was elected after its predecessor had crashed".to_owned(),
         _ => format!(

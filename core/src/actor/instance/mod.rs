@@ -23,6 +23,7 @@ use super::format::{self, Draft, Layout};
 use super::idleness::{Idleness, Verdict};
 use super::inheritance::inherit;
 use super::intake::Intake;
+use super::model::reloaded;
 use super::reminders::{Place, Reminders, Retries};
 use super::reminding::Successors;
 use super::request::Request;
@@ -521,10 +522,13 @@ impl<A: ClusterActor> Instance<A> {
             && let Some(digest) = values_of(&self.actor)
         {
             let call = has_caller.then(|| {
-                if self.is_stored() {
+                if !self.is_stored() {
+                    Acknowledged::Unsaved
+                } else if reloaded(&self.actor).and_then(|actor| values_of(&actor)) == Some(digest)
+                {
                     Acknowledged::Saved
                 } else {
-                    Acknowledged::Unsaved
+                    Acknowledged::Altered
                 }
             });
             let fact = ActorFact::State {

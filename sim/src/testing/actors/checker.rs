@@ -7,7 +7,7 @@ use steadfast::__private::audit::{ActorFact, ExtendedEvidence, UpgradeEvidence};
 use steadfast::Label;
 
 use super::handling_order::{Handled, HandlingOrder};
-use super::losses::{KEEPS_CHANGES, Losses};
+use super::losses::{KEEPS_CHANGES, Losses, REMEDY};
 use super::model::{ActorModel, Call};
 use crate::check::framework::checker_metadata;
 use crate::check::linearizability::{
@@ -121,8 +121,7 @@ impl Checker for ActorChecker {
                 let (name, time) = (self.actor_type, Duration::from_nanos(*time));
                 let detail = format!(
                     "the actor {name}/{key} restarted at +{time:?} with a state from before an \
-                     acknowledged change\ncall `context.checkpoint()` in each handler that changes \
-                     the state, or mark the fields that may be lost with `#[serde(skip)]`"
+                     acknowledged change\n{REMEDY}"
                 );
                 findings.violated(KEEPS_STATE, detail);
             }

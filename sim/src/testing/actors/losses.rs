@@ -12,22 +12,33 @@ use steadfast::process::ProcessId;
 /// The reachability assertion that is evaluated, and fails, at a loss that may be intended.
 pub(in crate::testing) const KEEPS_CHANGES: &str = "steadfast.actor.keeps_changes";
 
-pub(in crate::testing) const LOSS_WARNING: &str = "an actor restarted without an acknowledged change, \
-    which no reply revealed\n  call `context.checkpoint()` in each handler that changes the state, or \
-    mark the fields that may be lost with `#[serde(skip)]`";
+pub(super) const REMEDY: &str = "call `context.checkpoint()` in each handler that changes the state, \
+    and deserialize every field that is serialized, or mark the fields that may be lost with \
+    `#[serde(skip)]`";
+
+pub(in crate::testing) fn loss_warning() -> String {
+    format!(
+        "an actor restarted without an acknowledged change, which no reply revealed\n  {REMEDY}"
+    )
+}
 
 /// The states of one instance.
 struct States {
     /// Their digests in order, without repetitions.
     digests: Vec<u64>,
-    /// The index of the last one that a call has produced, if its reply preceded its checkpoint.
-    unsaved: Option<usize>,
+    /// The index of the last one that a call has produced, and its durability at the reply.
+    acknowledged: Option<(usize, Acknowledged)>,
 }
 
 impl States {
     fn is_outdated(&self, digest: u64) -> bool {
         let last = self.digests.iter().rposition(|known| *known == digest);
-        last.is_some() && last < self.unsaved
+        match self.acknowledged {
+            // An unknown state may be the result of the `stop` hook.
+            Some((index, Acknowledged::Unsaved)) => last.is_some_and(|last| last < index),
+            Some((index, Acknowledged::Altered)) => last < Some(index),
+            Some(_) | None => false,
+        }
     }
 }
 
@@ -57,20 +68,16 @@ impl Losses {
             }
             let states = States {
                 digests: vec![digest],
-                unsaved: None,
+                acknowledged: None,
             };
             return instances.push((instance, states));
         };
         if states.digests.last() == Some(&digest) {
             return;
         }
-        match call {
-            Some(Acknowledged::Unsaved) => states.unsaved = Some(states.digests.len()),
-            Some(Acknowledged::Saved) => {
-                states.unsaved = None;
-                self.has_checkpoints = true;
-            }
-            None => {}
+        if let Some(call) = call {
+            states.acknowledged = Some((states.digests.len(), call));
+            self.has_checkpoints |= call != Acknowledged::Unsaved;
         }
         states.digests.push(digest);
     }

@@ -17,7 +17,7 @@ use steadfast::runtime::NodeId;
 use steadfast::{System, SystemError};
 
 use self::checker::ActorChecker;
-pub(super) use self::losses::{KEEPS_CHANGES, LOSS_WARNING};
+pub(super) use self::losses::{KEEPS_CHANGES, loss_warning};
 use self::model::ActorModel;
 use self::requests::OPERATION;
 pub(super) use self::requests::{Asks, Calls, Requests};

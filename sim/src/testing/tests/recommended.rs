@@ -224,6 +224,35 @@ fn loss_behind_constant_replies_fails() {
 }
 
 #[test]
+fn saved_field_that_is_not_loaded_fails() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Total {
+        calls: u64,
+        #[serde(skip_deserializing)]
+        sum: u64,
+    }
+    impl Actor for Total {
+        type Message = u64;
+        type Reply = usize;
+        async fn handle(
+            &mut self,
+            number: u64,
+            context: &mut ActorContext<Self>,
+        ) -> ActorResult<usize> {
+            self.calls += 1;
+            self.sum += number;
+            context.checkpoint();
+            Ok(0)
+        }
+    }
+    impl ClusterActor for Total {
+        const NAME: &str = "total";
+    }
+    let report = failure(|| run_log::<Total>("not_loaded"));
+    assert_contains(&report, &["the actor total/", "deserialize every field"]);
+}
+
+#[test]
 fn questionable_settings_pass() {
     run_log::<Log<1, false>>("saved");
     run_log::<Log<2, true>>("statistic");
