@@ -80,6 +80,15 @@ pub enum ExtendedEvidence {
         /// Whether it has failed or was cancelled.
         is_error: bool,
     },
+    /// A call has ended whose result neither an event nor a transaction shows. Emitted only for a report.
+    Call {
+        /// Its object.
+        callee: Callee,
+        /// The name of the method.
+        method: &'static str,
+        /// The description of its value or of its error.
+        result: Result<String, String>,
+    },
     /// The typed form of the [`ActorEvidence::Step`] that follows.
     ActorStep {
         /// The name of the actor's Rust type.
@@ -99,6 +108,16 @@ pub enum ExtendedEvidence {
         /// Whether a request is pending whose only purpose is to even out the load.
         is_requested: bool,
     },
+}
+
+/// The object of a call.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+#[non_exhaustive]
+pub enum Callee {
+    /// A registered name or a group.
+    Name(Key),
+    /// An election.
+    Election(Label),
 }
 
 /// A part of an actor's step.
@@ -595,6 +614,24 @@ impl AnyRuntime {
     /// Like [`attest`](Self::attest), for evidence that costs nothing to build.
     pub(crate) fn attest_failure(&self, evidence: FailureEvidence) {
         self.attest(|| Evidence::Failure(evidence));
+    }
+
+    /// Attests the result of a call, for a failure report.
+    #[cfg(not(steadfast_minimal))]
+    pub(crate) fn attest_call<T>(
+        &self,
+        callee: impl FnOnce() -> Callee,
+        method: &'static str,
+        result: Result<T, impl std::fmt::Display>,
+        describe: impl FnOnce(T) -> String,
+    ) {
+        if tracing::enabled!(target: STEPS_TARGET, tracing::Level::TRACE) {
+            self.attest_extended(|| ExtendedEvidence::Call {
+                callee: callee(),
+                method,
+                result: result.map(describe).map_err(|error| error.to_string()),
+            });
+        }
     }
 
     /// Attests a change of the cluster supervisor's mode, for a failure report.

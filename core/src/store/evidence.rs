@@ -3,8 +3,8 @@
 use std::fmt::Display;
 
 use super::{
-    Compare, Consistency, Engine, Entry, LeaseId, Operand, Operation, Read, Reading, Relation,
-    Transacted, Transaction,
+    Compare, Consistency, Engine, Entry, KeyRange, LeaseId, Operand, Operation, Read, Reading,
+    Relation, Transacted, Transaction,
 };
 use crate::runtime::audit::{ExtendedEvidence, STEPS_TARGET};
 use crate::runtime::{AnyRuntime, Observer as _};
@@ -113,7 +113,7 @@ fn is_internal(key: &[u8]) -> bool {
 }
 
 fn describe_read(read: &Read) -> String {
-    let range = read.range();
+    let range = describe_range(read.range());
     match (read.revision, read.consistency) {
         (Some(revision), _) => format!("get {range} at {revision}"),
         (None, Consistency::Local) => format!("get {range} locally"),
@@ -139,7 +139,7 @@ fn describe_operation(operation: &Operation) -> String {
         Operation::Put { key, value, lease } => {
             // The library's values are binary.
             let put = if is_internal(key) {
-                format!("put {key} ({} bytes)", value.len())
+                format!("put {} ({} bytes)", readable(key), value.len())
             } else {
                 format!("put {key} = {}", quoted(value))
             };
@@ -148,7 +148,7 @@ fn describe_operation(operation: &Operation) -> String {
                 None => put,
             }
         }
-        Operation::Delete(range) => format!("delete {range}"),
+        Operation::Delete(range) => format!("delete {}", describe_range(range)),
         Operation::Read(read) => describe_read(read),
     }
 }
@@ -168,7 +168,26 @@ fn describe_compare(compare: &Compare) -> String {
         Operand::Lease(Some(lease)) => ("lease", lease.to_string()),
         Operand::Lease(None) => ("lease", "none".to_owned()),
     };
-    format!("{field}({}) {relation} {operand}", compare.range())
+    format!(
+        "{field}({}) {relation} {operand}",
+        describe_range(compare.range())
+    )
+}
+
+/// Omits the end of a range of the library's keys, which only repeats its prefix.
+fn describe_range(range: &KeyRange) -> String {
+    if is_internal(range.start()) {
+        readable(range.start())
+    } else {
+        range.to_string()
+    }
+}
+
+/// Returns a key of the library, with a slash in place of each binary length or number.
+fn readable(key: &[u8]) -> String {
+    let parts = key.split(|byte| !matches!(byte, b' '..=b'~') || *byte == b'/');
+    let parts = parts.filter(|part| !part.is_empty());
+    Vec::from_iter(parts.map(String::from_utf8_lossy)).join("/")
 }
 
 pub(super) fn describe_reading(reading: &Reading) -> String {
@@ -189,7 +208,7 @@ pub(super) fn describe_transacted(transacted: &Transacted) -> String {
     }
 }
 
-fn quoted(bytes: &[u8]) -> String {
+pub(crate) fn quoted(bytes: &[u8]) -> String {
     let rest = if bytes.len() > BYTES_MAX { "…" } else { "" };
     format!(
         "\"{}\"{rest}",

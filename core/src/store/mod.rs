@@ -62,7 +62,7 @@ pub(crate) mod engine;
 mod entry;
 mod error;
 pub mod etcd;
-mod evidence;
+pub(crate) mod evidence;
 mod handle;
 mod injected;
 #[cfg(test)]

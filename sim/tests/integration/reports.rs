@@ -70,6 +70,35 @@ fn report_shows_only_the_store_calls_of_the_application() {
 }
 
 #[test]
+fn report_shows_reads_and_rejected_calls_that_leave_no_event() {
+    async fn mayor(context: Context) -> ActorResult {
+        let system = context.system()?;
+        if system.config().id.0 > 1 {
+            return std::future::pending().await;
+        }
+        system.registry()?.whereis("offices", "clerk")?;
+        let election = Election::new(&system.session().await?, "town");
+        let leadership = election.campaign("ann", Duration::MAX).await?;
+        election.observe().next().await?;
+        leadership.resign().await?;
+        leadership.transact([]).await?;
+        Ok(())
+    }
+    let report = report(|system| {
+        let child = ChildSpec::worker("mayor", mayor).restart(Restart::Temporary);
+        system.names("offices").child(child)
+    });
+    for part in [
+        "app/mayor calls the registry for offices:clerk: whereis -> nothing",
+        "app/mayor calls the election \"town\": observe -> \"ann\" with token",
+        "app/mayor calls the election \"town\": transact -> error",
+        "it is temporary, and stays down",
+    ] {
+        assert!(report.contains(part), "{part}: {report}");
+    }
+}
+
+#[test]
 fn report_shows_the_store_writes_of_a_named_lock_or_actor() {
     #[derive(Default, serde::Serialize, serde::Deserialize)]
     struct Shop;

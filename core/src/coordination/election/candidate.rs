@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::error::ElectionError;
-use super::leader::{Leader, LeaderRecord};
+use super::leader::{Leader, LeaderRecord, attest_leader};
 use super::leadership::{Leadership, LeadershipState};
 use super::observer::Observer;
 use super::resume::Resume;
@@ -253,11 +253,16 @@ impl<'a> Candidate<'a> {
             let reading = self.session.store().read(read).await;
             let reading = reading.map_err(|error| self.error(QueueError::Read(error)))?;
             let first = Queue::from_reading(&reading).into_first();
-            first
-                .map(Leader::from_entry)
-                .ok_or_else(|| ElectionError::NoLeader {
-                    election: self.election.clone(),
-                })
+            let leader = first.map(Leader::from_entry);
+            attest_leader(
+                self.session.runtime(),
+                self.election,
+                "leader",
+                leader.as_ref(),
+            );
+            leader.ok_or_else(|| ElectionError::NoLeader {
+                election: self.election.clone(),
+            })
         })
     }
 

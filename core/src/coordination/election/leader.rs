@@ -3,6 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use crate::coordination::queue::QueueEntry;
+use crate::label::Label;
+use crate::runtime::AnyRuntime;
+use crate::runtime::audit::Callee;
+use crate::store::evidence::quoted;
 use crate::store::{Key, LeaseId, Revision, Value};
 use crate::types::FencingToken;
 
@@ -18,6 +22,25 @@ pub struct Leader {
     pub value: Value,
     /// The revision at which that value was written.
     pub said: Revision,
+}
+
+/// Attests the leader that a call has returned, for a failure report.
+pub(super) fn attest_leader(
+    runtime: &AnyRuntime,
+    election: &Label,
+    method: &'static str,
+    leader: Option<&Leader>,
+) {
+    let callee = || Callee::Election(election.clone());
+    runtime.attest_call(
+        callee,
+        method,
+        Ok::<_, &str>(leader),
+        |leader| match leader {
+            Some(leader) => format!("{} with {}", quoted(&leader.value), leader.term),
+            None => "no leader".to_owned(),
+        },
+    );
 }
 
 impl Leader {

@@ -10,6 +10,7 @@ use crate::coordination::queue::{Grant, ReleaseError, UpdateOutcome};
 use crate::coordination::session::{HoldEnd, Session};
 use crate::event::{CoordinationEvent, ElectionEvent};
 use crate::label::Label;
+use crate::runtime::audit::Callee;
 use crate::runtime::{AnyRuntime, BoxFuture, Observer as _, Runtime};
 use crate::store::{Operation, Transacted, Transaction, Value};
 use crate::types::{FencingToken, LossCause};
@@ -160,7 +161,7 @@ impl LeadershipState {
 
     pub(super) fn proclaim(&self, value: Value) -> BoxFuture<'_, Result<(), ElectionError>> {
         Box::pin(async move {
-            self.check()?;
+            self.check("proclaim")?;
             let election = self.election.clone();
             let put = self
                 .grant
@@ -189,7 +190,7 @@ impl LeadershipState {
         operations: Vec<Operation>,
     ) -> BoxFuture<'_, Result<Transacted, ElectionError>> {
         Box::pin(async move {
-            self.check()?;
+            self.check("transact")?;
             let guarded = Transaction::when(self.grant.still_held()).then(operations);
             let session = self.grant.session();
             let result = session.client().application_store.transact(guarded).await;
@@ -207,9 +208,15 @@ impl LeadershipState {
         })
     }
 
-    fn check(&self) -> Result<(), ElectionError> {
-        let ended = self.grant.ended();
-        ended.map_or(Ok(()), |end| Err(self.not_leader(end)))
+    fn check(&self, method: &'static str) -> Result<(), ElectionError> {
+        let Some(end) = self.grant.ended() else {
+            return Ok(());
+        };
+        let error = self.not_leader(end);
+        let callee = || Callee::Election(self.election.clone());
+        let runtime = self.grant.session().runtime();
+        runtime.attest_call(callee, method, Err(&error), String::clone);
+        Err(error)
     }
 
     fn not_leader(&self, end: HoldEnd) -> ElectionError {

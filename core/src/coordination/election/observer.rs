@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::error::ElectionError;
-use super::leader::LeaderChange;
+use super::leader::{LeaderChange, attest_leader};
 use super::view::View;
 use crate::coordination::queue::QueueError;
 use crate::coordination::session::{Session, SessionState};
@@ -87,6 +87,12 @@ impl ObserverState {
                 revision: change.revision,
             };
             session.emit(CoordinationEvent::Election(observed));
+            attest_leader(
+                session.runtime(),
+                &self.election,
+                "observe",
+                change.leader.as_ref(),
+            );
             Ok(change)
         })
     }

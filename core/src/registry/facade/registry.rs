@@ -564,9 +564,13 @@ impl<R: Runtime> Registry<R> {
     ///
     /// Returns `UnknownScope`, or `Unsupported` for a group.
     pub fn whereis(&self, scope: &str, name: &str) -> Result<Option<ProcessId>, RegistryError> {
-        self.shared
+        let found = self
+            .shared
             .backend
-            .find(|backend| backend.whereis(scope, name))
+            .find(|backend| backend.whereis(scope, name));
+        self.shared
+            .attest_read("whereis", scope, name, found.as_ref().copied());
+        found
     }
 
     /// Returns the registration of a unique name in this node's view.
@@ -575,9 +579,7 @@ impl<R: Runtime> Registry<R> {
     ///
     /// Returns `UnknownScope`, or `Unsupported` for a group.
     pub fn lookup(&self, scope: &str, name: &str) -> Result<Option<RegistryEntry>, RegistryError> {
-        self.shared
-            .backend
-            .find(|backend| backend.lookup(scope, name))
+        self.shared.lookup(scope, name)
     }
 
     /// Returns all registrations of a name, sorted by process and revision: at most one for
@@ -587,9 +589,15 @@ impl<R: Runtime> Registry<R> {
     ///
     /// Returns `UnknownScope` if the scope is not open.
     pub fn members(&self, scope: &str, name: &str) -> Result<Vec<RegistryEntry>, RegistryError> {
-        self.shared
+        let found = self
+            .shared
             .backend
-            .read(|backend| backend.members(scope, name))
+            .read(|backend| backend.members(scope, name));
+        let holders = found
+            .as_ref()
+            .map(|entries| entries.iter().map(|entry| entry.process));
+        self.shared.attest_read("members", scope, name, holders);
+        found
     }
 
     /// Returns the registrations that match a query, from one consistent snapshot. They are

@@ -18,6 +18,7 @@ use crate::registry::backend::{Answer, Backend, Inherited, SharedHost};
 use crate::registry::data::{Key, Query, RegistryEntry, RegistryError};
 use crate::registry::watch::Hub;
 use crate::runtime::AnyRuntime;
+use crate::runtime::audit::Callee;
 use crate::sync::{Mutex, Notify, RwLock};
 
 /// The state of the gate that admits changes.
@@ -107,6 +108,38 @@ impl Shared {
         self.node.runtime()
     }
 
+    /// Attests the holders that a read has found, for a failure report.
+    pub(super) fn attest_read(
+        &self,
+        method: &'static str,
+        scope: &str,
+        name: &str,
+        holders: Result<impl IntoIterator<Item = ProcessId>, &RegistryError>,
+    ) {
+        let callee = || Callee::Name(Key::new(scope, name));
+        self.node
+            .runtime()
+            .attest_call(callee, method, holders, |holders| {
+                let holders = holders.into_iter().map(|holder| holder.to_string());
+                holders
+                    .reduce(|list, next| list + ", " + &next)
+                    .unwrap_or_else(|| "nothing".to_owned())
+            });
+    }
+
+    pub(super) fn lookup(
+        &self,
+        scope: &str,
+        name: &str,
+    ) -> Result<Option<RegistryEntry>, RegistryError> {
+        let found = self.backend.find(|backend| backend.lookup(scope, name));
+        let holder = found
+            .as_ref()
+            .map(|entry| entry.as_ref().map(|entry| entry.process));
+        self.attest_read("lookup", scope, name, holder);
+        found
+    }
+
     /// Returns the mailbox address registered under a unique name.
     pub(super) fn address<M: Send + 'static>(
         &self,
@@ -114,7 +147,7 @@ impl Shared {
         name: &str,
     ) -> Result<Address<M>, RegistryError> {
         let key = || Key::new(scope, name);
-        let entry = self.backend.find(|backend| backend.lookup(scope, name))?;
+        let entry = self.lookup(scope, name)?;
         let entry = entry.ok_or_else(|| RegistryError::NotRegistered { key: key() })?;
         if !self.host.is_local(entry.process) {
             let process = entry.process;

@@ -1,11 +1,14 @@
-//! Finds the errors with which a host has exited.
+//! Finds the exits after which a host or a child stays down.
 
-use steadfast::__private::collections::SortedSet;
+use steadfast::__private::collections::{SortedMap, SortedSet};
+use steadfast::event::{Event, SupervisionEvent};
+use steadfast::supervision::Restart;
 
 use super::Entry;
 use super::order::{Candidate, kind};
 use super::output::severity;
 use crate::trace::annotation::{Level, ProgramEvent};
+use crate::trace::subject::subject;
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
 /// The time before its exit, in nanoseconds, in which a host's errors count as the cause.
@@ -62,4 +65,35 @@ fn last_exit<'a>(entries: &[Entry<'a>]) -> Option<&'a Record> {
         }
     }
     exits.pop()
+}
+
+/// Returns a remark for each exit after which a child's restart type keeps it down, by the index of
+/// its record. No event shows the absence of a restart.
+pub(super) fn final_exits(records: &[Record]) -> SortedMap<u64, &'static str> {
+    use SupervisionEvent::{ChildAdded, ChildExited};
+    let mut restarts = SortedMap::new();
+    let mut remarks = SortedMap::new();
+    for record in records {
+        let TraceEvent::Core(Event::Supervision(event)) = &record.event else {
+            continue;
+        };
+        if let ChildAdded { restart, .. } = event {
+            restarts.insert(subject(event), *restart);
+        } else if let ChildExited {
+            reason,
+            expected: false,
+            ..
+        } = event
+        {
+            let remark = match restarts.get(&subject(event)) {
+                Some(Restart::Temporary) => "; it is temporary, and stays down",
+                Some(Restart::Transient) if !reason.is_abnormal() => {
+                    "; it is transient, and stays down"
+                }
+                Some(Restart::Transient | Restart::Permanent) | None => continue,
+            };
+            remarks.insert(record.index, remark);
+        }
+    }
+    remarks
 }

@@ -20,6 +20,7 @@ use std::io::{self, Write};
 use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 
+use self::exits::final_exits;
 use crate::record::Outcome;
 use crate::trace::annotation::{Annotation, CrashKind, ProgramEvent, ProgramNames};
 use crate::trace::conventions::is_tokio_task;
@@ -61,8 +62,8 @@ pub(crate) struct Timeline<'a> {
     pub(crate) names: ProgramNames,
     /// The position of each TCP write, and of the read that returned its first byte.
     pub(crate) reads: SortedMap<usize, usize>,
-    /// The kind of each crash, by the index of the record after it.
-    crashes: SortedMap<u64, CrashKind>,
+    /// The consequences that records do not state, by their indexes.
+    remarks: SortedMap<u64, &'static str>,
     /// The `NAME` of each cluster actor, by its Rust type.
     actor_types: SortedMap<&'a str, &'a str>,
 }
@@ -96,18 +97,23 @@ impl<'a> Timeline<'a> {
             }
         }
         entries.extend(pending.map(Entry::Annotation));
-        let mut crashes = SortedMap::new();
+        let mut remarks = final_exits(records);
         let mut actor_types = SortedMap::new();
         for annotation in all {
             if let ProgramEvent::Crashed(kind) = annotation.event {
-                crashes.insert(annotation.index, kind);
+                let remark = match kind {
+                    CrashKind::PowerFailure => ", power failure: peers get no reset",
+                    CrashKind::Killed => ", connections closed",
+                };
+                // An annotation has the index of the next record.
+                remarks.insert(annotation.index.saturating_sub(1), remark);
             } else if let ProgramEvent::ActorType { rust_type, name } = &annotation.event {
                 actor_types.insert(&**rust_type, &**name);
             }
         }
         Self {
             records,
-            crashes,
+            remarks,
             actor_types,
             annotations,
             reads: match_reads(&entries),
@@ -131,19 +137,15 @@ impl<'a> Timeline<'a> {
         (self.entries[position].index() == index).then_some(position)
     }
 
-    /// Returns a remark on the kind of crash, if the record with this index is one.
-    pub(crate) fn crash_remark(&self, index: u64) -> &'static str {
-        match self.crashes.get(&(index + 1)) {
-            Some(CrashKind::PowerFailure) => ", power failure: peers get no reset",
-            Some(CrashKind::Killed) => ", connections closed",
-            None => "",
-        }
+    /// Returns a remark if the record with this index is a crash, or a child's last exit.
+    pub(crate) fn record_remark(&self, index: u64) -> &'static str {
+        self.remarks.get(&index).copied().unwrap_or_default()
     }
 
-    /// Returns a remark if the entry is a crash, or a TCP write that no program has read.
+    /// Returns the remark on a record, or on a TCP write that no program has read.
     pub(crate) fn remark(&self, position: usize) -> &'static str {
         if let Entry::Record(record) = self.entries[position] {
-            return self.crash_remark(record.index);
+            return self.record_remark(record.index);
         }
         let is_write = matches!(
             self.entries[position],

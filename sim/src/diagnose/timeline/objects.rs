@@ -1,5 +1,6 @@
 //! The objects of a run, such as actors, locks and store keys, and the events that concern them.
 
+use steadfast::__private::audit::Callee;
 use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::coordination::LockKind;
 use steadfast::event::{
@@ -54,6 +55,14 @@ impl<'a> Object<'a> {
     fn of_child(text: &'a str) -> Option<Self> {
         let (child_type, key) = text.split_once('/')?;
         Some(Self::Child(child_type, key))
+    }
+
+    fn of_callee(callee: &'a Callee) -> Option<Self> {
+        match callee {
+            Callee::Name(key) => Some(Self::Name(&key.scope, &key.name)),
+            Callee::Election(name) => Some(Self::Primitive(Kind::Election, name)),
+            _ => None,
+        }
     }
 
     /// Returns the owner of a store key. The library's layouts are stored formats.
@@ -133,6 +142,7 @@ impl<'a> Catalog<'a> {
                     let child_type = self.actor_types.get(&**name).copied().unwrap_or(name);
                     objects.extend([Object::Child(child_type, key), Object::of_path(caller)]);
                 } else if let ProgramEvent::StoreCall(call) = &annotation.event {
+                    objects.extend(call.callee.as_ref().and_then(Object::of_callee));
                     objects.extend(call.keys.iter().filter_map(|key| Object::of_key(key)));
                     objects.extend(call.is_from_user.then(|| Object::of_path(&call.caller)));
                 }

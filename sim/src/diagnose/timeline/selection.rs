@@ -36,6 +36,9 @@ const CALL_ANCHORS_MAX: usize = 4;
 /// The number of lines for calls on other objects than those that the failure names.
 const UNRELATED_MAX: usize = 3;
 
+/// The length of a line with a remark, which leaves room for a report's indentation.
+const REMARKED_MAX: usize = 155;
+
 /// The lanes of each class.
 type Members<'a> = SortedMap<Class, SortedMap<usize, Lane<'a>>>;
 
@@ -106,7 +109,7 @@ pub(crate) fn relevant_lines(
                         .get(&record.index)
                         .map(ToString::to_string)
                         .or(plain)
-                        .map(|line| line + timeline.remark(position)),
+                        .map(|line| with_remark(line, timeline.remark(position))),
                 );
             }
             (Entry::Annotation(annotation), None) => {
@@ -137,6 +140,15 @@ pub(crate) fn relevant_lines(
         timeline.entries.len() - lines.len()
     ));
     lines
+}
+
+/// Appends a remark. A report truncates long lines, which must not remove it.
+fn with_remark(mut line: String, remark: &str) -> String {
+    let end = line.floor_char_boundary(REMARKED_MAX - remark.len());
+    if !remark.is_empty() && end < line.len() {
+        line.replace_range(end.., "…");
+    }
+    line + remark
 }
 
 /// Explains a failure by its records, except the notes and tasks that annotations replace.
@@ -330,7 +342,8 @@ fn polls(entries: &[Entry<'_>]) -> SortedSet<usize> {
             && let ProgramEvent::StoreCall(call) = &annotation.event
             && !call.is_error
         {
-            let series = (annotation.source.node, &call.caller, call.keys.first());
+            let object = (&call.callee, call.keys.first());
+            let series = (annotation.source.node, &call.caller, object);
             match last_calls.get_mut(&series) {
                 Some((last, repeat)) if *last == call => {
                     polls.extend(Option::replace(repeat, position));

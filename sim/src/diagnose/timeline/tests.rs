@@ -196,6 +196,7 @@ fn polling_does_not_displace_the_write_before_it() {
     let mut run = Run::default();
     for text in ["put k"].into_iter().chain(["get k"; 50]) {
         run.annotate(ProgramEvent::StoreCall(StoreCall {
+            callee: None,
             caller: "app/poller".into(),
             keys: vec![b"k".to_vec()],
             request: text.to_owned(),

@@ -6,6 +6,7 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use steadfast::__private::audit::Callee;
 use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::process::ProcessId;
@@ -146,11 +147,13 @@ pub(crate) enum SnapshotEvent {
     RequestFailed(String),
 }
 
-/// A read or a transaction that has ended.
+/// A read, a transaction or another call of the library that has ended.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct StoreCall {
     /// The name of the calling task.
     pub(crate) caller: Label,
+    /// `None` for the store.
+    pub(crate) callee: Option<Callee>,
     pub(crate) keys: Vec<Vec<u8>>,
     pub(crate) request: String,
     pub(crate) result: String,
@@ -449,7 +452,12 @@ impl Annotation {
 
 impl StoreCall {
     fn write(&self, f: &mut fmt::Formatter<'_>, style: Style<'_>) -> fmt::Result {
-        let start = format!("{} calls the store: ", style.name(&self.caller));
+        let callee = match &self.callee {
+            Some(Callee::Name(key)) => format!("the registry for {key}"),
+            Some(Callee::Election(name)) => format!("the election {name:?}"),
+            Some(_) | None => "the store".to_owned(),
+        };
+        let start = format!("{} calls {}: ", style.name(&self.caller), OneLine(&callee));
         let mut request = OneLine(&self.request).to_string();
         let result = OneLine(&self.result).to_string();
         // A report truncates long lines, which must not remove the result.

@@ -153,7 +153,7 @@ impl<'a> Page<'a> {
 fn page_row<'a>(row: &'a Row, bars: &'a [Bar], timeline: &Timeline<'_>) -> PageRow<'a> {
     let bar = |bar: &'a Bar| {
         let end = bar.to.filter(|_| row.group == Group::Nodes);
-        let remark = end.map_or("", |end| timeline.crash_remark(end.record));
+        let remark = end.map_or("", |end| timeline.record_remark(end.record));
         PageBar { bar, remark }
     };
     PageRow {

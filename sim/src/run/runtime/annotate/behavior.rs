@@ -6,6 +6,7 @@ use steadfast::Label;
 use steadfast::process::ProcessId;
 use steadfast::runtime::{Incarnation, NodeId};
 
+use super::library::short_name;
 use super::{Scope, annotate};
 use crate::run::runtime::{NodeInstance, State};
 use crate::trace::annotation::{ActorAction, ActorStep, ProgramEvent, SnapshotEvent};
@@ -69,7 +70,12 @@ pub(crate) fn annotate_for_snapshot(
 }
 
 /// Returns the step of an actor with its complete values, which a report would shorten.
-fn step(actor: &str, key: &str, parts: &[(StepPart, Vec<u8>)], task: Option<Label>) -> ActorStep {
+fn step(
+    actor: &'static str,
+    key: &str,
+    parts: &[(StepPart, Vec<u8>)],
+    task: Option<Label>,
+) -> ActorStep {
     use StepPart::{
         FiresReminder, Handles, StartsFromCheckpoint, StartsFromHandover, StartsNew, Stops,
         StopsWithTimers,
@@ -87,11 +93,10 @@ fn step(actor: &str, key: &str, parts: &[(StepPart, Vec<u8>)], task: Option<Labe
         [(Handles | FiresReminder, _)] => ActorAction::Takes(describe(parts)),
         _ => ActorAction::Other(describe(parts)),
     };
-    let path = actor.split('<').next().unwrap_or(actor);
-    let name = path.rsplit("::").next().unwrap_or(path);
+    let name = short_name(actor);
     ActorStep {
         actor: if key.is_empty() {
-            name.to_owned()
+            name
         } else {
             format!("{name}/{key}")
         },

@@ -71,6 +71,7 @@ pub(crate) fn annotate_evidence(
                 } else {
                     caller
                 },
+                callee: None,
                 keys: keys.clone(),
                 request: request.clone(),
                 result: result.clone(),
@@ -78,12 +79,34 @@ pub(crate) fn annotate_evidence(
                 is_from_user: !is_library && state.journal.ownership.is_in_test(),
             })
         }
+        ExtendedEvidence::Call {
+            callee,
+            method,
+            result,
+        } => {
+            let caller = state.polled_task(node);
+            // The workloads of scenarios and the library read names all the time.
+            if is_library_process(&caller) || !state.journal.ownership.is_in_test() {
+                return;
+            }
+            ProgramEvent::StoreCall(StoreCall {
+                caller,
+                callee: Some(callee.clone()),
+                keys: Vec::new(),
+                request: (*method).to_owned(),
+                result: result
+                    .clone()
+                    .unwrap_or_else(|error| format!("error: {error}")),
+                is_error: result.is_err(),
+                is_from_user: true,
+            })
+        }
         _ => return,
     };
     annotate(state, now, node, || event);
 }
 
-fn short_name(rust_type: &'static str) -> String {
+pub(super) fn short_name(rust_type: &'static str) -> String {
     let path = actor_site(rust_type).place;
     path.rsplit("::").next().unwrap_or(&path).to_owned()
 }

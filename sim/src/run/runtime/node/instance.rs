@@ -340,6 +340,7 @@ impl Observer for SimRuntime {
             if !matches!(
                 evidence,
                 ExtendedEvidence::Mode(_)
+                    | ExtendedEvidence::Call { .. }
                     | ExtendedEvidence::StoreRequest { .. }
                     | ExtendedEvidence::StoreOutage(_)
                     | ExtendedEvidence::ActorStep { .. }
