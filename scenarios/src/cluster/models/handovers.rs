@@ -209,7 +209,9 @@ impl Client {
         let child = self.cluster(through)?.find_child(TYPE, &self.key, TIMEOUT);
         match child.await?.map(|child| child.location) {
             Some(ChildLocation::Node(node)) => Ok(node),
-            other => Err(format!("the actor is not running: {other:?}").into()),
+            Some(_) | None => {
+                Err(format!("`find_child` has no node for the actor {}", self.key).into())
+            }
         }
     }
 

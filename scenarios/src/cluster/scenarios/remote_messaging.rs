@@ -72,16 +72,6 @@ async fn work(context: Context, Work(duration, number): Work) -> Result<u64, Str
     }
 }
 
-/// Fails the run unless the condition holds.
-fn ensure(
-    context: &Context,
-    holds: bool,
-    invariant: &'static str,
-    detail: impl FnOnce() -> String,
-) {
-    context.enforce(require(holds, invariant, detail));
-}
-
 /// Applies a rule to the messages of all nodes. Real processes have no common record of them.
 fn check_delivery(context: &Context, rule: impl FnOnce(&Deliveries<ProcessId>) -> Verdict) {
     if let Some(runtime) = context.runtime().downcast_ref::<SimRuntime>()
@@ -209,9 +199,13 @@ impl Client {
                 let call = to.call(TIMEOUT, |reply| Request::Echo(stamp, reply));
                 let echo = self.track(stamp, call.await)?;
                 check_delivery(&self.context, |all| all.confirmed(stamp));
-                ensure(&self.context, echo == stamp, REPLY_MATCHES, || {
-                    format!("{stamp:?} received {echo:?}")
-                });
+                self.context
+                    .enforce(require(echo == stamp, REPLY_MATCHES, || {
+                        format!(
+                            "call {} of {} got the reply to {} of {}",
+                            stamp.1, stamp.0, echo.1, echo.0
+                        )
+                    }));
             }
             Operation::StallReceiver => to.cast(TIMEOUT, Request::Stall(self.up_to(1_500))).await?,
             Operation::Broadcast => {
@@ -231,9 +225,10 @@ impl Client {
         to.cast(TIMEOUT, Request::Panic).await?;
         if let Ok(Down::Exited(reason)) = timeout(self.context.runtime(), TIMEOUT, monitor).await {
             let is_abnormal = reason != ExitReason::Normal;
-            ensure(&self.context, is_abnormal, ACTUAL_EXIT_REASON, || {
-                format!("{process} exited with {reason}")
-            });
+            self.context
+                .enforce(require(is_abnormal, ACTUAL_EXIT_REASON, || {
+                    format!("{process} exited with {reason}")
+                }));
         }
         Ok(())
     }
@@ -256,9 +251,10 @@ impl Client {
             Ok(Err(error)) => return Err(error),
             Err(_) => true,
         };
-        ensure(&self.context, is_correct, RESULT_MATCHES, || {
-            format!("task {number} on {node}")
-        });
+        self.context
+            .enforce(require(is_correct, RESULT_MATCHES, || {
+                format!("`run` of task {number} on {node} returned the result of another")
+            }));
         Ok(())
     }
 }
@@ -287,9 +283,9 @@ async fn client(context: Context, plan: Arc<Plan>) -> Result<(), TestError> {
                             | Rejection::Unreachable(_)
                     )
             );
-            ensure(&client.context, is_expected, EXPECTED_ERRORS, || {
-                error.to_string()
-            });
+            client
+                .context
+                .enforce(require(is_expected, EXPECTED_ERRORS, || error.to_string()));
         }
         let pause = client.up_to(150);
         client.context.sleep(pause).await;

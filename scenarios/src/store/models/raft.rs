@@ -153,7 +153,11 @@ impl<'a> Model<'a> {
                 return Ok(());
             }
             if self.world.time() > deadline {
-                return Err(format!("the members do not converge: {all:?}").into());
+                let terms = Vec::from_iter(all.iter().map(|status| status.term));
+                let applied =
+                    Vec::from_iter(all.iter().map(|status| status.applied_index.unwrap_or(0)));
+                let found = format!("their terms are {terms:?}, and they have applied {applied:?}");
+                return Err(format!("the members do not converge: {found}").into());
             }
         }
     }

@@ -317,7 +317,10 @@ fn note_status(world: &World, node: NodeId, boot: &BootRef<SimRuntime>) {
             .iter()
             .find(|service| !is_explained(service))
         {
-            world.note(failure_note(STATUS_HAS_CAUSE, format!("{service:?}")));
+            let (name, state, detail) = (&service.name, service.state, &service.detail);
+            let detail =
+                format!("the state {state:?} of {name} contradicts its uptime or `{detail}`");
+            world.note(failure_note(STATUS_HAS_CAUSE, detail));
         }
         match serde_json::to_value(status).and_then(serde_json::from_value) {
             Ok(status) => world.fact(BootNote::Status { node, status }),
@@ -350,20 +353,17 @@ async fn restart(boot: &BootRef<SimRuntime>, name: &str) -> Result<(), TestError
         service.is_ok_and(|service| service.state == ServiceState::Running)
     };
     let mut all = before.iter().zip(&after).zip(&names);
-    let restarted = all.all(|((before, after), name)| after > before || !runs(name));
-    if result.is_ok() && state == BootState::Running && !restarted {
-        return Err(format!(
-            "restart of {name} missed a service: {names:?} had start counts \
-            {before:?}, then {after:?}"
-        )
-        .into());
+    let missed = all.find(|((before, after), name)| after <= before && runs(name));
+    if let Some((_, missed)) = missed.filter(|_| result.is_ok() && state == BootState::Running) {
+        return Err(format!("`restart_service` of {name} did not restart {missed}").into());
     }
     match boot
         .restart_service("nonexistent", Duration::from_secs(1))
         .await
     {
         Err(RestartServiceError::Unknown(_)) => Ok(()),
-        other => Err(format!("restarting an unknown service returned {other:?}").into()),
+        Err(error) => Err(format!("`restart_service` of an unknown name failed: {error}").into()),
+        Ok(()) => Err("`restart_service` of an unknown name succeeded".into()),
     }
 }
 

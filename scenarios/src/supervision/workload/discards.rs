@@ -45,7 +45,8 @@ impl Checker for Discards {
         } else if let Some(Discarded(process, discarded)) = findings.fact(record) {
             let emitted = self.emitted.last(&process).unwrap_or_default();
             if emitted != discarded {
-                let detail = format!("{process}: {emitted}, not {discarded}");
+                let detail =
+                    format!("{process} discarded {discarded} messages, but emitted {emitted}");
                 findings.violated(DISCARDS_REPORTED, detail);
             }
         }

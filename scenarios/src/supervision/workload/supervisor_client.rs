@@ -84,7 +84,10 @@ impl SupervisorClient<'_> {
             | ExitReason::NoProcess => ended == reason,
         };
         if !same {
-            let detail = format!("{reason}, {ended}");
+            let detail = format!(
+                "`stop` of {} returned `{reason}`, but `ended` `{ended}`",
+                to.id()
+            );
             self.world.note(failure_note(SAME_EXIT_REASON, detail));
         }
     }

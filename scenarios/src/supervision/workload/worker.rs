@@ -209,7 +209,8 @@ async fn stop_itself(context: &Context<SimRuntime>, name: &Label) {
         ))
     );
     if !is_rejected {
-        let detail = format!("{name} received {result:?}");
+        let found = result.map_or_else(|error| format!("failed: {error}"), |()| "succeeded".into());
+        let detail = format!("`terminate_child` of {name} by that child {found}");
         fail(context.runtime(), NO_SELF_STOP_DEADLOCK, detail);
     }
 }

@@ -391,27 +391,19 @@ async fn tree_matches(world: &World, top: &SupervisorRef<SimRuntime>) -> Result<
     }
     let listed = before.children.iter().find(|child| &*child.name == GROUP);
     let listed = listed.map_or(&[][..], |group| &group.children);
-    let same = listed.len() == children.len()
-        && listed
-            .iter()
-            .zip(children.iter().rev())
-            .all(|(listed, child)| {
-                let nested = listed.children.len();
-                let expected = if &*child.id == NEST && child.process.is_some() {
-                    2
-                } else {
-                    0
-                };
-                (&listed.name, listed.process, listed.status)
-                    == (&child.id, child.process, child.status)
-                    && nested == expected
-            });
-    if same {
-        Ok(true)
-    } else {
-        Err(
-            format!("the tree snapshot lists {listed:?}, but the supervisor reports {children:?}")
-                .into(),
-        )
+    if listed.len() != children.len() {
+        let (listed, count) = (listed.len(), children.len());
+        return Err(format!("`tree` has {listed} children of the group, not {count}").into());
     }
+    for (listed, child) in listed.iter().zip(children.iter().rev()) {
+        let (name, id, nested) = (&listed.name, &child.id, listed.children.len());
+        if (name, listed.process, listed.status) != (id, child.process, child.status) {
+            return Err(format!("{name} in `tree` differs from {id} in `which_children`").into());
+        }
+        let has_nested = &**id == NEST && child.process.is_some();
+        if nested != if has_nested { 2 } else { 0 } {
+            return Err(format!("`tree` has {nested} children of {name}").into());
+        }
+    }
+    Ok(true)
 }

@@ -14,7 +14,7 @@ use super::process::Program;
 use super::specs::{self, IDS};
 use super::timing::{LONG, limit};
 use super::{Group, POOL, TREE};
-use crate::common::{Checks as _, EXPECTED_ERRORS, fail};
+use crate::common::{CONFIRMED_HOLDS, Checks as _, EXPECTED_ERRORS, fail};
 
 impl Group {
     pub(super) fn check_start(&self, result: Result<StartedChild, StartChildError>) {
@@ -38,14 +38,16 @@ impl Group {
 
 impl Program {
     fn check_stop(&self, supervisor: ProcessId, result: &Result<ExitReason, StopError>) {
-        let is_deferred = *result == Err(StopError::WouldDeadlock);
-        self.ensure(is_deferred || self.has_exited(supervisor), result);
+        if *result != Err(StopError::WouldDeadlock) {
+            self.require_exit("stop", supervisor);
+        }
     }
 
     /// Checks that a call has ended the process that a child had before it.
     fn check_ended(&self, call: &str, child: Option<&ChildInfo>) {
-        let process = child.and_then(|child| child.process);
-        self.ensure(process.is_none_or(|it| self.has_exited(it)), (call, child));
+        if let Some(process) = child.and_then(|child| child.process) {
+            self.require_exit(call, process);
+        }
     }
 
     pub(super) async fn call_tree(&mut self) {
@@ -133,7 +135,10 @@ impl Program {
                 if is_removed {
                     self.check_ended("terminate_child", Some(child));
                     let listed = pool.which_children().await.unwrap_or_default();
-                    self.ensure(listed.iter().all(|it| it.id != child.id), (child, &listed));
+                    let is_gone = listed.iter().all(|other| other.id != child.id);
+                    self.require(is_gone, CONFIRMED_HOLDS, || {
+                        format!("`which_children` lists {} after its removal", child.id)
+                    });
                 }
             }
             (6, Some(_)) => {

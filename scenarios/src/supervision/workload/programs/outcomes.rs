@@ -146,8 +146,10 @@ impl Incarnation {
             }
             Act::Joins(task, reason) => {
                 let Process { exit, parent, .. } = self.process(task);
-                if reason.is_some() && reason != *exit {
-                    let detail = format!("{id} receives {reason:?} of {task}, not {exit:?}");
+                if let Some(reason) = reason.filter(|reason| Some(reason) != exit.as_ref()) {
+                    let exit = exit.as_ref().map_or("none yet".into(), ToString::to_string);
+                    let detail =
+                        format!("{id} receives `{reason}` from {task}, whose exit is {exit}");
                     findings.violated_by(RESULT_MATCHES_EXIT, detail, [Subject::Process(task)]);
                 } else if let (None, Some(supervisor)) = (exit, *parent) {
                     self.process(supervisor).early_result = Some(task);

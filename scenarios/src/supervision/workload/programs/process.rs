@@ -1,6 +1,5 @@
 //! A process that takes random steps, and ends in a random way.
 
-use std::fmt::Debug;
 use std::future::pending;
 use std::sync::Arc;
 
@@ -10,7 +9,7 @@ use steadfast::runtime::BoxFuture;
 use super::outcomes::{Act, Fact};
 use super::tasks::Handle;
 use super::{Focus, Group, fork};
-use crate::common::{CONFIRMED_HOLDS, Rng, actions, ensure};
+use crate::common::{CONFIRMED_HOLDS, Checks as _, Rng, actions, require};
 
 actions! {
     /// A step of a program. The aliases are actions of released plans.
@@ -153,13 +152,21 @@ impl Program {
         self.group.runtime.fact(Fact::Acts(self.context.id(), act));
     }
 
-    pub(super) fn require(&self, holds: bool, invariant: &str, detail: impl Debug) {
-        let detail = (self.context.id(), detail);
-        ensure(&self.group.runtime, holds, invariant, detail);
+    pub(super) fn require(
+        &self,
+        holds: bool,
+        invariant: &'static str,
+        detail: impl FnOnce() -> String,
+    ) {
+        let detail = || format!("in {}, {}", self.context.id(), detail());
+        self.context.enforce(require(holds, invariant, detail));
     }
 
-    pub(super) fn ensure(&self, holds: bool, detail: impl Debug) {
-        self.require(holds, CONFIRMED_HOLDS, detail);
+    /// Checks that a process has exited once `call` has returned.
+    pub(super) fn require_exit(&self, call: &str, process: ProcessId) {
+        self.require(self.has_exited(process), CONFIRMED_HOLDS, || {
+            format!("`{call}` returned while {process} was alive")
+        });
     }
 
     pub(super) fn has_exited(&self, process: ProcessId) -> bool {

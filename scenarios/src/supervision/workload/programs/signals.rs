@@ -11,7 +11,7 @@ use steadfast_sim::__private::notes::SignalNote;
 use super::outcomes::Act;
 use super::process::{Program, run};
 use super::timing::limit;
-use crate::common::invariants;
+use crate::common::{CONFIRMED_HOLDS, EXPECTED_ERRORS, fail, invariants};
 
 invariants! {
     PREVIOUS_TRAP_SETTING = "trap_exit returns the previous setting";
@@ -40,7 +40,9 @@ impl Program {
         let previous = self.context.trap_exit(traps);
         self.note(Act::Traps(traps));
         if let Some(expected) = self.traps.replace(traps) {
-            self.require(previous == expected, PREVIOUS_TRAP_SETTING, previous);
+            self.require(previous == expected, PREVIOUS_TRAP_SETTING, || {
+                format!("`trap_exit` returned {previous}, but was last set to {expected}")
+            });
             self.record(SignalNote::Traps { process, traps });
         } else {
             self.group.state.lock().programs.push(process);
@@ -57,8 +59,13 @@ impl Program {
         let spec = ProcessSpec::new(CHILD).trap_exit(traps);
         let group = self.group.clone();
         let child = self.context.spawn_child(spec, |child| run(child, group));
-        self.ensure(child.is_ok(), child);
-        let Ok(process) = child else { return };
+        let process = match child {
+            Ok(process) => process,
+            Err(error) => {
+                let detail = format!("`spawn_child` failed in {}: {error}", self.context.id());
+                return fail(&self.group.runtime, EXPECTED_ERRORS, detail);
+            }
+        };
         self.record(SignalNote::Traps { process, traps });
         self.group.add(process);
         if self.rng.chance(0.3) {
@@ -144,16 +151,20 @@ impl Program {
         let sent = address.try_send(());
         let next = self.context.next(&mut mailbox).now_or_never();
         let is_left = sent.is_ok() && mailbox.try_receive().is_some();
-        self.require(next.is_none() && is_left, NO_MESSAGE_WHILE_EXITING, next);
+        self.require(next.is_none() && is_left, NO_MESSAGE_WHILE_EXITING, || {
+            "`next` took an input after the process had terminated itself".into()
+        });
     }
 
     pub(super) async fn await_exit(&mut self, process: ProcessId) {
         let node = self.context.node();
         let has_path = node.path(process).is_some();
-        self.require(has_path == node.is_alive(process), LIVE_HAS_PATH, process);
+        self.require(has_path == node.is_alive(process), LIVE_HAS_PATH, || {
+            format!("`path` and `is_alive` disagree about {process}")
+        });
         let limit = limit(&mut self.rng);
         if let Ok(reason) = timeout(&self.group.runtime, limit, node.exited(process)).await {
-            self.ensure(self.has_exited(process), ("exited", process));
+            self.require_exit("exited", process);
             self.note(Act::Reads(reason.clone()));
             if self.group.state.lock().programs.contains(&process) {
                 self.record(SignalNote::Awaited { process, reason });
@@ -193,7 +204,9 @@ impl Program {
             2 => {
                 let (_address, mut mailbox) = self.context.mailbox::<()>(1, FullPolicy::Wait);
                 let Next::Signal(signal) = self.context.next(&mut mailbox).await else {
-                    return self.ensure(false, "`next` has returned without an input");
+                    return self.require(false, CONFIRMED_HOLDS, || {
+                        "`next` returned no signal, although its mailbox is open and empty".into()
+                    });
                 };
                 self.read(signal, true);
             }
@@ -212,8 +225,13 @@ impl Program {
             signal: signal.clone().into(),
             urgent_first,
         });
-        if let Signal::Down { monitor, .. } = &signal {
-            self.ensure(self.monitors.contains(monitor), &signal);
+        if let Signal::Down {
+            monitor, process, ..
+        } = &signal
+        {
+            self.require(self.monitors.contains(monitor), CONFIRMED_HOLDS, || {
+                format!("a monitor of {process} fired twice, or after `demonitor`")
+            });
             self.monitors.retain(|other| other != monitor);
         }
         let (Signal::Exit { reason, .. }

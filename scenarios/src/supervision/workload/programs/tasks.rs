@@ -15,7 +15,7 @@ use super::outcomes::{Act, Fact};
 use super::process::{self, Guard, Program};
 use super::timing::{LONG, limit};
 use super::{Group, fork, specs};
-use crate::common::{ensure, invariants};
+use crate::common::{Checks as _, EXPECTED_ERRORS, invariants, require};
 
 invariants! {
     RECORDS_CALLER = "a task knows for whom it works": "a task records its caller";
@@ -41,19 +41,17 @@ invariants! {
 
 pub(super) type Handle = Task<AnyRuntime, Guard>;
 
-fn check_caller(task: &Context, group: &Group, caller: ProcessId) {
+fn check_caller(task: &Context, caller: ProcessId) {
     let callers = task.callers();
-    let is_recorded = callers.first() == Some(&caller);
-    ensure(
-        &group.runtime,
-        is_recorded,
+    task.enforce(require(
+        callers.first() == Some(&caller),
         RECORDS_CALLER,
-        (caller, callers),
-    );
+        || format!("`callers` of {} does not begin with {caller}", task.id()),
+    ));
 }
 
 fn work(context: Context, group: Arc<Group>, caller: ProcessId) -> BoxFuture<'static, Guard> {
-    check_caller(&context, &group, caller);
+    check_caller(&context, caller);
     Box::pin(async move {
         let creator = context.id();
         let mut is_armed = false;
@@ -83,7 +81,7 @@ impl Program {
         let started = match self.rng.between(0, 6) {
             0 => tasks
                 .start_child(&self.context, spec, move |task| {
-                    check_caller(&task, &group, caller);
+                    check_caller(&task, caller);
                     process::run(task, group)
                 })
                 .map(|_| None),
@@ -97,18 +95,22 @@ impl Program {
         };
         let (listed, max) = (tasks.tasks(), self.group.tasks_max);
         let is_within_limit = listed.len() <= max && listed.len() == tasks.task_count();
-        self.require(is_within_limit, WITHIN_TASK_LIMIT, (&listed, max));
-        if let Err(error @ StartTaskError::MaxChildren { limit }) = started {
-            self.require(
-                limit == max && listed.len() == max,
-                REJECTED_AT_LIMIT,
-                error,
-            );
+        self.require(is_within_limit, WITHIN_TASK_LIMIT, || {
+            let (len, count) = (listed.len(), tasks.task_count());
+            format!("`tasks` lists {len} and `task_count` is {count}, with a limit of {max}")
+        });
+        if let Err(StartTaskError::MaxChildren { limit }) = started {
+            let count = listed.len();
+            self.require(limit == max && count == max, REJECTED_AT_LIMIT, || {
+                format!("a task was rejected for a limit of {limit}, with {count} of {max} running")
+            });
         }
         let task = started.ok()??;
         let is_listed =
             (listed.iter()).any(|(id, name)| *id == task.id() && name.starts_with("task#"));
-        self.require(is_listed, TASK_LISTED, (task.id(), &listed));
+        self.require(is_listed, TASK_LISTED, || {
+            format!("`tasks` omits the new task {}", task.id())
+        });
         self.group.add(task.id());
         Some(task)
     }
@@ -118,19 +120,24 @@ impl Program {
         let reason = match result {
             Ok(Some(mut value)) => {
                 value.is_armed = false;
-                let detail = ("the value of another task", task);
-                self.require(value.creator == task, EXPECTED_RESULT, detail);
+                self.require(value.creator == task, EXPECTED_RESULT, || {
+                    format!("the result of {task} is the value of {}", value.creator)
+                });
                 return self.note(Act::Joins(task, None));
             }
             Err(TaskError::TimedOut { .. }) => return,
             Ok(None) | Err(TaskError::SupervisorEnded { .. }) => None,
             Err(TaskError::Exited { reason, .. }) => Some(reason),
-            Err(error) => return self.require(false, EXPECTED_RESULT, error),
+            Err(error) => {
+                return self.require(false, EXPECTED_RESULT, || format!("{task} failed: {error}"));
+            }
         };
         // A supervisor that panics in the destructor of one value drops the others.
         let is_lost =
             !self.group.has_bad_values && self.group.state.lock().returned.contains(&task);
-        self.require(!is_lost, EXPECTED_RESULT, ("the value is lost", task));
+        self.require(!is_lost, EXPECTED_RESULT, || {
+            format!("{task} returned a value, but its result has none")
+        });
         if let Some(reason) = &reason {
             self.group.runtime.fact(Fact::Returned(reason.clone()));
         }
@@ -156,7 +163,9 @@ impl Program {
                 self.check_result(id, result.map(Some));
                 let error = self.handles.remove(last).kill().await.err();
                 let is_taken = matches!(error, Some(TaskError::AnswerTaken { .. }));
-                self.require(is_taken, RESULT_ONCE, error);
+                self.require(is_taken, RESULT_ONCE, || {
+                    format!("`kill` of {id} did not fail after `poll_for` had taken the result")
+                });
             }
         } else if let Some(task) = self.handles.pop_if(|_| self.rng.chance(0.8)) {
             self.note(Act::MayUnlink(id));
@@ -167,14 +176,13 @@ impl Program {
                     let deadline = self.group.runtime.now() + limit;
                     let wait = self.group.promptly("wait", has_exited, task.wait(limit));
                     let result = wait.await.map(Some);
-                    if let Err(
-                        error @ TaskError::TimedOut {
-                            limit: reported, ..
-                        },
-                    ) = &result
-                    {
-                        let is_due = *reported == limit && self.group.runtime.now() >= deadline;
-                        self.require(is_due, NO_EARLY_TIMEOUT, (error, limit));
+                    if let Err(TaskError::TimedOut { limit: named, .. }) = &result {
+                        let early = deadline.since(self.group.runtime.now());
+                        self.require(*named == limit && early.is_zero(), NO_EARLY_TIMEOUT, || {
+                            format!(
+                                "`wait({limit:?})` of {id} timed out {early:?} early, as {named:?}"
+                            )
+                        });
                     }
                     result
                 }
@@ -185,7 +193,9 @@ impl Program {
                     let shutdown = task.shutdown(policy);
                     let result = self.group.promptly("shutdown", is_due, shutdown).await;
                     let has_timed_out = matches!(result, Err(TaskError::TimedOut { .. }));
-                    self.require(!has_timed_out, EXPECTED_RESULT, ("shutdown", id));
+                    self.require(!has_timed_out, EXPECTED_RESULT, || {
+                        format!("`shutdown` of {id} timed out")
+                    });
                     result
                 }
             };
@@ -199,10 +209,11 @@ impl Program {
             self.handles.extend(task);
         }
         self.group.pause(&mut self.rng).await;
-        let late = [LateTasks::Keep, LateTasks::Ignore, LateTasks::Kill];
+        let policies = [LateTasks::Keep, LateTasks::Ignore, LateTasks::Kill];
         let options = WaitMany::new(limit(&mut self.rng))
             .count(self.rng.one_of(&[0, 1, 2, usize::MAX, usize::MAX]))
-            .late(self.rng.one_of(&late));
+            .late(self.rng.one_of(&policies));
+        let late = options.late;
         let ids = Vec::from_iter(self.handles.iter().map(Task::id));
         ids.iter().for_each(|id| self.note(Act::MayUnlink(*id)));
         let deadline = self.group.runtime.now() + options.limit;
@@ -216,24 +227,30 @@ impl Program {
             .count();
         let is_enough = done == options.count.min(ids.len());
         let is_complete = results.len() == ids.len() && (is_enough || has_expired);
-        self.require(is_complete, WAIT_REACHES_COUNT, (done, options));
+        self.require(is_complete, WAIT_REACHES_COUNT, || {
+            let (len, total, count) = (results.len(), ids.len(), options.count);
+            format!("`wait_many` for {count} of {total} tasks returned {len}, with {done} done")
+        });
         for (id, waited) in ids.into_iter().zip(results) {
-            let follows_policy = match waited {
+            let (outcome, follows_policy) = match waited {
                 Waited::Done(result) => {
                     self.check_result(id, result.map(Some));
-                    true
+                    ("finished", true)
                 }
                 Waited::Pending(task) => {
                     self.handles.push(task);
-                    is_enough || options.late == LateTasks::Keep
+                    ("kept", is_enough || late == LateTasks::Keep)
                 }
-                Waited::Ignored => has_expired && options.late == LateTasks::Ignore,
+                Waited::Ignored => ("ignored", has_expired && late == LateTasks::Ignore),
                 Waited::Killed(_) => {
                     self.check_result(id, Ok(None));
-                    has_expired && options.late == LateTasks::Kill
+                    ("killed", has_expired && late == LateTasks::Kill)
                 }
             };
-            self.require(follows_policy, UNFINISHED_POLICY, (id, options));
+            self.require(follows_policy, UNFINISHED_POLICY, || {
+                let when = if has_expired { "after" } else { "before" };
+                format!("`wait_many` with `{late:?}` {outcome} {id} {when} its timeout")
+            });
         }
     }
 
@@ -255,12 +272,13 @@ impl Program {
             // Each body holds a weak reference until it returns or is dropped.
             let slot = Arc::downgrade(&running);
             let count = slot.weak_count();
-            ensure(
-                &group.runtime,
-                count <= concurrency,
-                STREAM_WITHIN_LIMIT,
-                count,
-            );
+            group
+                .runtime
+                .enforce(require(count <= concurrency, STREAM_WITHIN_LIMIT, || {
+                    format!(
+                        "a stream of {caller} runs {count} tasks, with a limit of {concurrency}"
+                    )
+                }));
             let work = work(task, group.clone(), caller);
             async move {
                 let _slot = slot;
@@ -274,13 +292,19 @@ impl Program {
             tasks.stream_nolink(&self.context, left.clone(), options, body)
         };
         let Ok(mut stream) = stream else {
-            return self.ensure(false, "valid options are rejected");
+            return self.require(false, EXPECTED_ERRORS, || {
+                "`stream` rejected valid options".into()
+            });
         };
         for _ in 0..rng.between(1, 8) {
             let next = async {
                 let next = self.group.promptly("next", limit < LONG, stream.next());
                 let (input, is_last) = match next.await {
-                    None => return self.require(left.is_empty(), STREAM_COMPLETE, &left),
+                    None => {
+                        return self.require(left.is_empty(), STREAM_COMPLETE, || {
+                            format!("a stream ended without the results for the inputs {left:?}")
+                        });
+                    }
                     Some(Ok((input, value))) => {
                         self.check_result(value.creator, Ok(Some(value)));
                         (Some(input), false)
@@ -295,7 +319,10 @@ impl Program {
                 };
                 let index = left.iter().position(|other| Some(*other) == input);
                 let is_due = index.is_some_and(|index| index == 0 || !is_ordered || is_last);
-                self.require(is_due, STREAM_ORDERED, (input, &left));
+                self.require(is_due, STREAM_ORDERED, || {
+                    let input = input.map_or("no input".into(), |input| format!("input {input}"));
+                    format!("a stream yielded the result for {input} while {left:?} were pending")
+                });
                 left.retain(|other| Some(*other) != input && !is_last);
             };
             self.group.attempt(rng, Box::pin(next)).await;
@@ -309,7 +336,8 @@ impl Program {
         let path = supervisor.and_then(|it| node.path(it));
         let is_descendant = path.is_some_and(|path| self.context.path().starts_with(&*path));
         self.group.tasks.stop().await;
-        let has_exited = supervisor.is_none_or(|it| self.has_exited(it));
-        self.ensure(has_exited || is_descendant, ("stop", supervisor));
+        if let Some(supervisor) = supervisor.filter(|_| !is_descendant) {
+            self.require_exit("stop", supervisor);
+        }
     }
 }
