@@ -10,9 +10,9 @@ use steadfast::supervision::tasks::{
     StartTaskError, TaskError, TaskSupervisor, TaskSupervisorOptions,
 };
 use steadfast::supervision::{
-    Backoff, ChildKind, ChildSpec, DynamicSupervisor, DynamicSupervisorSpec, Restart, RestartLimit,
-    ShutdownPolicy, StartChildError, StartError, Strategy, Supervisor, SupervisorCallError,
-    SupervisorSpec,
+    AutoShutdown, Backoff, ChildKind, ChildSpec, DynamicSupervisor, DynamicSupervisorSpec, Restart,
+    RestartLimit, ShutdownPolicy, StartChildError, StartError, Strategy, Supervisor,
+    SupervisorCallError, SupervisorRef, SupervisorSpec,
 };
 use steadfast_sim::{Scenario, World};
 
@@ -22,6 +22,15 @@ use crate::common::model::{
 };
 use crate::common::{Rng, actions};
 use crate::supervision::workload::programs::tasks::SIGNAL_NEEDS_LINK;
+
+/// A backoff at the limits of the valid ranges.
+const WIDEST_BACKOFF: Backoff = Backoff {
+    base: ms(1),
+    factor: 0.0,
+    cap: ms(1),
+    jitter: 1.0,
+    reset_after: LONG,
+};
 
 actions! {
     enum Action {
@@ -77,17 +86,9 @@ async fn fail_start(context: &Context, rng: &mut Rng) -> Checked {
         Strategy::OneForAll,
         Strategy::RestForOne,
     ]);
-    // These settings are at the limits of their valid ranges.
-    let backoff = Backoff {
-        base: ms(1),
-        factor: 0.0,
-        cap: ms(1),
-        jitter: 1.0,
-        reset_after: LONG,
-    };
     let spec = SupervisorSpec::new(strategy)
         .intensity(RestartLimit::INTENSITY_MAX, LONG)
-        .backoff(backoff)
+        .backoff(WIDEST_BACKOFF)
         .child(idle("first"));
     let top = Supervisor::start(context.node(), "top", spec.clone()).await?;
     let added = top.start_child(broken.clone()).await.err();
@@ -96,21 +97,7 @@ async fn fail_start(context: &Context, rng: &mut Rng) -> Checked {
         added,
         Some(StartChildError::Failed(reason.clone())),
     )?;
-    for invalid in [
-        idle(""),
-        idle("a").peers(["b"]),
-        idle("a").peers(["a"]),
-        idle("a").depends_on(["b"]),
-        idle("a").depends_on(["a"]),
-        idle("a").significant(true),
-        ChildSpec::dynamic_supervisor("a", DynamicSupervisorSpec::new().intensity(1, ms(0))),
-    ] {
-        expect_matches!(
-            "an invalid child",
-            top.start_child(invalid).await,
-            Err(StartChildError::Invalid(_))
-        )?;
-    }
+    invalid_specs(context, &top).await?;
     expect_eq!("children", top.count_children().await?.specs, 1)?;
     drop(top.stop(LONG).await?);
     expect_eq!(
@@ -129,6 +116,46 @@ async fn fail_start(context: &Context, rng: &mut Rng) -> Checked {
             reason,
         }),
     )
+}
+
+/// Checks that each way to use an invalid child fails with the error that names its fault.
+async fn invalid_specs(context: &Context, top: &SupervisorRef) -> Checked {
+    let spec = || SupervisorSpec::new(Strategy::OneForOne);
+    let nested = |spec| ChildSpec::supervisor("a", spec);
+    let significant = || idle("a").significant(true);
+    let pool = DynamicSupervisorSpec::new().intensity(1, ms(0));
+    let shrinking = Backoff {
+        factor: -1.0,
+        ..WIDEST_BACKOFF
+    };
+    let any = spec().auto_shutdown(AutoShutdown::AnySignificant);
+    for (child, words) in [
+        (idle(""), "empty id"),
+        (idle("a").peers(["b"]), "not a sibling"),
+        (idle("a").peers(["a"]), "not a sibling"),
+        (idle("a").depends_on(["b"]), "declared earlier"),
+        (idle("a").depends_on(["a"]), "declared earlier"),
+        (idle("a").backoff(shrinking), "invalid backoff"),
+        (
+            significant().restart(Restart::Transient),
+            "no auto-shutdown",
+        ),
+        (nested(any.child(significant())), "transient or temporary"),
+        (
+            nested(spec().intensity(u32::MAX, LONG)),
+            "above the maximum",
+        ),
+        (ChildSpec::dynamic_supervisor("a", pool), "is zero"),
+    ] {
+        let added = top.start_child(child.clone()).await;
+        expect_matches!("an invalid child", added, Err(StartChildError::Invalid(error)) if ExitReason::error(error).to_string().contains(words))?;
+        let started = Supervisor::start_with(context.node(), "invalid", move || {
+            spec().child(child).into()
+        })
+        .await;
+        expect_matches!("an invalid spec", started, Err(StartError::Invalid(error)) if ExitReason::error(error).to_string().contains(words))?;
+    }
+    Ok(())
 }
 
 /// Checks that a child declared as a supervisor is counted as one and has no shutdown
@@ -411,7 +438,8 @@ async fn task_kill(world: &World, context: &Context) -> Checked {
     context.sleep(ms(5)).await;
     let mut stopping = Polled::start(tasks.stop());
     context.sleep(ms(5)).await;
-    drop(promptly(world, "a kill", ms(5), task.kill()).await?);
+    let killed = promptly(world, "a kill", ms(5), task.kill()).await?;
+    expect_eq!("the result of a kill", killed, Ok(None))?;
     promptly(world, "the stop", ms(5), stopping.wait(world)).await?;
     expect_eq!(
         "a task after the end",

@@ -80,6 +80,8 @@ struct State {
     programs: Vec<ProcessId>,
     /// Each task that runs a program, and its caller.
     callers: Vec<(ProcessId, ProcessId)>,
+    /// The pairs of processes that a program has ever linked.
+    links: Vec<(ProcessId, ProcessId)>,
     /// The tasks that have returned a value.
     returned: Vec<ProcessId>,
     /// The processes that pause until another one acts.
@@ -113,6 +115,7 @@ impl Group {
                 members: Vec::new(),
                 programs: Vec::new(),
                 callers: Vec::new(),
+                links: Vec::new(),
                 returned: Vec::new(),
                 waiters: Vec::new(),
             }),

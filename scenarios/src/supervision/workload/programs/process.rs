@@ -101,6 +101,8 @@ pub(super) struct Program {
     pub(super) group: Arc<Group>,
     pub(super) rng: Rng,
     pub(super) handles: Vec<Handle>,
+    /// The tasks that it has started without a link.
+    pub(super) unlinked: Vec<ProcessId>,
     pub(super) monitors: Vec<MonitorRef>,
     /// `None` until the program first sets it.
     pub(super) traps: Option<bool>,
@@ -116,7 +118,7 @@ pub(super) fn run(context: Context, group: Arc<Group>) -> BoxFuture<'static, Exi
         // A panic of a value's destructor would replace the error.
         program.handles.clear();
         let reason = match program.rng.between(0, 5) {
-            0 => ExitReason::SHUTDOWN,
+            0 => program.shutdown_reason(),
             1 => program.context.ignore(),
             2 => ExitReason::Normal,
             _ => ExitReason::failed(program.raise("failure")),
@@ -143,6 +145,7 @@ impl Program {
             group,
             rng,
             handles: Vec::new(),
+            unlinked: Vec::new(),
             monitors: Vec::new(),
             traps: None,
         })

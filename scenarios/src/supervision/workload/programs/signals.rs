@@ -35,6 +35,15 @@ impl Program {
         self.record(SignalNote::Ends { process, reason });
     }
 
+    /// Returns `true` at random, but only if `Signals` checks the group.
+    fn varies(&mut self) -> bool {
+        self.group.focus.is_signals() && self.rng.chance(0.3)
+    }
+
+    pub(super) fn shutdown_reason(&mut self) -> ExitReason {
+        ExitReason::Shutdown(self.varies().then(|| "with a detail".into()))
+    }
+
     pub(super) fn trap(&mut self) {
         let (process, traps) = (self.context.id(), self.rng.chance(0.5));
         let previous = self.context.trap_exit(traps);
@@ -56,7 +65,10 @@ impl Program {
             return;
         }
         let traps = self.rng.chance(0.5);
-        let spec = ProcessSpec::new(CHILD).trap_exit(traps);
+        let mut spec = ProcessSpec::new(CHILD).trap_exit(traps);
+        if self.varies() {
+            spec = spec.system(true);
+        }
         let group = self.group.clone();
         let child = self.context.spawn_child(spec, |child| run(child, group));
         let process = match child {
@@ -86,6 +98,7 @@ impl Program {
             self.note(Act::Links(other));
         }
         self.record(SignalNote::Links { process, other });
+        self.group.state.lock().links.push((process, other));
         self.context.link(other);
         if self.has_exited(other) && self.traps == Some(false) {
             self.check_terminated();
@@ -121,12 +134,16 @@ impl Program {
         let reason = match self.rng.between(0, 3) {
             0 => ExitReason::Normal,
             1 => ExitReason::failed(format!("request to {process}")),
-            _ => ExitReason::SHUTDOWN,
+            _ => self.shutdown_reason(),
         };
         self.note(Act::Signals(process, reason.clone()));
-        self.context.exit(process, &reason);
-        let from = Some(self.context.id());
-        if from == Some(process) && self.traps == Some(false) && reason != ExitReason::Normal {
+        let own = self.context.id();
+        let from = (!self.varies()).then_some(own);
+        match from {
+            Some(_) => self.context.exit(process, &reason),
+            None => self.context.node().exit(process, &reason),
+        }
+        if own == process && self.traps == Some(false) && reason != ExitReason::Normal {
             self.check_terminated();
         }
         self.record(SignalNote::Asked {
@@ -233,6 +250,14 @@ impl Program {
                 format!("a monitor of {process} fired twice, or after `demonitor`")
             });
             self.monitors.retain(|other| other != monitor);
+        }
+        if let Signal::Exit {
+            from: Some(from),
+            reason,
+            linked: true,
+        } = &signal
+        {
+            self.check_link_signal(*from, reason);
         }
         let (Signal::Exit { reason, .. }
         | Signal::Down { reason, .. }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::process::{Context, ProcessId};
+use steadfast::process::{Context, ExitReason, ProcessId};
 use steadfast::runtime::{AnyRuntime, BoxFuture, Clock as _};
 use steadfast::supervision::ShutdownPolicy;
 use steadfast::supervision::tasks::{
@@ -91,6 +91,7 @@ impl Program {
                 .map(Some),
             _ => tasks
                 .spawn_async_nolink(&self.context, spec, move |task| work(task, group, caller))
+                .inspect(|task| self.unlinked.push(task.id()))
                 .map(Some),
         };
         let (listed, max) = (tasks.tasks(), self.group.tasks_max);
@@ -144,6 +145,22 @@ impl Program {
         self.note(Act::Joins(task, reason));
     }
 
+    /// Checks a signal that has arrived through a link, in case it is from a task of this process.
+    pub(super) fn check_link_signal(&self, from: ProcessId, reason: &ExitReason) {
+        let own = self.context.id();
+        let state = self.group.state.lock();
+        let is_explicit = state.links.contains(&(from, own)) || state.links.contains(&(own, from));
+        if state.callers.contains(&(from, own)) && !is_explicit {
+            // The signal of a normal exit stays queued until the handle is used or dropped.
+            let is_held = self.handles.iter().any(|task| task.id() == from);
+            let is_due =
+                (*reason != ExitReason::Normal || is_held) && !self.unlinked.contains(&from);
+            self.require(is_due, SIGNAL_NEEDS_LINK, || {
+                format!("its task {from} sent the signal `{reason}`")
+            });
+        }
+    }
+
     pub(super) async fn use_task(&mut self) {
         if self.handles.is_empty() || self.rng.chance(0.3) {
             let task = self.start_task();
@@ -161,7 +178,13 @@ impl Program {
             let polled = self.handles[last].poll_for(limit);
             if let Some(result) = self.group.promptly("poll_for", has_exited, polled).await {
                 self.check_result(id, result.map(Some));
-                let error = self.handles.remove(last).kill().await.err();
+                let mut task = self.handles.remove(last);
+                let again = task.poll_for(Duration::ZERO).await;
+                let is_taken = matches!(again, Some(Err(TaskError::AnswerTaken { .. })));
+                self.require(is_taken, RESULT_ONCE, || {
+                    format!("a second `poll_for` of {id} did not fail")
+                });
+                let error = task.kill().await.err();
                 let is_taken = matches!(error, Some(TaskError::AnswerTaken { .. }));
                 self.require(is_taken, RESULT_ONCE, || {
                     format!("`kill` of {id} did not fail after `poll_for` had taken the result")
@@ -234,8 +257,9 @@ impl Program {
         for (id, waited) in ids.into_iter().zip(results) {
             let (outcome, follows_policy) = match waited {
                 Waited::Done(result) => {
+                    let is_late = matches!(result, Err(TaskError::TimedOut { .. }));
                     self.check_result(id, result.map(Some));
-                    ("finished", true)
+                    ("timed out", !is_late)
                 }
                 Waited::Pending(task) => {
                     self.handles.push(task);
