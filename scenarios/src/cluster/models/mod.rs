@@ -1,11 +1,9 @@
 //! Model-based scenarios of actors, cluster children and remote requests.
 //!
-//! `puppet` is an actor that follows scripts, `sample` generates states and messages, and
-//! `database` stores states.
+//! `puppet` is an actor that follows scripts, and `sample` generates states and messages.
 
 pub(crate) mod actors;
 pub(crate) mod children;
-mod database;
 pub(crate) mod handovers;
 pub(crate) mod local_actors;
 mod outbox;

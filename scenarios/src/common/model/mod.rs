@@ -7,10 +7,11 @@
 //! - `harness` has the scenario builder and the assertions.
 //! - `expected_events` checks the events of an operation, and `attribution` names the
 //!   operation in a violation.
-//! - `host`, `faulty_runtime` and `faulty_store` inject faults on demand, and `link` at random.
+//! - `host`, `faulty_runtime`, `faulty_store` and `database` fail on demand, and `link` at random.
 //! - `polled` keeps a call in flight and detects lost wake-ups.
 
 mod attribution;
+pub(crate) mod database;
 mod expected_events;
 mod faulty_runtime;
 pub(crate) mod faulty_store;

@@ -23,7 +23,7 @@ use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
 use steadfast_sim::{Operation, Plan, Scenario, World};
 
 use self::planner::{Journal, Message, NAME, Planner, Script, Step, Trouble};
-use super::database::{Database, SaveFault};
+use crate::common::model::database::{Database, SaveFault};
 use crate::common::model::{Checked, LONG, Link, Workload, builder, expect_matches, ms, node};
 use crate::common::{Handles, Mutex, PlanAction as _, Rng, actions, on_note, retry_start};
 

@@ -21,8 +21,8 @@ use steadfast_sim::{Scenario, SimRuntime, World};
 
 use self::model::{Adoption, Model, Place};
 use self::releases::{Busy, Command, NAME, Release};
-use super::database::{Database, SaveFault};
 use super::sample::{Rounded, Sample};
+use crate::common::model::database::{Database, SaveFault};
 use crate::common::model::{
     Checked, Host, Link, Workload, builder, expect_emitted, expect_eq, expect_matches, ms, promptly,
 };

@@ -12,7 +12,7 @@ use steadfast::cluster::Encoding;
 use steadfast::{System, SystemBuilder};
 
 use super::super::sample::Sample;
-use crate::cluster::models::database::Database;
+use crate::common::model::database::Database;
 use crate::common::model::{Checked, LONG, ms};
 
 pub(super) const NAME: &str = "ledgers";

@@ -11,7 +11,7 @@ use crate::common::Mutex;
 use crate::common::model::ms;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum SaveFault {
+pub(crate) enum SaveFault {
     Rejected,
     Panic,
     /// Only the first row of a batch is written, and the save fails.
@@ -25,22 +25,22 @@ pub(super) enum SaveFault {
 }
 
 #[derive(Default)]
-pub(super) struct Table {
-    pub(super) rows: SortedMap<String, Checkpoint>,
+pub(crate) struct Table {
+    pub(crate) rows: SortedMap<String, Checkpoint>,
     /// The faults of the next saves, last first.
-    pub(super) faults: Vec<SaveFault>,
+    pub(crate) faults: Vec<SaveFault>,
     /// The number of loads and lists that fail next.
-    pub(super) failing_reads: u8,
+    pub(crate) failing_reads: u8,
     /// A key that fails each batch that contains it, and the number of those batches.
-    pub(super) bad_row: Option<(String, usize)>,
+    pub(crate) bad_row: Option<(String, usize)>,
     /// The rows that arrive again after each save.
-    pub(super) late: Vec<Checkpoint>,
+    pub(crate) late: Vec<Checkpoint>,
 }
 
 impl Table {
     /// Drops the late copies of a row's last write. The conversion of an active actor must reuse its
     /// numbers, so the manual states that a copy can undo it.
-    pub(super) fn forget_repetitions(&mut self, key: &str) {
+    pub(crate) fn forget_repetitions(&mut self, key: &str) {
         if let Some(row) = self.rows.get(key) {
             let id = |it: &Checkpoint| (it.key.clone(), it.token, it.sequence);
             self.late.retain(|late| id(late) != id(row));
@@ -66,9 +66,9 @@ impl Table {
 }
 
 #[derive(Clone)]
-pub(super) struct Database {
-    pub(super) world: World,
-    pub(super) table: Arc<Mutex<Table>>,
+pub(crate) struct Database {
+    pub(crate) world: World,
+    pub(crate) table: Arc<Mutex<Table>>,
 }
 
 impl CheckpointStore for Database {
