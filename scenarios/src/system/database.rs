@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use steadfast::__private::collections::SortedSet;
 use steadfast::actor::{ActorResult, Checkpoint, CheckpointStore};
 use steadfast::coordination::FencingToken;
 use steadfast::runtime::{Clock as _, Observer as _};
@@ -12,18 +12,14 @@ use super::actors::Wallet;
 use super::ledger::Ledger;
 use super::notes::Note;
 use crate::common::Mutex;
+use crate::common::model::database::Table;
 
 const LATENCY: Duration = Duration::from_millis(2);
 
-/// The token and sequence number of a row, and its state.
-type Row = ((FencingToken, u64), Option<Vec<u8>>);
-
 #[derive(Default)]
-struct Table {
-    rows: SortedMap<String, Row>,
+struct State {
+    table: Table,
     saves: u64,
-    /// A save that has returned an error, and takes effect after the next one.
-    late: Vec<Checkpoint>,
     /// The keys whose last save has failed.
     failed: SortedSet<String>,
 }
@@ -56,24 +52,16 @@ impl Database {
             }
             return Err("a row violates a constraint".into());
         }
-        let table = self.0.shared_state::<Mutex<Table>>();
-        let table = &mut *table.lock();
-        table.saves += 1;
-        if table.saves.is_multiple_of(5) {
+        let state = self.0.shared_state::<Mutex<State>>();
+        let State { table, saves, .. } = &mut *state.lock();
+        *saves += 1;
+        if saves.is_multiple_of(5) {
             table.late = checkpoints.to_vec();
             return Err("the connection was reset".into());
         }
-        let mut write = |checkpoint: &Checkpoint| {
-            let version = (checkpoint.token, checkpoint.sequence);
-            let row = table.rows.get_mut(checkpoint.key.as_str());
-            let row = row.filter(|row| row.0 <= version);
-            row.map(|row| *row = (version, checkpoint.state.clone()))
-        };
-        let written = checkpoints.iter().filter_map(&mut write).count();
-        for checkpoint in &table.late {
-            write(checkpoint);
-        }
-        let is_fenced = written < checkpoints.len();
+        let fenced = checkpoints.iter().filter(|row| table.write(row).is_err());
+        let is_fenced = fenced.count() > 0;
+        table.write_late();
         self.0.sometimes("the database fences a save", is_fenced);
         if is_fenced {
             return Err("a later instance has loaded the state".into());
@@ -85,39 +73,28 @@ impl Database {
 impl CheckpointStore for Database {
     async fn load(&self, key: &str, token: FencingToken) -> ActorResult<Option<Vec<u8>>> {
         self.0.sleep(LATENCY).await;
-        let table = self.0.shared_state::<Mutex<Table>>();
-        let mut table = table.lock();
-        let row = table
-            .rows
-            .entry(key.to_owned())
-            .or_insert(((token, 0), None));
-        row.0 = row.0.max((token, 0));
-        Ok(row.1.clone())
+        let state = self.0.shared_state::<Mutex<State>>();
+        Ok(state.lock().table.claim(key, token).state.clone())
     }
 
     async fn save(&self, checkpoints: &[Checkpoint]) -> ActorResult {
         let result = self.write(checkpoints).await;
         let has_failed = result.is_err();
-        let table = self.0.shared_state::<Mutex<Table>>();
+        let state = self.0.shared_state::<Mutex<State>>();
         for key in checkpoints.iter().map(|it| it.key.to_string()) {
-            let had_failed = table.lock().failed.remove(&key);
+            let had_failed = state.lock().failed.remove(&key);
             if had_failed != has_failed {
                 let actor = Wallet::key(&key);
                 self.0.fact(Note::Saves { actor, has_failed });
             }
-            table.lock().failed.extend(has_failed.then_some(key));
+            state.lock().failed.extend(has_failed.then_some(key));
         }
         result
     }
 
     async fn list(&self, after: &str, limit: usize) -> ActorResult<Vec<Checkpoint>> {
         self.0.sleep(LATENCY).await;
-        let table = self.0.shared_state::<Mutex<Table>>();
-        let table = table.lock();
-        let rows = table.rows.iter().filter(|(key, _)| key.as_str() > after);
-        let checkpoints = rows.map(|(key, ((token, sequence), state))| {
-            Checkpoint::new(key, *token, *sequence, state.clone())
-        });
-        Ok(checkpoints.take(limit).collect())
+        let state = self.0.shared_state::<Mutex<State>>();
+        Ok(state.lock().table.page(after, limit))
     }
 }

@@ -5,9 +5,9 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use steadfast::prelude::*;
+use steadfast_scenarios::__private::{Connection, Database};
 use steadfast_sim::{Test, TestError};
 
-use super::actor_databases::{Connection, Database};
 use super::cluster_moves::{LIMIT, TENTH, TestExt as _, one_run};
 use super::harness::{SECOND, assert_contains, has_incident};
 
@@ -80,11 +80,7 @@ fn hung_loads_of_one_type_delay_neither_the_load_nor_the_reminder_of_another() {
         send_all(&system, 300, || Job::Remind(5)).await?;
         bystander.call(Job::Remind(6)).await?;
         world.sleep(SECOND).await;
-        *world
-            .shared_state::<Database>()
-            .load_latency
-            .lock()
-            .unwrap() = LIMIT * 2;
+        world.shared_state::<Database>().table().load_latency = LIMIT * 2;
         world.sleep(TENTH * 55).await;
         assert_eq!(system.cluster()?.children().len(), 256);
         assert_eq!(bystander.within(TENTH).call(Job::SetTimers(0)).await?, 1);
@@ -96,13 +92,13 @@ fn hung_loads_of_one_type_delay_neither_the_load_nor_the_reminder_of_another() {
 fn flood_of_activations_with_stalled_saves_does_not_delay_another_type() {
     probes("hung_saves").run_first(async |world, system| {
         let database = world.shared_state::<Database>();
-        *database.latency.lock().unwrap() = SECOND * 2;
+        database.table().save_latency = SECOND * 2;
         let bystander = system.actor::<Probe<false>>("a")?.within(TENTH * 5);
         let call = async || Ok(bystander.call(Job::Remind(50)).await?);
         tokio::try_join!(biased; send_all(&system, 4_300, || Job::Fire), call())?;
         world.sleep(TENTH).await;
         call().await?;
-        *database.latency.lock().unwrap() = Duration::ZERO;
+        database.table().save_latency = Duration::ZERO;
         Ok(())
     });
 }

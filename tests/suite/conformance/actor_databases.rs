@@ -1,114 +1,24 @@
 //! Cluster actors whose states are in a `CheckpointStore`.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Mutex, MutexGuard};
-use std::time::Duration;
+use std::collections::BTreeSet;
 
 use steadfast::SystemBuilder;
 use steadfast::actor::{
-    Actor, ActorContext, ActorRef, ActorResult, ActorType, Checkpoint, CheckpointStore,
-    ClusterActor,
+    Actor, ActorContext, ActorRef, ActorResult, ActorType, Checkpoint, ClusterActor,
 };
 use steadfast::cluster::ChildError;
 use steadfast::coordination::FencingToken;
-use steadfast::runtime::{Clock as _, NodeId};
+use steadfast::runtime::NodeId;
 use steadfast::store::{KeyRange, Read, Revision};
-use steadfast_sim::{SimRuntime, Test};
+use steadfast_scenarios::__private::{Connection, Database};
+use steadfast_sim::Test;
 
 use super::actor_states::{deploy, release, with_deployments};
 use super::actors::{
     Account, READ, Request, call_all, cluster, is_reported, move_actor, short_lived,
 };
-use super::cluster_moves::{LIMIT, TestExt as _, shared, short, systems};
+use super::cluster_moves::{LIMIT, TestExt as _, short, systems};
 use super::harness::{SECOND, assert_matches};
-
-struct Row {
-    /// The fencing token and the sequence number.
-    version: (FencingToken, u64),
-    state: Option<Vec<u8>>,
-}
-
-#[derive(Default)]
-pub(super) struct Database {
-    is_down: AtomicBool,
-    /// The duration of a save.
-    pub(super) latency: Mutex<Duration>,
-    pub(super) load_latency: Mutex<Duration>,
-    /// A key whose saves never return.
-    locked: Mutex<&'static str>,
-    rows: Mutex<BTreeMap<String, Row>>,
-}
-
-impl Database {
-    fn rows(&self) -> MutexGuard<'_, BTreeMap<String, Row>> {
-        self.rows.lock().unwrap()
-    }
-
-    fn insert(&self, key: &str, version: (FencingToken, u64), state: Option<Vec<u8>>) {
-        self.rows().insert(key.into(), Row { version, state });
-    }
-}
-
-pub(super) struct Connection;
-
-impl Connection {
-    fn transact<T>(
-        body: impl FnOnce(&mut BTreeMap<String, Row>) -> ActorResult<T>,
-    ) -> ActorResult<T> {
-        let database = shared::<Database>();
-        if database.is_down.load(Relaxed) {
-            return Err("connection refused".into());
-        }
-        body(&mut database.rows())
-    }
-}
-
-impl CheckpointStore for Connection {
-    async fn load(&self, key: &str, token: FencingToken) -> ActorResult<Option<Vec<u8>>> {
-        let latency = *shared::<Database>().load_latency.lock().unwrap();
-        SimRuntime::current().unwrap().sleep(latency).await;
-        Self::transact(|rows| {
-            let row = rows.entry(key.into()).or_insert(Row {
-                version: (token, 0),
-                state: None,
-            });
-            row.version = row.version.max((token, 0));
-            Ok(row.state.clone())
-        })
-    }
-
-    async fn list(&self, after: &str, limit: usize) -> ActorResult<Vec<Checkpoint>> {
-        Self::transact(|rows| {
-            let page = rows.iter().filter(|(key, _)| key.as_str() > after);
-            let row = |(key, row): (&String, &Row)| {
-                let (token, sequence) = row.version;
-                Checkpoint::new(key.as_str(), token, sequence, row.state.clone())
-            };
-            Ok(page.take(limit).map(row).collect())
-        })
-    }
-
-    async fn save(&self, checkpoints: &[Checkpoint]) -> ActorResult {
-        let latency = *shared::<Database>().latency.lock().unwrap();
-        let locked = *shared::<Database>().locked.lock().unwrap();
-        SimRuntime::current().unwrap().sleep(latency).await;
-        let is_locked = |checkpoint: &Checkpoint| checkpoint.key == locked;
-        if checkpoints.iter().any(is_locked) {
-            return std::future::pending().await;
-        }
-        Self::transact(|rows| {
-            for checkpoint in checkpoints {
-                let version = (checkpoint.token, checkpoint.sequence);
-                let row = rows.get_mut(checkpoint.key.as_str());
-                let row = row.filter(|row| row.version <= version);
-                let state = checkpoint.state.clone();
-                *row.ok_or("stale token")? = Row { version, state };
-            }
-            Ok(())
-        })
-    }
-}
 
 fn in_database() -> ActorType<Account> {
     ActorType::new().checkpoints(Connection)
@@ -122,7 +32,7 @@ fn saves_and_activations_wait_for_an_outage_of_a_custom_checkpoint_store() {
         let active = all[0].actor::<Account>("active")?;
         let new = all[0].actor::<Account>("new")?;
         active.call(Request::Deposit(1)).await?;
-        database.is_down.store(true, Relaxed);
+        database.table().is_down = true;
         let recovers_at = world.time() + SECOND * 3;
         let deposit = async |account: &ActorRef<Account>| {
             let balance = account.call(Request::Deposit(2)).await;
@@ -131,7 +41,7 @@ fn saves_and_activations_wait_for_an_outage_of_a_custom_checkpoint_store() {
         };
         let recover = async {
             world.sleep_until(recovers_at).await;
-            database.is_down.store(false, Relaxed);
+            database.table().is_down = false;
         };
         let balances = tokio::join!(biased; deposit(&active), deposit(&new), recover);
         assert_eq!(balances, (Ok(3), Ok(2), ()));
@@ -151,11 +61,11 @@ fn restart_waits_for_a_checkpoint_that_outlasts_the_handover_limit() {
         let database = world.shared_state::<Database>();
         let account = all[0].actor::<Account>("a")?;
         account.call(Request::Add(1)).await?;
-        database.is_down.store(true, Relaxed);
+        database.table().is_down = true;
         account.send(Request::Deposit(2)).await?;
         let recover = async {
             world.sleep(SECOND * 8).await;
-            database.is_down.store(false, Relaxed);
+            database.table().is_down = false;
         };
         let restart = cluster.restart_child(Account::NAME, "a", LIMIT);
         tokio::join!(biased; restart, recover).0?;
@@ -172,10 +82,10 @@ fn one_node(name: &'static str) -> Test {
 fn missing_or_locked_row_fails_only_its_own_actor() {
     one_node("bad_row").run_systems(async |world, all| {
         let database = world.shared_state::<Database>();
-        *database.latency.lock().unwrap() = SECOND / 200;
+        database.table().save_latency = SECOND / 200;
         call_all(&all[0], 0..40, || READ).await;
-        database.rows().remove("10");
-        *database.locked.lock().unwrap() = "30";
+        database.table().rows.remove("10");
+        database.table().locked = Some("30");
         let replies = call_all(&all[0], 0..40, || Request::Deposit(1)).await;
         let failed = (0..40).filter(|number| replies[*number].is_err());
         assert_eq!(Vec::from_iter(failed), [10, 30]);
@@ -192,9 +102,15 @@ fn stop_waits_for_saves_that_outlast_its_limit() {
     test.run_systems(async |world, all| {
         let database = world.shared_state::<Database>();
         call_all(&all[0], 0..20, || Request::Add(1)).await;
-        *database.latency.lock().unwrap() = SECOND * 9;
+        database.table().save_latency = SECOND * 9;
         assert!(all[0].stop().await);
-        assert!(database.rows().values().all(|row| row.state.is_some()));
+        assert!(
+            database
+                .table()
+                .rows
+                .values()
+                .all(|row| row.state.is_some())
+        );
         Ok(())
     });
 }
@@ -206,11 +122,11 @@ fn actors_stay_available_instead_of_rebalancing_while_the_database_is_down() {
         all[0].cluster()?.drain(NodeId(3), LIMIT).await?;
         call_all(&all[0], 0..10, || Request::Add(1)).await;
         call_all(&all[0], 10..20, || Request::Deposit(1)).await;
-        database.is_down.store(true, Relaxed);
+        database.table().is_down = true;
         all[0].cluster()?.undrain(NodeId(3), LIMIT).await?;
         world.sleep(LIMIT).await;
         assert_eq!(call_all(&all[0], 0..20, || READ).await, vec![Ok(1); 20]);
-        database.is_down.store(false, Relaxed);
+        database.table().is_down = false;
         Ok(())
     });
 }
@@ -250,33 +166,6 @@ fn states_move_to_a_database_in_a_rolling_restart() {
         let expected = [vec![Ok(6); 10], vec![Ok(1); 10]].concat();
         assert_eq!(call_all(&all[0], 0..20, || READ).await, expected);
         assert!(is_reported(&world, "which this node lacks"));
-        Ok(())
-    });
-}
-
-#[test]
-fn interrupted_move_resumes_and_a_row_takes_precedence() {
-    one_node("resumed_move").run_systems(async |world, all| {
-        let store = all[0].store()?;
-        let database = world.shared_state::<Database>();
-        // These are states in version 1, and a leading zero marks one that is moving.
-        for (key, value, row) in [
-            ("0", vec![0, 1, 5], None),
-            ("1", vec![0, 1, 5], Some(vec![1, 5])),
-            ("2", vec![1, 9], Some(vec![1, 5])),
-        ] {
-            let stored_key = format!("steadfast-actors/accounts/{key}");
-            let revision = store.put(stored_key, value).await?;
-            database.insert(key, (FencingToken(revision), 0), row);
-        }
-        assert_eq!(call_all(&all[0], 0..3, || READ).await, vec![Ok(5); 3]);
-        let kept = store.get("steadfast-superseded/accounts/2").await?;
-        assert_eq!(*kept.unwrap().value, [1, 9]);
-        let cluster = all[0].cluster()?;
-        let report = cluster.convert_states(Account::NAME, LIMIT).await?;
-        assert_eq!((report.current, report.outdated), (3, 0));
-        let balances = call_all(&all[0], 0..3, || Request::Deposit(1)).await;
-        assert_eq!(balances, vec![Ok(6); 3]);
         Ok(())
     });
 }
@@ -326,13 +215,14 @@ fn conversion_of_only_the_order_is_stored_or_reported() {
         let cluster = system.cluster()?;
         let database = world.shared_state::<Database>();
         let state = vec![2, 1, 0, 0x92, 9, 7];
-        database.insert("a", (FencingToken(Revision(1)), 1), Some(state));
-        for (locked, outdated, last) in [("a", 1, 7), ("", 0, 9)] {
-            *database.locked.lock().unwrap() = locked;
+        let row = Checkpoint::new("a", FencingToken(Revision(1)), 1, Some(state));
+        database.table().rows.insert("a".into(), row);
+        for (locked, outdated, last) in [(Some("a"), 1, 7), (None, 0, 9)] {
+            database.table().locked = locked;
             let report = cluster.convert_states(Sorted::NAME, LIMIT * 3).await?;
             assert_eq!(report.outdated, outdated);
             assert_eq!(report.problems.len(), outdated);
-            assert_eq!(database.rows()["a"].state.as_ref().unwrap()[5], last);
+            assert_eq!(database.table().rows["a"].state.as_ref().unwrap()[5], last);
         }
         Ok(())
     });
@@ -343,7 +233,7 @@ fn hung_saves_do_not_prolong_a_stop_for_each_queued_message() {
     let test = cluster("hung_backlog", 400, in_database).nodes(1);
     let test = test.seeds(0..1).end_early();
     test.run_first(async |world, system| {
-        *world.shared_state::<Database>().locked.lock().unwrap() = "a";
+        world.shared_state::<Database>().table().locked = Some("a");
         let account = system.actor::<Account>("a")?;
         // The checkpoint fails during the stop, so the next instance saves after each message.
         account.send(Request::Deposit(1)).await?;

@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 use steadfast::actor::Resumed;
 use steadfast::prelude::*;
 use steadfast::store::{KeyRange, Read};
+use steadfast_scenarios::__private::Connection;
 use steadfast_sim::fault::Target;
 use steadfast_sim::{Test, TestError, World};
 
-use super::actor_databases::Connection;
 use super::actor_replies::failure_of;
 use super::actors::{is_reported, move_actor};
 use super::cluster_moves::{CRASH, LIMIT, TENTH, TestExt as _, on_note, shared, short};

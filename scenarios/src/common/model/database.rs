@@ -1,14 +1,18 @@
 //! A `CheckpointStore` in memory, whose calls fail on demand.
 
-use std::sync::Arc;
+use std::sync::{Arc, MutexGuard};
+use std::time::Duration;
 
 use steadfast::__private::collections::SortedMap;
 use steadfast::actor::{ActorResult, Checkpoint, CheckpointStore};
 use steadfast::coordination::FencingToken;
-use steadfast_sim::World;
+use steadfast::runtime::Clock as _;
+use steadfast_sim::SimRuntime;
 
 use crate::common::Mutex;
 use crate::common::model::ms;
+
+const REFUSED: &str = "connection refused";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SaveFault {
@@ -24,9 +28,19 @@ pub(crate) enum SaveFault {
     Slow,
 }
 
-#[derive(Default)]
-pub(crate) struct Table {
-    pub(crate) rows: SortedMap<String, Checkpoint>,
+/// The rows of a [`Database`], and its faults.
+#[derive(Debug, Default)]
+pub struct Table {
+    /// The row of each actor.
+    pub rows: SortedMap<String, Checkpoint>,
+    /// Whether every call fails.
+    pub is_down: bool,
+    /// The time that a save takes beyond a millisecond.
+    pub save_latency: Duration,
+    /// The time that a load takes beyond a millisecond.
+    pub load_latency: Duration,
+    /// A key whose saves never return.
+    pub locked: Option<&'static str>,
     /// The faults of the next saves, last first.
     pub(crate) faults: Vec<SaveFault>,
     /// The number of loads and lists that fail next.
@@ -42,12 +56,15 @@ impl Table {
     /// numbers, so the manual states that a copy can undo it.
     pub(crate) fn forget_repetitions(&mut self, key: &str) {
         if let Some(row) = self.rows.get(key) {
-            let id = |it: &Checkpoint| (it.key.clone(), it.token, it.sequence);
+            let id = |row: &Checkpoint| (row.key.clone(), row.token, row.sequence);
             self.late.retain(|late| id(late) != id(row));
         }
     }
 
     fn admit_read(&mut self) -> ActorResult {
+        if self.is_down {
+            return Err(REFUSED.into());
+        }
         if self.failing_reads == 0 {
             return Ok(());
         }
@@ -55,7 +72,30 @@ impl Table {
         Err("injected failure of a read".into())
     }
 
-    fn write(&mut self, new: &Checkpoint) -> ActorResult {
+    /// Returns a row, after it has fenced off all tokens below `token`.
+    pub(crate) fn claim(&mut self, key: &str, token: FencingToken) -> &Checkpoint {
+        let new = Checkpoint::new(key, token, 0, None);
+        let row = self.rows.entry(key.into()).or_insert(new);
+        if token > row.token {
+            (row.token, row.sequence) = (token, 0);
+        }
+        row
+    }
+
+    pub(crate) fn page(&self, after: &str, limit: usize) -> Vec<Checkpoint> {
+        let rows = self.rows.values().filter(|row| &*row.key > after);
+        rows.take(limit).cloned().collect()
+    }
+
+    /// Applies the late rows that are not stale.
+    pub(crate) fn write_late(&mut self) {
+        for row in self.late.clone() {
+            // Discarded: its caller has stopped waiting.
+            drop(self.write(&row));
+        }
+    }
+
+    pub(crate) fn write(&mut self, new: &Checkpoint) -> ActorResult {
         let row = self.rows.get_mut(&*new.key).ok_or("no such row")?;
         if (new.token, new.sequence) < (row.token, row.sequence) {
             return Err("the checkpoint is stale".into());
@@ -65,38 +105,59 @@ impl Table {
     }
 }
 
-#[derive(Clone)]
-pub(crate) struct Database {
-    pub(crate) world: World,
-    pub(crate) table: Arc<Mutex<Table>>,
+/// The database of a run, which is its shared state.
+#[derive(Debug, Default)]
+pub struct Database(Mutex<Table>);
+
+impl Database {
+    /// Locks the table.
+    pub fn table(&self) -> MutexGuard<'_, Table> {
+        self.0.lock()
+    }
 }
 
-impl CheckpointStore for Database {
+/// A node's connection to the [`Database`].
+#[derive(Debug, Clone, Copy)]
+pub struct Connection;
+
+/// Returns the database after a round trip, which `delay` prolongs.
+async fn reach(delay: impl FnOnce(&mut Table) -> Duration) -> Arc<Database> {
+    let runtime = SimRuntime::current().expect("an actor runs on a node");
+    let database = runtime.shared_state::<Database>();
+    let delay = delay(&mut database.table());
+    runtime.sleep(ms(1) + delay).await;
+    database
+}
+
+impl CheckpointStore for Connection {
     async fn load(&self, key: &str, token: FencingToken) -> ActorResult<Option<Vec<u8>>> {
-        self.world.sleep(ms(1)).await;
-        let mut table = self.table.lock();
+        let database = reach(|table| table.load_latency).await;
+        let mut table = database.table();
         table.admit_read()?;
-        let new = Checkpoint::new(key, token, 0, None);
-        let row = table.rows.entry(key.into()).or_insert(new);
+        let row = table.claim(key, token);
         if token < row.token {
             return Err("the instance is stale".into());
-        } else if token > row.token {
-            (row.token, row.sequence) = (token, 0);
         }
         Ok(row.state.clone())
     }
 
     async fn save(&self, checkpoints: &[Checkpoint]) -> ActorResult {
-        let fault = self.table.lock().faults.pop();
-        let latency = if fault == Some(SaveFault::Slow) {
-            1_500
-        } else {
-            1
+        let (mut fault, mut locked) = (None, None);
+        let delay = |table: &mut Table| {
+            (fault, locked) = (table.faults.pop(), table.locked);
+            let is_slow = fault == Some(SaveFault::Slow);
+            table.save_latency + ms(if is_slow { 1_499 } else { 0 })
         };
-        self.world.sleep(ms(latency)).await;
-        let mut table = self.table.lock();
+        let database = reach(delay).await;
+        if checkpoints.iter().any(|row| Some(&*row.key) == locked) {
+            return std::future::pending().await;
+        }
+        let mut table = database.table();
+        if table.is_down {
+            return Err(REFUSED.into());
+        }
         if let Some((key, count)) = &mut table.bad_row
-            && checkpoints.iter().any(|it| *it.key == **key)
+            && checkpoints.iter().any(|row| *row.key == **key)
         {
             *count += 1;
             return Err("injected failure of a row".into());
@@ -114,10 +175,7 @@ impl CheckpointStore for Database {
                     table.late.extend_from_slice(checkpoints);
                 }
                 checkpoints.iter().try_for_each(|row| table.write(row))?;
-                for row in table.late.clone() {
-                    // Discarded: its caller has stopped waiting.
-                    drop(table.write(&row));
-                }
+                table.write_late();
                 return Ok(());
             }
         }
@@ -125,10 +183,9 @@ impl CheckpointStore for Database {
     }
 
     async fn list(&self, after: &str, limit: usize) -> ActorResult<Vec<Checkpoint>> {
-        self.world.sleep(ms(1)).await;
-        let mut table = self.table.lock();
+        let database = reach(|_| Duration::ZERO).await;
+        let mut table = database.table();
         table.admit_read()?;
-        let rows = table.rows.values().filter(|row| &*row.key > after);
-        Ok(rows.take(limit.min(3)).cloned().collect())
+        Ok(table.page(after, limit.min(3)))
     }
 }

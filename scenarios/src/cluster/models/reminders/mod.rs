@@ -23,7 +23,7 @@ use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
 use steadfast_sim::{Operation, Plan, Scenario, World};
 
 use self::planner::{Journal, Message, NAME, Planner, Script, Step, Trouble};
-use crate::common::model::database::{Database, SaveFault};
+use crate::common::model::database::{Connection, Database, SaveFault};
 use crate::common::model::{Checked, LONG, Link, Workload, builder, expect_matches, ms, node};
 use crate::common::{Handles, Mutex, PlanAction as _, Rng, actions, on_note, retry_start};
 
@@ -137,7 +137,7 @@ fn script(rng: &mut Rng, depth: u8, may_fail: bool) -> Script {
 struct Client {
     world: World,
     link: Link,
-    database: Database,
+    database: Arc<Database>,
     /// The time from which a host starts with the database.
     adoption: Duration,
     /// The host that has the second release.
@@ -159,7 +159,7 @@ impl Client {
             .backoff(ms(20), ms(20))
             .rebalance(0);
         if self.world.time() >= self.adoption {
-            planners = planners.checkpoints(self.database.clone());
+            planners = planners.checkpoints(Connection);
         }
         builder.actors_with(planners)
     }
@@ -231,7 +231,7 @@ impl Client {
             .store
             .get(format!("steadfast-actors/{NAME}/{key}"))
             .await?;
-        let row = self.database.table.lock().rows.get(key).cloned();
+        let row = self.database.table().rows.get(key).cloned();
         let is_stored = entry.is_some_and(|it| has_mark(&it.value))
             || row.and_then(|it| it.state).is_some_and(|it| has_mark(&it))
             || self.journal.lock().deleted.contains(&mark);
@@ -337,7 +337,7 @@ impl Client {
     async fn check_alarms(&self) -> Checked {
         let read = Read::new(KeyRange::prefix("steadfast-"));
         let entries = self.link.store.read(read).await?.entries;
-        let table = self.database.table.lock();
+        let table = self.database.table();
         for key in KEYS {
             let value = |kind| {
                 let key = format!("steadfast-{kind}/{NAME}/{key}");
@@ -389,7 +389,7 @@ impl Client {
             let count = rng.one_of(&[0, 5, 30]);
             let faults =
                 (0..count / 3).map(|_| rng.one_of(&[Rejected, Partial, Late, Repeated, Slow]));
-            self.database.table.lock().faults = faults.collect();
+            self.database.table().faults = faults.collect();
             self.link.conditions.lock().faults = count;
             Trouble::Any
         };
@@ -412,7 +412,7 @@ impl Client {
     }
 
     async fn heal(&self) -> Checked {
-        self.database.table.lock().faults.clear();
+        self.database.table().faults.clear();
         self.link.conditions.lock().faults = 0;
 
         for host in HOSTS {
@@ -477,10 +477,7 @@ async fn run(world: World, context: Context) -> Checked {
             store: LocalStore::start(context.node(), "store", LocalOptions::default())?,
             conditions: Arc::default(),
         },
-        database: Database {
-            world: world.clone(),
-            table: Arc::default(),
-        },
+        database: world.shared_state(),
         adoption: rng.one_of(&[Duration::ZERO, Duration::ZERO, OUTAGE, Duration::MAX]),
         upgraded: rng.chance(0.6).then_some(HOSTS[1]),
         journal: Arc::default(),

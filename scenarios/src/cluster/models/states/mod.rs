@@ -22,7 +22,7 @@ use steadfast_sim::{Scenario, SimRuntime, World};
 use self::model::{Adoption, Model, Place};
 use self::releases::{Busy, Command, NAME, Release};
 use super::sample::{Rounded, Sample};
-use crate::common::model::database::{Database, SaveFault};
+use crate::common::model::database::{Connection, Database, SaveFault};
 use crate::common::model::{
     Checked, Host, Link, Workload, builder, expect_emitted, expect_eq, expect_matches, ms, promptly,
 };
@@ -68,7 +68,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 struct Client {
     world: World,
     link: Link,
-    database: Database,
+    database: Arc<Database>,
     busy: Busy,
     /// The nodes, in the order of [`IDS`].
     systems: Vec<System>,
@@ -83,7 +83,7 @@ impl Client {
     async fn start_node(&self, index: usize) -> Checked<System> {
         let store = Store::new(Arc::new(self.link.clone()));
         let builder = System::builder().store_from(move |_| store.clone());
-        let database = self.has_database(index).then(|| self.database.clone());
+        let database = self.has_database(index).then_some(Connection);
         let builder = self.model.release.add_to(builder, database, &self.busy);
         let host = Host::new(&self.world, IDS[index])?.with_fault_points(&self.world);
         let builder = builder.id(IDS[index].0).nodes(1..=2);
@@ -188,13 +188,13 @@ impl Client {
         keys.retain(|key| self.model.is_readable(key, self.model.release));
         let faults = (0..rng.between(0, 3))
             .map(|_| rng.one_of(&[Rejected, Panic, Partial, Late, Repeated, Slow]));
-        self.database.table.lock().faults = faults.collect();
+        self.database.table().faults = faults.collect();
         self.link.conditions.lock().faults = rng.one_of(&[0, 3]);
         let commands = keys
             .iter()
             .map(|key| (key.clone(), self.random_command(key, rng)));
         self.call_all(commands.collect(), rng).await?;
-        self.database.table.lock().faults.clear();
+        self.database.table().faults.clear();
         self.link.conditions.lock().faults = 0;
         while self.link.deliver_late().await {}
         // A view may have lost its watch.
@@ -311,7 +311,7 @@ impl Client {
         }
         self.call_all(keys.clone().map(|key| (key, Command::Read)).into(), rng)
             .await?;
-        self.database.table.lock().bad_row = Some((key.into(), 0));
+        self.database.table().bad_row = Some((key.into(), 0));
         self.model.handle(key, &Command::Fail);
         let (world, system, release) = (
             self.world.clone(),
@@ -328,7 +328,7 @@ impl Client {
         others??;
         expect_failed(&bad?)?;
         expect_matches!("the retries of a save", world.time() - began_at, waited if *waited >= SAVE_LIMIT)?;
-        let attempts = self.database.table.lock().bad_row.take();
+        let attempts = self.database.table().bad_row.take();
         expect_matches!("the retries of a save", attempts, Some((_, 20..200)))
     }
 
@@ -342,7 +342,7 @@ impl Client {
         self.call(key, Command::Checkpoint(sample), rng).await?;
         self.passivate(key).await?;
         let value = self.value(&store_key(key)).await?;
-        let row = self.database.table.lock().rows.get(key).cloned();
+        let row = self.database.table().rows.get(key).cloned();
         Ok(row
             .and_then(|it| it.state)
             .or(value)
@@ -362,7 +362,7 @@ impl Client {
         };
         self.link.store.put(store_key(key), left.clone()).await?;
         {
-            let table = &mut *self.database.table.lock();
+            let table = &mut *self.database.table();
             table.rows.get_mut(key).ok_or("a row is missing")?.state = row;
             table.failing_reads = rng.one_of(&[0, 1]);
         }
@@ -412,13 +412,13 @@ impl Client {
             Err(ChildError::States(_))
         )?;
         if self.has_database(index) {
-            self.database.table.lock().failing_reads = 1;
+            self.database.table().failing_reads = 1;
             let partial = cluster.check_states(NAME, LIMIT).await;
             expect_matches!("a failed list", partial, Err(ChildError::States(_)))?;
         }
         let report = if converts {
             for key in self.model.active.keys() {
-                self.database.table.lock().forget_repetitions(key);
+                self.database.table().forget_repetitions(key);
             }
             let report = cluster.convert_states(NAME, LIMIT).await;
             if self.model.adoption == Adoption::FirstNode && index == 0 {
@@ -461,7 +461,7 @@ impl Client {
             Vec::from_iter(keys),
             keys_in(Place::Store)
         )?;
-        let table = self.database.table.lock();
+        let table = self.database.table();
         let rows = table.rows.iter().filter(|(_, row)| row.state.is_some());
         let keys = Vec::from_iter(rows.map(|(key, _)| key.clone()));
         expect_eq!("the states in the database", keys, keys_in(Place::Database))
@@ -537,10 +537,7 @@ async fn run(world: World, context: Context) -> Checked {
             store: LocalStore::start(context.node(), "store", LocalOptions::default())?,
             conditions: Arc::default(),
         },
-        database: Database {
-            world: world.clone(),
-            table: Arc::default(),
-        },
+        database: world.shared_state(),
         busy: Busy::default(),
         systems: Vec::new(),
         model: Model {

@@ -12,7 +12,7 @@ use steadfast::cluster::Encoding;
 use steadfast::{System, SystemBuilder};
 
 use super::super::sample::Sample;
-use crate::common::model::database::Database;
+use crate::common::model::database::Connection;
 use crate::common::model::{Checked, LONG, ms};
 
 pub(super) const NAME: &str = "ledgers";
@@ -159,7 +159,7 @@ impl Release {
     pub(super) fn add_to(
         self,
         builder: SystemBuilder,
-        database: Option<Database>,
+        database: Option<Connection>,
         busy: &Busy,
     ) -> SystemBuilder {
         let busy = Arc::downgrade(busy);
