@@ -164,6 +164,13 @@ async fn run(world: World, context: Context) -> Checked {
             Action::Restart | Action::Crash => {
                 let boot = Boot::start(node, "boot", graph.spec()).await?;
                 expect_eq!("the order", boot.plan().order(), names(graph.order()))?;
+                expect_eq!("the phases", boot.plan().phases(), &PHASES.map(Label::from))?;
+                let status = boot.status();
+                expect_eq!(
+                    "a completed boot",
+                    (status.state, status.overall()),
+                    (BootState::Running, HealthStatus::Healthy)
+                )?;
                 expect_counts(
                     &world,
                     "boot",

@@ -337,6 +337,8 @@ async fn pool(world: &World, context: &Context) -> Checked {
     context.sleep(ms(5)).await;
     pool.terminate_child(first).await?;
     expect_emitted(world, 1, "child.restart_cancelled");
+    let again = pool.terminate_child(first).await;
+    expect_eq!("a removed child", again, Err(TerminateChildError::NotFound))?;
     expect_eq!("children", pool.count_children().await?.specs, 1)?;
     let limit = ms(5);
     expect_eq!(

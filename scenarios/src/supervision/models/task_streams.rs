@@ -5,12 +5,14 @@ use std::sync::Arc;
 use steadfast::__private::collections::CompactSort;
 use steadfast::process::{Context, Signal};
 use steadfast::supervision::tasks::{
-    LateTasks, OnTimeout, StreamOptions, TaskSupervisor, TaskSupervisorOptions, TaskSupervisorRef,
-    WaitMany, Waited, wait_many,
+    LateTasks, OnTimeout, StreamOptions, StreamOptionsError, TaskError, TaskSupervisor,
+    TaskSupervisorOptions, TaskSupervisorRef, WaitMany, Waited, wait_many,
 };
 use steadfast_sim::{Scenario, World};
 
-use crate::common::model::{Checked, Workload, builder, expect_eq, expect_matches, ms};
+use crate::common::model::{
+    Checked, Workload, builder, expect_emitted, expect_eq, expect_matches, ms,
+};
 use crate::common::{Rng, actions};
 
 /// Task durations in seconds. All subset sums are distinct.
@@ -73,7 +75,8 @@ impl Model<'_> {
                 (Some(seconds), due),
             )?;
         }
-        expect_matches!("end of stream", stream.next().await, None)
+        expect_matches!("end of stream", stream.next().await, None)?;
+        expect_eq!("tasks after the last result", self.tasks.task_count(), 0)
     }
 
     /// Checks that a task that times out is killed, or terminates the stream and its
@@ -89,12 +92,15 @@ impl Model<'_> {
             self.tasks
                 .stream_nolink(self.context, self.inputs, options, work)
         };
-        for invalid in [
-            StreamOptions::new(0),
-            options().waiting_max(0),
-            options().timeout(ms(0), on_timeout),
+        for (invalid, error) in [
+            (StreamOptions::new(0), StreamOptionsError::NoConcurrency),
+            (options().waiting_max(0), StreamOptionsError::NoRoom),
+            (
+                options().timeout(ms(0), on_timeout),
+                StreamOptionsError::NoTime,
+            ),
         ] {
-            expect_matches!("invalid options", stream(invalid), Err(_))?;
+            expect_eq!("invalid options", stream(invalid).err(), Some(error))?;
         }
         let mut stream = stream(options())?;
         for seconds in self.inputs {
@@ -168,8 +174,15 @@ impl Model<'_> {
                 (true, _, Waited::Done(Ok(_)))
                     | (false, LateTasks::Keep, Waited::Pending(_))
                     | (false, LateTasks::Ignore, Waited::Ignored)
-                    | (false, LateTasks::Kill, Waited::Killed(_))
+                    | (
+                        false,
+                        LateTasks::Kill,
+                        Waited::Killed(TaskError::TimedOut { .. })
+                    )
             )?;
+            if let Waited::Done(Ok(value)) = waited {
+                expect_eq!("the value of a task", *value, seconds)?;
+            }
         }
         self.context.sleep(ms(5)).await;
         let running = SECONDS
@@ -178,7 +191,16 @@ impl Model<'_> {
         expect_eq!(
             "tasks still running",
             self.tasks.task_count(),
-            running.count()
+            running.clone().count()
+        )?;
+        drop(waited);
+        self.context.sleep(ms(5)).await;
+        expect_emitted(self.world, 0, "failure.incident");
+        let ignored = running.filter(|_| late == LateTasks::Ignore);
+        expect_eq!(
+            "tasks after the drop of their handles",
+            self.tasks.task_count(),
+            ignored.count()
         )
     }
 }
@@ -201,6 +223,7 @@ async fn run(world: World, context: Context) -> Checked {
             Action::TimeOut => model.time_out(&mut rng).await?,
             Action::WaitMany => model.wait_many(&mut rng).await?,
         }
+        expect_eq!("a signal that is left", context.try_signal(), None)?;
         model.tasks.stop().await;
     }
     Ok(())

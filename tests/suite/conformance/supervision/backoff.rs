@@ -5,7 +5,7 @@ use std::time::Duration;
 use steadfast::event::SupervisionEvent;
 use steadfast::process::ExitReason;
 use steadfast::runtime::Timestamp;
-use steadfast::supervision::{Backoff, DynamicSupervisorSpec, RestartChildError, SupervisorSpec};
+use steadfast::supervision::{Backoff, DynamicSupervisorSpec, SupervisorSpec};
 
 use crate::conformance::harness::{
     Bench, JournalEntry, LONG, LONG_BACKOFF, Mark, OnStart, SECOND, STEP, STOP_LIMIT, STRATEGIES,
@@ -18,7 +18,6 @@ cases! {
     failed_start_increases_the_delay_and_uptime_resets_it,
     child_backoff_overrides_supervisor_backoff,
     stop_interrupts_backoff_immediately,
-    child_in_backoff_is_terminated_immediately,
 }
 
 fn exponential(factor: f64, jitter: f64) -> Backoff {
@@ -121,8 +120,8 @@ async fn child_backoff_overrides_supervisor_backoff(bench: Bench) {
     assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
 }
 
-/// Crashes `a` and waits until its restart is scheduled. Returns the mark before the crash.
-async fn crash_into_backoff(bench: &Bench) -> Mark {
+/// Crashes `a` and waits until its restart is scheduled.
+async fn crash_into_backoff(bench: &Bench) {
     let mark = bench.mark();
     bench.crash("a");
     let scheduled = |entry: &JournalEntry| {
@@ -132,7 +131,6 @@ async fn crash_into_backoff(bench: &Bench) -> Mark {
     let find = |entries: &[JournalEntry]| entries.iter().any(scheduled).then_some(());
     bench.until_since(mark, "a scheduled restart", find).await;
     bench.settle().await;
-    mark
 }
 
 async fn stop_interrupts_backoff_immediately(bench: Bench) {
@@ -150,21 +148,4 @@ async fn stop_interrupts_backoff_immediately(bench: Bench) {
     let started_at = bench.now();
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     assert!(bench.now().since(started_at) < STEP);
-}
-
-async fn child_in_backoff_is_terminated_immediately(bench: Bench) {
-    let spec = one_for_one().backoff(LONG_BACKOFF).child(bench.worker("a"));
-    let top = bench.supervise(spec).await;
-    let mark = crash_into_backoff(&bench).await;
-    let started_at = bench.now();
-    let rejected = top.restart_child("a").await;
-    assert_eq!(rejected.err(), Some(RestartChildError::Restarting));
-    assert_eq!(top.terminate_child("a").await, Ok(()));
-    assert!(bench.now().since(started_at) < STEP);
-    // It stays stopped after the backoff would have elapsed.
-    bench.sleep(2 * LONG).await;
-    let expected = ["exit a: panic: boom"];
-    bench.assert_log(top.id(), mark, &expected).await;
-    bench.assert_summary(mark, "!a ~a ^a");
-    top.restart_child("a").await.unwrap();
 }
