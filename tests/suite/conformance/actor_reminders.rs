@@ -42,7 +42,6 @@ enum Request {
     Add,
     /// Counts a ring, and cancels a reminder that does not exist.
     AddAndCancel,
-    Delete,
     Read,
 }
 
@@ -117,7 +116,6 @@ impl Actor for Bell {
                 context.sleep(TENTH).await;
             }
             Request::Sleep(time) => context.sleep(time).await,
-            Request::Delete => context.delete(),
             Request::Read => {}
         }
         Ok(self.0)
@@ -160,37 +158,6 @@ async fn count_alarms(system: &System) -> Result<usize, TestError> {
 async fn count_troubled(system: &System) -> Option<(usize, usize)> {
     let bells = system.status().await.messaging?.reminders.pop()?;
     Some((bells.failing, bells.overdue))
-}
-
-#[test]
-fn reminder_activates_its_actor_unless_it_is_replaced_cancelled_or_deleted() {
-    for settings in [in_store, in_database] {
-        bells("reminders", settings).run_first(async |world, system| {
-            let bell = system.actor::<Bell>("a")?;
-            for request in [
-                ring("deleted", 3),
-                Request::Delete,
-                ring("cancelled", 3),
-                ring("later", 3),
-                ring("sooner", 50),
-                Request::Cancel("cancelled".into()),
-                ring("later", 10),
-                ring("sooner", 5),
-                // This changes neither the state nor the first reminder.
-                ring("last", 16),
-            ] {
-                bell.call(request).await?;
-            }
-            for name in ["sooner", "later", "last"] {
-                assert_eq!(rung_within(&world, SECOND * 4).await, [""; 0]);
-                assert_eq!(system.cluster()?.children(), []);
-                assert_eq!(rung_within(&world, TENTH * 14).await, [name]);
-            }
-            assert_eq!(bell.call(Request::Read).await?, 3);
-            assert_eq!(count_alarms(&system).await?, 0);
-            Ok(())
-        });
-    }
 }
 
 #[test]

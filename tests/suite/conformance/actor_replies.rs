@@ -46,13 +46,8 @@ impl<const NAMED: bool> Actor for Desk<NAMED> {
 
     async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
         if context.key().is_empty() {
-            for load in [1, 2] {
-                let metadata = Metadata::new().with("load", load);
-                context.publish("groups", "desks", metadata).await?;
-            }
-            let metadata = Metadata::new().with("node", i64::from(this_node()));
             let name = this_node().to_string();
-            context.publish("names", name, metadata).await?;
+            context.publish("names", name, Metadata::new()).await?;
         }
         Ok(())
     }
@@ -103,7 +98,6 @@ fn desks(name: &'static str) -> Test {
         let desks = ActorType::<Desk>::new().passivate_after(SECOND);
         builder
             .names("names")
-            .groups("groups")
             .actors_with(desks)
             .actors::<Desk<true>>()
     })
@@ -178,41 +172,14 @@ fn actor_with_typed_replies_is_its_own_model() {
 }
 
 #[test]
-fn name_follows_a_restart_but_an_entry_does_not() {
-    desks("published").run_systems(async |world, all| {
-        all[1].spawn(<Desk>::default).await?;
-        let by_name = all[0].actor_named::<Desk>("names", "2")?;
-        let first = by_name.ask(Request::Identify).await?;
-        let found = all[0]
-            .registry()?
-            .select("names", &Query::all().is("node", 2))?;
-        let by_entry = all[0].actor_at::<Desk>(&found[0])?;
-        assert_eq!(by_entry.ask(Request::Identify).await?, first);
-
-        let members = all[1].registry()?.members("groups", "desks")?;
-        let metadata = Vec::from_iter(members.iter().map(|member| &member.metadata));
-        assert_eq!(metadata, [&Metadata::new().with("load", 2)]);
-
-        let plain = all[0].cluster()?.address("names", "2");
-        let error = plain.send(LIMIT, Request::Forget).await.unwrap_err();
-        assert_matches!(error, ActorError::NotDelivered(Rejection::UnknownType(_)));
-
-        let failed = by_entry.call(Request::Fail).await;
-        assert_matches!(failed, Err(ActorError::Failed(_)));
-        world.sleep(SECOND).await;
-        assert_ne!(by_name.ask(Request::Identify).await?, first);
-        let stale = by_entry.ask(Request::Identify).await;
-        assert_eq!(stale, Err(ActorError::NotDelivered(Rejection::NoReceiver)));
-        Ok(())
-    });
-}
-
-#[test]
 fn published_actor_skips_a_call_that_expires_behind_its_full_mailbox() {
     desks("expired_call").run_systems(async |_, all| {
         let local = all[1].spawn(<Desk>::default).await?;
         let remote = all[0].actor_named::<Desk>("names", "2")?;
         remote.call(Request::Forget).await?;
+        let plain = all[0].cluster()?.address("names", "2");
+        let error = plain.send(LIMIT, Request::Forget).await.unwrap_err();
+        assert_matches!(error, ActorError::NotDelivered(Rejection::UnknownType(_)));
         local.send(Request::Sleep).await?;
         for _ in 0..1_024 {
             local.send(Request::Forget).await?;

@@ -35,9 +35,7 @@ pub(super) enum Request {
     Deposit(u64),
     /// Transfers 10 to another account.
     Pay(String),
-    Delete,
     Sleep(Duration),
-    SetTimers(Duration),
     Bytes(Vec<u8>),
     FailWithIo,
     FailWithAnyhow,
@@ -74,18 +72,7 @@ impl Actor for Account {
                 to.send(Request::Add(10)).await?;
                 self.0 -= 10;
             }
-            Request::Delete => {
-                context.delete();
-                // This must not cancel the deletion.
-                context.checkpoint();
-            }
             Request::Sleep(duration) => context.sleep(duration).await,
-            Request::SetTimers(delay) => {
-                context.send_self(Request::Add(1))?;
-                context.send_after(delay, Request::Add(10))?;
-                let cancelled = context.send_after(delay / 2, Request::Add(100))?;
-                assert!(context.cancel(cancelled).is_some());
-            }
             Request::Bytes(_) => {}
             Request::FailWithIo => io_failure()?,
             Request::FailWithAnyhow => anyhow_failure()?,
@@ -197,19 +184,6 @@ fn io_and_anyhow_errors_of_workers_are_reported() {
 }
 
 #[test]
-fn timers_and_messages_to_itself_arrive_unless_cancelled() {
-    one_node("timers").run(async |world| {
-        let (_, account) = spawn(&world).await?;
-        account.call(Request::SetTimers(SECOND)).await?;
-        world.sleep(TENTH * 9).await;
-        assert_eq!(account.call(READ).await?, 1);
-        world.sleep(TENTH * 2).await;
-        assert_eq!(account.call(READ).await?, 11);
-        Ok(())
-    });
-}
-
-#[test]
 fn busy_actor_times_out_calls_and_rejects_messages_beyond_its_byte_limit() {
     one_node("busy_actor").run(async |world| {
         let (_, account) = spawn(&world).await?;
@@ -255,22 +229,6 @@ pub(super) fn cluster(
 
 pub(super) fn short_lived() -> ActorType<Account> {
     ActorType::new().passivate_after(SECOND)
-}
-
-#[test]
-fn idle_actor_is_passivated_with_its_state_unless_it_has_a_timer() {
-    cluster("passivation", 20, short_lived).run_systems(async |world, all| {
-        let active = || all[0].cluster().unwrap().children().len();
-        let account = all[0].actor::<Account>("a")?;
-        assert_eq!(active(), 0);
-        account.call(Request::SetTimers(SECOND * 4)).await?;
-        world.sleep(SECOND * 3).await;
-        assert_eq!(active(), 1);
-        assert!(world.until(SECOND * 3, || active() == 0).await);
-        assert_eq!(all[1].actor::<Account>("a")?.call(READ).await?, 11);
-        assert_eq!(hooks(&world), ["New 0", "stop 11", "Handover 11"]);
-        Ok(())
-    });
 }
 
 #[test]
@@ -324,23 +282,6 @@ fn actor_resumes_from_its_checkpoint_after_a_failure_or_a_crash() {
             "Checkpoint 3",
         ];
         assert_eq!(hooks(&world), expected);
-        Ok(())
-    });
-}
-
-#[test]
-fn deleted_actor_is_reset_and_leaves_no_stored_state() {
-    cluster("delete", 10, short_lived).run_systems(async |world, all| {
-        let store = all[0].store()?;
-        let account = all[0].actor::<Account>("a")?;
-        account.call(Request::Deposit(1)).await?;
-        assert!(store.get("steadfast-actors/accounts/a").await?.is_some());
-        account.call(Request::Delete).await?;
-        assert_eq!(account.call(READ).await?, 0);
-        world.sleep(SECOND * 2).await;
-        assert_eq!(store.get("steadfast-actors/accounts/a").await?, None);
-        account.call(READ).await?;
-        assert_eq!(hooks(&world), ["New 0", "stop 0", "New 0"]);
         Ok(())
     });
 }

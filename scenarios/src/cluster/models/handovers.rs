@@ -423,7 +423,7 @@ impl Client {
             }
         } else {
             let moved = cluster.move_child(TYPE, &self.key, target, TIMEOUT).await;
-            expect_matches!("a move", moved, Err(ChildError::CannotStart { node, .. }) if *node == target)?;
+            expect_matches!("a move", moved, Err(ChildError::CannotStart { child, node, reason, .. }) if *child.name == *self.key && *node == target && reason.contains("injected"))?;
         }
         self.world.sleep(PROMPT).await;
         let reply = self.address(other)?.call(vec![]).await;
