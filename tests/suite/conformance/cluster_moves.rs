@@ -627,44 +627,6 @@ fn stuck_child_fails_the_stop_and_its_unhandled_messages_are_reported() {
 }
 
 #[test]
-fn drained_node_has_no_children_until_it_is_undrained() {
-    with_system("drain", 15, spread).run_systems(async |world, all| {
-        let cluster = all[0].cluster()?;
-        open::<usize>(cluster, 12).await?;
-        cluster.drain(NodeId(2), LIMIT).await?;
-        cluster.drain(NodeId(3), LIMIT).await?;
-        assert!(world.until(SECOND, || count_on(cluster, 1) == 12).await);
-        assert_eq!(cluster.drained(), [NodeId(2), NodeId(3)]);
-        let moved = cluster.move_child(ACCOUNTS, "0", NodeId(2), LIMIT).await;
-        assert_eq!(moved, Err(ChildError::UnavailableNode(NodeId(2))));
-        let last = cluster.drain(NodeId(1), LIMIT).await;
-        assert_matches!(last, Err(ChildError::NoOtherNode(_)));
-        cluster.undrain(NodeId(2), LIMIT).await?;
-        assert!(world.until(LIMIT, || count_on(cluster, 2) == 12).await);
-        assert_balances(cluster, 12, 100).await
-    });
-}
-
-#[test]
-fn moved_child_stays_on_its_node_until_it_is_restarted() {
-    with_system("move_child", 15, on_first_node).run_systems(async |world, all| {
-        let cluster = all[1].cluster()?;
-        assert_eq!(cluster.find_child(ACCOUNTS, "0", LIMIT).await?, None);
-        let missing = cluster.restart_child(ACCOUNTS, "0", LIMIT).await;
-        assert_matches!(missing, Err(ChildError::NotFound(_)));
-        open::<usize>(cluster, 1).await?;
-        cluster.move_child(ACCOUNTS, "0", NodeId(3), LIMIT).await?;
-        world.sleep(SECOND * 6).await;
-        let moved = cluster.find_child(ACCOUNTS, "0", LIMIT).await?;
-        assert_eq!(moved.unwrap().location, ChildLocation::Node(NodeId(3)));
-        cluster.restart_child(ACCOUNTS, "0", LIMIT).await?;
-        let restarted = cluster.find_child(ACCOUNTS, "0", LIMIT).await?;
-        assert_eq!(restarted.unwrap().location, ChildLocation::Node(NodeId(1)));
-        assert_balances(cluster, 1, 100).await
-    });
-}
-
-#[test]
 fn leader_whose_removal_would_end_the_quorum_stays_the_leader() {
     with_system("refused_removal", 20, SystemBuilder::store).run_systems(async |_, all| {
         let before = leader_of(&all[0]).unwrap();

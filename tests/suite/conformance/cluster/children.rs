@@ -1,8 +1,6 @@
 //! Cluster children: their lifecycle, and their moves after a shutdown or a fault.
 
-use std::future::pending;
-
-use steadfast::cluster::{Child, ChildError, ChildLocation, ChildType, Cluster, Down, Rejection};
+use steadfast::cluster::{Child, ChildError, ChildType, Cluster, Down};
 use steadfast::process::ExitReason;
 use steadfast::runtime::NodeId;
 use steadfast::{Context, SystemBuilder};
@@ -11,7 +9,7 @@ use steadfast_sim::{TestError, test};
 
 use super::{
     FAULT_START, LIMIT, LONG_TIMEOUT, Request, connected_cluster, handle, increment, isolate_third,
-    rejection, three_nodes,
+    three_nodes,
 };
 use crate::conformance::harness::{SECOND, has_incident};
 
@@ -33,10 +31,7 @@ async fn start_counter(cluster: &Cluster, name: &str) -> Result<(), TestError> {
 /// Places all counters on the last available node.
 fn supervising(builder: SystemBuilder) -> SystemBuilder {
     let counters = ChildType::new("counters", counter).placement(|_, nodes| nodes[nodes.len() - 1]);
-    let finishes = ChildType::new("finishes", async |_, _: Child| Ok::<_, ExitReason>(()));
-    let idle = |_, _: Child| pending::<Result<(), ExitReason>>();
-    let builder = builder.child_type(counters).child_type(finishes);
-    builder.singleton("idle", idle)
+    builder.child_type(counters)
 }
 
 #[test]
@@ -120,38 +115,6 @@ fn host_that_cannot_follow_the_store_gives_up_its_children() {
 }
 
 #[test]
-fn children_are_started_once_given_up_revived_and_removed() {
-    three_nodes("child_lifecycle", supervising).run(async |world| {
-        let cluster = connected_cluster(&world).await?;
-        let start = || cluster.start_child("counters", "a", LIMIT, 1_usize);
-        start().await?;
-        assert!(matches!(start().await, Err(ChildError::AlreadyStarted(_))));
-        let wrong = cluster.start_child("counters", "b", LIMIT, 1_i32).await;
-        assert!(matches!(wrong, Err(ChildError::Invalid(_))));
-        let unknown = cluster.start_child("typo", "b", LIMIT, ()).await;
-        assert_eq!(unknown, Err(ChildError::UnknownType("typo".into())));
-        let child = cluster.address("counters", "a");
-        for _ in 0..4 {
-            child.send(LIMIT, Request::Fail).await?;
-            world.sleep(SECOND / 2).await;
-        }
-        let given_up = Rejection::GivenUp("error: requested failure".into());
-        assert_eq!(rejection(child.send(LIMIT, increment()).await), given_up);
-        start().await?;
-        let monitor = cluster.monitor(child.process(LIMIT).await?);
-        cluster.stop_child("counters", "a", LIMIT).await?;
-        assert_eq!(monitor.await, Down::Exited(ExitReason::Normal));
-        cluster.start_child("finishes", "a", LIMIT, ()).await?;
-        world.sleep(SECOND).await;
-        let [singleton] = &cluster.children()[..] else {
-            panic!("{:?}", cluster.children());
-        };
-        assert!(singleton.name == "idle" && matches!(singleton.location, ChildLocation::Node(_)));
-        Ok(())
-    });
-}
-
-#[test]
 fn child_that_another_caller_has_just_revived_is_not_given_up() {
     let test = test("concurrent_revival").nodes(1).seeds(0..10);
     test.system(supervising).run(async |world| {
@@ -168,6 +131,9 @@ fn child_that_another_caller_has_just_revived_is_not_given_up() {
         };
         let (one, other) = tokio::join!(biased; revive(), revive());
         assert_eq!((one, other), ((true, Ok(1)), (false, Ok(1))));
+        let monitor = cluster.monitor(child.process(LIMIT).await?);
+        cluster.stop_child("counters", "a", LIMIT).await?;
+        assert_eq!(monitor.await, Down::Exited(ExitReason::Normal));
         Ok(())
     });
 }

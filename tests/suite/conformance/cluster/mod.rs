@@ -30,7 +30,6 @@ const FAULT_START: Duration = Duration::from_secs(10);
 enum Request {
     Add(String),
     Count(Reply<usize>),
-    Text(usize, Reply<String>),
     Ignore(Reply<()>),
     Hang,
     Fail,
@@ -44,7 +43,6 @@ async fn handle(request: Request, count: &mut usize) -> Result<(), ExitReason> {
     match request {
         Request::Add(_) => *count += 1,
         Request::Count(reply) => reply.answer(*count),
-        Request::Text(len, reply) => reply.answer(" ".repeat(len)),
         Request::Ignore(reply) => drop(reply),
         Request::Hang => pending().await,
         Request::Fail => return Err("requested failure".into()),
