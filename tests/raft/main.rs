@@ -23,7 +23,6 @@ mod members;
 mod new_cluster;
 mod on_tokio;
 mod outages;
-mod outside;
 mod repair;
 mod restarts;
 mod roles;

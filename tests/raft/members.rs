@@ -12,7 +12,7 @@ use steadfast_sim::{SimRuntime, Test, TestError, World};
 
 use crate::fixture::{
     CRASH, NODES, Replica, SECOND, SimReplicas, boot_with, cut, ensure, leader, on_note, options,
-    put, simulation, status, store_of,
+    put, simulation, status,
 };
 use crate::matching::assert_matches;
 
@@ -40,46 +40,6 @@ async fn leader_with_a_write(world: &World) -> Result<Replica<SimRuntime>, TestE
     let first = leader(world).await?;
     put(world, first.node(), "a").await?;
     Ok(first)
-}
-
-async fn add_and_remove_nodes(world: World) -> Result<(), TestError> {
-    let replicas = world.shared_state::<SimReplicas>();
-    let first = leader_with_a_write(&world).await?;
-    // A node that is not yet a learner cannot become a voter.
-    let all = NODES.into_iter().chain([NEW]);
-    let early = first.raft.change_voters(all.clone(), LIMIT).await;
-    assert_matches!(early, Err(ChangeMembersError::Refused { .. }));
-    first.raft.add_learner(NEW, LIMIT).await?;
-    let learners = status(&world, first.node())?.learners;
-    ensure!(learners.contains(&NEW), "the learners are {learners:?}");
-    first.raft.remove_learner(NEW, LIMIT).await?;
-    let learners = status(&world, first.node())?.learners;
-    ensure!(learners.is_empty(), "the learners are still {learners:?}");
-    first.raft.add_learner(NEW, LIMIT).await?;
-    first.raft.change_voters(all, LIMIT).await?;
-    let removal = first.raft.remove_learner(NEW, LIMIT).await;
-    assert_matches!(removal, Err(ChangeMembersError::Refused { .. }));
-    put(&world, NEW, "b").await?;
-
-    // Remove the leader. The others elect a new one, and the old one does not disrupt them.
-    let rest = NODES.into_iter().chain([NEW]);
-    let rest: Vec<NodeId> = rest.filter(|node| *node != first.node()).collect();
-    first.raft.change_voters(rest.clone(), LIMIT).await?;
-    let is_led = world.until(LIMIT, || leads(&world, &rest)).await;
-    let statuses = replicas.statuses();
-    ensure!(is_led, "no leader among {rest:?}: {statuses:?}");
-    put(&world, rest[0], "c").await?;
-    let term = status(&world, rest[0])?.term;
-    world.sleep(Duration::from_secs(3)).await;
-    put(&world, rest[0], "d").await?;
-    let later = status(&world, rest[0])?;
-    assert_eq!((later.term, Vec::from_iter(later.voters)), (term, rest));
-    Ok(())
-}
-
-#[test]
-fn learner_is_promoted_and_removed_leader_does_not_disrupt() {
-    with_spares("raft_members", 3, 1).run(add_and_remove_nodes);
 }
 
 async fn change_without_quorum(world: World) -> Result<(), TestError> {
@@ -189,59 +149,6 @@ fn change_of_a_crashed_leader_is_completed_by_the_next() {
     with_spares("raft_members_orphaned", 5, 1)
         .faults(|_| vec![on_note("crash", CRASH, Target::Leader, SECOND * 10)])
         .run(|world| abandon_change(world, Ending::Inherited));
-}
-
-/// Removes the leader and then a follower. Both continue to use the store.
-async fn use_removed_nodes(world: World) -> Result<(), TestError> {
-    let first = leader_with_a_write(&world).await?;
-    first.raft.add_learner(NEW, LIMIT).await?;
-    let mut rest: Vec<NodeId> = NODES.into_iter().chain([NEW]).collect();
-    rest.retain(|node| *node != first.node());
-    first.raft.change_voters(rest.clone(), LIMIT).await?;
-    let led = || settled(&world).as_ref() == Some(&rest) && leads(&world, &rest);
-    ensure!(world.until(LIMIT, led).await, "no new leader");
-    world.sleep(Duration::from_secs(1)).await;
-    let reported = status(&world, first.node())?.leader;
-    ensure!(
-        reported.is_none_or(|leader| rest.contains(&leader)),
-        "{} was removed, but reports {reported:?} as the leader",
-        first.node()
-    );
-    use_through(&world, first.node()).await?;
-
-    // A follower is not notified of its removal.
-    let second = leader(&world).await?;
-    let gone = rest.iter().position(|node| *node != second.node());
-    let gone = rest.remove(gone.ok_or("no other node")?);
-    second.raft.change_voters(rest.clone(), LIMIT).await?;
-    use_through(&world, gone).await?;
-    // Its last known leader steps down.
-    let third = rest.iter().find(|node| **node != second.node());
-    let third = *third.ok_or("no other node")?;
-    second.raft.transfer_lead(third, LIMIT).await?;
-    use_through(&world, gone).await?;
-    use_through(&world, first.node()).await
-}
-
-fn leads(world: &World, nodes: &[NodeId]) -> bool {
-    let leader = world.shared_state::<SimReplicas>().leader();
-    leader.is_some_and(|leader| nodes.contains(&leader))
-}
-
-/// Writes, reads and keeps a lease alive through one node.
-async fn use_through(world: &World, node: NodeId) -> Result<(), TestError> {
-    let store = store_of(world, node)?.within(LIMIT);
-    let put = store.put("outside", node.to_string()).await?;
-    let found = store.get("outside").await?;
-    assert_eq!(found.map(|entry| entry.mod_revision), Some(put), "{node}");
-    let granted = store.grant(Duration::from_secs(2)).await?;
-    store.keep_alive(granted.lease).await?;
-    Ok(())
-}
-
-#[test]
-fn removed_node_steps_down_and_still_serves_clients() {
-    with_spares("raft_members_removed", 5, 1).run(use_removed_nodes);
 }
 
 async fn promote_crashed_nodes(world: World) -> Result<(), TestError> {

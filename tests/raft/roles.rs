@@ -5,14 +5,10 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 use steadfast::runtime::timeout;
 use steadfast::store::contract::Harness as _;
-use steadfast::store::{Consistency, KeyRange, Read};
-use steadfast_sim::fault::{Episode, Fault, Start, Target};
-use steadfast_sim::{Key, TestError, World};
+use steadfast_sim::fault::{Episode, Fault, Target};
+use steadfast_sim::{TestError, World};
 
-use crate::fixture::{
-    CRASH, CUT, Cluster, NODES, SECOND, SimReplicas, cut, ensure, leader, put, replica_of,
-    simulation, store_of,
-};
+use crate::fixture::{Cluster, NODES, SECOND, cut, ensure, leader, put, simulation};
 
 /// Returns the start and end of a node's fault. The intervals do not overlap.
 fn turn(node: usize) -> (Duration, Duration) {
@@ -71,76 +67,6 @@ fn pending_writes_complete_when_the_leader_is_deposed() {
     simulation("raft_deposed", 0..6).run(depose_with_pending_writes);
 }
 
-/// Checks recovery after the last fault heals.
-async fn recover(world: World) -> Result<(), TestError> {
-    let healed = world.plan().episodes.iter();
-    let healed = healed.filter_map(|episode| match (&episode.start, episode.duration) {
-        (Start::At(at), Some(duration)) => Some(*at + duration),
-        _ => None,
-    });
-    world.sleep_until(healed.max().unwrap_or_default()).await;
-    let since = world.time();
-    let written = loop {
-        if let Ok(written) = put(&world, NODES[0], "fresh").await {
-            break written;
-        }
-        ensure!(
-            world.time() - since <= SECOND * 5,
-            "no write succeeded within 5 s after the last fault"
-        );
-        world.sleep(SECOND / 100).await;
-    };
-    let replicas = world.shared_state::<SimReplicas>();
-    for node in NODES {
-        let store = store_of(&world, node)?;
-        let found = store.get("fresh").await?.map(|entry| entry.mod_revision);
-        assert_eq!(found, Some(written), "{node}");
-    }
-    let agreed = || {
-        let known = replicas.statuses();
-        let known = known
-            .iter()
-            .map(|(_, status)| (status.leader, status.last_index));
-        let known: Vec<_> = known.collect();
-        known.len() == NODES.len() && known.iter().all(|one| *one == known[0])
-    };
-    let is_agreed = world.until(SECOND * 5, agreed).await;
-    ensure!(is_agreed, "the nodes disagree: {:?}", replicas.statuses());
-    Ok(())
-}
-
-/// Generates crashes with torn writes, one node at a time, plus partitions and message
-/// loss.
-fn random_faults(seed: u64) -> Vec<Episode> {
-    let key = Key::new(seed, "weather");
-    let mut episodes = vec![Episode {
-        fault: Fault::TornTail,
-        target: Target::All,
-        start: Start::At(Duration::ZERO),
-        duration: None,
-    }];
-    for round in 0..4_u64 {
-        let draw = |what: &str, bound: u64| key.with_text(what).with(round).below(bound);
-        let fault = match draw("fault", 4) {
-            0 => CUT,
-            1 => Fault::Drop { probability: 0.3 },
-            _ => CRASH,
-        };
-        let target = Target::Node(NODES[draw("node", 3) as usize]);
-        let begin = Duration::from_millis(1_000 + round * 2_000 + draw("at", 900));
-        let length = Duration::from_millis(200 + draw("for", 800));
-        episodes.push(Episode::during(fault, target, begin..begin + length));
-    }
-    episodes
-}
-
-#[test]
-fn logs_converge_after_the_last_fault() {
-    simulation("raft_recovery", 0..10)
-        .faults(random_faults)
-        .run(recover);
-}
-
 const CUT_AT: Duration = Duration::from_secs(3);
 const HEALED: Duration = Duration::from_secs(63);
 
@@ -174,35 +100,4 @@ fn log_of_an_isolated_leader_stays_bounded() {
         .faults(|_| vec![cut(Target::All, CUT_AT..HEALED)])
         .plan(|plan| plan.limits.safety = Duration::from_secs(90))
         .run(write_without_quorum);
-}
-
-#[test]
-fn node_behind_the_purged_log_catches_up_from_a_snapshot() {
-    simulation("raft_snapshot", 0..3)
-        .faults(|_| vec![cut(Target::Node(NODES[2]), SECOND..SECOND * 9)])
-        .run(|world| async move {
-            // Wait for the first node to boot.
-            Cluster::from_world(&world).await;
-            world.sleep_until(Duration::from_millis(1_500)).await;
-            let store = store_of(&world, NODES[0])?;
-            let mut last = None;
-            for number in 0..200_u64 {
-                if let Ok(revision) = store.put("a", number.to_string()).await {
-                    last = Some(revision);
-                }
-            }
-            let away = replica_of(&world, NODES[2])?.raft;
-            let snapshot = away.status().and_then(|status| status.snapshot_index);
-            ensure!(snapshot <= Some(60), "n3 was not isolated");
-            let read = away.store().within(SECOND / 2).get("a").await;
-            ensure!(read.is_err(), "n3 served a read while isolated: {read:?}");
-            world.sleep_until(Duration::from_secs(12)).await;
-            let local = Read::new(KeyRange::key("a")).consistency(Consistency::Local);
-            let found = away.store().read(local).await?.into_first();
-            let found = found.map(|entry| entry.mod_revision);
-            ensure!(found == last, "n3 is behind: {:?}", away.status());
-            let status = away.status().ok_or("n3 is not running")?;
-            ensure!(status.purged_index.is_some(), "no snapshot: {status:?}");
-            Ok(())
-        });
 }

@@ -9,8 +9,8 @@ use steadfast::__private::collections::CompactSort;
 use steadfast::process::Context;
 use steadfast::runtime::{NodeId, Port, Storage as _};
 use steadfast::store::{
-    Backup, ChangeMembersError, FoundError, Limits, RaftOptions, RaftStatus, RaftStore, Revision,
-    TransferError, Unavailable,
+    Backup, ChangeMembersError, FoundError, KeyRange, Limits, RaftOptions, RaftStatus, RaftStore,
+    Revision, TransferError, Unavailable, WatchError,
 };
 use steadfast_sim::check::Checker;
 use steadfast_sim::check::builtin::{RaftLogs, RaftTerms};
@@ -170,6 +170,16 @@ impl<'a> Model<'a> {
         expect_eq!("the revision of a write", revision, self.revision)
     }
 
+    /// Checks that a removed member does not lead, and still serves its clients.
+    async fn use_removed(&mut self, member: &Member) -> Checked {
+        expect_matches!("the leader of a removed node", member.status()?.leader, leader if *leader != Some(member.id))?;
+        self.write(member, 1, TIMEOUT).await?;
+        expect_eq!("the last write", member.read().await?, Some(self.revision))?;
+        let store = member.handle.store();
+        let lease = store.grant(LONG).await?.lease;
+        Ok(store.keep_alive(lease).await.map(drop)?)
+    }
+
     /// Checks that writes cause no election, and that old entries and snapshots are deleted
     /// from disk.
     async fn write_many(&mut self, by: &Member) -> Checked {
@@ -216,7 +226,13 @@ impl<'a> Model<'a> {
             unknown,
             Err(TransferError::NoVoter { node }),
         )?;
-        for voters in [vec![], vec![node]] {
+        let removed = leader.handle.remove_learner(follower.id, SOON).await;
+        expect_matches!(
+            "a voter as a learner",
+            removed,
+            Err(ChangeMembersError::Refused { .. })
+        )?;
+        for voters in [vec![], vec![node], vec![leader.id, follower.id, node]] {
             let change = leader.handle.change_voters(voters, TIMEOUT);
             let changed = promptly(self.world, "a refusal", ms(1_000), change).await?;
             expect_matches!(
@@ -273,6 +289,10 @@ impl<'a> Model<'a> {
         promptly(self.world, "a change of voters", SOON * 2, change).await??;
         expect_eq!("voters", leader.status()?.voters, pair)?;
         leader.handle.add_learner(third, TIMEOUT).await?;
+        expect_eq!("learners", leader.status()?.learners, [third].into())?;
+        leader.handle.remove_learner(third, TIMEOUT).await?;
+        expect_eq!("learners", leader.status()?.learners, [].into())?;
+        leader.handle.add_learner(third, TIMEOUT).await?;
         Ok(leader.handle.change_voters(NODES, TIMEOUT).await?)
     }
 
@@ -299,7 +319,16 @@ impl<'a> Model<'a> {
             restored.read().await?,
             Some(self.revision),
         )?;
-        let revision = restored.handle.store().put(KEY, "").await?;
+        let store = restored.handle.store();
+        let resumed = store
+            .watch_from(KeyRange::all(), self.revision.next())
+            .await;
+        expect_matches!(
+            "a watch from the old cluster",
+            resumed.err(),
+            Some(WatchError::Compacted { .. })
+        )?;
+        let revision = store.put(KEY, "").await?;
         expect_matches!("skipped revisions", revision.0 - self.revision.0, 1_000..)?;
         expect_eq!("the new cluster", restored.status()?.cluster, Some(cluster))?;
         restored.stop_and_wipe("restored").await
@@ -323,7 +352,7 @@ impl<'a> Model<'a> {
                 if action == Action::Remove {
                     other.handle.remove_node(member.id, TIMEOUT).await?;
                     self.world.sleep(ms(1_000)).await;
-                    self.write(&member, 1, TIMEOUT).await?;
+                    self.use_removed(&member).await?;
                     // The removed node is not notified of elections and must query for the
                     // new leader.
                     let third = self.members[(index + 2) % 3].clone();
@@ -333,7 +362,7 @@ impl<'a> Model<'a> {
                         (&third, &other)
                     };
                     from.handle.transfer_lead(to.id, TIMEOUT).await?;
-                    self.write(&member, 1, TIMEOUT).await?;
+                    self.use_removed(&member).await?;
                     let status = other.status()?;
                     expect_eq!(
                         "voters, learners",
