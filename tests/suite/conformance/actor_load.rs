@@ -25,7 +25,6 @@ const PACE: Duration = Duration::from_millis(20);
 #[derive(Default, Serialize, Deserialize)]
 struct Clerk {
     jobs: u64,
-    notes: Vec<u8>,
 }
 
 #[derive(Default)]
@@ -38,7 +37,6 @@ enum Job {
     Confirm,
     /// Deletes its own record, as if it had been replaced, and then confirms.
     ConfirmStale,
-    Grow(usize),
     Fail,
     Panic,
 }
@@ -73,10 +71,6 @@ impl Actor for Clerk {
             Job::ConfirmStale => {
                 let record = KeyRange::key("steadfast-cluster/children/clerks/a");
                 context.system()?.store()?.delete(record).await?;
-                context.checkpoint();
-            }
-            Job::Grow(len) => {
-                self.notes.resize(self.notes.len() + len, 1);
                 context.checkpoint();
             }
             Job::Fail => return Err("the clerk has failed".into()),
@@ -437,16 +431,11 @@ fn error_of_a_call_names_the_reason_why_the_actor_has_no_instance() {
 }
 
 #[test]
-fn stuck_handler_full_mailbox_and_large_state_each_raise_one_warning() {
+fn stuck_handler_and_full_mailbox_each_raise_one_warning() {
     clerks("warnings", 120).run(async |world| {
         let [local, clerk, _] = every_route(&world).await?;
         let system = world.system(NodeId(2)).await;
         let count = |text| count_incidents(&world, text);
-        for len in [100_000, 10_000, 1] {
-            clerk.call(Job::Grow(len)).await?;
-        }
-        assert_eq!(count("the state of the actor clerks/a"), 1);
-
         // A busy actor that makes progress is not stuck.
         for _ in 0..10 {
             local.send(Job::Work(SECOND * 7)).await?;

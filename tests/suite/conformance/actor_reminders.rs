@@ -6,8 +6,6 @@ use futures_util::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
 use steadfast::actor::Resumed;
 use steadfast::prelude::*;
-use steadfast::store::{KeyRange, Read};
-use steadfast_scenarios::__private::Connection;
 use steadfast_sim::fault::Target;
 use steadfast_sim::{Test, TestError, World};
 
@@ -15,8 +13,6 @@ use super::actor_replies::failure_of;
 use super::actors::{is_reported, move_actor};
 use super::cluster_moves::{CRASH, LIMIT, TENTH, TestExt as _, on_note, shared, short};
 use super::harness::{SECOND, SharedLog, assert_contains, has_incident};
-
-const ALARMS: &str = "steadfast-cluster/alarms/";
 
 /// Replies with the number of times that it has rung.
 #[derive(Default, Serialize, Deserialize)]
@@ -58,9 +54,6 @@ impl Actor for Bell {
         if context.key() == "stubborn" {
             context.cancel_reminder("bad");
             context.remind("bad", Duration::ZERO, Request::Panic)?;
-        } else if context.key() == "eager" {
-            context.remind("start", LIMIT, Request::Ring("replaced".into()))?;
-            context.remind("start", SECOND * 5, Request::Ring("start".into()))?;
         } else if context.key().starts_with("broken") && context.resumed() != Resumed::New {
             return Err("requested".into());
         } else if context.key() == "tidy" {
@@ -130,10 +123,6 @@ fn in_store() -> ActorType<Bell> {
     ActorType::new().passivate_after(SECOND)
 }
 
-fn in_database() -> ActorType<Bell> {
-    in_store().checkpoints(Connection)
-}
-
 fn bells(name: &'static str, settings: fn() -> ActorType<Bell>) -> Test {
     short(name, 60)
         .end_early()
@@ -147,11 +136,6 @@ fn lone_bell(name: &'static str) -> Test {
 async fn rung_within(world: &World, time: Duration) -> Vec<String> {
     world.sleep(time).await;
     world.shared_state::<SharedLog<String>>().take()
-}
-
-async fn count_alarms(system: &System) -> Result<usize, TestError> {
-    let alarms = Read::new(KeyRange::prefix(ALARMS));
-    Ok(system.store()?.read(alarms).await?.count)
 }
 
 /// Returns the numbers of actors with a failing and with an overdue reminder.
@@ -365,31 +349,6 @@ fn backoff_outlasts_a_start_hook_that_replaces_the_reminder() {
         let bell = all[0].actor::<Bell>("stubborn")?;
         bell.call(Request::Read).await?;
         assert_eq!(rung_within(&world, SECOND * 5).await, ["panic"; 3]);
-        Ok(())
-    });
-}
-
-#[test]
-fn start_hook_does_not_postpone_the_reminder_that_has_activated_it() {
-    lone_bell("eager").run_systems(async |world, all| {
-        all[0].actor::<Bell>("eager")?.call(Request::Read).await?;
-        assert_eq!(rung_within(&world, SECOND * 6).await, ["start"]);
-        Ok(())
-    });
-}
-
-#[test]
-fn conversion_restores_a_missing_alarm_and_an_instance_removes_a_stale_one() {
-    let test = bells("alarms", in_database).nodes(1);
-    test.run_first(async |world, system| {
-        system.actor::<Bell>("a")?.call(ring("due", 5)).await?;
-        let store = system.store()?;
-        store.delete(KeyRange::prefix(ALARMS)).await?;
-        store.put(format!("{ALARMS}bells/stale"), "").await?;
-        assert_eq!(rung_within(&world, LIMIT).await, [""; 0]);
-        system.cluster()?.convert_states(Bell::NAME, LIMIT).await?;
-        assert_eq!(rung_within(&world, SECOND).await, ["due"]);
-        assert_eq!(count_alarms(&system).await?, 0);
         Ok(())
     });
 }

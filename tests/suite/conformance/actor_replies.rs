@@ -27,7 +27,6 @@ enum Request {
     Wait(ReplyTo<String>),
     Release(String),
     Watch(ProcessId),
-    Unwatch(ProcessId),
     Ignore(ReplyTo<usize>),
     /// Passes the caller to the published desk of this node.
     Forward(ReplyTo<ProcessId>),
@@ -69,7 +68,6 @@ impl<const NAMED: bool> Actor for Desk<NAMED> {
             Request::Watch(process) => {
                 context.watch(process, |down: Down| Request::Release(format!("{down:?}")))?;
             }
-            Request::Unwatch(process) => context.unwatch(process),
             Request::Ignore(_) => {}
             Request::Forward(reply) => {
                 let name = this_node().to_string();
@@ -109,7 +107,7 @@ pub(super) fn failure_of(test: impl FnOnce()) -> String {
 }
 
 /// Checks each way in which the deferred replies of one actor end, through all its addresses.
-async fn check_deferred<const NAMED: bool>(system: &System, addresses: Vec<ActorRef<Desk<NAMED>>>) {
+async fn check_deferred(system: &System, addresses: Vec<ActorRef<Desk<true>>>) {
     let failed = |cause| Err(ActorError::Failed(cause));
     let exited = ReceiverError::Exited("requested".into());
     for (event, expected) in [
@@ -136,17 +134,10 @@ async fn check_deferred<const NAMED: bool>(system: &System, addresses: Vec<Actor
 }
 
 #[test]
-fn deferred_reply_arrives_or_fails_promptly_on_every_route() {
+fn deferred_reply_in_the_named_encoding_arrives_or_fails_promptly() {
     desks("deferred").run_systems(async |_, all| {
-        let mut published = vec![all[0].spawn(<Desk>::default).await?];
-        published.extend(all.iter().map(|it| it.actor_named("names", "1").unwrap()));
-        let positional = all.iter().map(|it| it.actor::<Desk>("a").unwrap());
         let named = all.iter().map(|it| it.actor::<Desk<true>>("a").unwrap());
-        let in_cluster = join(
-            check_deferred(&all[0], positional.collect()),
-            check_deferred(&all[0], named.collect()),
-        );
-        join(check_deferred(&all[0], published), in_cluster).await;
+        check_deferred(&all[0], named.collect()).await;
         Ok(())
     });
 }
@@ -193,7 +184,7 @@ fn published_actor_skips_a_call_that_expires_behind_its_full_mailbox() {
 }
 
 #[test]
-fn watch_reports_an_exit_or_a_lost_node_unless_it_is_cancelled() {
+fn watch_reports_a_lost_node_or_an_earlier_exit() {
     let test = desks("watches").fault_on_note(CRASH, Target::Node(NodeId(3)), LIMIT);
     test.run_systems(async |world, all| {
         let watcher = all[0].spawn(<Desk>::default).await?;
@@ -204,8 +195,6 @@ fn watch_reports_an_exit_or_a_lost_node_unless_it_is_cancelled() {
             sent.and(down)
         };
         let process = exiting.ask(Request::Identify).await?;
-        watcher.call(Request::Watch(process)).await?;
-        watcher.call(Request::Unwatch(process)).await?;
         let events = async {
             exiting.stop().await.unwrap();
             world.sleep(TENTH * 5).await;

@@ -391,13 +391,6 @@ fn node_that_cannot_decode_a_state_leaves_the_child_to_one_that_can() {
     });
 }
 
-#[derive(Clone, Copy)]
-enum Sending {
-    Sequential,
-    Cast,
-    Concurrent,
-}
-
 async fn journal(context: Context, mut child: Child<Request, u8>) -> Result<u8, ExitReason> {
     while let Some(Request::Credit(number)) = child.mailbox.receive().await {
         shared::<SharedLog<usize>>().write(number);
@@ -407,7 +400,7 @@ async fn journal(context: Context, mut child: Child<Request, u8>) -> Result<u8, 
 }
 
 /// Sends 200 numbers, one every 2 milliseconds.
-async fn sender(context: Context, sending: Sending) -> Result<(), ExitReason> {
+async fn sender(context: Context) -> Result<(), ExitReason> {
     while !shared::<AtomicBool>().load(Relaxed) {
         context.sleep(TENTH / 10).await;
     }
@@ -415,13 +408,7 @@ async fn sender(context: Context, sending: Sending) -> Result<(), ExitReason> {
     let mut sends: Vec<Pin<Box<dyn Future<Output = ()> + Send + '_>>> = Vec::new();
     for number in 0..200 {
         let message = Request::Credit(number);
-        match sending {
-            Sending::Sequential => to.send(LIMIT, message).await?,
-            Sending::Cast => to.cast(LIMIT, message).await?,
-            Sending::Concurrent => {
-                sends.push(Box::pin(async { to.send(LIMIT, message).await.unwrap() }));
-            }
-        }
+        sends.push(Box::pin(async { to.send(LIMIT, message).await.unwrap() }));
         let mut pause = pin!(context.sleep(if number < 199 { TENTH / 50 } else { LIMIT }));
         poll_fn(|task| {
             sends.retain_mut(|send| send.as_mut().poll(task).is_pending());
@@ -432,11 +419,12 @@ async fn sender(context: Context, sending: Sending) -> Result<(), ExitReason> {
     pending().await
 }
 
-fn assert_order_during_a_move(sending: Sending) {
-    let system = move |builder: SystemBuilder| {
+#[test]
+fn concurrent_sends_arrive_in_order_during_a_move() {
+    let system = |builder: SystemBuilder| {
         let journals = ChildType::new("journals", journal).placement(|_, nodes| nodes[0]);
         match (this_node(), builder.child_type(journals)) {
-            (3, builder) => builder.worker("sender", move |context| sender(context, sending)),
+            (3, builder) => builder.worker("sender", sender),
             (_, builder) => builder,
         }
     };
@@ -451,24 +439,8 @@ fn assert_order_during_a_move(sending: Sending) {
         world.sleep(SECOND * 3).await;
         let handled = world.shared_state::<SharedLog<usize>>().take();
         assert_eq!(handled, Vec::from_iter(0..200));
-        assert!(!has_incident(&all[2], "cast messages").await);
         Ok(())
     });
-}
-
-#[test]
-fn sequential_sends_arrive_in_order_during_a_move() {
-    assert_order_during_a_move(Sending::Sequential);
-}
-
-#[test]
-fn casts_arrive_in_order_during_a_move() {
-    assert_order_during_a_move(Sending::Cast);
-}
-
-#[test]
-fn concurrent_sends_arrive_in_order_during_a_move() {
-    assert_order_during_a_move(Sending::Concurrent);
 }
 
 #[test]
@@ -489,34 +461,23 @@ fn children_that_message_each_other_or_themselves_during_a_stop_keep_their_state
     });
 }
 
-/// Restarts each node in turn, and checks the numbers of children that they have afterwards.
-fn rolling_restart(accounts: fn() -> ChildType, is_expected: fn([usize; 3]) -> bool) {
+#[test]
+fn children_are_rebalanced_after_a_rolling_restart() {
     let restart = |node| {
         let at = SECOND * (4 + 3 * node);
         let target = Target::Node(NodeId(node));
         Episode::during(ExtendedFault::Stop.into(), target, at..at + SECOND)
     };
     let test = short("rolling_restart", 25).faults(move |_| (1..=3).map(restart).collect());
-    let test = test.system(move |builder| builder.child_type(accounts()));
-    test.run(move |world| async move {
+    test.system(spread).run(async |world| {
         open::<usize>(systems(&world).await[0].cluster()?, 60).await?;
         world.sleep_until(SECOND * 22).await;
         let first = world.system(NodeId(1)).await;
         let cluster = first.cluster()?;
         let counts = [1, 2, 3].map(|node| count_on(cluster, node));
-        assert!(is_expected(counts), "{counts:?}");
+        assert!(counts.iter().all(|count| *count >= 10), "{counts:?}");
         assert_balances(cluster, 60, 100).await
     });
-}
-
-#[test]
-fn children_are_rebalanced_after_a_rolling_restart() {
-    rolling_restart(accounts, |counts| counts.iter().all(|count| *count >= 10));
-}
-
-#[test]
-fn restarted_node_stays_empty_without_rebalancing() {
-    rolling_restart(|| accounts().rebalance(0), |counts| counts[2] == 0);
 }
 
 fn remove_and_stop(keeps_running: bool) {

@@ -11,7 +11,7 @@ use steadfast::supervision::tasks::{
 };
 use steadfast::supervision::{
     AutoShutdown, Backoff, ChildKind, ChildSpec, DynamicSupervisor, DynamicSupervisorSpec, Restart,
-    RestartLimit, ShutdownPolicy, StartChildError, StartError, Strategy, Supervisor,
+    RestartLimit, ShutdownPolicy, SpecError, StartChildError, StartError, Strategy, Supervisor,
     SupervisorCallError, SupervisorRef, SupervisorSpec,
 };
 use steadfast_sim::{Scenario, World};
@@ -147,13 +147,14 @@ async fn invalid_specs(context: &Context, top: &SupervisorRef) -> Checked {
         ),
         (ChildSpec::dynamic_supervisor("a", pool), "is zero"),
     ] {
+        let is_named = |error: &SpecError| ExitReason::error(error).to_string().contains(words);
         let added = top.start_child(child.clone()).await;
-        expect_matches!("an invalid child", added, Err(StartChildError::Invalid(error)) if ExitReason::error(error).to_string().contains(words))?;
+        expect_matches!("an invalid child", added, Err(StartChildError::Invalid(error)) if is_named(error))?;
         let started = Supervisor::start_with(context.node(), "invalid", move || {
             spec().child(child).into()
         })
         .await;
-        expect_matches!("an invalid spec", started, Err(StartError::Invalid(error)) if ExitReason::error(error).to_string().contains(words))?;
+        expect_matches!("an invalid spec", started, Err(StartError::Invalid(error)) if is_named(error))?;
     }
     Ok(())
 }
@@ -298,18 +299,27 @@ async fn pool(world: &World, context: &Context, rng: &mut Rng) -> Checked {
 async fn task_link(context: &Context, rng: &mut Rng) -> Checked {
     let tasks = TaskSupervisor::start(context.node(), "tasks", TaskSupervisorOptions::default())?;
     let is_linked = rng.chance(0.7);
-    let work = |_| pending::<()>();
+    let panics = rng.chance(0.5);
+    let work = move |_| async move {
+        assert!(!panics, "injected panic");
+        pending::<()>().await;
+    };
     let task = if is_linked {
         tasks.spawn_async(context, "task", work)?
     } else {
         tasks.spawn_async_nolink(context, "task", work)?
     };
+    let reason = if panics {
+        ExitReason::Panic("injected panic".into())
+    } else {
+        context.node().kill(task.id());
+        ExitReason::Killed
+    };
     let signal = Signal::Exit {
         from: Some(task.id()),
-        reason: ExitReason::Killed,
+        reason: reason.clone(),
         linked: true,
     };
-    context.node().kill(task.id());
     context.sleep(ms(5)).await;
     let other = tasks.spawn_async(context, "other", |_| async { 7 })?;
     expect_eq!("a result", other.wait(LONG).await?, 7)?;
@@ -318,14 +328,8 @@ async fn task_link(context: &Context, rng: &mut Rng) -> Checked {
         context.try_signal(),
         is_linked.then_some(signal),
     )?;
-    expect_matches!(
-        "a killed task",
-        task.wait(LONG).await,
-        Err(TaskError::Exited {
-            reason: ExitReason::Killed,
-            ..
-        })
-    )?;
+    let result = task.wait(LONG).await;
+    expect_matches!("a failed task", result, Err(TaskError::Exited { reason: found, .. }) if *found == reason)?;
     tasks.stop().await;
     Ok(())
 }

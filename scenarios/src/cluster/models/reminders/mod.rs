@@ -282,13 +282,15 @@ impl Client {
         Ok(())
     }
 
-    /// Deletes the alarms, as a restore of the store from an earlier time than the database does.
+    /// Replaces the alarms with a stale one, as a restore of only the store from a backup does.
     async fn lose_alarms(&self) -> Checked {
         self.passivate_all().await?;
         for key in KEYS {
             let alarm = format!("steadfast-cluster/alarms/{NAME}/{key}");
             self.link.store.delete(KeyRange::key(alarm)).await?;
         }
+        let stale = format!("steadfast-cluster/alarms/{NAME}/stale");
+        self.link.store.put(stale, "").await?;
         self.world.sleep(POLL_INTERVAL).await;
         Ok(())
     }
