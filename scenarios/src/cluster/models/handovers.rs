@@ -215,6 +215,11 @@ impl Client {
         }
     }
 
+    async fn expect_elsewhere(&self, through: NodeId, broken: &[NodeId]) -> Checked {
+        let node = self.location(through).await?;
+        expect_matches!("an actor runs where it can start", node, _ if !broken.contains(&node))
+    }
+
     /// Returns and forgets the starts on a node.
     fn take_starts(&self, node: NodeId) -> Vec<Entry> {
         let mut journal = std::mem::take(&mut self.nodes[&node].1.lock().journal);
@@ -388,12 +393,7 @@ impl Client {
         }
         expect_eq!("a reply", reply, Ok(vec![1]))?;
         expect_matches!("the attempts of an actor", starts, [..=1, ..=1, ..=1])?;
-        let node = self.location(caller).await?;
-        expect_eq!(
-            "an actor runs where it can start",
-            broken.contains(&node),
-            false
-        )
+        self.expect_elsewhere(caller, &broken).await
     }
 
     /// Moves or drains an actor towards nodes on which it cannot start.
@@ -428,12 +428,7 @@ impl Client {
         self.world.sleep(PROMPT).await;
         let reply = self.address(other)?.call(vec![]).await;
         expect_eq!("the state after failed starts", reply, Ok(vec![1, 2]))?;
-        let node = self.location(other).await?;
-        expect_eq!(
-            "an actor runs where it can start",
-            broken.contains(&node),
-            false
-        )?;
+        self.expect_elsewhere(other, broken).await?;
         Ok(cluster.undrain(source, TIMEOUT).await?)
     }
 
@@ -469,12 +464,7 @@ impl Client {
         expect_eq!(what, address.call(vec![]).await?, state.clone())?;
         let has_lost = state.len() < last.into();
         expect_emitted(&self.world, has_lost.into(), "reported the actor ");
-        let node = self.location(sender).await?;
-        expect_eq!(
-            "an actor runs where it can start",
-            broken.contains(&node),
-            false
-        )?;
+        self.expect_elsewhere(sender, broken).await?;
         // The next instance must not receive them again.
         self.cluster(sender)?
             .restart_child(TYPE, &self.key, TIMEOUT)
