@@ -42,7 +42,7 @@ pub(crate) use delivery::{Deliveries, Order};
 pub(crate) use episodes::{on_event, on_note};
 pub(crate) use handles::Handles;
 pub(crate) use mutex::Mutex;
-pub(crate) use results::{Checks, Expected, Verdict, is_corruption, require};
+pub(crate) use results::{Checks, Expected, Verdict, ensure, is_corruption, require};
 pub(crate) use rng::{Rng, generate_latency};
 pub(crate) use uniform::Uniform;
 
@@ -150,6 +150,31 @@ pub(crate) fn ensure(runtime: &SimRuntime, holds: bool, invariant: &str, detail:
     if !holds {
         fail(runtime, invariant, format!("{detail:?}"));
     }
+}
+
+/// Lists items, or an optional one, in the detail of a violation.
+pub(crate) fn listed(items: impl IntoIterator<Item = impl Display>) -> String {
+    let items: Vec<_> = items.into_iter().map(|item| item.to_string()).collect();
+    if items.is_empty() {
+        return "nothing".to_owned();
+    }
+    items.join(", ")
+}
+
+/// Describes the value or the error of a call.
+pub(crate) fn outcome(result: &Result<impl Display, impl Display>) -> String {
+    match result {
+        Ok(value) => value.to_string(),
+        Err(error) => format!("the error \"{error}\""),
+    }
+}
+
+/// Describes the first items in which two sequences differ.
+pub(crate) fn difference<T: PartialEq + Display>(found: &[T], expected: &[T]) -> String {
+    let pairs = found.iter().zip(expected);
+    let index = pairs.take_while(|(one, other)| one == other).count();
+    let [found, expected] = [found, expected].map(|items| listed(items.get(index)));
+    format!("{found} instead of {expected}")
 }
 
 /// Calls `start` until it succeeds, as a service manager would. A disk fault can make the

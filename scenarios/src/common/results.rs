@@ -16,7 +16,8 @@ use steadfast_sim::{SimRuntime, TestError, World};
 use super::{CONFIRMED_HOLDS, EXPECTED_ERRORS, failure_note};
 
 /// A broken invariant.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{invariant}: {detail}")]
 pub(crate) struct Violation {
     pub(crate) invariant: &'static str,
     pub(crate) detail: String,
@@ -37,6 +38,21 @@ pub(crate) fn require(
     Err(Violation { invariant, detail })
 }
 
+/// Fails the run through one of the [`Checks`] unless a condition holds. Without that argument,
+/// evaluates to the [`Verdict`], for an invariant that a fault can break.
+///
+/// The detail must name its objects as the trace does, because reports select events by them.
+macro_rules! ensure {
+    ($holds:expr, $invariant:tt: $($detail:tt)+) => {
+        $crate::common::require($holds, $invariant, || format!($($detail)+))
+    };
+    ($checks:expr, $holds:expr, $invariant:tt: $($detail:tt)+) => {{
+        use $crate::common::Checks as _;
+        $checks.enforce($crate::common::ensure!($holds, $invariant: $($detail)+));
+    }};
+}
+pub(crate) use ensure;
+
 /// Checks that `holds` accepts a success, and that an error [is expected](Expected).
 fn judge<T, E: Expected>(
     call: &str,
@@ -44,12 +60,9 @@ fn judge<T, E: Expected>(
     holds: impl FnOnce(&T) -> bool,
 ) -> Verdict {
     match result {
-        Ok(value) => require(holds(value), CONFIRMED_HOLDS, || {
-            format!("`{call}` succeeded without its effect")
-        }),
-        Err(error) => require(error.is_expected(), EXPECTED_ERRORS, || {
-            format!("`{call}` failed: {error}")
-        }),
+        Ok(value) => ensure!(holds(value), CONFIRMED_HOLDS:
+            "`{call}` succeeded without its effect"),
+        Err(error) => ensure!(error.is_expected(), EXPECTED_ERRORS: "`{call}` failed: {error}"),
     }
 }
 

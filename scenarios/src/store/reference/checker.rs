@@ -12,8 +12,8 @@ use steadfast_sim::trace::{FaultEvent, Record, TraceEvent};
 use super::call::{Bounds, Call, Change, Done, Keys, Note, Rejection, Response, Step};
 use super::leases::Leases;
 use super::state::{Rows, apply, bytes, bytes_with_puts, find, holds, is_valid_call};
-use super::wording::{listed, verdict};
-use crate::common::{checker_metadata, invariants};
+use super::wording::verdict;
+use crate::common::{checker_metadata, invariants, listed};
 
 invariants! {
     MATCHES_MODEL = "an_answer_follows_from_the_state":

@@ -8,7 +8,7 @@
 use steadfast::__private::collections::{SortedMap, SortedSet};
 
 use super::call::{Bounds, Rejection, Response};
-use super::wording;
+use crate::common;
 
 /// The fraction of a lease's TTL that is guaranteed to elapse before it expires, given the
 /// clock drift in these scenarios.
@@ -222,7 +222,7 @@ impl Leases {
         if !listed.is_sorted_by(|one, next| one < next) {
             return Some(format!(
                 "the lease list is not sorted: {}",
-                wording::listed(listed)
+                common::listed(listed)
             ));
         }
         let missing = self.known.iter().find(|(id, lease)| {
@@ -231,7 +231,7 @@ impl Leases {
         if let Some((id, _)) = missing {
             return Some(format!(
                 "lease {id} is missing in the list: {}",
-                wording::listed(listed)
+                common::listed(listed)
             ));
         }
         let extra = listed.iter().find(|lease| {

@@ -16,6 +16,7 @@ pub(crate) use call::{
     Rejection, Response, Row, SortBy, Step,
 };
 pub(crate) use checker::{RESTARTS, StoreResponses};
+pub(crate) use wording::verdict;
 
 #[cfg(test)]
 use crate::manual::Names;

@@ -3,15 +3,7 @@
 use std::fmt::{Display, Formatter, Result};
 
 use super::call::{Call, Change, Done, Found, Keys, Response, Row, Step};
-
-pub(super) fn listed(items: impl IntoIterator<Item = impl Display>) -> String {
-    let items: Vec<_> = items.into_iter().map(|item| item.to_string()).collect();
-    if items.is_empty() {
-        "nothing".to_owned()
-    } else {
-        items.join(", ")
-    }
-}
+use crate::common::listed;
 
 fn under(lease: Option<u64>) -> String {
     lease.map_or_else(String::new, |lease| format!(" under lease {lease}"))
@@ -114,8 +106,8 @@ impl Display for Call {
     clippy::wildcard_enum_match_arm,
     reason = "no check of a limit or a revision needs the others"
 )]
-pub(super) fn verdict(response: &Response) -> String {
-    use super::call::Rejection::{Compacted, Future, Invalid};
+pub(crate) fn verdict(response: &Response) -> String {
+    use super::call::Rejection::{Compacted, Full, Future, Invalid};
     match response {
         Response::Found(found) => format!("returned {found}"),
         Response::Watching(revision) => format!("started at r{revision}"),
@@ -126,6 +118,10 @@ pub(super) fn verdict(response: &Response) -> String {
         Response::Rejected(Future { requested, newest }) => {
             format!("was rejected, because r{requested} follows r{newest}")
         }
+        Response::Rejected(Full { bytes, .. }) => format!("was rejected at {bytes} bytes in use"),
+        Response::Busy => "was rejected, because too many are in flight".to_owned(),
+        Response::Unavailable(reason) => format!("had no effect: {reason}"),
+        Response::Unknown(reason) => format!("is indeterminate: {reason}"),
         _ => "was not rejected as invalid".to_owned(),
     }
 }
