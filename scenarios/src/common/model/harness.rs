@@ -236,10 +236,23 @@ pub(crate) fn compare<T: PartialEq + Debug>(
     expected: T,
 ) -> Checked {
     if found == expected {
-        Ok(())
-    } else {
-        mismatch(what, expression, &found, &format!("{expected:?}"))
+        return Ok(());
     }
+    let [found, expected] = excerpts([format!("{found:?}"), format!("{expected:?}")]);
+    mismatch(what, expression, &format_args!("{found}"), &expected)
+}
+
+/// Shortens two long texts to the surroundings of their first difference.
+fn excerpts(texts: [String; 2]) -> [String; 2] {
+    const MARGIN: usize = 100;
+    let pairs = texts[0].bytes().zip(texts[1].bytes());
+    let index = pairs.take_while(|(one, other)| one == other).count();
+    texts.map(|text| {
+        let start = text.floor_char_boundary(index.saturating_sub(MARGIN));
+        let end = text.floor_char_boundary(index + MARGIN);
+        let [before, after] = [start > 0, end < text.len()].map(|is_cut| "…".repeat(is_cut.into()));
+        format!("{before}{}{after}", &text[start..end])
+    })
 }
 
 /// Returns an error that quotes the expression unless it has the expected value. The first
