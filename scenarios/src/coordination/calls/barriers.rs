@@ -10,11 +10,11 @@ use steadfast::coordination::{
 use steadfast::store::{Entry, LeaseId, Revision};
 use steadfast_sim::__private::notes::Leaving;
 
-use super::client::{Client, NAMES, expect};
+use super::client::{Client, NAMES};
 use super::sessions::{Reuse, SessionUse, is_own};
 use super::{GRANT_FITS, PASS_IS_STORED};
 use crate::common::model::Checked;
-use crate::common::{CONFIRMED_HOLDS, Mutex};
+use crate::common::{CONFIRMED_HOLDS, Mutex, ensure, listed};
 
 const SINGLE: &str = "barrier";
 const DOUBLE: &str = "double-barrier";
@@ -65,13 +65,11 @@ impl Client {
         let token = FencingToken(guard.generation());
         self.linger().await;
         let holders = self.entries(SINGLE, &name).await?;
-        self.ensure(holders.len() <= 1, GRANT_FITS, &holders);
+        ensure!(self, holders.len() <= 1, GRANT_FITS:
+            "the barrier has {} holders, expected one", holders.len());
         let is_stored = holders.iter().any(|it| is_own(it, guard.session(), token));
-        expect(
-            is_stored && guard.is_held(),
-            "a barrier stays held",
-            (guard, holders),
-        )?;
+        ensure!(is_stored && guard.is_held(), "a barrier stays held":
+            "{token} of the barrier {name:?} was lost")?;
         let release = || BarrierGuard::release(guard);
         self.release(guard.session(), token, (SINGLE, &name), release)
             .await
@@ -88,7 +86,8 @@ impl Client {
         }
         if !before.is_empty() {
             let after = self.entries(SINGLE, &self.name).await?;
-            self.ensure(after != before, PASS_IS_STORED, after);
+            ensure!(self, after != before, PASS_IS_STORED:
+                "`wait` returned, but {} still holds the barrier", listed(before[0].lease));
         }
         Ok(())
     }
@@ -122,7 +121,8 @@ impl Client {
             Some(Ok(guard)) => {
                 self.check_entry(&guard, count).await?;
                 self.linger().await;
-                expect(guard.is_inside(), "a participant stays inside", &guard)?;
+                ensure!(guard.is_inside(), "a participant stays inside":
+                    "{} is outside {:?}", guard.session().id(), self.name)?;
                 if self.rng.chance(0.2) {
                     return Ok(());
                 }
@@ -166,8 +166,8 @@ impl Client {
             .into_iter()
             .chain(ended)
         {
-            let is_valid = record(&after, generation).is_none();
-            self.ensure(is_valid, CONFIRMED_HOLDS, (generation, &after));
+            ensure!(self, record(&after, generation).is_none(), CONFIRMED_HOLDS:
+                "generation {generation} still exists after `reset`");
         }
         Ok(())
     }
@@ -212,22 +212,21 @@ impl Client {
             *passes += 1;
             *passes
         });
-        self.ensure(passes <= count, PASS_IS_STORED, (generation, passes, count));
+        ensure!(self, passes <= count, PASS_IS_STORED:
+            "{passes} participants entered generation {generation}, expected {count}");
         let entries = self.entries(DOUBLE, &self.name).await?;
         let Some(record) = record(&entries, generation) else {
-            return expect(
-                self.was_reset(),
-                "a generation lasts while it is in use",
-                guard,
-            );
+            ensure!(self.was_reset(), "a generation lasts while it is in use":
+                "generation {generation} of {:?} has no record", self.name)?;
+            return Ok(());
         };
         let Some(entries) = self.entries_at(DOUBLE, record.mod_revision).await? else {
             return Ok(());
         };
         let sessions = Vec::from_iter(participants(&entries, generation).filter_map(|it| it.lease));
-        let is_complete =
-            sessions.len() as u64 == count && sessions.contains(&guard.session().id());
-        self.ensure(is_complete, PASS_IS_STORED, (generation, count, &entries));
+        let own = guard.session().id();
+        ensure!(self, sessions.len() as u64 == count && sessions.contains(&own), PASS_IS_STORED:
+            "{own} entered generation {generation} of {count}, which has {}", listed(&sessions));
         self.attendance(|all| all.counted.extend(sessions.iter().copied()));
         self.check_withdrawals(sessions)
     }
@@ -238,17 +237,16 @@ impl Client {
                 .into_iter()
                 .find(|it| all.counted.contains(it) && all.withdrawn.contains(it))
         });
-        expect(
-            both.is_none(),
-            "a participant that has timed out does not count",
-            both,
-        )
+        ensure!(both.is_none(), "a participant that has timed out does not count":
+            "{} completed a generation of {:?}", listed(both), self.name)?;
+        Ok(())
     }
 
     async fn check_exit(&self, generation: Revision) -> Checked {
         let entries = self.entries(DOUBLE, &self.name).await?;
         let inside = participants(&entries, generation).find(|it| it.value.is_empty());
-        self.ensure(inside.is_none(), PASS_IS_STORED, inside);
+        ensure!(self, inside.is_none(), PASS_IS_STORED:
+            "`leave` returned while {} is still inside", listed(inside.map(|entry| &entry.key)));
         Ok(())
     }
 }

@@ -1,6 +1,5 @@
 //! The arguments of a call, its view of the store, and the cancellation of its steps.
 
-use std::fmt::Debug;
 use std::time::Duration;
 
 use steadfast::coordination::Coordinator;
@@ -9,8 +8,9 @@ use steadfast::store::{Entry, KeyRange, Order, Read, ReadError, Revision, Store}
 use steadfast_sim::SimRuntime;
 
 use super::Preset;
+use super::values::{DECISION_FINAL, INCREMENT_ONCE};
 use crate::common::model::{Checked, ms};
-use crate::common::{Cancel, Rng, ensure, poll_at_most};
+use crate::common::{Cancel, Checks, Rng, Verdict, fail, poll_at_most};
 
 /// Names that are prefixes of each other, with and without the separator of keys.
 pub(crate) const NAMES: [&str; 3] = ["a", "a/b", "ab"];
@@ -43,20 +43,20 @@ pub(crate) struct Client {
     pub(crate) fail_value: Box<Fail>,
 }
 
-/// Returns an error unless an invariant holds. For invariants that a fault can break.
-pub(super) fn expect(holds: bool, invariant: &str, detail: impl Debug) -> Checked {
-    if holds {
-        return Ok(());
+/// Enforces the invariants that hold under all faults. A call returns any other as its error.
+impl Checks for Client {
+    fn enforce(&self, verdict: Verdict) {
+        let Err(violation) = verdict else { return };
+        let detail = format!("on {:?}, {}", self.name, violation.detail);
+        if [INCREMENT_ONCE, DECISION_FINAL].contains(&violation.invariant) {
+            (self.fail_value)(&self.runtime, violation.invariant, detail);
+        } else {
+            fail(&self.runtime, violation.invariant, detail);
+        }
     }
-    Err(format!("{invariant}: {detail:?}").into())
 }
 
 impl Client {
-    /// Checks an invariant that holds under all faults.
-    pub(super) fn ensure(&self, holds: bool, invariant: &str, detail: impl Debug) {
-        ensure(&self.runtime, holds, invariant, (&self.name, detail));
-    }
-
     /// Returns one of a few short durations, so that deadlines coincide with each other and with
     /// the first retries. A replicated store takes about ten times as long for each request.
     pub(super) fn moment(&mut self) -> Duration {

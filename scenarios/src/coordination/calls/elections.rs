@@ -8,12 +8,12 @@ use steadfast::coordination::{
 use steadfast::runtime::timeout;
 use steadfast::store::{Done, Entry, Operation, Revision};
 
-use super::client::{Client, expect, keys_of};
+use super::client::{Client, keys_of};
 use super::preset::{MATCHES_PROCLAMATION, WRITES_IN_TERM_ORDER};
 use super::sessions::{Reuse, SessionUse, is_own};
 use super::{ENDED_IS_FINAL, LEADER_IS_STORED, WRITE_IS_FENCED};
-use crate::common::CONFIRMED_HOLDS;
 use crate::common::model::Checked;
+use crate::common::{CONFIRMED_HOLDS, ensure, listed, outcome};
 
 const RECIPE: &str = "election";
 
@@ -30,6 +30,14 @@ fn leader_of(queue: &[Entry]) -> Option<Leader> {
         value: entry.value[HEADER_LEN..].into(),
         said: entry.mod_revision,
     })
+}
+
+fn describe(leader: Option<&Leader>) -> String {
+    let Some(leader) = leader else {
+        return "no leader".to_owned();
+    };
+    let (term, session, value) = (leader.term, listed(leader.session), &leader.value);
+    format!("{term} of {session} ({value:?} at {})", leader.said)
 }
 
 impl Client {
@@ -52,8 +60,10 @@ impl Client {
             if let Some(former) = former.take() {
                 let result = former.proclaim("late").await;
                 let has_ended = matches!(result, Err(ElectionError::NotLeader { .. }));
-                let is_valid = has_ended && former.term() < leadership.term();
-                self.ensure(is_valid, ENDED_IS_FINAL, result);
+                let (old, new) = (former.term(), leadership.term());
+                ensure!(self, has_ended, ENDED_IS_FINAL:
+                    "`proclaim` with {old} returned {}", outcome(&result.map(|()| "success")));
+                ensure!(self, old < new, ENDED_IS_FINAL: "`campaign` returned {new} after {old}");
             }
             Box::pin(self.lead(&election, &leadership, value)).await?;
             if self.rng.chance(0.3) {
@@ -81,6 +91,7 @@ impl Client {
     }
 
     async fn lead(&mut self, election: &Election, leadership: &Leadership, value: &str) -> Checked {
+        let term = leadership.term();
         self.await_faults().await;
         // The last confirmed value, and those of the cancelled calls since then.
         let mut possible = vec![value];
@@ -92,11 +103,8 @@ impl Client {
                 1 if leadership.is_leading() => {
                     let ((), again) =
                         try_join(proclaim, election.campaign(other, self.limit)).await?;
-                    expect(
-                        again.term() == leadership.term(),
-                        "a leader keeps its term",
-                        again,
-                    )?;
+                    ensure!(again.term() == term, "a leader keeps its term":
+                        "`campaign` in {:?} returned {} to {term}", self.name, again.term())?;
                     possible = vec![value, other];
                 }
                 _ => match self.or_cancel(proclaim).await.transpose()? {
@@ -108,25 +116,25 @@ impl Client {
         if self.rng.chance(0.5) {
             let pause = self.moment();
             let lost = timeout(&self.runtime, pause, leadership.lost()).await;
-            expect(lost.is_err(), "a leader stays elected", lost)?;
+            ensure!(lost.is_err(), "a leader stays elected":
+                "{term} of {:?} was lost", self.name)?;
         }
         let leader = Election::leader(election).await;
         self.check_leading(election, leadership, &leader);
         let leader = leader?;
-        let is_valid = leader.term >= leadership.term();
-        self.ensure(is_valid, LEADER_IS_STORED, (&leader, leadership));
+        let found = describe(Some(&leader));
+        ensure!(self, leader.term >= term, LEADER_IS_STORED:
+            "`leader` returned {found} to the later {term}");
         let own = election
             .leadership()
             .map(|it| (it.term(), Some(it.session().id())));
-        expect(
-            own == Some((leader.term, leader.session)),
-            "a leader stays elected",
-            &leader,
-        )?;
+        ensure!(own == Some((leader.term, leader.session)), "a leader stays elected":
+            "`leader` of {:?} returned {found}, but the caller had {term}", self.name)?;
         let is_possible = possible
             .iter()
             .any(|it| it.as_bytes() == leader.value.as_bytes());
-        self.ensure(is_possible, CONFIRMED_HOLDS, (leader, possible));
+        ensure!(self, is_possible, CONFIRMED_HOLDS:
+            "`leader` returned {found}, but the proclaimed value is one of {possible:?}");
         Ok(())
     }
 
@@ -145,13 +153,14 @@ impl Client {
         let done = done?;
         let is_fenced = matches!(&done.done[..], [Done::Put { .. }, Done::Read(queue)]
             if queue.entries.first().is_some_and(|entry| is_own(entry, leadership.session(), term)));
-        self.ensure(is_fenced, WRITE_IS_FENCED, (term, &done));
+        ensure!(self, is_fenced, WRITE_IS_FENCED:
+            "`transact` succeeded at {}, when {term} was not the leader", done.revision);
         if let Some(Done::Put {
             previous: Some(previous),
         }) = done.done.first()
         {
-            let is_ordered = previous.value.as_bytes() <= &value[..];
-            self.ensure(is_ordered, WRITES_IN_TERM_ORDER, (term, previous));
+            ensure!(self, previous.value.as_bytes() <= &value[..], WRITES_IN_TERM_ORDER:
+                "`transact` with {term} followed a later term at {}", previous.mod_revision);
         }
         Ok(())
     }
@@ -184,8 +193,8 @@ impl Client {
             }
         };
         drop(former);
-        let is_valid = resumed.term() == record.term();
-        self.ensure(is_valid, CONFIRMED_HOLDS, (&resumed, record));
+        ensure!(self, resumed.term() == record.term(), CONFIRMED_HOLDS:
+            "`resume` returned {}, expected {}", resumed.term(), record.term());
         Box::pin(self.lead(&election, &resumed, value)).await?;
         self.resign(&resumed).await
     }
@@ -210,12 +219,14 @@ impl Client {
             match timeout(&self.runtime, wait, next).await {
                 Ok(Some(change)) => {
                     let change = change?;
-                    self.ensure(change.revision >= start, LEADER_IS_STORED, (&change, start));
+                    ensure!(self, change.revision >= start, LEADER_IS_STORED:
+                        "an observer from {start} on reported a change at {}", change.revision);
                     self.check_change(last.as_ref(), &change).await?;
                     last = Some(change);
                 }
                 Ok(None) => {}
-                Err(_) => expect(!is_due, "an observer reports each change", (&last, current))?,
+                Err(_) => ensure!(!is_due, "an observer reports each change":
+                    "`next` of {:?} did not report {}", self.name, describe(current.as_ref()))?,
             }
             self.linger().await;
         }
@@ -223,30 +234,26 @@ impl Client {
     }
 
     async fn check_change(&self, last: Option<&LeaderChange>, change: &LeaderChange) -> Checked {
-        if let Some(queue) = self.entries_at(RECIPE, change.revision).await? {
+        let (found, at) = (describe(change.leader.as_ref()), change.revision);
+        if let Some(queue) = self.entries_at(RECIPE, at).await? {
             let stored = leader_of(&queue);
             let term = |leader: &Option<Leader>| leader.as_ref().map(|leader| leader.term);
             let is_first = term(&stored) == term(&change.leader);
-            self.ensure(is_first, LEADER_IS_STORED, (change, &queue));
-            self.ensure(
-                stored == change.leader,
-                MATCHES_PROCLAMATION,
-                (change, queue),
-            );
+            let invariant = [LEADER_IS_STORED, MATCHES_PROCLAMATION][usize::from(is_first)];
+            ensure!(self, stored == change.leader, invariant:
+                "an observer reported {found} at {at}, expected {}", describe(stored.as_ref()));
         }
         let Some(last) = last else { return Ok(()) };
-        let is_new = change.revision > last.revision && change.leader != last.leader;
-        self.ensure(is_new, LEADER_IS_STORED, (last, change));
-        let before = self
-            .entries_at(RECIPE, Revision(change.revision.0 - 1))
-            .await?;
+        let is_new = at > last.revision && change.leader != last.leader;
+        ensure!(self, is_new, LEADER_IS_STORED:
+            "an observer reported {found} at {at}, after {} at {}",
+            describe(last.leader.as_ref()), last.revision);
+        let before = self.entries_at(RECIPE, Revision(at.0 - 1)).await?;
         // Only a compaction lets an observer skip a change.
         let is_complete = before.is_none_or(|queue| leader_of(&queue) == last.leader)
             || self.entries_at(RECIPE, last.revision).await?.is_none();
-        expect(
-            is_complete,
-            "an observer reports each change",
-            (last, change),
-        )
+        ensure!(is_complete, "an observer reports each change":
+            "the observer of {:?} skipped one before {at}", self.name)?;
+        Ok(())
     }
 }

@@ -11,11 +11,12 @@ use steadfast::coordination::{
 use steadfast::runtime::{Clock as _, Timestamp, timeout};
 use steadfast::store::Entry;
 
-use super::client::{Client, NAMES, expect};
+use super::client::{Client, NAMES};
 use super::preset::NO_EARLY_TIMEOUT;
 use super::sessions::{SessionUse, is_own};
 use super::{Call, GRANT_FITS};
 use crate::common::model::Checked;
+use crate::common::{ensure, listed};
 
 /// The names from which a multi-lock takes its further mutexes.
 pub(crate) const MUTEXES: [&str; 4] = [NAMES[0], NAMES[1], NAMES[2], "b"];
@@ -146,7 +147,8 @@ impl Client {
             Err(error @ (LockError::TimedOut { .. } | LockError::Locked { .. })) => {
                 self.note_result(name, session, "refused");
                 let is_due = deadline.is_none_or(|deadline| self.runtime.now() >= deadline);
-                self.ensure(is_due, NO_EARLY_TIMEOUT, error);
+                ensure!(self, is_due, NO_EARLY_TIMEOUT:
+                    "a request for {name:?} failed before its deadline: {error}");
             }
             // Some other errors occur before a request is made.
             Err(_) => {}
@@ -214,22 +216,16 @@ impl Client {
         self.check_grant(guard, name, kind).await?;
         if self.rng.chance(0.15) {
             let notified = request_revocation(guard.session(), name, kind).await?;
-            let is_possible = (1..=kind.share().capacity).contains(&(notified as u64));
-            expect(
-                is_possible,
-                "a revocation request reaches the holders",
-                notified,
-            )?;
+            let fits = (1..=kind.share().capacity).contains(&(notified as u64));
+            ensure!(fits, "a revocation request reaches the holders":
+                "it reached {notified} holders of the lock {name:?} ({kind})")?;
             let requested = pin!(LockGuard::revocation_requested(guard));
             self.within(select(requested, pin!(guard.lost()))).await?;
         }
         let pause = self.moment();
         let lost = timeout(&self.runtime, pause, guard.lost()).await;
-        expect(
-            lost.is_err() && guard.is_held(),
-            "a lock stays held",
-            (lost, guard),
-        )?;
+        ensure!(lost.is_err() && guard.is_held(), "a lock stays held":
+            "the lock {name:?} with {} was lost", guard.token())?;
         if self.rng.chance(0.3) {
             self.check_grant(guard, name, kind).await?;
         }
@@ -239,23 +235,22 @@ impl Client {
     /// Checks a grant against the earlier requests, which can only leave or take fewer permits.
     async fn check_grant(&self, guard: &LockGuard, name: &str, kind: LockKind) -> Checked {
         let queue = self.entries(recipe(kind), name).await?;
-        let own = queue
-            .iter()
-            .position(|it| is_own(it, guard.session(), guard.token()));
-        let Some(own) = own else {
-            return expect(false, "a held lock is in the store", (guard, queue));
-        };
+        let (session, token) = (guard.session(), guard.token());
+        let own = queue.iter().position(|entry| is_own(entry, session, token));
+        let own =
+            own.ok_or_else(|| format!("a held lock is in the store: {name:?} lacks {token}"))?;
         let share = kind.share();
         let taken: u128 = queue[..=own]
             .iter()
             .map(|it| u128::from(permits(it).units))
             .sum();
+        let capacities = queue.iter().map(|entry| permits(entry).capacity);
         let fits = permits(&queue[own]) == share
             && taken <= u128::from(share.capacity)
-            && queue
-                .iter()
-                .all(|it| permits(it).capacity == share.capacity);
-        self.ensure(fits, GRANT_FITS, (kind, guard.token(), queue));
+            && capacities.clone().all(|found| found == share.capacity);
+        ensure!(self, fits, GRANT_FITS:
+            "{name:?} granted {kind} with {token} as {} of {taken} taken permits, at capacity {}",
+            permits(&queue[own]).units, listed(capacities));
         Ok(())
     }
 }

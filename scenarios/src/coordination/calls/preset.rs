@@ -10,7 +10,7 @@ use steadfast::runtime::{Clock as _, Timestamp, timeout};
 use steadfast_sim::__private::notes::RequestAnswer;
 
 use super::client::Client;
-use crate::common::{WITHIN_TIMEOUT, fail, invariants};
+use crate::common::{WITHIN_TIMEOUT, ensure, fail, invariants, listed, outcome};
 use crate::coordination::workload::FencedResources;
 
 invariants! {
@@ -96,7 +96,8 @@ impl Client {
     pub(super) fn check_ttl(&self, session: &Session, requested_at: Timestamp, ttl: Duration) {
         if let (Some(_), Some(until)) = (self.preset, session.until()) {
             let is_valid = (requested_at + ttl..=self.runtime.now() + ttl).contains(&until);
-            self.ensure(is_valid, DEADLINE_MATCHES_TTL, (session, until, ttl));
+            ensure!(self, is_valid, DEADLINE_MATCHES_TTL:
+                "{}, requested at {requested_at} for {ttl:?}, lasts until {until}", session.id());
         }
     }
 
@@ -121,8 +122,8 @@ impl Client {
         let token = guard.token().0.0;
         let is_accepted = resources.access(&self.runtime, name, token, preset.checks_tokens);
         // With real processes, the lock may be lost between the check and the access.
-        let is_valid = is_accepted || !preset.is_strict || !guard.is_held();
-        self.ensure(is_valid, TOKEN_ACCEPTED, (name, token));
+        ensure!(self, is_accepted || !preset.is_strict || !guard.is_held(), TOKEN_ACCEPTED:
+            "the resource {name:?} rejected token {token} of a lock that is still held");
     }
 
     /// Checks that a session and a leader query both report a leadership that has not ended.
@@ -137,11 +138,12 @@ impl Client {
         if !self.preset.is_some_and(|preset| preset.is_strict) || !leadership.is_leading() {
             return;
         }
-        self.ensure(own == Some(term), SESSION_REPORTS_TERM, (own, term));
-        let is_current = match queried {
-            Ok(leader) => leader.term == term,
-            Err(error) => matches!(error, ElectionError::Unreadable { .. }),
-        };
-        self.ensure(is_current, CURRENT_LEADER, (queried, term));
+        ensure!(self, own == Some(term), SESSION_REPORTS_TERM:
+            "`leadership` returned {}, but the session leads with {term}", listed(own));
+        let found = queried.as_ref().map(|leader| leader.term);
+        let is_current =
+            found == Ok(term) || matches!(found, Err(ElectionError::Unreadable { .. }));
+        ensure!(self, is_current, CURRENT_LEADER:
+            "`leader` returned {}, but the caller leads with {term}", outcome(&found));
     }
 }

@@ -14,10 +14,10 @@ use steadfast::coordination::{
 use steadfast::runtime::{BoxFuture, Clock as _, Identity as _, Incarnation, NodeId};
 use steadfast::store::{Entry, Key, LeaseError};
 
-use super::client::{Client, expect};
+use super::client::Client;
 use super::{Call, ENDED_IS_FINAL, NOTHING_REMAINS};
 use crate::common::model::{Checked, ms};
-use crate::common::{CONFIRMED_HOLDS, Mutex, is_corruption};
+use crate::common::{CONFIRMED_HOLDS, Mutex, ensure, is_corruption, outcome};
 
 /// The number of long-lived sessions of a coordinator.
 const POOL_LEN: usize = 2;
@@ -127,13 +127,14 @@ impl Client {
     }
 
     async fn check_closed(&self, session: &Session) -> Checked {
-        self.ensure(session.until().is_none(), CONFIRMED_HOLDS, session);
+        ensure!(self, session.until().is_none(), CONFIRMED_HOLDS:
+            "{} is still valid after `close`", session.id());
         if session.end() != Some(SessionEnd::Closed) {
             return Ok(());
         }
         match self.store.lease(session.id()).await {
             Err(LeaseError::NotFound { .. }) => Ok(()),
-            found => expect(false, "a closed session has no lease", found?),
+            found => Err(format!("a closed session has no lease: {} exists", found?.lease).into()),
         }
     }
 
@@ -193,11 +194,12 @@ impl Client {
         let deadline = self.runtime.now() + self.limit;
         loop {
             let keys = self.store.lease(session.id()).await?.keys;
-            if !keys.iter().any(is_request) {
+            let Some(key) = keys.into_iter().find(is_request) else {
                 session.close().await?;
                 return self.check_closed(&session).await;
-            }
-            expect(self.runtime.now() < deadline, NOTHING_REMAINS, keys)?;
+            };
+            ensure!(self.runtime.now() < deadline, NOTHING_REMAINS:
+                "{key} remains under the idle {}", session.id())?;
             self.runtime.sleep(ms(100)).await;
         }
     }
@@ -223,11 +225,13 @@ impl Client {
             again,
             Err(ReleaseError::NotHeld | ReleaseError::Lost { .. })
         );
-        self.ensure(has_ended, ENDED_IS_FINAL, (token, again));
+        ensure!(self, has_ended, ENDED_IS_FINAL:
+            "a second release of {token} returned {}", outcome(&again.map(|()| "success")));
         if released.transpose()?.is_some() {
             let entries = self.entries(recipe, name).await?;
-            let own = entries.iter().find(|it| is_own(it, session, token));
-            self.ensure(own.is_none(), NOTHING_REMAINS, own);
+            let remains = entries.iter().any(|entry| is_own(entry, session, token));
+            ensure!(self, !remains, NOTHING_REMAINS:
+                "{token} of the {recipe} {name:?} is still in the store after its release");
         }
         Ok(())
     }

@@ -7,11 +7,11 @@ use steadfast_sim::__private::notes::ProposalAnswer;
 
 use super::client::Client;
 use crate::common::model::Checked;
-use crate::common::{CONFIRMED_HOLDS, Mutex, invariants};
+use crate::common::{CONFIRMED_HOLDS, Mutex, ensure, invariants, listed};
 
 invariants! {
-    INCREMENT_ONCE = "an_increment_counts_once": "an increment is applied at most once";
-    DECISION_FINAL = "a_decision_is_final": "a decided value never changes";
+    pub(super) INCREMENT_ONCE = "an_increment_counts_once": "an increment is applied at most once";
+    pub(super) DECISION_FINAL = "a_decision_is_final": "a decided value never changes";
 }
 
 /// The history of a counter that grows in steps of one, so that competing updates write the same
@@ -34,13 +34,6 @@ struct Proposals {
 }
 
 impl Client {
-    fn ensure_value(&self, holds: bool, invariant: &str, detail: impl std::fmt::Debug) {
-        if !holds {
-            let detail = format!("{:?}", (&self.name, detail));
-            (self.fail_value)(&self.runtime, invariant, detail);
-        }
-    }
-
     /// Passes the history of the call's primitive to `access`.
     fn history<H: Default + Send + 'static, T>(&self, access: impl FnOnce(&mut H) -> T) -> T {
         let histories = self.runtime.shared_state::<Mutex<SortedMap<String, H>>>();
@@ -74,7 +67,7 @@ impl Client {
             Some(Ok(value)) => {
                 let is_new =
                     by == 0 || self.history(|it: &mut Increments| it.confirmed.insert(value));
-                self.ensure_value(is_new, INCREMENT_ONCE, value);
+                ensure!(self, is_new, INCREMENT_ONCE: "two increments returned {value}");
                 self.check_count(value, known + by);
             }
             Some(Err(error @ CounterError::Unknown { .. })) => return Err(error.into()),
@@ -97,7 +90,8 @@ impl Client {
             it.highest = it.highest.max(value);
             least..=it.possible
         });
-        self.ensure_value(possible.contains(&value), INCREMENT_ONCE, (value, possible));
+        ensure!(self, possible.contains(&value), INCREMENT_ONCE:
+            "the counter is {value}, expected {possible:?}");
     }
 
     /// Overwrites an unshared counter with few values, so that a late duplicate finds the value that
@@ -108,7 +102,8 @@ impl Client {
         for _ in 0..3 {
             let value = self.rng.one_of(&[0, 1, i64::MIN]);
             let previous = Counter::store(&counter, value, self.limit).await?;
-            self.ensure(previous == expected, CONFIRMED_HOLDS, (previous, expected));
+            ensure!(self, previous == expected, CONFIRMED_HOLDS:
+                "`store` replaced {}, expected {}", listed(previous), listed(expected));
             expected = Some(value);
         }
         Ok(())
@@ -138,23 +133,24 @@ impl Client {
         let was_decided = self.history(|it: &mut Proposals| it.decision.is_some());
         let learning = Consensus::learn(&consensus, self.limit);
         let learned = self.in_time(self.limit, learning).await?;
-        self.ensure_value(learned.is_some() || !was_decided, DECISION_FINAL, &learned);
+        ensure!(self, learned.is_some() || !was_decided, DECISION_FINAL:
+            "`learn` returned no decision after another call had returned one");
         self.check_decision(learned);
         Ok(())
     }
 
     fn check_decision(&self, decision: Option<Decision>) {
         let Some(decision) = decision else { return };
-        // A real process has only the history of its own proposals.
+        let Decision { value, index } = &decision;
+        // A real process has only the history of its own proposals. `Decisions` sees all of them.
         let is_partial = self.runtime.shared_folder().is_some();
-        self.history(|it: &mut Proposals| {
-            let is_proposed = is_partial
-                || it
-                    .possible
-                    .get(&decision.value)
-                    .is_some_and(|count| *count > 0);
-            let is_same = *it.decision.get_or_insert_with(|| decision.clone()) == decision;
-            self.ensure_value(is_proposed && is_same, DECISION_FINAL, (decision, it));
+        self.history(|all: &mut Proposals| {
+            let is_proposed = is_partial || all.possible.get(value).is_some_and(|count| *count > 0);
+            ensure!(self, is_proposed, DECISION_FINAL:
+                "{value:?} was decided at {index}, but no proposal of it can have been chosen");
+            let first = all.decision.get_or_insert_with(|| decision.clone());
+            ensure!(self, *first == decision, DECISION_FINAL:
+                "{value:?} was decided at {index}, after {:?} at {}", first.value, first.index);
         });
     }
 }

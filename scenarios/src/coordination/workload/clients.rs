@@ -177,7 +177,7 @@ fn check_error(runtime: &SimRuntime, result: &Checked) {
     let is_unexpected = is_unexpected::<BarrierError>(error)
         || is_unexpected::<CloseError>(error)
         || is_unexpected::<ReleaseError>(error);
-    ensure(runtime, !is_unexpected, EXPECTED_ERRORS, error);
+    ensure!(runtime, !is_unexpected, EXPECTED_ERRORS: "{error}");
 }
 
 /// Counts a proposal, and returns the number of the current round.
