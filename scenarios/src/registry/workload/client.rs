@@ -8,12 +8,12 @@ use steadfast::registry::{MetadataValue, Registration, Registry, RegistryError, 
 use steadfast::runtime::NodeId;
 use steadfast_sim::SimRuntime;
 
-use super::exerciser::{Exerciser, SCOPES, WAITER_FINDS_NAME, Write, options};
+use super::exerciser::{Exerciser, SCOPES, WAITER_FINDS_NAME, Write, describe, options};
 use super::fixture::Fixture;
 use super::operation::{Command, Request};
 use super::setup::SERVICES;
 use crate::common::model::{Checked, expect_eq, ms};
-use crate::common::{EXPECTED_ERRORS, Rng, ensure, fail, invariants};
+use crate::common::{EXPECTED_ERRORS, Rng, ensure, fail, invariants, outcome};
 
 invariants! {
     KEEPS_NAME = "a holder keeps its name";
@@ -51,10 +51,9 @@ impl Client {
             let Err(error) = self.exerciser.registry.register(registration).await else {
                 break;
             };
-            if self.exerciser.domain.is_synchronous {
-                let detail = format!("{id} starts, {before:?} holds {key}: {error}");
-                fail(self.context.runtime(), REGISTERS_AFTER_RESTART, detail);
-            }
+            let may_fail = !self.exerciser.domain.is_synchronous;
+            ensure!(self.context.runtime(), may_fail, REGISTERS_AFTER_RESTART:
+                "{id} cannot register {key}, held by {}: {error}", describe(&before));
             self.context.sleep(RETRY_DELAY).await;
         }
         self.check_private_name();
@@ -66,7 +65,8 @@ impl Client {
         let (key, id) = (&self.private_name, self.context.id());
         let entries = self.exerciser.lookup(key);
         let is_held = matches!(&entries[..], [entry] if entry.process == id);
-        ensure(self.context.runtime(), is_held, KEEPS_NAME, (id, entries));
+        ensure!(self.context.runtime(), is_held, KEEPS_NAME:
+            "{id} should hold {key}, but `members` returned {}", describe(&entries));
     }
 
     /// Executes a command. Returns an error that only an outage of a store can explain.
@@ -119,8 +119,8 @@ impl Client {
         let _guard = lock(LIMIT).await?;
         let second = lock(ms(rng.between(0, 150))).await;
         let has_timed_out = matches!(second, Err(RegistryError::DeadlineExceeded { .. }));
-        let runtime = self.context.runtime();
-        ensure(runtime, has_timed_out, ONE_LOCK_HOLDER, second);
+        ensure!(self.context.runtime(), has_timed_out, ONE_LOCK_HOLDER:
+            "a second `lock` of {scope}:{name} returned {}", outcome(&second.map(|_| "a guard")));
         Ok(())
     }
 
@@ -154,8 +154,9 @@ impl Client {
             Err(RegistryError::DeadlineExceeded { .. }) => before.is_empty(),
             Err(error) => matches!(error, RegistryError::UnknownScope { .. }),
         };
-        let runtime = self.context.runtime();
-        ensure(runtime, is_valid, WAITER_FINDS_NAME, (before, found));
+        ensure!(self.context.runtime(), is_valid, WAITER_FINDS_NAME:
+            "`await_registered` of {key} returned {}, after a lookup of {}",
+            outcome(&found.map(|entry| describe(&[entry]))), describe(&before));
     }
 
     /// Opens a second registry, exercises it at its capacity and drops it.

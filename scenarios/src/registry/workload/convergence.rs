@@ -16,7 +16,7 @@ use super::fixture::Fixture;
 use super::process_tree::switch;
 use super::setup::SERVICES;
 use super::unhealthy_backend::UnhealthyBackend;
-use crate::common::{failure_note, invariants, tree};
+use crate::common::{failure_note, invariants, listed, tree};
 
 invariants! {
     NAMES_WITHDRAWN = "who stops to share is seen no longer":
@@ -164,9 +164,8 @@ async fn await_removal(world: &World, node: NodeId, invariant: &str, is_gone: im
     };
     while is_gone() && others().any(sees) {
         if world.time() > limit {
-            let others = others().filter(|other| sees(*other));
-            let others: Vec<_> = others.map(|other| other.to_string()).collect();
-            let detail = format!("{} still have entries of {node}", others.join(", "));
+            let others = listed(others().filter(|other| sees(*other)));
+            let detail = format!("{others} still have entries of {node}");
             return world.note(failure_note(invariant, detail));
         }
         world.sleep(POLL_INTERVAL).await;

@@ -17,9 +17,7 @@ use super::fixture::Fixture;
 use super::operation::{Action, Request, Step};
 use super::setup::{Constructor, LocalBackend, OpenedRegistry, Setup, open_scopes};
 use crate::common::tree::{self, one_for_one, start_top, top_supervisor};
-use crate::common::{
-    CONFIRMED_HOLDS, Checks as _, PlanAction as _, Rng, failure_note, invariants, require,
-};
+use crate::common::{CONFIRMED_HOLDS, PlanAction as _, Rng, ensure, failure_note, invariants};
 
 invariants! {
     CLEAR_REMOVES_SCOPE = "clearing a scope removes it";
@@ -145,14 +143,13 @@ async fn clear_scope(world: &World, node: NodeId) {
         return;
     };
     let is_open = || registry.scopes().iter().any(|(open, _)| *open == scope);
-    let is_valid = cleared.is_err() || !is_open();
-    let detail = || format!("clearing returned {cleared:?}, but scope {scope} still exists");
-    world.enforce(require(is_valid, CLEAR_REMOVES_SCOPE, detail));
+    ensure!(world, cleared.is_err() || !is_open(), CLEAR_REMOVES_SCOPE:
+        "`clear_scope` succeeded on {node}, but scope {scope} still exists");
     let opened = exerciser.as_write(registry.open_scope(scope, keys));
     // The call can fail, because the node may be down.
     if let Some(Ok(())) = world.within(POLL_INTERVAL * 20, opened).await {
-        let detail = || format!("scope {scope} was opened on {node}, but does not exist");
-        world.enforce(require(is_open(), CONFIRMED_HOLDS, detail));
+        ensure!(world, is_open(), CONFIRMED_HOLDS:
+            "scope {scope} was opened on {node}, but does not exist");
     }
 }
 

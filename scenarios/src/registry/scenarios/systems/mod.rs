@@ -23,8 +23,8 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 use self::holders::{Holders, Promises};
 use crate::common::model::ms;
 use crate::common::{
-    Accepts as _, CONFIRMED_HOLDS, Checks as _, Handles, Mutex, PlanAction as _, Rng, actions,
-    await_safety_end, fault_profiles, generate_latency, panics, require, retry_start,
+    Accepts as _, CONFIRMED_HOLDS, Handles, Mutex, PlanAction as _, Rng, actions, await_safety_end,
+    ensure, fault_profiles, generate_latency, listed, panics, retry_start,
 };
 #[cfg(test)]
 use crate::manual::Names;
@@ -177,9 +177,7 @@ async fn start_jobs(context: Context, seed: u64) -> Result<(), SystemError> {
             if let Err(error) = result {
                 let is_final = registry.held_by(id).iter().all(|it| held.contains(it));
                 let is_exact = is_final && (held.is_empty() || error.as_ref().may_have_happened());
-                context.enforce(require(is_exact, CONFIRMED_HOLDS, || {
-                    format!("{id} has names after: {error}")
-                }));
+                ensure!(context, is_exact, CONFIRMED_HOLDS: "{id} has names after: {error}");
             }
         };
         // Discarded: it fails only if the node is stopping.
@@ -304,20 +302,15 @@ fn check_recovery(world: &World) -> Result<(), TestError> {
         let expected = healed.len() * (Settings::of(world.plan()).workers as usize + 1) + 1;
         let (found, health) = (entries.len(), registry.health());
         if found != expected || health.status != HealthStatus::Healthy {
-            return Err(format!(
-                "{node} sees {found} of {expected} services: {}",
-                health.detail
-            )
-            .into());
+            let detail = health.detail;
+            return Err(format!("{node} sees {found} of {expected} services: {detail}").into());
         }
-        views.push((
-            registry.backend_kind(),
-            Vec::from_iter(entries.iter().map(|it| it.process)),
-        ));
+        let holders = listed(entries.iter().map(|entry| entry.process));
+        views.push(format!("{} with {holders}", registry.backend_kind()));
     }
     views.dedup();
-    if views.len() > 1 {
-        return Err(format!("the nodes disagree: {views:?}").into());
+    if let [one, other, ..] = &views[..] {
+        return Err(format!("the nodes disagree: {one}, but also {other}").into());
     }
     Ok(())
 }

@@ -18,7 +18,6 @@ mod request;
 mod subscriber;
 mod writes;
 
-use std::fmt::Debug;
 use std::time::Duration;
 
 use steadfast::__private::collections::SortedMap;
@@ -30,9 +29,9 @@ use steadfast::runtime::{AnyRuntime, Identity as _};
 use steadfast_sim::SimRuntime;
 
 use crate::common::model::{Checked, ms};
-use crate::common::{Mutex, Rng, ensure, invariants};
+use crate::common::{Mutex, Rng, invariants};
 pub(crate) use domain::{Domain, SCOPES};
-pub(crate) use reads::differences;
+pub(crate) use reads::{describe, differences};
 use request::Stored;
 use subscriber::Subscriber;
 pub(crate) use writes::{Write, is_outage};
@@ -116,10 +115,6 @@ impl Exerciser {
             _ => self.write(None, limit, rng).await?,
         }
         Ok(())
-    }
-
-    fn ensure(&self, holds: bool, invariant: &str, detail: impl Debug) {
-        ensure(&self.runtime, holds, invariant, detail);
     }
 
     fn is_alive(&self, process: ProcessId) -> bool {

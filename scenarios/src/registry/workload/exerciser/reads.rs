@@ -15,7 +15,7 @@ use super::{
     SCOPES, TABLES_CONSISTENT,
 };
 use crate::common::model::{LONG, Polled};
-use crate::common::{EXPECTED_ERRORS, Rng};
+use crate::common::{EXPECTED_ERRORS, Rng, difference, ensure, listed, outcome};
 
 /// Converts an entry to the form that checkers read.
 pub(super) fn row(entry: &RegistryEntry) -> Row {
@@ -24,6 +24,10 @@ pub(super) fn row(entry: &RegistryEntry) -> Row {
         process: entry.process,
         metadata: entry.metadata.clone(),
     }
+}
+
+pub(crate) fn describe(entries: &[RegistryEntry]) -> String {
+    listed(entries.iter().map(Stored::of))
 }
 
 fn named(key: &RegistryKey) -> Asked {
@@ -77,7 +81,7 @@ impl Exerciser {
         result.unwrap_or_else(|error| {
             let is_closed = matches!(&error, RegistryError::UnknownScope { scope }
                 if self.registry.scopes().iter().all(|(open, _)| open != scope));
-            self.ensure(is_closed, EXPECTED_ERRORS, error);
+            ensure!(self.runtime, is_closed, EXPECTED_ERRORS: "a valid read failed: {error}");
             T::default()
         })
     }
@@ -108,7 +112,9 @@ impl Exerciser {
             let holder = registry.whereis(&key.scope, &key.name);
             let agree = entry.as_slice() == members
                 && holder == Ok(entry.as_ref().map(|entry| entry.process));
-            self.ensure(agree, MEMBERS_AGREE, (&entry, holder, &members));
+            ensure!(self.runtime, agree, MEMBERS_AGREE:
+                "for {key}, `lookup` returned {}, `whereis` {} and `members` {}",
+                describe(entry.as_slice()), outcome(&holder.map(listed)), describe(&members));
         }
         members
     }
@@ -117,7 +123,8 @@ impl Exerciser {
     pub(super) fn check_own_entries(&self) {
         if let Some(known) = &self.writes.lock().result {
             for entry in self.own_entries() {
-                self.ensure(known.contains(&entry), ENTRY_AS_REQUESTED, (entry, known));
+                ensure!(self.runtime, known.contains(&entry), ENTRY_AS_REQUESTED:
+                    "{entry} has appeared or changed since the last write");
             }
         }
     }
@@ -127,7 +134,8 @@ impl Exerciser {
         let entries = self.or_empty(self.registry.select(scope, &query));
         self.note_rows(scope, asked, &entries);
         let count = self.or_empty(self.registry.count(scope, &query));
-        self.ensure(count == entries.len(), TABLES_CONSISTENT, (count, &entries));
+        ensure!(self.runtime, count == entries.len(), TABLES_CONSISTENT:
+            "in {scope}, `count` returned {count}, but `select` {} entries", entries.len());
         for entry in entries.iter().map(Stored::of) {
             let requested = self.requested(&entry.key, entry.process);
             let is_local = self.is_local(entry.process);
@@ -138,7 +146,8 @@ impl Exerciser {
                 && requested
                     .iter()
                     .any(|it| it.handle.filter(|_| is_local) == entry.handle);
-            self.ensure(is_valid, ENTRY_AS_REQUESTED, (entry, requested));
+            ensure!(self.runtime, is_valid, ENTRY_AS_REQUESTED:
+                "`select` returned {entry}, but the last request was {}", listed(requested.last()));
         }
         entries
     }
@@ -159,14 +168,15 @@ impl Exerciser {
         self.read_all();
         let registry = &self.registry;
         let scopes = registry.scopes();
-        self.ensure(scopes.is_sorted(), TABLES_CONSISTENT, &scopes);
+        ensure!(self.runtime, scopes.is_sorted(), TABLES_CONSISTENT:
+            "`scopes` is not sorted: {}", listed(scopes.iter().map(|(scope, _)| scope)));
         for (scope, keys) in &scopes {
             let entries = self.or_empty(registry.list(scope));
             self.note_rows(scope, Asked::default(), &entries);
             let names = self.or_empty(registry.names(scope));
-            let listed = entries.iter().map(|entry| &entry.key.name);
-            let agree = *keys == Keys::Duplicate || listed.eq(&names);
-            self.ensure(agree, TABLES_CONSISTENT, (scope, names));
+            let expected = Vec::from_iter(entries.iter().map(|entry| entry.key.name.clone()));
+            ensure!(self.runtime, *keys == Keys::Duplicate || names == expected, TABLES_CONSISTENT:
+                "`names` of {scope} returned {}", difference(&names, &expected));
         }
         for process in self.state.lock().adopted.values() {
             self.note_keys(*process);
@@ -179,8 +189,13 @@ impl Exerciser {
                 count: stats.entries,
             });
         }
-        let findings = registry.audit();
-        self.ensure(findings.is_empty(), TABLES_CONSISTENT, findings);
+        self.check_tables();
+    }
+
+    fn check_tables(&self) {
+        let findings = self.registry.audit();
+        ensure!(self.runtime, findings.is_empty(), TABLES_CONSISTENT:
+            "`audit` reports: {}", listed(findings.first()));
     }
 
     /// Runs a random query, and looks up and sends to a random key.
@@ -201,15 +216,15 @@ impl Exerciser {
             self.note_keys(process);
         }
         let (members, found) = (self.select(&key.scope, named(&key)), self.lookup(&key));
-        self.ensure(found == members, MEMBERS_AGREE, (found, &members));
+        ensure!(self.runtime, found == members, MEMBERS_AGREE:
+            "`members` of {key} returned {}, `select` {}", describe(&found), describe(&members));
         if let Ok(entry) = registry.lookup(&key.scope, &key.name) {
             self.send(&key, entry.as_ref().map(Stored::of));
         }
         self.dispatch(&key, &members);
         // An audit completes the incremental work of a replica, which must mostly stay incomplete.
         if rng.chance(0.1) {
-            let findings = registry.audit();
-            self.ensure(findings.is_empty(), TABLES_CONSISTENT, findings);
+            self.check_tables();
         }
     }
 
@@ -236,7 +251,9 @@ impl Exerciser {
             },
             _ => false,
         };
-        self.ensure(is_valid, REACHES_HOLDER, (key, entry, sent));
+        ensure!(self.runtime, is_valid, REACHES_HOLDER:
+            "`try_send` to {key} returned {}, which does not match the holder: {}",
+            outcome(&sent.map(|()| "success")), listed(entry));
     }
 
     fn dispatch(&self, key: &RegistryKey, members: &[RegistryEntry]) {
@@ -254,23 +271,28 @@ impl Exerciser {
                         }
                         Some(_) if reached.contains(&entry.process) => Outcome::Full,
                         Some((_, mailbox)) => {
-                            self.ensure(mailbox.try_receive().is_some(), REACHES_HOLDER, entry);
+                            ensure!(self.runtime, mailbox.try_receive().is_some(), REACHES_HOLDER:
+                                "`dispatch` to {key} did not reach {}", entry.process);
                             reached.push(entry.process);
                             Outcome::Delivered
                         }
                     }),
             );
-        let recipients = sent.iter().map(|delivery| delivery.process);
-        let is_valid = recipients.eq(members.iter().map(|entry| entry.process))
-            && sent.iter().map(|delivery| &delivery.outcome).eq(&expected);
-        self.ensure(is_valid, DISPATCH_ONCE, (sent, expected));
+        let sent = sent.iter().map(|sent| (sent.process, &sent.outcome));
+        let expected = members.iter().map(|entry| entry.process).zip(&expected);
+        let text = |(process, outcome)| format!("{outcome:?} for {process}");
+        ensure!(self.runtime, sent.clone().eq(expected.clone()), DISPATCH_ONCE:
+            "`dispatch` to {key} returned {}, expected {}",
+            listed(sent.map(text)), listed(expected.map(text)));
         let called = self
             .registry
             .dispatch_with(&key.scope, &key.name, Clone::clone)
             .unwrap_or_default();
         let local = members.iter().filter(|it| self.is_local(it.process));
         let is_valid = called.iter().flat_map(|call| &call.done).eq(local);
-        self.ensure(is_valid, DISPATCH_ONCE, &called);
+        ensure!(self.runtime, is_valid, DISPATCH_ONCE:
+            "`dispatch_with` of {key} made {} calls, but the members are {}",
+            called.len(), describe(members));
     }
 
     /// Requests, cancels and releases two locks in a random order, without waiting.
@@ -291,11 +313,14 @@ impl Exerciser {
                 continue;
             }
             let mut earlier = Vec::new();
-            for (key, call, guard) in &mut claims {
+            for (index, (key, call, guard)) in claims.iter_mut().enumerate() {
                 *guard = guard.take().or(call.output());
                 let expected = (!earlier.contains(key)).then_some(true);
-                let is_valid = guard.as_ref().map(Result::is_ok) == expected;
-                self.ensure(is_valid, LOCKS_IN_ORDER, (&key, guard));
+                let found = guard.as_ref().map(Result::is_ok);
+                let state = found.map_or("waiting", |is_ok| if is_ok { "held" } else { "failed" });
+                ensure!(self.runtime, found == expected, LOCKS_IN_ORDER:
+                    "request {index} for the lock on {key} is {state} behind {} others",
+                    earlier.iter().filter(|other| *other == key).count());
                 earlier.push(*key);
             }
         }

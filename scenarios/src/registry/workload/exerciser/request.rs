@@ -1,5 +1,6 @@
 //! A write, and its specification as a function of the node's own registrations.
 
+use std::fmt::{self, Display};
 use std::panic::resume_unwind;
 
 use steadfast::Label;
@@ -11,6 +12,7 @@ use steadfast::registry::{
 use steadfast_sim::__private::notes::Asked;
 
 use super::domain::query;
+use crate::common::listed;
 
 /// The comparable form of a handle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,6 +58,19 @@ impl Stored {
     }
 }
 
+impl Display for Stored {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The precision omits most of the padding.
+        let (metadata, priority) = (self.metadata.to_string(), self.priority);
+        write!(f, "{} of {} with {metadata:.60}", self.key, self.process)?;
+        match self.handle {
+            None => write!(f, " (priority {priority})"),
+            Some(Tag::Address) => write!(f, " (priority {priority}, address)"),
+            Some(Tag::Value(_, number)) => write!(f, " (priority {priority}, handle {number})"),
+        }
+    }
+}
+
 #[derive(Debug, Clone)]
 pub(super) enum Request {
     Register(Vec<Registration>),
@@ -63,6 +78,22 @@ pub(super) enum Request {
     UnregisterMatching(Label, Asked, ProcessId),
     /// An update selects its target as a removal does.
     Update(Removal, Edit),
+}
+
+impl Display for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Register(rows) => {
+                let first = listed(rows.first().map(Stored::requested));
+                write!(f, "`register` of {first} (first of {})", rows.len())
+            }
+            Self::Unregister(target) => write!(f, "`unregister` of {}", target.key),
+            Self::UnregisterMatching(scope, _, owner) => {
+                write!(f, "`unregister_matching` in {scope} for {owner}")
+            }
+            Self::Update(target, _) => write!(f, "`update` of {}", target.key),
+        }
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -98,6 +129,15 @@ pub(super) struct Returned {
 
 /// The index of the row that has failed, and its error without explanatory texts.
 pub(super) type Rejection = (usize, RegistryError);
+
+pub(super) fn describe(result: &Result<Response, Rejection>) -> String {
+    match result {
+        Ok(Response::Registered(are_new)) => format!("the `fresh` flags {}", listed(are_new)),
+        Ok(Response::Removed(entries)) => format!("the removal of {}", listed(entries)),
+        Ok(Response::Updated { before, entry }) => format!("{entry} after {before}"),
+        Err((row, error)) => format!("the error \"{error}\" for row {row}"),
+    }
+}
 
 fn unsupported() -> RegistryError {
     let (operation, why) = ("".into(), "".into());

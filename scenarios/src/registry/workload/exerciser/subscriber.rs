@@ -18,11 +18,12 @@ use steadfast_sim::__private::notes::{Asked, Heard, Reading, Row};
 use super::domain::query;
 use super::options::rank;
 use super::reads::row;
+use super::request::Stored;
 use super::{
     CONFLICT_RULES, Exerciser, FILTER_REMOVED_ONCE, NOTICES_MATCH, SUBSCRIBER_WOKEN, any_slot,
 };
-use crate::common::Rng;
 use crate::common::model::{Checked, Woken};
+use crate::common::{Rng, difference, ensure, listed};
 use crate::registry::workload::fixture::Fixture;
 
 pub(super) struct Subscriber {
@@ -125,16 +126,20 @@ impl Filter {
         } else {
             self.announce(on);
         }
-        let mut expected = Some(self.select(on));
-        for rows in self.view.iter_mut().chain(&mut expected) {
-            rows.compact_sort_by_key(|it| (it.name.clone(), it.process, it.metadata.clone()));
+        let (scope, mut expected) = (&self.scope, self.select(on));
+        for rows in self.view.iter_mut().chain([&mut expected]) {
+            rows.compact_sort_by_key(|row| (row.name.clone(), row.process, row.metadata.clone()));
         }
-        let is_valid = self.view == expected && self.unknown.is_empty();
-        on.ensure(
-            is_valid,
-            NOTICES_MATCH,
-            (&self.asked, &self.view, expected, &self.unknown),
-        );
+        let text = |row: &Row| format!("{scope}:{} of {} {}", row.name, row.process, row.metadata);
+        let texts = |rows: &[Row]| Vec::from_iter(rows.iter().map(text));
+        let Some(view) = &self.view else {
+            return ensure!(on.runtime, false, NOTICES_MATCH:
+                "watch {watch} of {scope} has no snapshot");
+        };
+        ensure!(on.runtime, *view == expected, NOTICES_MATCH:
+            "watch {watch} adds up to {}", difference(&texts(view), &texts(&expected)));
+        ensure!(on.runtime, self.unknown.is_empty(), NOTICES_MATCH:
+            "watch {watch} changed the unreported {}", listed(self.unknown.first().map(text)));
     }
 }
 
@@ -150,11 +155,13 @@ impl Subscriber {
             let woken = Arc::<Woken>::default();
             let waker = Waker::from(woken.clone());
             let polled = pin!(self.subscription.next()).poll(&mut Context::from_waker(&waker));
-            let is_valid = match &polled {
-                Poll::Ready(notice) => may_be_ready && (notice.is_some() || has_ended),
-                Poll::Pending => !has_ended,
+            let (is_valid, problem) = match &polled {
+                Poll::Ready(_) if !may_be_ready => (false, "is ready, but was not woken"),
+                Poll::Ready(notice) => (notice.is_some() || has_ended, "ends before its process"),
+                Poll::Pending => (!has_ended, "is pending after the exit of its process"),
             };
-            on.ensure(is_valid, SUBSCRIBER_WOKEN, (&polled, has_ended));
+            ensure!(on.runtime, is_valid, SUBSCRIBER_WOKEN:
+                "`next` of a subscription {problem} (tied to {})", listed(self.tied_to));
             match polled {
                 Poll::Ready(Some(Notice::Snapshot(snapshot))) => self.reset(on, &snapshot, false),
                 Poll::Ready(Some(Notice::Resync { snapshot, .. })) => {
@@ -177,7 +184,8 @@ impl Subscriber {
         let filter =
             filters.find(|it| it.scope == snapshot.scope && query(&it.asked) == snapshot.query);
         let Some(filter) = filter.filter(|it| is_resync || it.view.is_none()) else {
-            return on.ensure(false, NOTICES_MATCH, ("unexpected", snapshot));
+            return ensure!(on.runtime, false, NOTICES_MATCH:
+                "no filter awaits a snapshot of {}", snapshot.scope);
         };
         filter.view = Some(snapshot.entries.iter().map(row).collect());
         filter.unknown.clear();
@@ -185,18 +193,20 @@ impl Subscriber {
     }
 
     fn apply(&mut self, on: &Exerciser, changes: &[RegistryChange]) {
-        on.ensure(!changes.is_empty(), NOTICES_MATCH, "an empty batch");
+        ensure!(on.runtime, !changes.is_empty(), NOTICES_MATCH: "a notice has no changes");
         for change in changes {
             let mut is_wanted = false;
             for filter in &mut self.filters {
                 is_wanted |= filter.apply(change);
             }
-            on.ensure(is_wanted, NOTICES_MATCH, ("unexpected", change));
+            ensure!(on.runtime, is_wanted, NOTICES_MATCH:
+                "no filter matches the change of {}", Stored::of(change.entry()));
             if let RegistryChange::Unregistered { entry, cause } = change
                 && let Cause::Conflict { winner, rule } = *cause
                 && on.domain.knows_remote_claims
             {
-                on.ensure(on.can_win(winner, entry, rule), CONFLICT_RULES, change);
+                ensure!(on.runtime, on.can_win(winner, entry, rule), CONFLICT_RULES:
+                    "{winner} cannot win against {} by the rule {rule:?}", Stored::of(entry));
             }
         }
     }
@@ -232,7 +242,8 @@ impl Subscriber {
             ..
         } = self.filters.remove(index);
         let removed = [(); 2].map(|()| self.subscription.remove(&scope, &query(&asked)));
-        on.ensure(removed == [true, false], FILTER_REMOVED_ONCE, removed);
+        ensure!(on.runtime, removed == [true, false], FILTER_REMOVED_ONCE:
+            "two calls of `remove` for watch {watch} of {scope} returned {}", listed(removed));
         on.runtime.fact(Reading::Ended { watch });
     }
 }

@@ -12,10 +12,12 @@ use steadfast::registry::{
 use steadfast::runtime::timeout;
 use steadfast_sim::__private::notes::Reading;
 
-use super::request::{Edit, Rejection, Request, Response, Returned, Specification, Stored, Tag};
+use super::request::{
+    Edit, Rejection, Request, Response, Returned, Specification, Stored, Tag, describe,
+};
 use super::{Exerciser, Requested, SCOPES, SHUTDOWN, WAITER_FINDS_NAME, WRITE_AS_SPECIFIED};
 use crate::common::model::{Checked, LONG, Polled};
-use crate::common::{CONFIRMED_HOLDS, Rng};
+use crate::common::{CONFIRMED_HOLDS, Rng, difference, ensure, fail, listed, outcome};
 
 /// A kind of write.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -242,8 +244,8 @@ impl Exerciser {
         rng: &mut Rng,
     ) -> Checked {
         self.check_own_entries();
-        let listed = Vec::from_iter(self.local_entries());
-        let before = Vec::from_iter(listed.iter().map(Stored::of));
+        let local = Vec::from_iter(self.local_entries());
+        let before = Vec::from_iter(local.iter().map(Stored::of));
         let scopes = self.registry.scopes();
         let request = self.request(write, &before, rng)?;
         let key = self.domain.key(rng);
@@ -256,7 +258,8 @@ impl Exerciser {
         if let Some(mut waiter) = waiter
             && let Ok([held, ..]) = self.registry.members(&key.scope, &key.name).as_deref()
         {
-            self.ensure(waiter.output().is_some(), WAITER_FINDS_NAME, held);
+            ensure!(self.runtime, waiter.output().is_some(), WAITER_FINDS_NAME:
+                "`await_registered` of {key} still waits, but {} holds the name", held.process);
         }
         let error = result.as_ref().err().map(|(_, error)| error);
         let mut exited = Vec::from_iter(request.rows().iter().map(|it| it.process));
@@ -270,8 +273,8 @@ impl Exerciser {
                 self.end();
                 // The node may have lost entries with its session, but it has no new one.
                 let is_unchanged = self.own_entries().iter().all(|it| before.contains(it));
-                let is_valid = !is_exact || is_unchanged;
-                self.ensure(is_valid, WRITE_AS_SPECIFIED, (&request, error));
+                ensure!(self.runtime, !is_exact || is_unchanged, WRITE_AS_SPECIFIED:
+                    "{request} added or changed an entry, although it failed: {error}");
                 return Err(error.clone().into());
             }
             Some(_) | None => self.end(),
@@ -290,19 +293,20 @@ impl Exerciser {
             exited,
         };
         let is_valid = is_valid_response(&request, &result, &returned);
-        self.ensure(is_valid, WRITE_AS_SPECIFIED, (&request, &result, &returned));
+        ensure!(self.runtime, is_valid, WRITE_AS_SPECIFIED:
+            "{request} returned {}, which contradicts the request", describe(&result));
         if is_exact && let Err(problem) = self.check_effect(model, &request, &result) {
             // A write that waits can lose its session, or meet a late write of an earlier call.
-            let detail = format!("{request:?} returned {result:?}: {problem}");
+            let detail = format!("{request} returned {}, but {problem}", describe(&result));
             if is_immediate {
                 // The checker of queries names the cause if the reads are wrong, not the write.
                 self.read_all();
-                self.ensure(false, WRITE_AS_SPECIFIED, format_args!("{detail}"));
+                fail(&self.runtime, WRITE_AS_SPECIFIED, &detail);
             }
             return Err(format!("{WRITE_AS_SPECIFIED}: {detail}").into());
         }
         if is_immediate {
-            self.check_returned(&returned, &listed);
+            self.check_returned(&request, &returned, &local);
         }
         if let Some(process) = exiting {
             timeout(&self.runtime, limit, self.registry.node().exited(process)).await?;
@@ -311,13 +315,14 @@ impl Exerciser {
     }
 
     /// Checks that the entries of a result equal those of reads, including their revisions.
-    fn check_returned(&self, returned: &Returned, before: &[RegistryEntry]) {
-        let is_removed = |entry| before.contains(entry);
+    fn check_returned(&self, request: &Request, returned: &Returned, before: &[RegistryEntry]) {
         // A later row of a batch may replace an earlier one.
         let last = returned.written.last();
-        let is_stored = last.is_none_or(|entry| self.lookup(&entry.key).contains(entry));
-        let is_valid = is_stored && returned.removed.iter().all(is_removed);
-        self.ensure(is_valid, WRITE_AS_SPECIFIED, returned);
+        let absent = last.filter(|entry| !self.lookup(&entry.key).contains(entry));
+        let mut removed = returned.removed.iter();
+        let absent = absent.or_else(|| removed.find(|entry| !before.contains(entry)));
+        ensure!(self.runtime, absent.is_none(), WRITE_AS_SPECIFIED:
+            "{request} returned {}, which reads do not return", listed(absent.map(Stored::of)));
     }
 
     /// Returns whether an error agrees with the visible holder of its name.
@@ -361,7 +366,7 @@ impl Exerciser {
             _ => false,
         };
         if *result != expected && !is_held_elsewhere {
-            return Err(format!("expected {expected:?}"));
+            return Err(format!("should return {}", describe(&expected)));
         }
         if let Err((_, error)) = result
             && self.domain.is_synchronous
@@ -378,7 +383,7 @@ impl Exerciser {
         };
         let found = self.own_entries();
         if found != expected {
-            return Err(format!("the entries are {found:?}, not {expected:?}"));
+            return Err(format!("the node has {}", difference(&found, &expected)));
         }
         Ok(())
     }
@@ -391,21 +396,23 @@ impl Exerciser {
     ) -> Result<usize, RegistryError> {
         let own = self.own_entries().into_iter();
         let (closed, others): (Vec<_>, Vec<_>) = own.partition(|entry| entry.key.scope == scope);
-        let listed = registry.list(scope).map(|entries| entries.len());
+        let len = registry.list(scope).map(|entries| entries.len());
         let (result, is_immediate) = immediately(registry.close_scope(scope)).await;
         let count = result?;
-        let is_closed = registry.list(scope).is_err();
-        self.ensure(is_closed, CONFIRMED_HOLDS, ("close", scope));
+        ensure!(self.runtime, registry.list(scope).is_err(), CONFIRMED_HOLDS:
+            "{scope} is still open after `close_scope`");
         if is_immediate {
             // A replica first applies its pending snapshots, whose entries count and win conflicts.
             let is_replica = registry.backend_kind() == "replicated";
-            let is_counted = listed == Ok(count) || is_replica && count >= closed.len();
-            self.ensure(is_counted, WRITE_AS_SPECIFIED, (scope, count, listed));
+            let is_counted = len == Ok(count) || is_replica && count >= closed.len();
+            ensure!(self.runtime, is_counted, WRITE_AS_SPECIFIED:
+                "`close_scope` of {scope} counted {count} entries, but `list` {}", outcome(&len));
             let after = self.own_entries();
             for entry in others.iter().filter(|entry| !after.contains(entry)) {
                 let winner = registry.whereis(&entry.key.scope, &entry.key.name);
                 let is_lost = is_replica && matches!(winner, Ok(Some(_)));
-                self.ensure(is_lost, WRITE_AS_SPECIFIED, ("close", scope, entry));
+                ensure!(self.runtime, is_lost, WRITE_AS_SPECIFIED:
+                    "`close_scope` of {scope} removed {entry}");
             }
         }
         Ok(count)
@@ -428,7 +435,8 @@ impl Exerciser {
             if !matches!(result, Err(RegistryError::UnknownScope { .. })) {
                 result?;
                 held.retain(|it| it.key.scope == scope && self.is_alive(it.process));
-                self.ensure(held.is_empty(), CONFIRMED_HOLDS, ("clear", held));
+                ensure!(self.runtime, held.is_empty(), CONFIRMED_HOLDS:
+                    "the holder {} is alive after `clear_scope` of {scope}", listed(held.first()));
             }
         }
         for (scope, mut keys) in SCOPES {
@@ -441,8 +449,8 @@ impl Exerciser {
                     Err(RegistryError::ScopeExists { .. }) if may_differ => {}
                     result => result?,
                 }
-                let is_valid = registry.list(scope).is_ok();
-                self.ensure(is_valid, CONFIRMED_HOLDS, ("open", scope));
+                ensure!(self.runtime, registry.list(scope).is_ok(), CONFIRMED_HOLDS:
+                    "{scope} is not open after `open_scope`");
             }
         }
         self.end();
@@ -477,7 +485,9 @@ impl Exerciser {
             } else {
                 matches!(result, Ok(()) | Err(RegistryError::Unavailable { .. }))
             };
-            self.ensure(is_expected, WRITE_AS_SPECIFIED, &result);
+            ensure!(self.runtime, is_expected, WRITE_AS_SPECIFIED:
+                "`drain` of the {} backend returned {}",
+                registry.backend_kind(), outcome(&result.as_ref().map(|()| "success")));
         }
         result
     }
