@@ -453,11 +453,8 @@ impl Wallet {
         context.send_after(delay, Order::Tip)?;
         let returned = [(); 2].map(|()| context.cancel(cancelled));
         if !matches!(returned, [Some(Order::Cancelled), None]) {
-            complain(
-                context,
-                CANCELLED_NEVER_FIRES,
-                "`cancel` has another result",
-            );
+            let detail = "two calls of `cancel` did not return the message once";
+            complain(context, CANCELLED_NEVER_FIRES, detail);
         }
         Ok(())
     }

@@ -15,7 +15,7 @@ use super::ledger::{SharedLedger, ledger, simulator};
 use super::notes::{Note, Program, Scope, Topic};
 use super::operations;
 use super::settings::Settings;
-use crate::common::{Rng, invariants, is_corruption};
+use crate::common::{Checks, Rng, Verdict, ensure, invariants, is_corruption};
 
 invariants! {
     CALL_RETURNS = "every_call_returns": "every call returns";
@@ -183,13 +183,6 @@ impl Caller {
         self.note(Note::Reads(format!("{result:?}")));
     }
 
-    /// Checks a promise that holds under all faults.
-    pub(super) fn ensure(&self, holds: bool, invariant: &str, detail: impl Debug) {
-        if !holds {
-            self.complain(Scope::Always, invariant, format_args!("{detail:?}"));
-        }
-    }
-
     pub(super) fn store(&self) -> Result<Store, TestError> {
         Ok(self.system.store()?.within(self.limit))
     }
@@ -226,9 +219,19 @@ impl Caller {
 
     /// Records the revision of a request before which `known` had been seen.
     pub(super) fn saw_revision(&self, known: Revision, revision: Revision) {
-        self.ensure(revision >= known, MONOTONIC_REVISIONS, (known, revision));
+        ensure!(self, revision >= known, MONOTONIC_REVISIONS:
+            "a request returned {revision}, expected at least {known}");
         let latest = &mut self.ledger.lock().revision;
         *latest = (*latest).max(Some(revision));
+    }
+}
+
+/// Enforces the promises that hold under all faults.
+impl Checks for Caller {
+    fn enforce(&self, verdict: Verdict) {
+        if let Err(violation) = verdict {
+            self.complain(Scope::Always, violation.invariant, violation.detail);
+        }
     }
 }
 

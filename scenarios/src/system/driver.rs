@@ -22,7 +22,7 @@ use super::settle::{QUIET_MAX, await_calls, check_roles, compare_views, settle};
 use super::variations::{Variation, is_variation};
 use super::{calm, inspection, operations};
 use crate::common::cues::{self, Planned};
-use crate::common::{Handles, Mutex, Rng, invariants};
+use crate::common::{Handles, Mutex, Rng, invariants, listed};
 
 invariants! {
     pub(super) NODE_RECOVERS = "every_node_recovers":
@@ -382,13 +382,14 @@ async fn survive_a_power_failure(world: &World) {
         let found = world.within(CALL_MAX, read).await;
         let topic = Topic::Start(node);
         if found.is_none_or(|found| found < written) {
-            let detail = format!("reads {found:?} after a write at {written:?}");
+            let [found, written] = [found.flatten(), written].map(listed);
+            let detail = format!("`get` of key {KEY} returned {found} after a write at {written}");
             return world.fact(Scope::Always.complaint(NODE_RECOVERS, &topic, detail));
         }
         let status = system(world, node).and_then(|system| system.raft().ok()?.status());
         let voters = status.map(|status| status.voters).unwrap_or_default();
         if voters.iter().any(|voter| !members(world).contains(voter)) {
-            let detail = format!("the voters are {voters:?}");
+            let detail = format!("the voters {} include a removed node", listed(voters));
             world.fact(Scope::Always.complaint(CHANGE_IN_EFFECT, &topic, detail));
         }
     }

@@ -12,7 +12,7 @@ use super::caller::{CALL_MAX, Caller};
 use super::ledger::ledger;
 use super::notes::Scope;
 use super::programs::Request;
-use crate::common::invariants;
+use crate::common::{ensure, invariants};
 
 invariants! {
     STAYS_GIVEN_UP = "a_child_stays_given_up":
@@ -98,7 +98,8 @@ pub(super) async fn check(caller: &Caller, retries: bool) -> Result<(), TestErro
     } else {
         caller.context.sleep(PERIOD * 3 / 2).await;
         let later = starts(caller);
-        caller.ensure(later == count, STAYS_GIVEN_UP, (count, later));
+        ensure!(caller, later == count, STAYS_GIVEN_UP:
+            "{child_type}/{name} was given up after {count} starts, but has had {later}");
     }
     cluster
         .restart_child(child_type, &*name, caller.limit)

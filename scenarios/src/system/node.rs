@@ -20,7 +20,7 @@ use super::ledger::{Ledger, ledger, member, simulator};
 use super::notes::{Note, Program, Scope, Topic};
 use super::scripts::Clerk;
 use super::settings::{Engine, Settings};
-use crate::common::{Handles, Mutex, Rng, invariants};
+use crate::common::{Handles, Mutex, Rng, invariants, outcome};
 use crate::store::scenarios::registers::start_etcd;
 
 invariants! {
@@ -248,8 +248,9 @@ async fn check_end(
 ) {
     let runtime = node.runtime();
     let topic = Topic::Stop(runtime.node());
+    let returned = outcome(&result.as_ref().map(|()| "success"));
     if main.signal.get().is_none() {
-        let detail = format!("it has ended with {result:?}");
+        let detail = format!("`run` returned {returned} without a signal");
         return runtime.fact(Scope::Always.complaint(KEEPS_RUNNING, &topic, detail));
     }
     if node.process_count() > 0 {
@@ -261,7 +262,7 @@ async fn check_end(
         if let Err(error) = System::ended(&system).await {
             runtime.fact(Scope::NoAccident.complaint(KEEPS_RUNNING, &topic, error));
         } else if System::stop(&system).await != result.is_ok() {
-            let detail = format!("`stop` contradicts {result:?}");
+            let detail = format!("`stop` contradicts `run`, which returned {returned}");
             runtime.fact(Scope::Always.complaint(STOP_IS_COMPLETE, &topic, detail));
         }
     }

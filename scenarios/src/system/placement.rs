@@ -5,7 +5,7 @@ use steadfast::runtime::{Identity as _, NodeId};
 use steadfast_sim::SimRuntime;
 
 use super::notes::{Scope, Topic};
-use crate::common::{Mutex, Rng, invariants};
+use crate::common::{Mutex, Rng, invariants, listed};
 
 invariants! {
     pub(super) PLACEMENT_APPLIES = "a_child_starts_where_it_is_placed":
@@ -22,7 +22,7 @@ pub(super) fn function(
 ) -> impl Fn(&str, &[NodeId]) -> NodeId + Send + Sync + 'static {
     move |name, nodes| {
         if nodes.is_empty() || !nodes.is_sorted_by(|first, second| first < second) {
-            let detail = format!("{name} is placed among {nodes:?}");
+            let detail = format!("{name} is placed among {}, not a sorted set", listed(nodes));
             let topic = Topic::Start(runtime.node());
             runtime.fact(Scope::Always.complaint(PLACEMENT_APPLIES, &topic, detail));
         }

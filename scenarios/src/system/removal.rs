@@ -18,7 +18,7 @@ use super::notes::Note;
 use super::roles::Roles;
 use super::settings::Settings;
 use super::variations::Variation;
-use crate::common::{CONFIRMED_HOLDS, Checks as _, Handles, Mutex, Rng, require};
+use crate::common::{CONFIRMED_HOLDS, Handles, Mutex, Rng, ensure};
 
 /// A call of the operator. The last three succeed only on the leader.
 enum Change {
@@ -99,8 +99,7 @@ async fn request(
         Change::AddLearner(voter) => {
             RaftStore::add_learner(raft, *voter, limit).await?;
             let is_voter = raft.status().is_none_or(|it| it.voters.contains(voter));
-            let detail = || format!("`add_learner` has demoted {voter}");
-            world.enforce(require(is_voter, CONFIRMED_HOLDS, detail));
+            ensure!(world, is_voter, CONFIRMED_HOLDS: "`add_learner` has demoted {voter}");
         }
         Change::Voters(voters) => RaftStore::change_voters(raft, voters.clone(), limit).await?,
         Change::RemoveLearner => RaftStore::remove_learner(raft, node, limit).await?,

@@ -11,7 +11,7 @@ use steadfast_sim::{Plan, SimRuntime};
 use super::ledger::{Ledger, member};
 use super::notes::{Note, Scope, Topic};
 use super::variations::Variation;
-use crate::common::{Mutex, Rng, invariants};
+use crate::common::{Mutex, Rng, invariants, listed, outcome};
 
 invariants! {
     BOOTSTRAPS_ONCE = "a_store_is_bootstrapped_once":
@@ -96,7 +96,8 @@ impl Roles {
             }
             Err(FoundError::Exists { cluster }) if known == Some(cluster) => {}
             other => {
-                let detail = format!("the bootstrap returns {other:?} after {known:?}");
+                let (found, known) = (outcome(&other), listed(known));
+                let detail = format!("`bootstrap` returned {found}, but the cluster is {known}");
                 runtime.fact(Scope::Always.complaint(BOOTSTRAPS_ONCE, &Topic::Start(node), detail));
             }
         }
@@ -155,9 +156,9 @@ impl Roles {
         {
             return Ok(());
         }
-        Err(format!(
-            "the voters are {voters:?} and the learners {learners:?}, but {eligible:?} of \
-             {nodes:?} may vote"
-        ))
+        let [voters, learners] = [voters, learners].map(listed);
+        let (eligible, nodes) = (listed(eligible), listed(nodes));
+        let found = format!("the voters are {voters} and the learners {learners}");
+        Err(format!("{found}, but {eligible} of {nodes} may vote"))
     }
 }

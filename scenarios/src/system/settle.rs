@@ -20,7 +20,7 @@ use super::operations;
 use super::programs::{ACCOUNTS, NAMES, echo_name};
 use super::scripts::Script;
 use super::settings::{Engine, Settings};
-use crate::common::{Handles, Mutex};
+use crate::common::{Handles, Mutex, listed};
 use crate::registry::workload::exerciser::Exerciser;
 
 /// The time within which the running calls and restarts must end.
@@ -147,7 +147,8 @@ pub(super) fn check_roles(world: &World) -> Result<(), TestError> {
             let status = status.ok_or("a store is not running, or is changing its voters")?;
             let expected = world.shared_state::<Mutex<Ledger>>().lock().cluster;
             if expected.is_some() && status.cluster != expected {
-                return Err(format!("{node} is in {:?}, not {expected:?}", status.cluster).into());
+                let [found, expected] = [status.cluster, expected].map(listed);
+                return Err(format!("{node} is in cluster {found}, not {expected}").into());
             }
             let checked = roles.check(&status.voters, &status.learners, &nodes);
             checked.map_err(|problem| format!("on {node}, {problem}"))?;
@@ -168,7 +169,7 @@ pub(super) fn compare_views(world: &World) -> Result<(), TestError> {
         let names = system.registry()?.names(NAMES)?;
         let names = SortedSet::from_iter(names.iter().map(ToString::to_string));
         if names != services {
-            return Err(format!("{node} sees the names {names:?}").into());
+            return Err(format!("{node} sees the names {}", listed(&names)).into());
         }
         let mut children = system.cluster()?.children();
         children.retain(|child| child.child_type == ACCOUNTS);
@@ -183,7 +184,9 @@ pub(super) fn compare_views(world: &World) -> Result<(), TestError> {
                 other => other == Some(&ChildLocation::Pending),
             };
             if is_stranded || location != expected {
-                let views = format!("{location:?} on {node}, and {expected:?} on the first node");
+                let text = |found: Option<_>| listed(found.map(|found| format!("{found:?}")));
+                let [location, expected] = [location, expected].map(text);
+                let views = format!("{location} on {node}, and {expected} on the first node");
                 return Err(format!("the location of {ACCOUNTS}/{name} is {views}").into());
             }
         }

@@ -15,6 +15,7 @@ use super::ledger::member_of;
 use super::losses::Report;
 use super::notes::Note;
 use super::oracle::Case;
+use crate::common::listed;
 
 crate::common::invariants! {
     pub(super) CLEAN_STOP_LOSSLESS = "a_clean_stop_loses_nothing":
@@ -44,6 +45,15 @@ impl From<Result<(), SystemError>> for StopResult {
             }) => Self::Lost { children, messages },
             Err(error) => Self::Failed(error.to_string()),
         }
+    }
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others are short")]
+fn describe(concern: &Concern) -> String {
+    match concern {
+        Concern::Process(process) => process.to_string(),
+        Concern::Child(child) | Concern::Outbox(child) => child.to_string(),
+        other => format!("{other:?}"),
     }
 }
 
@@ -155,9 +165,9 @@ impl Stops {
         if *result != expected && !is_killed {
             let is_clean = *result == StopResult::Clean;
             let invariant = [UNCLEAN_STOP_HAS_CAUSE, CLEAN_STOP_LOSSLESS][usize::from(is_clean)];
-            let first = reported.first;
+            let first = listed(reported.first.as_ref().map(describe));
             let detail = format!(
-                "the stop of {on} ends as {result:?}, but its reports, first of {first:?}, make it \
+                "the stop of {on} ends as {result:?}, but its reports, first of {first}, make it \
                  {expected:?}"
             );
             case.violated(invariant, detail, subject);

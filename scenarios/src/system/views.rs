@@ -12,7 +12,7 @@ use steadfast::membership::Member;
 use steadfast_sim::check::{Checker, Findings, Subject};
 use steadfast_sim::trace::Record;
 
-use crate::common::{checker_metadata, invariants};
+use crate::common::{checker_metadata, invariants, listed};
 
 invariants! {
     VIEWS_AGREE = "views_agree_at_each_revision": "views agree at each revision";
@@ -48,7 +48,7 @@ impl Views {
                     let entries = one.contents.iter();
                     let entries = entries.filter(|entry| !other.contents.contains(entry));
                     let entries = entries.map(|(name, revision)| format!("{name} r{revision}"));
-                    format!("only {} has {:?}", one.node, Vec::from_iter(entries))
+                    format!("only {} has {}", one.node, listed(entries))
                 };
                 let detail = format!(
                     "at r{first}, {} and {}",

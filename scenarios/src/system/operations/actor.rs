@@ -11,7 +11,7 @@ use steadfast::{Context, System};
 use steadfast_sim::TestError;
 
 use super::{Outcome, unless};
-use crate::common::{Checks as _, invariants};
+use crate::common::{Checks as _, ensure, invariants, listed};
 use crate::system::actors::{Order, Wallet};
 use crate::system::caller::Caller;
 use crate::system::history::{self, Balances, CHECKPOINT_DURABLE};
@@ -78,7 +78,7 @@ async fn checked_call(caller: &Caller, key: &str, order: Order) -> Result<Balanc
             .and_then(|it| it.stale);
         let stale = stale.filter(|_| !has_checkpoint && stale != was_stale);
         let scope = stale.map_or(Scope::Always, |(process, _)| Scope::LeaseOf(process));
-        let detail = format!("{key} has {state:?}, after {least} deposits");
+        let detail = format!("{key} has saved {} of {least} deposits", state.saved);
         caller.complain(scope, CHECKPOINT_DURABLE, detail);
     }
     history::acknowledge(&caller.context, key, state);
@@ -227,7 +227,8 @@ pub(super) async fn flaky(caller: &mut Caller) -> Outcome {
     let orders = [Order::Deposit, Order::Tip, failure, Order::Deposit];
     // The failures of concurrent calls can fail each of these.
     let results = join_all(orders.map(|order| checked_call(caller, FLAKY, order))).await;
-    caller.ensure(results[2].is_err(), FAILED_CALL_IS_ERROR, &results[2]);
+    ensure!(caller, results[2].is_err(), FAILED_CALL_IS_ERROR:
+        "a failing call to {} succeeded", Wallet::key(FLAKY));
     Ok(())
 }
 
@@ -262,7 +263,8 @@ pub(super) async fn delete(caller: &mut Caller) -> Outcome {
         }
         caller.linger().await;
         let state = address.call(Order::Confirm).await?;
-        caller.ensure(state.saved == expected, CHECKPOINT_DURABLE, (&key, state));
+        ensure!(caller, state.saved == expected, CHECKPOINT_DURABLE:
+            "{} has saved {} deposits, expected {expected}", Wallet::key(&key), state.saved);
     }
     // A late write would show in the state with which the next instance starts.
     address.stop().await?;
@@ -320,7 +322,8 @@ pub(super) async fn publish(caller: &mut Caller) -> Outcome {
     if let Down::Exited(_) = caller.within(exit).await? {
         address.call(Order::Read).await?;
         let stale = Wallet::call(context, &at, to, Order::Read).await;
-        caller.ensure(stale.is_err(), FAILED_CALL_IS_ERROR, stale);
+        ensure!(caller, stale.is_err(), FAILED_CALL_IS_ERROR:
+            "a call to the exited instance {} succeeded", entry.process);
     }
     Ok(())
 }
@@ -338,10 +341,11 @@ pub(super) async fn local(caller: &mut Caller) -> Outcome {
     let key = caller.own_name();
     let call = |order| Wallet::call(&caller.context, &address, (&key, Route::Local), order);
     let mut results = join_all(orders.map(call)).await;
-    let last = results.pop().transpose()?;
-    let is_valid = last.is_some_and(|state| state.total == 2);
-    caller.ensure(is_valid, MAILBOX_SURVIVES, last);
-    caller.ensure(results[1].is_err(), FAILED_CALL_IS_ERROR, &results[1]);
+    let last = results.pop().transpose()?.map(|state| state.total);
+    ensure!(caller, last == Some(2), MAILBOX_SURVIVES:
+        "after a failure, the local actor {key} has {} deposits, expected 2", listed(last));
+    ensure!(caller, results[1].is_err(), FAILED_CALL_IS_ERROR:
+        "a failing call to the local actor {key} succeeded");
     address.stop().await?;
     caller.linger().await;
     match address.call(Order::Read).await {

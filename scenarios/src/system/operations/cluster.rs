@@ -16,7 +16,7 @@ use steadfast_sim::TestError;
 
 use super::actor::ACCEPTED_IS_HANDLED;
 use super::{Outcome, actor, store};
-use crate::common::{Checks as _, invariants};
+use crate::common::{Checks as _, ensure, invariants};
 use crate::system::actors::Wallet;
 use crate::system::caller::{CALL_MAX, CHANGE_IN_EFFECT, Caller};
 use crate::system::drains::DrainResult;
@@ -303,14 +303,14 @@ pub(super) async fn short_lived_child(caller: &mut Caller) -> Outcome {
     let found = cluster.find_child(ACCOUNTS, &*name, limit).await?;
     // The write that created it may arrive once more.
     if let Some(child) = found {
-        let detail = format!("it has stopped {child:?}");
+        let detail = format!("{ACCOUNTS}/{} exists after `stop_child`", child.name);
         caller.complain(Scope::NoAccident, CHANGE_IN_EFFECT, detail);
     }
     let last = caller.ledger.lock().account_process(&name);
     caller.note(Note::Deleted(last.unwrap_or(process)));
     let down = caller.within(monitor).await?;
     if !matches!(down, Down::Exited(_)) {
-        return Err(format!("the monitor reports {down:?}").into());
+        return Err(format!("the monitor of {process} reports {down:?}").into());
     }
     Ok(())
 }
@@ -482,8 +482,8 @@ pub(super) async fn task(caller: &mut Caller) -> Outcome {
     let limit = if ends { caller.limit } else { SHORT };
     let result = Cluster::run(caller.system.cluster()?, node, limit, shape).await;
     let must_succeed = shape.ending == Ending::Returns;
-    let is_honest = must_succeed || result.is_err();
-    caller.ensure(is_honest, FAILED_TASK_IS_ERROR, shape);
+    ensure!(caller, must_succeed || result.is_err(), FAILED_TASK_IS_ERROR:
+        "`run` on {node} succeeded for a task with the ending {:?}", shape.ending);
     match result {
         Err(RemoteError::Failed(ReceiverError::Exited(_))) if !must_succeed => Ok(()),
         Err(error) if ends && shape.is_childless() => Err(error.into()),

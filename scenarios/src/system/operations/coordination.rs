@@ -7,12 +7,12 @@ use steadfast::coordination::{
     Mutex, Session,
 };
 use steadfast::process::ProcessSpec;
-use steadfast::status::{QueuePlace, Status};
+use steadfast::status::{ElectionStatus, LockStatus, QueuePlace, Status};
 use steadfast::store::Operation;
 use steadfast_sim::TestError;
 
 use super::Outcome;
-use crate::common::{Rng, invariants};
+use crate::common::{Rng, ensure, invariants, listed};
 use crate::coordination::calls::{Call, Client, NAMES};
 use crate::system::caller::Caller;
 use crate::system::driver::POLL_INTERVAL;
@@ -67,15 +67,16 @@ pub(super) async fn revoke_session(caller: &mut Caller) -> Outcome {
     let leadership = election.campaign("", caller.limit).await?;
     let mutex = Mutex::new(&session, &*name);
     caller.store()?.revoke(session.id()).await?;
-    let has_succeeded = match caller.rng.between(0, 2) {
-        0 => leadership
-            .transact([Operation::put(name, "")])
-            .await
-            .is_ok(),
-        1 => leadership.proclaim(name).await.is_ok(),
-        _ => mutex.try_lock().await.is_ok(),
+    let (call, has_succeeded) = match caller.rng.between(0, 2) {
+        0 => {
+            let put = Operation::put(&*name, "");
+            ("transact", leadership.transact([put]).await.is_ok())
+        }
+        1 => ("proclaim", leadership.proclaim(&*name).await.is_ok()),
+        _ => ("try_lock", mutex.try_lock().await.is_ok()),
     };
-    caller.ensure(!has_succeeded, REVOKED_IS_FENCED, session.id());
+    ensure!(caller, !has_succeeded, REVOKED_IS_FENCED:
+        "`{call}` on {name} succeeded after {} was revoked", session.id());
     Ok(())
 }
 
@@ -168,14 +169,20 @@ pub(super) async fn overview(caller: &mut Caller) -> Outcome {
     let leadership = election.campaign(&*name, caller.limit).await?;
     let node = Some(caller.context.id().node);
     let is_of = |places: &[QueuePlace], session: &Session| matches!(places, [it] if it.session == Some(session.id()) && it.node == node);
-    let listed = |status: &Status| {
+    let find = |status: &Status| {
         let lock = status.locks.iter().find(|it| it.name == *name);
         let election = status.elections.iter().find(|it| it.name == *name);
         let ids = status.sessions.iter().map(|it| it.session);
         let sessions = ids.filter(|it| [first.id(), second.id()].contains(it));
         (lock.cloned(), election.cloned(), sessions.count())
     };
-    let is_held = |status: &Status| match listed(status) {
+    let describe = |(lock, election, sessions): (Option<LockStatus>, Option<ElectionStatus>, _)| {
+        let lens = lock.map(|lock| (lock.holders.len(), lock.waiting.len()));
+        let (holders, waiting) = lens.unwrap_or_default();
+        let leader = listed(election.and_then(|election| Some(election.leader?.token)));
+        format!("{name}: {holders} holding, {waiting} waiting, {sessions} open, led by {leader}")
+    };
+    let is_held = |status: &Status| match find(status) {
         (Some(lock), Some(election), 2)
             if lock.kind == "mutex"
                 && is_of(&lock.holders, &first)
@@ -188,7 +195,7 @@ pub(super) async fn overview(caller: &mut Caller) -> Outcome {
         {
             Ok(())
         }
-        other => Err(format!("{other:?}")),
+        other => Err(describe(other)),
     };
     let release = async {
         await_status(caller, is_held).await?;
@@ -198,9 +205,9 @@ pub(super) async fn overview(caller: &mut Caller) -> Outcome {
     let wait = async { Ok(waiter.lock(caller.limit * 2).await?) };
     let ((), _successor) = try_join(release, wait).await?;
     second.close().await?;
-    await_status(caller, |status| match listed(status) {
+    await_status(caller, |status| match find(status) {
         (None, None, 0) => Ok(()),
-        other => Err(format!("{other:?}")),
+        other => Err(describe(other)),
     })
     .await
 }

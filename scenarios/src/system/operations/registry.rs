@@ -16,7 +16,7 @@ use steadfast::{Context, System};
 use steadfast_sim::TestError;
 
 use super::Outcome;
-use crate::common::{Handles, invariants};
+use crate::common::{Handles, ensure, invariants, listed, outcome};
 use crate::registry::workload::exerciser::{Exerciser, HOLDER, differences, options};
 use crate::system::caller::{CHANGE_IN_EFFECT, Caller, ERROR_EXPLAINED};
 use crate::system::driver::POLL_INTERVAL;
@@ -95,7 +95,8 @@ pub(super) async fn replicate(caller: &mut Caller) -> Outcome {
             }
         };
         let result = caller.within(wait).await;
-        result.map_err(|error| format!("{error}: the views differ in {lasting:?}"))?;
+        let first = listed(lasting.keys().next());
+        result.map_err(|error| format!("{error}: the views differ in {first}"))?;
     }
     exerciser(caller)?.read_all();
     Ok(())
@@ -138,11 +139,14 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
     }
     let late = registry.register(name).await;
     let is_rejected = matches!(late, Err(RegistryError::Unavailable { .. }));
-    caller.ensure(is_rejected, CHANGE_IN_EFFECT, late);
+    ensure!(caller, is_rejected, CHANGE_IN_EFFECT:
+        "`register` of {NAMES}:{} after `drain` returned {}",
+        caller.own_name(), outcome(&late.map(|_| "success")));
     for (scope, _) in registry.scopes() {
         let mut own = registry.list(&scope)?;
         own.retain(|entry| member_of(entry.process) == member_of(context.id()));
-        caller.ensure(own.is_empty(), CHANGE_IN_EFFECT, own);
+        ensure!(caller, own.is_empty(), CHANGE_IN_EFFECT:
+            "{} is still registered after `drain`", listed(own.first().map(|entry| &entry.key)));
     }
     Ok(())
 }
@@ -158,8 +162,8 @@ pub(super) async fn register(caller: &mut Caller) -> Outcome {
         .cluster()?
         .run(node, caller.limit, task)
         .await?;
-    let is_own = holder == caller.context.id();
-    caller.ensure(is_own, RESOLVES_TO_HOLDER, holder);
+    ensure!(caller, holder == caller.context.id(), RESOLVES_TO_HOLDER:
+        "{NAMES}:{name} resolves to {holder} on {node}, not to the caller");
     let metadata = Metadata::new().with("call", caller.id as i64);
     let by = registry.config().owner_only.then(|| caller.context.id());
     Registry::update(&registry, Update::replace(NAMES, &*name, metadata).by(by)).await?;

@@ -10,7 +10,7 @@ use steadfast::runtime::{Clock as _, timeout};
 use steadfast_sim::TestError;
 
 use super::Outcome;
-use crate::common::{Checks as _, Rng, invariants};
+use crate::common::{Checks as _, Rng, ensure, invariants, listed};
 use crate::system::actors::{Order, Wallet};
 use crate::system::caller::{CALL_MAX, Caller};
 use crate::system::disturbances::Cause;
@@ -193,8 +193,10 @@ pub(super) async fn kill(caller: &mut Caller) -> Outcome {
     let cluster = caller.system.cluster()?;
     cluster.run(killed.node, caller.limit, Kill(killed)).await?;
     let state = Wallet::call(&caller.context, &address, to, Order::Read).await?;
-    caller.ensure(instance(caller)? != killed, KILLED_IS_RESTARTED, killed);
-    caller.ensure(is_local || state.saved > 0, CHECKPOINT_DURABLE, state);
+    ensure!(caller, instance(caller)? != killed, KILLED_IS_RESTARTED:
+        "{killed} still runs the actor after it was killed");
+    ensure!(caller, is_local || state.saved > 0, CHECKPOINT_DURABLE:
+        "the successor of {killed} lacks the deposit of its checkpoint");
     if is_local {
         address.stop().await?;
     }
@@ -225,7 +227,8 @@ pub(super) async fn repair(caller: &mut Caller) -> Outcome {
     caller.within(deleted).await??;
     let state = address.call(Order::Confirm).await?;
     // The last message may have been on its way.
-    caller.ensure(state.saved <= 1, REPAIR_PERSISTS, state);
+    ensure!(caller, state.saved <= 1, REPAIR_PERSISTS:
+        "{key} has saved {} deposits after the deletion of its state", state.saved);
     Ok(())
 }
 
@@ -240,8 +243,9 @@ pub(super) async fn convert(caller: &mut Caller) -> Outcome {
         Cluster::check_states(cluster, Wallet::NAME, DEFAULT_LIMIT).await?,
     ];
     for report in reports {
-        let is_readable = report.unreadable == 0;
-        caller.ensure(is_readable, STATE_INTACT, report);
+        let first = listed(report.problems.first().map(|(key, _)| key));
+        ensure!(caller, report.unreadable == 0, STATE_INTACT:
+            "{} states are unreadable, such as that of {first}", report.unreadable);
     }
     Ok(())
 }

@@ -13,7 +13,7 @@ use steadfast::store::{
 };
 
 use super::{Outcome, unless};
-use crate::common::{Checks as _, Handles, invariants};
+use crate::common::{Checks as _, Handles, ensure, invariants, listed};
 use crate::store::workload::Sampler;
 use crate::system::caller::{AMPLE, CHANGE_IN_EFFECT, Caller};
 use crate::system::ledger::simulator;
@@ -44,13 +44,14 @@ pub(super) async fn put(caller: &mut Caller) -> Outcome {
     let known = caller.known_revision();
     let revision = Store::put(&store, &*key, value.clone()).await?;
     caller.saw_revision(known.next(), revision);
-    let entry = Store::get(&store, key).await?;
+    let entry = Store::get(&store, &*key).await?;
     let is_visible = entry.as_ref().is_some_and(|entry| {
         let is_own = entry.mod_revision == revision && entry.value.as_bytes() == value;
         is_own || entry.mod_revision > revision
     });
-    let found = entry.map(|entry| entry.mod_revision);
-    caller.ensure(is_visible, WRITE_VISIBLE, (revision, found));
+    let found = listed(entry.map(|entry| entry.mod_revision));
+    ensure!(caller, is_visible, WRITE_VISIBLE:
+        "`get` of key {key} returned {found}, not the value of the `put` at {revision}");
     Ok(())
 }
 
@@ -58,8 +59,9 @@ pub(super) async fn put(caller: &mut Caller) -> Outcome {
 pub(super) async fn check_denied(caller: &Caller) -> Outcome {
     let denied = std::mem::take(&mut caller.ledger.lock().denied);
     for key in denied {
-        let entry = caller.store()?.get(key).await?;
-        caller.ensure(entry.is_none(), REJECTED_NOT_APPLIED, entry);
+        let entry = caller.store()?.get(&*key).await?;
+        ensure!(caller, entry.is_none(), REJECTED_NOT_APPLIED:
+            "key {key} exists, although its write failed as unavailable");
     }
     Ok(())
 }
@@ -73,8 +75,9 @@ pub(super) async fn read(caller: &mut Caller) -> Outcome {
     let known = caller.known_revision();
     let reading = Store::read(&caller.store()?, read).await?;
     caller.saw_revision(known, reading.revision);
-    let lens = (reading.entries.len(), reading.count.min(limit));
-    caller.ensure(lens.0 == lens.1, READ_COMPLETE, lens);
+    let (len, count) = (reading.entries.len(), reading.count);
+    ensure!(caller, len == count.min(limit), READ_COMPLETE:
+        "`read` returned {len} of {count} keys, with a limit of {limit}");
     Ok(())
 }
 
@@ -90,10 +93,11 @@ pub(super) async fn transact(caller: &mut Caller) -> Outcome {
         }
         let done = done?;
         caller.saw_revision(known, done.revision);
-        caller.ensure(done.succeeded == expected, APPLIED_ONCE, done);
+        ensure!(caller, done.succeeded == expected, APPLIED_ONCE:
+            "the condition that key {key} is missing was not {expected} at {}", done.revision);
     }
-    let deleted = Store::delete(&store, KeyRange::key(key)).await?;
-    caller.ensure(deleted == 1, APPLIED_ONCE, deleted);
+    let deleted = Store::delete(&store, KeyRange::key(&*key)).await?;
+    ensure!(caller, deleted == 1, APPLIED_ONCE: "`delete` of key {key} deleted {deleted} keys");
     Ok(())
 }
 
@@ -116,13 +120,16 @@ pub(super) async fn lease(caller: &mut Caller) -> Outcome {
     Store::keep_alive(&store, granted.lease).await?;
     let info = Store::lease(&store, granted.lease).await?;
     let is_exact = info.keys == [key.as_str().into()] && info.ttl == granted.ttl;
-    caller.ensure(is_exact, WRITE_VISIBLE, info);
+    ensure!(caller, is_exact, WRITE_VISIBLE:
+        "{} has {} for {:?}, expected key {key} for {:?}",
+        info.lease, listed(&info.keys), info.ttl, granted.ttl);
     if !Store::leases(&store).await?.contains(&granted.lease) {
         return Err("the lease has expired".into());
     }
     Store::revoke(&store, granted.lease).await?;
-    let entry = store.get(key).await?;
-    caller.ensure(entry.is_none(), KEY_ENDS_WITH_LEASE, entry);
+    let entry = store.get(&*key).await?;
+    ensure!(caller, entry.is_none(), KEY_ENDS_WITH_LEASE:
+        "key {key} exists after `revoke` of {}", granted.lease);
     Ok(())
 }
 
@@ -142,7 +149,8 @@ pub(super) async fn lease_lasts(caller: &mut Caller) -> Outcome {
         // The margin covers clock drift.
         let age = clock.now().since(renewed);
         let is_early = matches!(result, Err(LeaseError::NotFound { .. })) && age < ttl * 8 / 10;
-        caller.ensure(!is_early, LEASE_LASTS_TTL, (lease, age));
+        ensure!(caller, !is_early, LEASE_LASTS_TTL:
+            "{lease} with a TTL of {ttl:?} expired {age:?} after its renewal");
         result?;
         renewed = sent;
     }
@@ -177,8 +185,8 @@ pub(super) async fn watch(caller: &mut Caller) -> Outcome {
         for revision in &revisions {
             let changes = caller.within(Watch::next(watch)).await?;
             let changes = unless!(changes, WatchError::Compacted { .. });
-            let pair = (changes.revision, *revision);
-            caller.ensure(pair.0 == pair.1, WATCH_COMPLETE, pair);
+            ensure!(caller, changes.revision == *revision, WATCH_COMPLETE:
+                "the watch of key {key} delivered {}, expected {revision}", changes.revision);
         }
     }
     Ok(())
@@ -218,7 +226,8 @@ pub(super) async fn mirror(caller: &mut Caller) -> Outcome {
     let mut keys = copy.keys().chain(stored.keys());
     let differing = keys.find(|key| copy.get(*key) != stored.get(*key));
     let is_equal = first.more || last.more || differing.is_none();
-    caller.ensure(is_equal, WATCH_COMPLETE, (end, differing));
+    ensure!(caller, is_equal, WATCH_COMPLETE:
+        "a watch and a read disagree on key {} at {end}", listed(differing));
     Ok(())
 }
 
@@ -253,7 +262,9 @@ pub(super) async fn prefix(caller: &mut Caller) -> Outcome {
             }
         }
     }
-    caller.ensure(own == [(key.into(), revision)], PREFIX_ISOLATES, own);
+    ensure!(caller, own == [(key.as_str().into(), revision)], PREFIX_ISOLATES:
+        "the watch delivered {}, expected only key {key} at {revision}",
+        listed(own.iter().map(|(key, revision)| format!("{key} at {revision}"))));
     let read = Read::new(KeyRange::all()).at(revision);
     let mut stored = unless!(whole.read(read.clone()).await, ReadError::Compacted { .. });
     let mut seen = unless!(store.read(read).await, ReadError::Compacted { .. });
@@ -264,9 +275,11 @@ pub(super) async fn prefix(caller: &mut Caller) -> Outcome {
     let mut pairs = stored.entries.iter().zip(&seen.entries);
     let differing = pairs.find(|(stored, seen)| stored != seen);
     let is_complete = stored.more || seen.more || stored.entries.len() == seen.entries.len();
-    let counts = (stored.entries.len(), seen.entries.len());
-    let is_valid = differing.is_none() && is_complete;
-    caller.ensure(is_valid, PREFIX_ISOLATES, (counts, differing));
+    ensure!(caller, differing.is_none(), PREFIX_ISOLATES:
+        "at {revision}, the system and etcd disagree on key {}",
+        listed(differing.map(|(stored, _)| &stored.key)));
+    ensure!(caller, is_complete, PREFIX_ISOLATES:
+        "at {revision}, the system sees {} of {} keys", seen.entries.len(), stored.entries.len());
     Ok(())
 }
 
@@ -277,8 +290,9 @@ pub(super) async fn compact(caller: &mut Caller) -> Outcome {
     unless!(compacted, CompactError::Compacted { .. });
     let earlier = Read::new(KeyRange::key("compaction")).at(Revision(revision.0 - 1));
     if revision.0 > 1 {
-        let reading = unless!(store.read(earlier).await, ReadError::Compacted { .. });
-        caller.ensure(false, CHANGE_IN_EFFECT, (revision, reading));
+        unless!(store.read(earlier).await, ReadError::Compacted { .. });
+        ensure!(caller, false, CHANGE_IN_EFFECT:
+            "`read` before {revision} succeeded after `compact` at that revision");
     }
     Ok(())
 }
@@ -313,7 +327,8 @@ pub(super) async fn probe(caller: &mut Caller) -> Outcome {
     let ready = System::ready(&caller.system).await;
     let missing = System::status(&caller.system).await.missing;
     if !alive.ok || !ready.ok || !missing.is_empty() {
-        return Err(format!("{alive:?}, {ready:?}, the status lacks {missing:?}").into());
+        let [alive, ready, missing] = [alive.reasons, ready.reasons, missing].map(listed);
+        return Err(format!("liveness: {alive}; readiness: {ready}; missing: {missing}").into());
     }
     Ok(())
 }

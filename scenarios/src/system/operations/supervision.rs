@@ -19,7 +19,7 @@ use steadfast::supervision::{
 use steadfast_sim::TestError;
 
 use super::{Outcome, unless};
-use crate::common::Rng;
+use crate::common::{Rng, ensure};
 use crate::supervision::workload::programs::{Focus, Group};
 use crate::system::caller::{CHANGE_IN_EFFECT, Caller};
 use crate::system::ledger::{member, simulator};
@@ -98,8 +98,8 @@ async fn dismiss(caller: &mut Caller, child: ProcessId, ended: impl Future) -> O
 
 /// Checks that a process has exited, as a call has confirmed.
 fn ensure_exited(caller: &Caller, process: ProcessId) {
-    let has_exited = !caller.system.node().is_alive(process);
-    caller.ensure(has_exited, CHANGE_IN_EFFECT, process);
+    ensure!(caller, !caller.system.node().is_alive(process), CHANGE_IN_EFFECT:
+        "{process} is alive after a call has confirmed its exit");
 }
 
 /// Checks the result of `stop`, which returns only once the supervisor has exited.
@@ -190,7 +190,8 @@ async fn call_static(
         9 => drop(SupervisorRef::count_children(root).await?),
         _ => drop(SupervisorRef::which_children(root).await?),
     }
-    caller.ensure(!(was_deleted && is_present), CHANGE_IN_EFFECT, id);
+    ensure!(caller, !(was_deleted && is_present), CHANGE_IN_EFFECT:
+        "the child {id:?} of {} exists after `delete_child`", own.id());
     Ok(())
 }
 
@@ -237,8 +238,8 @@ async fn terminate_all(caller: &mut Caller, own: &DynamicSupervisorRef) -> Outco
         if is_removed {
             child.process.inspect(|it| ensure_exited(caller, *it));
             let listed = unless!(DynamicSupervisorRef::which_children(own).await, Gone);
-            let is_valid = listed.iter().all(|other| other.id != child.id);
-            caller.ensure(is_valid, CHANGE_IN_EFFECT, child);
+            ensure!(caller, listed.iter().all(|other| other.id != child.id), CHANGE_IN_EFFECT:
+                "`which_children` of {} lists {} after its termination", own.id(), child.id);
         }
     }
     Ok(())
@@ -261,7 +262,8 @@ pub(super) async fn dynamic_children(caller: &mut Caller) -> Outcome {
                 let result = DynamicSupervisorRef::terminate_child_by_id(&own, id).await;
                 // The ID of a listed child ends with a number, so this one matches none.
                 let is_found = tolerate!(result, E::NotFound | E::Call(Gone | Stopping));
-                caller.ensure(!is_found, CHANGE_IN_EFFECT, id);
+                ensure!(caller, !is_found, CHANGE_IN_EFFECT:
+                    "`terminate_child_by_id` of {} found the unknown ID {id:?}", own.id());
             }
             1 => {
                 let result = DynamicSupervisorRef::reconfigure(&own, flags).await;

@@ -209,6 +209,8 @@ async fn round(world: &World, operation: &Operation, counts: &mut Vec<u32>) -> C
     }
     let case = format!("{copies} of {hop:?} with {hooks:?} and {settings:?}");
     world.note(format!("all nodes stop during {case}"));
+    let (hops, stop_limit) = (hop.remaining + 1, settings.stop_limit);
+    let case = format!("{copies} messages of {hops} hops, with a stop limit of {stop_limit:?}");
     let limit = stop_max(plan, hop, copies, hooks);
     let stopped = world
         .within(limit, stop_all(world, &all, first, &mut rng))
@@ -227,7 +229,6 @@ async fn round(world: &World, operation: &Operation, counts: &mut Vec<u32>) -> C
     *counts = try_join_all(reads).await?;
     let stored = counts.iter().sum::<u32>().checked_sub(before);
     let stored = stored.ok_or_else(|| format!("a stop loses a stored state: {case}"))?;
-    let hops = hop.remaining + 1;
     let sent = hops * copies;
     let work = hop.work * hops * sends.len() as u32;
     let is_within_limits = work + transit(hop, plan) < settings.stop_limit

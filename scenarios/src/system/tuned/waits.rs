@@ -106,11 +106,8 @@ async fn round(
     let holder = Running::start(&case, home, None)?;
     let is_pending = |party: &Running| party.stage(world) == Stage::Started;
     let failure = |problem: &str, party: &Running| {
-        Err(format!(
-            "{problem}: {} of {} with {settings:?}",
-            operation.action, party.1
-        )
-        .into())
+        let (action, ttl) = (&operation.action, settings.session_ttl);
+        Err(format!("{problem}: {action} of {}, with a TTL of {ttl:?}", party.1).into())
     };
     if !until(world, idle, || !is_pending(&holder)).await {
         return failure("an uncontended call does not return", &holder);
