@@ -17,7 +17,8 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{kill_child, one_for_one};
 use crate::common::{
-    Accepts as _, Mutex, PlanAction, Rng, actions, cues, fault_profiles, generate_latency, panics,
+    Accepts as _, Mutex, PlanAction, Rng, actions, cues, difference, fault_profiles,
+    generate_latency, listed, panics,
 };
 
 const DRIVER: &str = "membership";
@@ -84,6 +85,11 @@ impl Subscriber {
     }
 }
 
+fn describe(peers: &[Peer]) -> Vec<String> {
+    let describe = |peer: &Peer| format!("{} ({})", peer.member, peer.state);
+    peers.iter().map(describe).collect()
+}
+
 impl View {
     /// Checks that the membership's queries and subscriptions are consistent with each
     /// other.
@@ -93,9 +99,8 @@ impl View {
         for subscriber in &mut *subscribers {
             let followed = subscriber.apply_changes();
             if followed != peers {
-                return Err(
-                    format!("subscription yields peers {followed:?}, expected {peers:?}").into(),
-                );
+                let difference = difference(&describe(&followed), &describe(&peers));
+                return Err(format!("subscription yields other peers: {difference}").into());
             }
         }
         let own = self.membership.own();
@@ -103,10 +108,8 @@ impl View {
             let member = peer.member;
             let known = self.membership.incarnation_of(member.node);
             if known != Some(member.incarnation) || !self.membership.is_up(member.node) {
-                return Err(format!(
-                    "{member} is listed as a peer, but the live incarnation is {known:?}"
-                )
-                .into());
+                let known = listed(known);
+                return Err(format!("{member} is a peer, but incarnation {known} is live").into());
             }
         }
         let members = self.membership.members();
@@ -115,14 +118,13 @@ impl View {
         if members.len() != with_own
             || members.iter().any(|peer| is_own(&peer)) != self.membership.is_up(own.node)
         {
-            return Err(
-                format!("members {members:?} of {own} do not match its peers {peers:?}").into(),
-            );
+            let [members, peers] = [members, peers].map(|all| listed(describe(&all)));
+            return Err(format!("{own} has the members {members}, but the peers {peers}").into());
         }
         let counts = self.membership.counts();
         let rejected = counts.garbage + counts.foreign + counts.other_version + counts.unadmitted;
         if rejected > 0 {
-            return Err(format!("{own} rejected messages from its own cluster: {counts:?}").into());
+            return Err(format!("{own} rejected {rejected} messages of its own cluster").into());
         }
         match &self.foreign {
             Some(foreign) if !foreign.peers().is_empty() => {

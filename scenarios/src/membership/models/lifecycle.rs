@@ -331,7 +331,7 @@ impl<'a> Cluster<'a> {
         let seeds = |more: u8| (0..Config::SEEDS_MAX as u32 + u32::from(more)).map(NodeId);
         for step in [0_u8, 1] {
             let time = ms(step.into());
-            for config in [
+            let configs = [
                 Config::lan(&"a"[step.into()..]),
                 valid().seeds(seeds(step)),
                 valid().probe(ms(100), ms(50) + time),
@@ -342,8 +342,9 @@ impl<'a> Cluster<'a> {
                 valid().members_max(Config::MEMBERS_MAX + u32::from(step)),
                 valid().message_len_max(Config::MESSAGE_LEN_MIN - usize::from(step)),
                 valid().message_len_max(Config::MESSAGE_LEN_MAX + usize::from(step)),
-            ] {
-                let what = format!("settings are valid: {config:?}");
+            ];
+            for (index, config) in configs.into_iter().enumerate() {
+                let what = format!("settings are valid: case {index}, {step} past its limit");
                 expect_eq!(
                     &what,
                     Membership::new(node.runtime(), config).is_ok(),

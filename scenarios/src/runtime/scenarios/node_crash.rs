@@ -65,8 +65,8 @@ async fn run_client(
                 completed.0.lock().insert((here, peer));
             }
             Ok(response) => {
-                let detail =
-                    format!("request {payload:?} received the wrong response {response:?}");
+                let [sent, found] = [&payload, &response].map(|bytes| bytes.escape_ascii());
+                let detail = format!("{peer} responded to \"{sent}\" with \"{found}\"");
                 return Ok(ExitReason::failed(detail));
             }
             Err(failure) => failure.report(Severity::Warning),

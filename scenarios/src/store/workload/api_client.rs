@@ -11,7 +11,7 @@ use steadfast::store::{KeepAlive, LeaseEnd, Limits, Read, Revision, Store, Watch
 use steadfast_sim::SimRuntime;
 
 use super::execute::{self, perform};
-use crate::common::{Rng, WITHIN_TIMEOUT, fail, invariants};
+use crate::common::{Rng, WITHIN_TIMEOUT, ensure, fail, invariants};
 use crate::store::reference::{
     Bounds, Call, Condition, Keys, Note, Operator, Property, ReadRequest, Response, Row, SortBy,
     Step,
@@ -134,9 +134,7 @@ impl Client<'_> {
         };
         let response = timeout(self.runtime, cancel_after, perform(&self.store, &request)).await;
         let Ok(response) = response else {
-            if !is_cancelled {
-                fail(self.runtime, WITHIN_TIMEOUT, call);
-            }
+            ensure!(self.runtime, is_cancelled, WITHIN_TIMEOUT: "{call} has not returned");
             return None;
         };
         self.remember(&response);
@@ -400,10 +398,9 @@ impl Client<'_> {
             self.perform_while_renewing(put, run.as_mut()),
         );
         if let Ok(end) = ended.await {
-            if handle.is_valid_at(self.runtime.now()) || handle.ended().await != end {
-                let detail = format!("lease {lease} ended with {end:?}, but its handle disagrees");
-                fail(self.runtime, LEASE_END, detail);
-            }
+            let agrees = !handle.is_valid_at(self.runtime.now()) && handle.ended().await == end;
+            ensure!(self.runtime, agrees, LEASE_END:
+                "lease {lease} ended with {end:?}, but its handle disagrees");
             return self.runtime.fact(Note::Lapsed(lease));
         }
         let wanted = if self.one_in(2) {
@@ -416,10 +413,8 @@ impl Client<'_> {
             LeaseEnd::Closed
         };
         let end = run.await;
-        if end != wanted && end != LeaseEnd::Lapsed && end != LeaseEnd::Gone {
-            let detail = format!("lease {lease} ended with {end:?}, expected {wanted:?}");
-            fail(self.runtime, LEASE_END, detail);
-        }
+        ensure!(self.runtime, [wanted, LeaseEnd::Lapsed, LeaseEnd::Gone].contains(&end), LEASE_END:
+            "lease {lease} ended with {end:?}, expected {wanted:?}");
     }
 
     /// Executes a step while a lease is kept alive. Returns how the keep-alive ended.

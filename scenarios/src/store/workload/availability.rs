@@ -103,9 +103,8 @@ pub(crate) async fn hold_session(
     while !resources.is_closing() {
         let lost = held.as_ref().is_some_and(|guard| !guard.is_held());
         if lost || !session.is_alive() {
-            let id = session.id();
-            let what = if lost { "the lock of" } else { "" };
-            let detail = format!("{what} {id} is lost");
+            let what = if lost { "the lock of " } else { "" };
+            let detail = format!("{what}{} is lost", session.id());
             fail(runtime, claims::LEASES_SURVIVE, detail);
             break;
         }

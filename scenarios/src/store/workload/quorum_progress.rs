@@ -12,7 +12,7 @@ use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::trace::{FaultEvent, NodeEvent, Record, RunEvent, TraceEvent};
 
-use crate::common::{checker_metadata, invariants};
+use crate::common::{checker_metadata, invariants, listed};
 
 invariants! {
     QUORUM_COMMITS = "quorum_commits": "a connected quorum keeps committing";
@@ -100,18 +100,20 @@ impl QuorumProgress {
     fn observe_call(&mut self, call: &AdminCall, findings: &mut Findings) {
         let committed = self.memberships.values().next();
         let sets = committed.map(Vec::as_slice).unwrap_or_default();
-        let is_committed = match call {
-            AdminCall::Changed(voters) => sets == std::slice::from_ref(voters),
-            AdminCall::Removed(node) => !sets.iter().any(|voters| voters.contains(node)),
+        let is_voter = |node| sets.iter().any(|voters| voters.contains(node));
+        let (is_committed, confirmed) = match call {
+            AdminCall::Changed(voters) => (sets == std::slice::from_ref(voters), listed(voters)),
+            AdminCall::Removed(node) => (!is_voter(node), format!("all but {node}")),
             AdminCall::Transfers => return self.elected.clear(),
             AdminCall::Transferred(node) if self.elected.contains(node) => return,
             AdminCall::Transferred(_) => {
-                let detail = format!("{call}, but only {:?} were elected", self.elected);
+                let detail = format!("{call}, but only {} were elected", listed(&self.elected));
                 return findings.violated(TARGET_ELECTED, detail);
             }
         };
         if !is_committed {
-            let detail = format!("{call}, but {committed:?} is committed");
+            let sets = Vec::from_iter(sets.iter().map(listed)).join(" jointly with ");
+            let detail = format!("the confirmed voters are {confirmed}, but {sets} are committed");
             findings.violated(VOTERS_COMMITTED, detail);
         }
     }
@@ -200,10 +202,9 @@ impl QuorumProgress {
             return;
         };
         if Duration::from_nanos(now - since) > self.limit {
-            let nodes = Vec::from_iter(group.iter().map(ToString::to_string));
             let detail = format!(
                 "{} are a connected quorum, but commit nothing for {:?}",
-                nodes.join(", "),
+                listed(group.iter()),
                 self.limit
             );
             findings.violated(QUORUM_COMMITS, detail);

@@ -11,11 +11,11 @@ use steadfast_sim::SimRuntime;
 
 use super::execute::{self, perform};
 use crate::common::model::Checked;
-use crate::common::{Rng, ensure, invariants};
+use crate::common::{Rng, difference, ensure, invariants, listed};
 use crate::store::reference::state::{self, Rows};
 use crate::store::reference::{
     Bounds, Call, Change, Condition, Done, Found, Keys, Operator, Property, ReadRequest, Rejection,
-    Response, SortBy, Step,
+    Response, SortBy, Step, verdict,
 };
 
 invariants! {
@@ -65,7 +65,7 @@ fn rows(found: &Found) -> Rows {
 }
 
 fn failed<T>(response: &Response) -> Checked<T> {
-    Err(format!("the store has responded with {response:?}").into())
+    Err(format!("a request {}", verdict(response)).into())
 }
 
 /// Returns whether a watch has delivered a change, whose previous row may be compacted.
@@ -126,12 +126,8 @@ impl<'a> Sampler<'a> {
             let is_pending = expected
                 .last()
                 .is_some_and(|(last, _)| requested.0 <= *last);
-            ensure(
-                runtime,
-                requested < compacted && is_pending,
-                WATCH_MATCHES,
-                (error, &expected),
-            );
+            ensure!(runtime, requested < compacted && is_pending, WATCH_MATCHES:
+                "the watch of {keys} failed without a compacted change to deliver: {error}");
             return Ok(());
         }
         result
@@ -230,7 +226,8 @@ impl<'a> Sampler<'a> {
             Response::Rejected(Rejection::NoLease(lease)) => {
                 let mut steps = then.iter().chain(&otherwise);
                 let has_lease = steps.any(|it| matches!(it, Step::Put { lease: Some(_), .. }));
-                ensure(self.runtime, has_lease, MATCHES_MODEL, (&call, lease));
+                ensure!(self.runtime, has_lease, MATCHES_MODEL:
+                    "`{call}` was rejected for the missing lease {lease}, which it does not use");
                 self.lease = None;
                 return Ok(Vec::new());
             }
@@ -248,13 +245,12 @@ impl<'a> Sampler<'a> {
             &self.bounds,
         );
         let is_recent = revision >= self.newest + u64::from(!expected.changes.is_empty());
-        let matches = succeeded == holds && done == expected.done && is_recent;
-        ensure(
-            self.runtime,
-            matches,
-            MATCHES_MODEL,
-            (call, succeeded, done, expected.done),
-        );
+        ensure!(self.runtime, succeeded == holds, MATCHES_MODEL:
+            "the condition of `{call}` was {succeeded} at r{revision}, expected {holds}");
+        ensure!(self.runtime, done == expected.done, MATCHES_MODEL:
+            "`{call}` at r{revision} returned {}", difference(&done, &expected.done));
+        ensure!(self.runtime, is_recent, MATCHES_MODEL:
+            "`{call}` returned r{revision} after r{} was confirmed", self.newest);
         self.newest = revision;
         self.revisions.push(revision);
         self.revisions
@@ -274,7 +270,8 @@ impl<'a> Sampler<'a> {
     /// Returns the error of a read. No fault hides a confirmed revision from a linearizable one.
     fn read_failed<T>(&self, response: &Response) -> Checked<T> {
         let is_future = matches!(response, Response::Rejected(Rejection::Future { .. }));
-        ensure(self.runtime, !is_future, MATCHES_MODEL, response);
+        ensure!(self.runtime, !is_future, MATCHES_MODEL:
+            "a linearizable read {}", verdict(response));
         failed(response)
     }
 
@@ -293,9 +290,11 @@ impl<'a> Sampler<'a> {
             other => return self.read_failed(&other),
         };
         if let Some(rows) = self.rows_at(request.at.unwrap_or(found.revision)).await? {
-            let matches = found == state::find(&rows, &request, found.revision, &self.bounds)
-                && (request.local || found.revision >= self.newest);
-            ensure(self.runtime, matches, MATCHES_MODEL, (request, found, rows));
+            let expected = state::find(&rows, &request, found.revision, &self.bounds);
+            let is_recent = request.local || found.revision >= self.newest;
+            ensure!(self.runtime, found == expected && is_recent, MATCHES_MODEL:
+                "`{}` after r{} returned {found}, expected {expected}",
+                Call::Read(request), self.newest);
         }
         Ok(())
     }
@@ -319,7 +318,8 @@ impl<'a> Sampler<'a> {
             other => return failed(&other),
         };
         let attached = rows.values().find(|row| row.lease == Some(lease));
-        ensure(self.runtime, attached.is_none(), MATCHES_MODEL, attached);
+        ensure!(self.runtime, attached.is_none(), MATCHES_MODEL:
+            "{} remains after the revocation of lease {lease}", listed(attached));
         Ok(())
     }
 
@@ -363,12 +363,9 @@ impl<'a> Sampler<'a> {
                     (last + 1..*revision).contains(&next.revision.0)
                         && delivered.iter().all(|change| keys.contains(change.key()))
                 };
-                ensure(
-                    self.runtime,
-                    matches,
-                    WATCH_MATCHES,
-                    (keys, last, &next, revision, changes),
-                );
+                ensure!(self.runtime, matches, WATCH_MATCHES:
+                    "after r{last}, the watch of {keys} delivered {}: {}, expected r{revision}: {}",
+                    next.revision, listed(&delivered), listed(changes));
                 last = next.revision.0;
             }
         }

@@ -12,7 +12,7 @@ use steadfast::store::{
 };
 use steadfast_sim::SimRuntime;
 
-use crate::common::{Mutex, fail, invariants};
+use crate::common::{Mutex, ensure, invariants};
 
 invariants! {
     RENEWED_LEASE_LIVES = "renewed leases stay alive": "a renewed lease does not expire";
@@ -112,11 +112,9 @@ pub(super) async fn renew_forever(context: Context<SimRuntime>, store: Store, tt
         }
     };
     loop {
-        if let Err(LeaseError::NotFound { .. }) = store.keep_alive(lease).await {
-            let node = context.id().node;
-            let detail = format!("{lease} of {node} with a TTL of {ttl:?} expired");
-            fail(runtime, RENEWED_LEASE_LIVES, detail);
-        }
+        let renewed = store.keep_alive(lease).await;
+        ensure!(runtime, !matches!(renewed, Err(LeaseError::NotFound { .. })), RENEWED_LEASE_LIVES:
+            "{lease} of {} with a TTL of {ttl:?} expired", context.id().node);
         runtime.sleep(ttl / 5).await;
     }
 }
@@ -152,10 +150,9 @@ async fn audit_lease(runtime: &SimRuntime, store: &Store, handle: LeaseHandle, i
             Err(_) => None,
         };
         let promised = until.since(runtime.now());
-        if let Some(remaining) = remaining.filter(|remaining| *remaining < promised) {
-            let detail =
-                format!("{handle:?} is valid for {promised:?}, but has {remaining:?} left");
-            fail(runtime, HANDLE_IS_TRUE, detail);
+        if let Some(remaining) = remaining {
+            ensure!(runtime, remaining >= promised, HANDLE_IS_TRUE:
+                "{} is valid for {promised:?}, but has {remaining:?} left", handle.lease());
         }
         runtime.sleep(interval).await;
     }
