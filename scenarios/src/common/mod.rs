@@ -42,7 +42,9 @@ pub(crate) use delivery::{Deliveries, Order};
 pub(crate) use episodes::{on_event, on_note};
 pub(crate) use handles::Handles;
 pub(crate) use mutex::Mutex;
-pub(crate) use results::{Checks, Expected, Verdict, ensure, is_corruption, require};
+pub(crate) use results::{
+    Checks, Expected, Verdict, ensure, is_corruption, is_unexpected, require,
+};
 pub(crate) use rng::{Rng, generate_latency};
 pub(crate) use uniform::Uniform;
 

@@ -124,6 +124,14 @@ pub(crate) fn is_corruption(error: &TestError) -> bool {
         || matches!(error.downcast_ref(), Some(CounterError::Corrupt { .. }))
 }
 
+/// Returns whether no fault or concurrent call explains an error of a coordination primitive.
+pub(crate) fn is_unexpected(error: &TestError) -> bool {
+    is_corruption(error)
+        || !error.downcast_ref().is_none_or(BarrierError::is_expected)
+        || !error.downcast_ref().is_none_or(CloseError::is_expected)
+        || !error.downcast_ref().is_none_or(ReleaseError::is_expected)
+}
+
 /// Implements [`Expected`] with a predicate for each type.
 macro_rules! expected {
     ($($type:ty => |$error:pat_param| $is_expected:expr;)+) => {

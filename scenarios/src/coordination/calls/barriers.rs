@@ -71,8 +71,8 @@ impl Client {
         ensure!(is_stored && guard.is_held(), "a barrier stays held":
             "{token} of the barrier {name:?} was lost")?;
         let release = || BarrierGuard::release(guard);
-        self.release(guard.session(), token, (SINGLE, &name), release)
-            .await
+        let (grant, is_held) = ((guard.session(), token), || guard.is_held());
+        self.release(grant, (SINGLE, &name), release, is_held).await
     }
 
     async fn pass(&mut self, barrier: &Barrier) -> Checked {

@@ -81,13 +81,9 @@ impl Client {
     async fn resign(&mut self, leadership: &Leadership) -> Checked {
         let name = self.name.clone();
         let resign = || Leadership::resign(leadership);
-        self.release(
-            leadership.session(),
-            leadership.term(),
-            (RECIPE, &name),
-            resign,
-        )
-        .await
+        let grant = (leadership.session(), leadership.term());
+        let is_held = || leadership.is_leading();
+        self.release(grant, (RECIPE, &name), resign, is_held).await
     }
 
     async fn lead(&mut self, election: &Election, leadership: &Leadership, value: &str) -> Checked {
@@ -125,16 +121,17 @@ impl Client {
         let found = describe(Some(&leader));
         ensure!(self, leader.term >= term, LEADER_IS_STORED:
             "`leader` returned {found} to the later {term}");
+        let is_proclaimed = |value: &&str| value.as_bytes() == leader.value.as_bytes();
+        ensure!(self, leader.term != term || possible.iter().any(is_proclaimed), CONFIRMED_HOLDS:
+            "`leader` returned {found}, but the proclaimed value is one of {possible:?}");
+        let is_own = leader.term != term || leader.session == Some(leadership.session().id());
+        ensure!(self, is_own && leader.said >= leader.term.0, MATCHES_PROCLAMATION:
+            "`leader` returned {found} to {term} of {}", leadership.session().id());
         let own = election
             .leadership()
             .map(|it| (it.term(), Some(it.session().id())));
         ensure!(own == Some((leader.term, leader.session)), "a leader stays elected":
             "`leader` of {:?} returned {found}, but the caller had {term}", self.name)?;
-        let is_possible = possible
-            .iter()
-            .any(|it| it.as_bytes() == leader.value.as_bytes());
-        ensure!(self, is_possible, CONFIRMED_HOLDS:
-            "`leader` returned {found}, but the proclaimed value is one of {possible:?}");
         Ok(())
     }
 

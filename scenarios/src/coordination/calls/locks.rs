@@ -104,7 +104,7 @@ impl Client {
     /// Requests a lock, and again after a failure, a cancellation and sometimes a release.
     pub(super) async fn lock(&mut self, call: Call, used: &SessionUse) -> Checked {
         for _ in 0..3 {
-            let (names, kind) = self.lock_request(call);
+            let (mut names, kind) = self.lock_request(call);
             let (within, is_short) = self.wait_limit();
             let within = self.rng.chance(0.7).then_some(within);
             let deadline = within.map(|within| self.runtime.now() + within);
@@ -123,8 +123,10 @@ impl Client {
                 Some(Err(LockError::WouldDeadlock { .. } | LockError::NoUpgrade { .. }))
                     if used.is_shared() && call != Call::Semaphore => {}
                 Some(guard) => {
-                    let name = &names[self.rng.between(0, names.len() as u64 - 1) as usize];
-                    Box::pin(self.hold_and_release(guard?, name, kind)).await?;
+                    // Only the first name is compared with the store.
+                    let checked = self.rng.between(0, names.len() as u64 - 1) as usize;
+                    names.swap(0, checked);
+                    Box::pin(self.hold_and_release(guard?, &names, kind)).await?;
                     if self.rng.chance(0.8) {
                         break;
                     }
@@ -175,13 +177,13 @@ impl Client {
     async fn hold_and_release(
         &mut self,
         mut guard: Guard,
-        name: &str,
+        names: &[String],
         mut kind: LockKind,
     ) -> Checked {
         if self.rng.chance(0.5) {
             guard = match guard {
                 Guard::Write(writer) => {
-                    self.hold(&writer, name, kind).await?;
+                    self.hold(&writer, names, kind).await?;
                     let Some(reader) = self.or_cancel(WriteGuard::downgrade(writer)).await else {
                         return Ok(());
                     };
@@ -195,21 +197,17 @@ impl Client {
             Guard::Lock(guard) => guard,
             Guard::Write(guard) => guard,
         };
-        self.hold(guard, name, kind).await?;
+        self.hold(guard, names, kind).await?;
         let release = || LockGuard::release(guard);
-        self.release(
-            guard.session(),
-            guard.token(),
-            (recipe(kind), name),
-            release,
-        )
-        .await
+        let (grant, key) = ((guard.session(), guard.token()), (recipe(kind), &*names[0]));
+        self.release(grant, key, release, || guard.is_held()).await
     }
 
-    async fn hold(&mut self, guard: &LockGuard, name: &str, kind: LockKind) -> Checked {
-        self.access(guard, name, kind);
+    async fn hold(&mut self, guard: &LockGuard, names: &[String], kind: LockKind) -> Checked {
+        let name = &names[0];
+        self.access(guard, names, kind);
         self.await_faults().await;
-        self.access(guard, name, kind);
+        self.access(guard, names, kind);
         if self.rng.chance(0.2) {
             return Ok(());
         }

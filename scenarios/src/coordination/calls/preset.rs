@@ -109,21 +109,21 @@ impl Client {
         }
     }
 
-    /// Accesses the resource that a lock protects, if the lock is exclusive.
-    pub(super) fn access(&self, guard: &LockGuard, name: &str, kind: LockKind) {
+    /// Accesses the resources that a lock protects, if the lock is exclusive.
+    pub(super) fn access(&self, guard: &LockGuard, names: &[String], kind: LockKind) {
         let (Some(preset), LockKind::Mutex | LockKind::Write) = (self.preset, kind) else {
             return;
         };
-        // Any other holder skips this check, and relies on fencing.
-        if preset.is_strict && !guard.is_held() {
-            return;
-        }
         let resources = self.runtime.shared_state::<FencedResources>();
         let token = guard.token().0.0;
-        let is_accepted = resources.access(&self.runtime, name, token, preset.checks_tokens);
-        // With real processes, the lock may be lost between the check and the access.
-        ensure!(self, is_accepted || !preset.is_strict || !guard.is_held(), TOKEN_ACCEPTED:
-            "the resource {name:?} rejected token {token} of a lock that is still held");
+        // Any other holder skips this check, and relies on fencing.
+        let may_access = |_: &&String| !preset.is_strict || guard.is_held();
+        for name in names.iter().filter(may_access) {
+            let is_accepted = resources.access(&self.runtime, name, token, preset.checks_tokens);
+            // With real processes, the lock may be lost between the check and the access.
+            ensure!(self, is_accepted || !preset.is_strict || !guard.is_held(), TOKEN_ACCEPTED:
+                "the resource {name:?} rejected token {token} of a lock that is still held");
+        }
     }
 
     /// Checks that a session and a leader query both report a leadership that has not ended.

@@ -17,7 +17,7 @@ use steadfast::store::{Entry, Key, LeaseError};
 use super::client::Client;
 use super::{Call, ENDED_IS_FINAL, NOTHING_REMAINS};
 use crate::common::model::{Checked, ms};
-use crate::common::{CONFIRMED_HOLDS, Mutex, ensure, is_corruption, outcome};
+use crate::common::{CONFIRMED_HOLDS, Checks as _, Mutex, ensure, is_unexpected, outcome};
 
 /// The number of long-lived sessions of a coordinator.
 const POOL_LEN: usize = 2;
@@ -91,11 +91,15 @@ impl Client {
             }
             let session = &used.session;
             let is_orphaned = self.may_orphan && self.rng.chance(0.2);
+            let runtime = self.runtime.clone();
             let end = async {
                 if is_orphaned {
                     session.orphan();
                 }
-                Session::close(session).await
+                let closed = Session::close(session).await;
+                ensure!(runtime, closed.is_err() || !session.is_alive(), CONFIRMED_HOLDS:
+                    "{} is alive after `close`", session.id());
+                closed
             };
             if self.rng.chance(0.4) {
                 body(self, &used).await?;
@@ -107,7 +111,7 @@ impl Client {
                 let using = async {
                     let result = body(self, &used).await;
                     let has_ended = is_ending.load(Ordering::Relaxed) && !session.is_alive();
-                    if has_ended && !result.as_ref().is_err_and(is_corruption) {
+                    if has_ended && !result.as_ref().is_err_and(is_unexpected) {
                         Ok(())
                     } else {
                         result
@@ -207,15 +211,19 @@ impl Client {
     /// Releases a grant, unless it is left to the destructor of its guard.
     pub(super) async fn release<F: Future<Output = Result<(), ReleaseError>>>(
         &mut self,
-        session: &Session,
-        token: FencingToken,
+        (session, token): (&Session, FencingToken),
         (recipe, name): (&str, &str),
         release: impl Fn() -> F,
+        is_held: impl Fn() -> bool,
     ) -> Checked {
         if self.rng.chance(0.3) {
             return Ok(());
         }
         let released = self.or_cancel(release()).await;
+        // The second release would end the grant.
+        if let Some(released) = &released {
+            self.check(&format!("release({token})"), released, |()| !is_held());
+        }
         let is_lock = !matches!(recipe, "election" | "barrier");
         if is_lock && matches!(released, Some(Ok(()))) {
             self.note_result(name, session, "removed");

@@ -1,20 +1,19 @@
 //! Workers that make the [calls](crate::coordination::calls) of one kind of primitive, one at a
 //! time, and the probes that end their runs.
 
-use std::error::Error;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use steadfast::coordination::{
-    BarrierError, CloseError, Consensus, Coordinator, DoubleBarrier, Election, MultiLock,
-    ReadWriteLock, ReleaseError, Semaphore, Session, SessionOptions,
+    Consensus, Coordinator, DoubleBarrier, Election, MultiLock, ReadWriteLock, Semaphore, Session,
+    SessionOptions,
 };
 use steadfast::process::Context;
 use steadfast::runtime::{Entropy as _, EntropyStream};
-use steadfast_sim::{SimRuntime, TestError};
+use steadfast_sim::SimRuntime;
 
 use super::fixture::{FINAL_TIMEOUT, TTL, millis, pause};
 use crate::common::model::Checked;
-use crate::common::{Checks as _, EXPECTED_ERRORS, Expected, Rng, ensure, fail};
+use crate::common::{Checks as _, EXPECTED_ERRORS, Rng, ensure, fail, is_unexpected};
 use crate::coordination::calls::preset::DECISION_FINAL;
 use crate::coordination::calls::{Call, Client, MUTEXES, Preset};
 
@@ -168,16 +167,8 @@ pub(crate) async fn probe_in_session<F: Future<Output = Checked>>(
 
 /// Fails the run if no fault can explain an error.
 fn check_error(runtime: &SimRuntime, result: &Checked) {
-    fn is_unexpected<E: Expected + Error + 'static>(error: &TestError) -> bool {
-        error
-            .downcast_ref::<E>()
-            .is_some_and(|error| !error.is_expected())
-    }
     let Err(error) = result else { return };
-    let is_unexpected = is_unexpected::<BarrierError>(error)
-        || is_unexpected::<CloseError>(error)
-        || is_unexpected::<ReleaseError>(error);
-    ensure!(runtime, !is_unexpected, EXPECTED_ERRORS: "{error}");
+    ensure!(runtime, !is_unexpected(error), EXPECTED_ERRORS: "{error}");
 }
 
 /// Counts a proposal, and returns the number of the current round.
