@@ -32,3 +32,13 @@ pub(crate) async fn poll_at_most<F: Future>(
     })
     .await
 }
+
+/// Lets other tasks run.
+pub(crate) async fn yield_now() {
+    let mut results = [Poll::Pending].into_iter();
+    poll_fn(|task| {
+        task.waker().wake_by_ref();
+        results.next().unwrap_or(Poll::Ready(()))
+    })
+    .await;
+}

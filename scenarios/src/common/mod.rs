@@ -4,7 +4,7 @@
 //! - `rng` and `fault_profiles` generate plans, and `uniform` disables their per-seed mix.
 //! - `cues` starts operations at protocol events, and `episodes` starts faults there.
 //! - `results` and `delivery` have the rules for every call and every message.
-//! - `cancellation` drops a future after some polls.
+//! - `cancellation` drops a future after some polls, and yields to other tasks.
 //! - `mutex` guards shared state.
 //! - `handles` and `tree` let a driver reach the nodes' components and supervisors.
 //! - `panics` has the scenario builder, which detects unintended panics.
@@ -37,13 +37,13 @@ use steadfast_sim::{Scenario, SimRuntime, TestError, World};
 use crate::{CaughtBy, Specimen};
 
 pub(crate) use action::{Accepts, PlanAction, actions, bare_builder};
-pub(crate) use cancellation::{Cancel, poll_at_most};
+pub(crate) use cancellation::{Cancel, poll_at_most, yield_now};
 pub(crate) use delivery::{Deliveries, Order};
 pub(crate) use episodes::{on_event, on_note};
 pub(crate) use handles::Handles;
 pub(crate) use mutex::Mutex;
 pub(crate) use results::{
-    Checks, Expected, Verdict, ensure, is_corruption, is_unexpected, require,
+    Checks, Expected, Verdict, ensure, is_corruption, is_unexpected, require, simulator,
 };
 pub(crate) use rng::{Rng, generate_latency};
 pub(crate) use uniform::Uniform;

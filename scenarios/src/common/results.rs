@@ -105,11 +105,14 @@ impl Checks for World {
 
 impl Checks for Context {
     fn enforce(&self, verdict: Verdict) {
-        let runtime = self.runtime().downcast_ref::<SimRuntime>();
-        runtime
-            .expect("scenarios run on a `SimRuntime`")
-            .enforce(verdict);
+        simulator(self).enforce(verdict);
     }
+}
+
+/// Returns the simulator's runtime of a process.
+pub(crate) fn simulator(context: &Context) -> &SimRuntime {
+    let runtime = context.runtime().downcast_ref();
+    runtime.expect("scenarios run on a `SimRuntime`")
 }
 
 /// An error of a valid call.

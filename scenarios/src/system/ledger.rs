@@ -16,6 +16,7 @@ use super::history::History;
 use super::messages::Messages;
 use super::scripts::Script;
 use crate::common::Mutex;
+pub(super) use crate::common::simulator;
 
 /// The record that all nodes share. It survives their crashes.
 #[derive(Default)]
@@ -141,16 +142,6 @@ impl Ledger {
 }
 
 pub(super) type SharedLedger = Arc<Mutex<Ledger>>;
-
-/// Returns the simulator's runtime of a process.
-#[expect(
-    clippy::expect_used,
-    reason = "the scenario runs only in the simulator"
-)]
-pub(super) fn simulator(context: &Context) -> &SimRuntime {
-    let runtime = context.runtime().downcast_ref();
-    runtime.expect("the runtime is not simulated")
-}
 
 pub(super) fn ledger(context: &Context) -> SharedLedger {
     simulator(context).shared_state()

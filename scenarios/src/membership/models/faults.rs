@@ -7,10 +7,10 @@ use steadfast::process::Context;
 use steadfast::runtime::SendError;
 use steadfast_sim::{Scenario, World};
 
-use super::lifecycle::{Cluster, DRIVER, SETTLED, checkers};
+use super::lifecycle::{Cluster, DRIVER, SETTLED};
 use crate::common::model::{
-    Checked, Host, LONG, NODES, Polled, Workload, builder, expect_counts, expect_emitted,
-    expect_eq, expect_matches, expect_some, kill, ms, promptly,
+    Checked, Host, LONG, NODES, Polled, Workload, builder, checkers_without_membership,
+    expect_counts, expect_emitted, expect_eq, expect_matches, expect_some, kill, ms, promptly,
 };
 use crate::common::{Rng, actions};
 
@@ -35,7 +35,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "members are suspected, declared down and rediscovered on time; duplicate \
         node IDs are reported";
     builder("membership_fault_model", description, WORKLOAD, run)
-        .checkers(checkers)
+        .checkers(checkers_without_membership)
         .build()
 }
 

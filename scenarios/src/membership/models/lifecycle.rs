@@ -8,13 +8,11 @@ use steadfast::membership::{
 };
 use steadfast::process::Context;
 use steadfast::runtime::{Network as _, NodeId};
-use steadfast_sim::check::Checker;
-use steadfast_sim::check::builtin::Membership as MembershipChecker;
 use steadfast_sim::{Scenario, World};
 
 use crate::common::model::{
-    Checked, Host, LONG, NODES, Polled, Service, Workload, builder, expect_emitted, expect_eq,
-    expect_matches, kill, ms, node, promptly, standard_except,
+    Checked, Host, LONG, NODES, Polled, Service, Workload, builder, checkers_without_membership,
+    expect_emitted, expect_eq, expect_matches, kill, ms, node, promptly,
 };
 use crate::common::{Rng, actions};
 
@@ -44,14 +42,8 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "members leave, stop and rejoin promptly; foreign clusters and exceeded \
         limits are reported once";
     builder("membership_model", description, WORKLOAD, run)
-        .checkers(checkers)
+        .checkers(checkers_without_membership)
         .build()
-}
-
-/// Omits the membership checker, which assumes one cluster per node; here each operation
-/// creates its own.
-pub(super) fn checkers() -> Vec<Box<dyn Checker>> {
-    standard_except(&[MembershipChecker::new().name()])
 }
 
 type Member = Service<Membership>;

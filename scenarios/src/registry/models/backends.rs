@@ -11,8 +11,8 @@ use steadfast::process::{Context, Node, ProcessId, ProcessSpec, Signal};
 use steadfast::registry::consistent::ConsistentConfig;
 use steadfast::registry::replicated::{ManualFeed, MemberUpdate, Replicated, ReplicatedConfig};
 use steadfast::registry::{
-    BackendConfig, BackendSpec, Metadata, Registered, Registration, Registry, RegistryConfig,
-    RegistryEntry, RegistryError, SwitchOptions,
+    BackendConfig, BackendSpec, Registered, Registration, Registry, RegistryConfig, RegistryError,
+    SwitchOptions,
 };
 use steadfast::runtime::{Identity as _, NodeId};
 use steadfast_sim::{Scenario, World};
@@ -72,20 +72,6 @@ fn replicated(feed: &ManualFeed, starts: &Arc<AtomicUsize>) -> Checked<BackendSp
         starts.fetch_add(1, Ordering::Relaxed);
         feed.reader()
     })?)
-}
-
-/// Name, holder and metadata.
-type Row = (String, ProcessId, Metadata);
-
-pub(super) fn rows(entries: &[RegistryEntry]) -> Vec<Row> {
-    let row = |entry: &RegistryEntry| {
-        (
-            entry.key.name.to_string(),
-            entry.process,
-            entry.metadata.clone(),
-        )
-    };
-    entries.iter().map(row).collect()
 }
 
 pub(super) async fn register(

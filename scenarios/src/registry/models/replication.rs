@@ -15,12 +15,13 @@ use steadfast::registry::{
 use steadfast::runtime::SendError;
 use steadfast_sim::{Scenario, World};
 
-use super::backends::{member, register, rows};
+use super::backends::{member, register};
 use crate::common::model::{
     Checked, Host, LONG, NODES, Service, Workload, builder, expect_counts, expect_emitted,
     expect_eq, expect_matches, ms,
 };
 use crate::common::{Rng, actions};
+use crate::registry::workload::exerciser::row;
 
 const NAMES: &str = "names";
 /// Time within which a pushed change arrives.
@@ -109,9 +110,10 @@ impl Model<'_> {
 
     async fn expect_agreement(&self, after: Duration) -> Checked {
         self.world.sleep(after).await;
-        let expected = rows(&self.replicas[0].handle.list(NAMES)?);
+        let rows = |entries: Vec<_>| Vec::from_iter(entries.iter().map(row));
+        let expected = rows(self.replicas[0].handle.list(NAMES)?);
         for Service { handle, .. } in &self.replicas {
-            expect_eq!("names", &rows(&handle.list(NAMES)?), &expected)?;
+            expect_eq!("names", &rows(handle.list(NAMES)?), &expected)?;
             expect_eq!("health", handle.health().status, HealthStatus::Healthy)?;
             let counts = &handle.stats().partitions[0];
             expect_eq!(

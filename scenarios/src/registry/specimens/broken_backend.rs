@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::task::Poll;
 
 use steadfast::__private::collections::{CompactSort, SortedMap};
 use steadfast::Label;
@@ -17,7 +16,7 @@ use steadfast_sim::SimRuntime;
 use super::bug::RegistryBug;
 use super::filtering_host::FilteringHost;
 use super::second_table::SecondTable;
-use crate::common::{Mutex, forward};
+use crate::common::{Mutex, forward, yield_now};
 use crate::registry::workload::{GROUPS, Setup};
 
 type Outcome<T> = Answer<Result<T, RegistryError>>;
@@ -42,19 +41,6 @@ pub(super) struct BrokenBackend {
     inner: Arc<dyn Backend>,
     host_filter: Arc<FilteringHost>,
     state: Mutex<BugState>,
-}
-
-/// Yields to the executor once.
-async fn yield_now() {
-    let mut has_yielded = false;
-    std::future::poll_fn(|context| {
-        if std::mem::replace(&mut has_yielded, true) {
-            return Poll::Ready(());
-        }
-        context.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
 }
 
 impl BrokenBackend {

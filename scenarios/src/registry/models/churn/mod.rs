@@ -29,10 +29,10 @@ use crate::common::model::{
     Checked, Fault, FaultyStore, Host, LONG, NODES, Service, Workload, builder, expect_eq,
     expect_matches, ms,
 };
-use crate::common::{Mutex, PlanAction as _, Rng, actions, generate_latency};
+use crate::common::{Mutex, PlanAction as _, Rng, actions, generate_latency, yield_now};
 use crate::registry::workload::exerciser::{Domain, Exerciser, differences, is_outage, options};
 use history::{History, MayLoseNames};
-use tap::{Tap, yield_now};
+use tap::Tap;
 
 #[cfg(test)]
 use crate::manual::Names;

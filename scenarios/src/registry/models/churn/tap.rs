@@ -52,13 +52,3 @@ impl Tap {
         .await;
     }
 }
-
-/// Lets other tasks run.
-pub(super) async fn yield_now() {
-    let mut results = [Poll::Pending].into_iter();
-    poll_fn(|task| {
-        task.waker().wake_by_ref();
-        results.next().unwrap_or(Poll::Ready(()))
-    })
-    .await;
-}

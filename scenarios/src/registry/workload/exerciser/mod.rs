@@ -31,7 +31,7 @@ use steadfast_sim::SimRuntime;
 use crate::common::model::{Checked, ms};
 use crate::common::{Mutex, Rng, invariants};
 pub(crate) use domain::{Domain, SCOPES};
-pub(crate) use reads::{describe, differences};
+pub(crate) use reads::{describe, differences, row};
 use request::Stored;
 use subscriber::Subscriber;
 pub(crate) use writes::{Write, is_outage};

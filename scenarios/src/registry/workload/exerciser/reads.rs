@@ -18,7 +18,7 @@ use crate::common::model::{LONG, Polled};
 use crate::common::{EXPECTED_ERRORS, Rng, difference, ensure, listed, outcome};
 
 /// Converts an entry to the form that checkers read.
-pub(super) fn row(entry: &RegistryEntry) -> Row {
+pub(crate) fn row(entry: &RegistryEntry) -> Row {
     Row {
         name: entry.key.name.clone(),
         process: entry.process,
