@@ -25,7 +25,7 @@ mod rng;
 pub(crate) mod tree;
 mod uniform;
 
-use std::fmt::{Debug, Display};
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -145,13 +145,6 @@ pub(crate) fn failure_note(invariant: &str, detail: impl Display) -> String {
 /// Fails the run with a violation of `invariant`.
 pub(crate) fn fail(runtime: &SimRuntime, invariant: &str, detail: impl Display) {
     runtime.note(failure_note(invariant, detail));
-}
-
-/// Like [`fail`], but only if `holds` is false.
-pub(crate) fn ensure(runtime: &SimRuntime, holds: bool, invariant: &str, detail: impl Debug) {
-    if !holds {
-        fail(runtime, invariant, format!("{detail:?}"));
-    }
 }
 
 /// Lists items, or an optional one, in the detail of a violation.
