@@ -16,7 +16,7 @@
 //!
 //! There are three differences from Elixir: dropping a [`Task`] stops it; a timeout is an
 //! error value, not an exit; and when a linked task exits normally, its owner receives the
-//! value through the handle and no exit signal.
+//! value through the handle, which then removes the exit signal unless the owner has read it.
 //!
 //! ```
 //! use std::time::Duration;
