@@ -56,6 +56,17 @@ pub(crate) fn annotate_evidence(
                 step: Vec::from_iter(phrases).join(" "),
             }
         }
+        _ => match call(state, node, evidence) {
+            Some(call) => ProgramEvent::StoreCall(call),
+            None => return,
+        },
+    };
+    annotate(state, now, node, || event);
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "most evidence is no call")]
+fn call(state: &State, node: NodeId, evidence: &ExtendedEvidence) -> Option<StoreCall> {
+    match evidence {
         ExtendedEvidence::StoreRequest {
             keys,
             is_internal,
@@ -65,7 +76,7 @@ pub(crate) fn annotate_evidence(
         } => {
             let caller = state.polled_task(node);
             let is_library = *is_internal || is_library_process(&caller);
-            ProgramEvent::StoreCall(StoreCall {
+            Some(StoreCall {
                 caller: if is_library {
                     "Steadfast".into()
                 } else {
@@ -87,9 +98,9 @@ pub(crate) fn annotate_evidence(
             let caller = state.polled_task(node);
             // The workloads of scenarios and the library read names all the time.
             if is_library_process(&caller) || !state.journal.ownership.is_in_test() {
-                return;
+                return None;
             }
-            ProgramEvent::StoreCall(StoreCall {
+            Some(StoreCall {
                 caller,
                 callee: Some(callee.clone()),
                 keys: Vec::new(),
@@ -101,9 +112,8 @@ pub(crate) fn annotate_evidence(
                 is_from_user: true,
             })
         }
-        _ => return,
-    };
-    annotate(state, now, node, || event);
+        _ => None,
+    }
 }
 
 pub(super) fn short_name(rust_type: &'static str) -> String {
