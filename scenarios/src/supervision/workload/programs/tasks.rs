@@ -15,7 +15,7 @@ use super::outcomes::{Act, Fact};
 use super::process::{self, Guard, Program};
 use super::timing::{LONG, limit};
 use super::{Group, fork, specs};
-use crate::common::{Checks as _, EXPECTED_ERRORS, invariants, require};
+use crate::common::{Checks as _, EXPECTED_ERRORS, ensure, invariants, require};
 
 invariants! {
     RECORDS_CALLER = "a task knows for whom it works": "a task records its caller";
@@ -296,13 +296,8 @@ impl Program {
             // Each body holds a weak reference until it returns or is dropped.
             let slot = Arc::downgrade(&running);
             let count = slot.weak_count();
-            group
-                .runtime
-                .enforce(require(count <= concurrency, STREAM_WITHIN_LIMIT, || {
-                    format!(
-                        "a stream of {caller} runs {count} tasks, with a limit of {concurrency}"
-                    )
-                }));
+            ensure!(group.runtime, count <= concurrency, STREAM_WITHIN_LIMIT:
+                "a stream of {caller} runs {count} tasks, with a limit of {concurrency}");
             let work = work(task, group.clone(), caller);
             async move {
                 let _slot = slot;
