@@ -14,6 +14,7 @@ pub(super) const BURST_MAX: u8 = 128;
 const LAST_OWN_MESSAGES_MAX: u16 = 2_048;
 
 /// The meaning of a signal to an actor.
+#[derive(strum_macros::IntoStaticStr)]
 pub(super) enum Reaction {
     Ignore,
     /// Handle the accepted messages, and then exit.

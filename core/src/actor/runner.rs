@@ -118,7 +118,11 @@ impl<A: Actor> Runner<A> {
         while let Poll::Ready(signal) = pin!(self.context.signal()).poll(task) {
             has_read = true;
             let is_final = self.context.node().stopping().is_final();
-            let reason = match Reaction::to(signal, is_final) {
+            let reaction = Reaction::to(signal, is_final);
+            self.context
+                .runtime()
+                .mark("an actor reacts with", &reaction);
+            let reason = match reaction {
                 Reaction::Ignore => continue,
                 Reaction::Fail(reason) => return Err(reason),
                 Reaction::Exit(reason) => reason,

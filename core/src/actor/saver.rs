@@ -62,7 +62,7 @@ pub(super) enum Save {
     Database(Checkpoint),
 }
 
-#[derive(Clone)]
+#[derive(Clone, strum_macros::IntoStaticStr)]
 pub(super) enum Outcome {
     /// Contains the key's new revision.
     Saved(Revision),

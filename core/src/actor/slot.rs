@@ -405,6 +405,7 @@ impl Slot {
             }
             self.sequence += 1;
             let outcome = self.attempt(to, value.as_ref(), urgency, is_retry).await;
+            runtime.mark("a checkpoint ends as", &outcome);
             self.may_be_created = may_be_created;
             is_retry = true;
             let is_conflict = matches!(outcome, Outcome::Conflict(..));

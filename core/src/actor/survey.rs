@@ -26,7 +26,6 @@ use crate::label::Label;
 use crate::runtime::audit::ActorFact;
 use crate::runtime::{AnyRuntime, Clock as _};
 use crate::store::{Compare, Entry, KeyRange, Operation, Read, Transaction, Value};
-use crate::sync::yield_now;
 use crate::types::{ErrorCause, FencingToken, Key};
 
 pub(super) const PAGE_LEN: usize = 64;
@@ -171,7 +170,10 @@ impl Surveyor {
             for item in page {
                 self.count(&item, failures.remove(&item.id()), &mut report);
                 // The store may run on the same thread.
-                yield_now().await;
+                self.directory
+                    .runtime()
+                    .between_steps("actor.slow_survey")
+                    .await;
             }
         }
         Ok(report)

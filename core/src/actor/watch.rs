@@ -18,7 +18,7 @@ use crate::process::{Address, Context, Node, ProcessId, QueueStatus};
 use crate::runtime::audit::Concern;
 use crate::runtime::timeout;
 use crate::supervision::{ChildSpec, StartChildError, SupervisorRef};
-use crate::sync::{Mutex, Notify, yield_now};
+use crate::sync::{Mutex, Notify};
 
 /// The interval between two samples: at least one second, and more for very many actors.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
@@ -297,7 +297,7 @@ impl Watch {
                 next = following.next().map(|(process, _)| *process);
             }
             status.keep_first();
-            yield_now().await;
+            node.runtime().between_steps("actor.slow_samples").await;
         }
         if warnings.len() > ActorsStatus::LISTED_MAX {
             let more = warnings.split_off(ActorsStatus::LISTED_MAX).len();

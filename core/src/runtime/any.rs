@@ -282,6 +282,17 @@ impl AnyRuntime {
         self.0.sometimes(name, true);
     }
 
+    /// Yields between two steps of long work. Simulated work takes no time, so if the fault point `name`
+    /// fires, this sleeps instead, and timers and messages can arrive between the steps.
+    #[cfg(not(steadfast_minimal))]
+    pub(crate) async fn between_steps(&self, name: &'static str) {
+        if self.0.fault_point(name) {
+            self.sleep(Duration::from_millis(1)).await;
+        } else {
+            crate::sync::yield_now().await;
+        }
+    }
+
     /// Returns a threshold, or 1 if the fault point `name` fires.
     pub(crate) fn threshold(&self, name: &'static str, usual: usize) -> usize {
         self.tuned(name, usual, 1)

@@ -89,6 +89,13 @@ pub enum ExtendedEvidence {
         /// The description of its value or of its error.
         result: Result<String, String>,
     },
+    /// A state machine has taken an input, entered a state or produced an effect. Faults are aimed at these.
+    Transition {
+        /// The machine and the role of `variant`, such as `a child's slot enters`.
+        machine: &'static str,
+        /// The name of the input, state or effect.
+        variant: &'static str,
+    },
     /// The typed form of the [`ActorEvidence::Step`] that follows.
     ActorStep {
         /// The name of the actor's Rust type.
@@ -614,6 +621,16 @@ impl AnyRuntime {
     /// Like [`attest`](Self::attest), for evidence that costs nothing to build.
     pub(crate) fn attest_failure(&self, evidence: FailureEvidence) {
         self.attest(|| Evidence::Failure(evidence));
+    }
+
+    /// Attests a transition of a state machine. Capsules store both names, so a kept failure must be
+    /// found again if they change.
+    #[cfg(not(steadfast_minimal))]
+    pub(crate) fn mark(&self, machine: &'static str, variant: impl Into<&'static str>) {
+        self.attest_extended(|| ExtendedEvidence::Transition {
+            machine,
+            variant: variant.into(),
+        });
     }
 
     /// Attests the result of a call, for a failure report.

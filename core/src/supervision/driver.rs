@@ -248,7 +248,11 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
             has_outage: &|| self.listener.as_deref().is_some_and(Listener::has_outage),
         };
         let mut fx = Vec::new();
+        runtime.mark("a supervisor takes", &input);
         self.machine.handle(input, &env, &mut fx);
+        for effect in &fx {
+            runtime.mark("a supervisor performs", effect);
+        }
         effects.extend(fx);
         env.now
     }

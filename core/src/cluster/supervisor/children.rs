@@ -281,7 +281,9 @@ impl<'a> Children<'a> {
         let mut effects = Vec::new();
         self.stopping -= usize::from(slot.is_handing_over());
         self.unwritten_mail_len -= slot.unwritten_mail_len();
+        let before = slot.state_name();
         let deadline = slot.step(input, &env, &mut effects);
+        mark_step(hub.runtime(), before, slot, &effects);
         self.unwritten_mail_len += slot.unwritten_mail_len();
         self.stopping += usize::from(slot.is_handing_over());
         if !vacant.is_vacant() {
@@ -496,5 +498,15 @@ impl Drop for Children<'_> {
             }
             instance.inspect(|instance| instance.unpublish(hub));
         }
+    }
+}
+
+/// Marks the effects of a slot's step, and its state unless that is still the one from `before`.
+fn mark_step(runtime: &AnyRuntime, before: &str, slot: &Slot, effects: &[Effect]) {
+    if slot.state_name() != before {
+        runtime.mark("a cluster child enters", slot.state_name());
+    }
+    for effect in effects {
+        runtime.mark("a cluster host performs", effect);
     }
 }

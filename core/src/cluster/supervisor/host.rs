@@ -272,6 +272,9 @@ impl<'a> Host<'a> {
         drop(slots);
         let was_withdrawing = matches!(self.mode, Mode::Withdrawing(_));
         let deadline = self.mode.step(&facts);
+        if self.mode != Mode::Serving {
+            self.context.runtime().mark("a cluster host is", &self.mode);
+        }
         if self.mode == Mode::Serving {
             self.resume();
         } else if was_withdrawing && matches!(self.mode, Mode::Emptying(..)) {

@@ -40,7 +40,7 @@ pub(super) struct Leaving {
     progress_at: Timestamp,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, strum_macros::IntoStaticStr)]
 pub(super) enum Mode {
     Serving,
     /// Handovers have begun, but the store may still assign children to this host.

@@ -84,6 +84,9 @@ impl Driver<'_> {
     }
 
     fn step(&self, input: Input) -> Stepped {
+        self.context
+            .runtime()
+            .mark("the registry's writer takes", &input);
         self.shared.update(|state| state.step(input))
     }
 

@@ -97,7 +97,7 @@ impl Room {
     }
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, strum_macros::IntoStaticStr)]
 pub(super) enum Input {
     /// Adds a lease, with this key for its record. The first one starts a session.
     Opened(LeaseId, Key),

@@ -22,7 +22,6 @@ use crate::runtime::{
     Clock, Entropy, EntropyStream, Inbox, Message, Network, NodeId, Observer as _, SendError,
     Timestamp,
 };
-use crate::sync::yield_now;
 
 /// The message size needed for the largest registration. Encoded metadata takes up to twice
 /// its weight.
@@ -132,7 +131,10 @@ impl Driver {
             }
             // The loop may run many iterations without suspending.
             self.run_due_timers()?;
-            yield_now().await;
+            self.context
+                .runtime()
+                .between_steps("registry.slow_turn")
+                .await;
         }
     }
 
@@ -290,6 +292,9 @@ impl Driver {
             Err(rejection) => return self.reject(message.from, rejection),
         };
         let now = self.now();
+        self.context
+            .runtime()
+            .mark("the registry receives", &packet.body);
         self.advance(|replica| replica.receive(packet, now)).await;
     }
 
@@ -304,8 +309,8 @@ impl Driver {
             replica.advance(most, now)
         });
         if self.behind {
-            yield_now().await;
             let runtime = self.context.runtime();
+            runtime.between_steps("registry.slow_batch").await;
             if self.shared.is_contended() || runtime.fault_point("registry.contended") {
                 runtime.sleep(LOCK_PAUSE).await;
             }

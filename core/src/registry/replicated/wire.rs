@@ -39,7 +39,7 @@ pub(super) struct Head {
 }
 
 /// The payload of a message.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, strum_macros::IntoStaticStr)]
 pub(super) enum Body {
     /// A hash of the sender's state. A receiver with a different hash responds with a
     /// digest.

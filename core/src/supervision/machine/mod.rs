@@ -42,7 +42,7 @@ pub(super) use table::ChildKey;
 pub(super) const CAPACITY: usize = 16_384;
 
 /// An input to the state machine.
-#[derive(Debug)]
+#[derive(Debug, strum_macros::IntoStaticStr)]
 pub(super) enum Input<C> {
     /// The supervisor starts.
     Begin,
@@ -64,6 +64,7 @@ pub(super) enum Input<C> {
 }
 
 /// An action for the driver to execute.
+#[derive(strum_macros::IntoStaticStr)]
 pub(super) enum Effect<F> {
     /// Spawn a process and report the result as [`Input::Spawned`].
     Spawn(Spawn<F>),

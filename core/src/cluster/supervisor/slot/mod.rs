@@ -74,7 +74,7 @@ pub(super) enum WriteOutcome {
     MailRejected,
 }
 
-#[derive(Debug)]
+#[derive(Debug, strum_macros::IntoStaticStr)]
 pub(super) enum Effect {
     /// Spawn an instance with the inherited messages or this mail. A failure must be fed back as an
     /// exit.
@@ -296,7 +296,7 @@ struct Exited {
     restart_at: Option<Timestamp>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, strum_macros::IntoStaticStr)]
 enum State {
     Idle(Wait),
     Running(Instance),
@@ -511,6 +511,10 @@ impl Slot {
             return None;
         };
         Some(wait)
+    }
+
+    pub(super) fn state_name(&self) -> &'static str {
+        (&self.state).into()
     }
 
     pub(super) const fn is_handing_over(&self) -> bool {
