@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::fault::{Fault, Swarm, Target};
+use crate::fault::{Aim, Episode, Fault, Start, Swarm, Target};
 use crate::files::SimFile;
 use crate::sockets::TcpStream;
 use crate::sweep::Reachability;
@@ -176,6 +176,18 @@ pub const fn is_disruptive(fault: Fault) -> bool {
 
 pub fn close_ports(runtime: &SimRuntime) {
     crate::run::runtime::close_ports(runtime);
+}
+
+pub use crate::run::runtime::RARE_STEP;
+
+/// Divides the time at which an episode starts, or the window of its aim, by a factor.
+pub fn start_earlier(episode: &mut Episode, factor: u32) {
+    if let Start::At(at) = &mut episode.start {
+        *at = Duration::from_millis((*at / factor).as_millis() as u64);
+    } else if let Some(mut aim) = Aim::of(&episode.start) {
+        aim.window.start /= factor;
+        episode.start = aim.to_start();
+    }
 }
 
 pub fn next_event(

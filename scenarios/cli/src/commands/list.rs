@@ -265,7 +265,7 @@ const DISK_FAULTS: [(&str, &str); 2] = [
 ];
 
 /// One extended fault of each kind, with its one-line description.
-const EXTENDED_FAULTS: [(ExtendedFault, &str); 14] = [
+const EXTENDED_FAULTS: [(ExtendedFault, &str); 15] = [
     (
         ExtendedFault::Corrupt(Corruption::FlipBit),
         "one bit of synced data is inverted",
@@ -327,6 +327,10 @@ const EXTENDED_FAULTS: [(ExtendedFault, &str); 14] = [
     (
         ExtendedFault::FailedSync,
         "syncs fail, and then the node crashes",
+    ),
+    (
+        ExtendedFault::PortDelay { milliseconds: 1 },
+        "the data for some ports is delayed, so that protocols race",
     ),
 ];
 

@@ -123,13 +123,14 @@ pub(crate) fn count(number: u64, noun: &str) -> String {
 fn describe_aim(aim: &Aim, target: &Target, names: &ProgramNames) -> String {
     let whole_millis = |time: Duration| Duration::from_millis(time.as_millis() as u64);
     let [start, end] = [aim.window.start, aim.window.end].map(whole_millis);
-    let place = if *target == Target::Node(aim.node) {
+    let place = if *target == Target::Node(aim.node) || aim.node == Aim::ANY_NODE {
         String::new()
     } else {
         format!(" on {}", names.node(aim.node))
     };
     match &aim.moment {
         Choice::Rare => format!("at a rare moment{place} from {start:?} to {end:?}"),
+        Choice::Recovery => format!("in the recovery from another fault, until {end:?}"),
         Choice::Nth(count) => format!("at moment {count}{place} from {start:?} to {end:?}"),
         Choice::Any => format!("at a random moment{place} from {start:?} to {end:?}"),
         Choice::Named(kind, count) if start.is_zero() => {

@@ -1,12 +1,15 @@
-//! The start of an episode at a *moment*: the return of a system call with which a process host has
-//! changed its disk or sent data.
+//! The start of an episode at a *moment*.
+//!
+//! An aim at one node waits for a system call with which its process host has changed its disk or
+//! sent data. An aim at [any node](Aim::ANY_NODE) waits for a *step*: an event, a transition or an
+//! assertion of the library or the program, a disk operation, or the departure or arrival of data.
 
 use std::ops::Range;
 use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use super::episode::Start;
+use super::episode::{Start, Target};
 use super::trigger::Trigger;
 
 /// The prefix that distinguishes an aim from the text of a note trigger. [`Start`] and [`Trigger`]
@@ -30,6 +33,8 @@ pub(crate) enum Choice {
     Any,
     /// One of a rare kind, which the seed chooses.
     Rare,
+    /// Like `Rare`, but only after another aimed episode has started.
+    Recovery,
     /// The one with this number in the window, whatever its kind.
     Nth(u32),
     /// A kind, and its occurrence in the window.
@@ -37,6 +42,9 @@ pub(crate) enum Choice {
 }
 
 impl Aim {
+    /// The node of an aim at the steps of all nodes. Its episode can target the node of the step.
+    pub(crate) const ANY_NODE: NodeId = Target::EVENT_NODE;
+
     /// Returns the aim of a start, if it has one.
     pub(crate) fn of(start: &Start) -> Option<Self> {
         let Start::On {
@@ -53,6 +61,7 @@ impl Aim {
         let moment = match parts.next()? {
             "any" => Choice::Any,
             "rare" => Choice::Rare,
+            "recovery" => Choice::Recovery,
             "nth" => Choice::Nth(*count),
             kind => Choice::Named(kind.to_owned(), *count),
         };
@@ -69,6 +78,7 @@ impl Aim {
         let (kind, count) = match &self.moment {
             Choice::Any => ("any", 1),
             Choice::Rare => ("rare", 1),
+            Choice::Recovery => ("recovery", 1),
             Choice::Nth(count) => ("nth", *count),
             Choice::Named(kind, count) => (kind.as_str(), *count),
         };
@@ -92,6 +102,7 @@ mod tests {
         for (moment, text, count) in [
             (Choice::Any, "@moment 2 5 70 any", 1),
             (Choice::Rare, "@moment 2 5 70 rare", 1),
+            (Choice::Recovery, "@moment 2 5 70 recovery", 1),
             (Choice::Nth(4), "@moment 2 5 70 nth", 4),
             (named, "@moment 2 5 70 truncate of /a b", 3),
         ] {

@@ -93,6 +93,12 @@ pub enum ExtendedFault {
     FailedWrite,
     /// Like [`FailedWrite`](Self::FailedWrite), for the syncs of files and directories.
     FailedSync,
+    /// On the target's links, the data for half of the destination ports is delayed, so that one
+    /// protocol overtakes another. The seed chooses the ports.
+    PortDelay {
+        /// The additional delay.
+        milliseconds: u64,
+    },
 }
 
 /// The damage that [`ExtendedFault::Corrupt`] does to a file.
@@ -184,6 +190,7 @@ impl ExtendedFault {
             Self::Reset => "reset",
             Self::FailedWrite => "failed_write",
             Self::FailedSync => "failed_sync",
+            Self::PortDelay { .. } => "port_delay",
         }
     }
 
@@ -197,7 +204,8 @@ impl ExtendedFault {
             | Self::FaultPoints
             | Self::Reset
             | Self::FailedWrite
-            | Self::FailedSync => None,
+            | Self::FailedSync
+            | Self::PortDelay { .. } => None,
             Self::LinkBandwidth { bytes_per_second }
             | Self::UplinkBandwidth { bytes_per_second }
             | Self::DiskThroughput { bytes_per_second } => Some(bytes_per_second),
@@ -214,7 +222,8 @@ impl ExtendedFault {
             | Self::FaultPoints
             | Self::Reset
             | Self::FailedWrite
-            | Self::FailedSync => self,
+            | Self::FailedSync
+            | Self::PortDelay { .. } => self,
             Self::LinkBandwidth { .. } => Self::LinkBandwidth { bytes_per_second },
             Self::UplinkBandwidth { .. } => Self::UplinkBandwidth { bytes_per_second },
             Self::DiskThroughput { .. } => Self::DiskThroughput { bytes_per_second },
@@ -236,6 +245,7 @@ impl ExtendedFault {
             Self::Reset => (8, 0),
             Self::FailedWrite => (9, 0),
             Self::FailedSync => (10, 0),
+            Self::PortDelay { milliseconds } => (11, milliseconds),
         };
         Fault::Reorder {
             probability: FIRST_TAG - tag as f64,
@@ -282,6 +292,7 @@ impl Fault {
             (8, 0) => ExtendedFault::Reset,
             (9, 0) => ExtendedFault::FailedWrite,
             (10, 0) => ExtendedFault::FailedSync,
+            (11, milliseconds) => ExtendedFault::PortDelay { milliseconds },
             _ => return None,
         })
     }

@@ -163,7 +163,11 @@ impl Fault {
                 | AnyFault::Reorder { .. }
                 | AnyFault::Hold
                 | AnyFault::Cut { .. }
-                | AnyFault::Extended(ExtendedFault::LinkBandwidth { .. } | ExtendedFault::Reset)
+                | AnyFault::Extended(
+                    ExtendedFault::LinkBandwidth { .. }
+                        | ExtendedFault::Reset
+                        | ExtendedFault::PortDelay { .. }
+                )
         )
     }
 

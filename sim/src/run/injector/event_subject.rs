@@ -140,7 +140,7 @@ fn name_in_coordination(event: &CoordinationEvent) -> Option<&str> {
 }
 
 /// Returns the other node that an event of `node` refers to, if any.
-pub(super) fn peer(node: NodeId, event: &TraceEvent) -> Option<NodeId> {
+pub(crate) fn peer(node: NodeId, event: &TraceEvent) -> Option<NodeId> {
     let named = match event {
         TraceEvent::Net(
             NetEvent::Sent { message, .. }

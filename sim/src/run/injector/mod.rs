@@ -2,7 +2,7 @@
 //!
 //! The injector has no side effects. The simulated runtime and the controller of real processes
 //! each apply its results. `pattern` and `event_subject` match events against triggers,
-//! `moments` chooses the system calls at which aimed episodes start, `selection` delays those whose
+//! `moments` chooses the system calls and steps at which aimed episodes start, `selection` delays those whose
 //! target a workload chooses, `traffic` finds the links in use, and `node_faults` combines
 //! the active episodes of one node. `calls` adds episodes during the run.
 
@@ -20,7 +20,6 @@ use std::time::Duration;
 use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
-use self::event_subject::peer;
 use self::traffic::Traffic;
 use crate::fault::{AnyFault, Episode, ExtendedFault, Fault, Placeholders, Start, Target};
 use crate::plan::event::{Kind, KindSet};
@@ -28,8 +27,9 @@ use crate::plan::{Key, Plan};
 use crate::record::EpisodeReport;
 use crate::trace::{EventKind, TraceEvent};
 
+pub(crate) use event_subject::peer;
 pub use moments::Moment;
-pub(crate) use moments::{Moments, Subject};
+pub(crate) use moments::{Moments, Starts, Subject, generalize};
 pub(crate) use node_faults::{FaultPoints, NodeFaults};
 pub(crate) use pattern::EventPattern;
 pub(crate) use selection::Selection;
@@ -268,13 +268,9 @@ impl Injector {
                 state.occurrences -= 1;
                 has_advanced = true;
             } else if state.is_triggered() {
-                state.placeholders = Placeholders {
-                    leader: None,
-                    event_node: node,
-                    event_peer: node.and_then(|node| {
-                        peer(node, event).or_else(|| state.random_peer(node, self.nodes))
-                    }),
-                };
+                if let Some(node) = node {
+                    state.place(node, peer(node, event), self.nodes);
+                }
                 transitions.push((now.saturating_add(delay), Transition::Start(index)));
             }
         }
@@ -282,6 +278,17 @@ impl Injector {
             self.update_awaited_kinds();
         }
         transitions
+    }
+
+    /// Sets the node, and the peer if it is known, of the moment at which an episode is about to start.
+    pub(crate) fn place(&mut self, episode: u32, node: NodeId, peer: Option<NodeId>) {
+        self.episodes[episode as usize].place(node, peer, self.nodes);
+    }
+
+    /// Returns the node and the kind of the step that has started an episode, if one has.
+    pub(crate) fn step_of(&self, episode: u32) -> Option<(NodeId, String)> {
+        let node = self.episodes[episode as usize].placeholders.event_node?;
+        Some((node, self.moments.step_of(episode)?.to_owned()))
     }
 
     /// Starts an episode and returns it, or returns `None` if it cannot start.
@@ -570,6 +577,15 @@ impl EpisodeState {
         } else {
             self.start_events.first()
         }
+    }
+
+    /// Sets the nodes to which the placeholders of its target resolve.
+    fn place(&mut self, node: NodeId, peer: Option<NodeId>, nodes: u32) {
+        self.placeholders = Placeholders {
+            leader: None,
+            event_node: Some(node),
+            event_peer: peer.or_else(|| self.random_peer(node, nodes)),
+        };
     }
 
     /// Returns a node other than `node`, chosen by the seed.

@@ -54,6 +54,7 @@ pub(crate) use clock::supports_clock_faults;
 pub use disk::{FileStatus, FileSystem, OpenFlags, SimFile, SimFiles, is_normal};
 pub(crate) use dispatch::{Alarm, Reseed, Wakeups, WorldSimulator, dispatch_due};
 pub(crate) use event_queue::QueuedEvent;
+pub use event_waits::RARE_STEP;
 pub(crate) use faults::{
     NodeCommand, arm_episodes, calls, crash, heal_all, heal_core, heal_rest, kill_tasks,
     pauses_at_start,

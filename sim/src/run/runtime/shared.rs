@@ -12,6 +12,7 @@ use steadfast::runtime::NodeId;
 
 use super::backend::Backend;
 use super::clock::SpinDetector;
+use super::event_waits::RARE_STEP;
 use super::ownership::census_run::CensusHooks;
 use super::ownership::{Callers, Inspections, Policy};
 use super::state::State;
@@ -99,7 +100,11 @@ impl Shared {
         } else {
             &[]
         };
-        self.lock().event_waits.next_event(events, node, skipped)
+        let mut state = self.lock();
+        if events.contains(&RARE_STEP) {
+            state.injector.moments.count_steps();
+        }
+        state.event_waits.next_event(events, node, skipped)
     }
 
     /// Returns the simulated time since the start of the run, in nanoseconds.

@@ -230,11 +230,10 @@ impl State {
                 .is_some_and(|node| node.program.system.is_some());
         }
         if let Some(node) = node {
-            for waker in self.event_waits.observe(node, &event) {
-                self.event_queue.released.push(waker);
-                self.event_queue.wake_pump();
-            }
+            let wakers = self.event_waits.observe(node, &event);
+            self.release(wakers);
         }
+        let step = node.and_then(|node| Some((node, self.step_of(node, &event)?)));
         let transitions = self.injector.triggered(now, node, &event);
         if self.journal.record(now, node, event) {
             self.on_run_ended();
@@ -245,6 +244,17 @@ impl State {
                 Transition::End(episode) => QueuedEvent::EpisodeEnd(episode),
             };
             self.event_queue.push(now, at, due);
+        }
+        if let Some((node, (name, peer))) = step {
+            self.count_step(now, node, peer, name);
+        }
+    }
+
+    /// Makes the director wake these tasks, outside the lock.
+    pub(crate) fn release(&mut self, mut wakers: Vec<Waker>) {
+        if !wakers.is_empty() {
+            self.event_queue.released.append(&mut wakers);
+            self.event_queue.wake_pump();
         }
     }
 

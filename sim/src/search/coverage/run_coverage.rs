@@ -201,6 +201,7 @@ const fn fault_class(episode: &ActiveEpisode) -> u32 {
         | AnyFault::Extended(
             ExtendedFault::LinkBandwidth { .. }
             | ExtendedFault::UplinkBandwidth { .. }
+            | ExtendedFault::PortDelay { .. }
             | ExtendedFault::StoreErrors
             | ExtendedFault::FaultPoints,
         ) => 2,

@@ -133,3 +133,40 @@ fn host_may_exit_after_a_disk_failure_but_must_not_ignore_it() {
     ];
     assert_fails(with(true), &parts);
 }
+
+#[test]
+fn default_swarm_freezes_and_crashes_a_peer_within_its_handshake() {
+    async fn greeter() -> io::Result<()> {
+        let listener = TcpListener::bind("0.0.0.0:80").await?;
+        loop {
+            let (mut stream, _) = listener.accept().await?;
+            tokio::spawn(async move {
+                if stream.write_all(b"?").await.is_ok() {
+                    // The bug: this has no timeout.
+                    drop(stream.read_u8().await);
+                }
+            });
+        }
+    }
+    async fn visitor() {
+        loop {
+            let visit = async {
+                let mut stream = TcpStream::connect("greeter:80").await?;
+                stream.read_u8().await?;
+                stream.write_all(b"!").await
+            };
+            drop(timeout(SECOND / 2, visit).await);
+            sleep(SECOND / 2).await;
+        }
+    }
+    let test = test("handshake")
+        .host("greeter", greeter)
+        .host("visitor", visitor);
+    let swarm = Swarm::of(FaultKind::MESSAGES).and(FaultKind::NODES);
+    let test = test
+        .swarm(swarm)
+        .check_tasks()
+        .no_census()
+        .shrink(Duration::ZERO);
+    assert_fails(test, &["orphan", "its peer has vanished"]);
+}

@@ -154,18 +154,28 @@ fn weighted_sample(
 
 /// Samples a fault and its target, which is usually the event's node, its links or its
 /// disk.
-fn fault_and_target(generator: &Generator<'_>, key: Key, kind: FaultKind) -> (Fault, Target) {
+pub(super) fn fault_and_target(
+    generator: &Generator<'_>,
+    key: Key,
+    kind: FaultKind,
+) -> (Fault, Target) {
     let fault = generator.fault(key.with_text("strength"), kind);
     let target_key = key.with_text("target");
-    if !generator.swarm.nodes.is_empty() {
-        // Only the configured nodes may be targeted, wherever the event occurs.
-        return (fault, generator.target(target_key, kind));
-    }
-    let stall_key = target_key.with(1);
-    if generator.swarm.slow_disks > 0.0 && stall_key.chance(DISK_STALL_PROBABILITY) {
+    let may_stall = generator.swarm.slow_disks > 0.0 && generator.swarm.nodes.is_empty();
+    if may_stall && target_key.with(1).chance(DISK_STALL_PROBABILITY) {
         return (Fault::Hold, Target::disk(Target::EVENT_NODE));
     }
-    (fault, target_near_event(target_key, kind))
+    (fault, target_of(generator, key, kind))
+}
+
+pub(super) fn target_of(generator: &Generator<'_>, key: Key, kind: FaultKind) -> Target {
+    let key = key.with_text("target");
+    if generator.swarm.nodes.is_empty() {
+        target_near_event(key, kind)
+    } else {
+        // Only the configured nodes may be targeted, wherever the event occurs.
+        generator.target(key, kind)
+    }
 }
 
 /// Samples the event's node, its peer or a link between them. A fault that cannot affect a link

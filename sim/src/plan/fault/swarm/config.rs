@@ -57,6 +57,8 @@ pub struct Swarm {
     pub(super) events: Vec<EventPattern>,
     pub(super) at_events: f64,
     pub(super) chains: f64,
+    /// `None` unless it was set, because only some seeds of a test have a default.
+    pub(super) at_steps: Option<f64>,
     pub(super) sequences: f64,
     pub(super) extended: f64,
     pub(super) extended_kinds: Vec<ExtendedFaultKind>,
@@ -94,6 +96,7 @@ impl Swarm {
             events: Vec::new(),
             at_events: 0.0,
             chains: 0.0,
+            at_steps: None,
             sequences: 0.0,
             extended: 0.0,
             extended_kinds: Vec::new(),
@@ -197,8 +200,9 @@ impl Swarm {
     /// [`intensity`](Self::intensity) and [`aimed`](Self::aimed) control. Defaults to 0.05.
     ///
     /// The additional episodes of [`slow_disks`](Self::slow_disks),
-    /// [`on_events`](Self::on_events), [`chains`](Self::chains), [`sequences`](Self::sequences)
-    /// and [`extended`](Self::extended) are drawn independently, so `calm(1.0)` leaves only those.
+    /// [`on_events`](Self::on_events), [`on_steps`](Self::on_steps), [`chains`](Self::chains),
+    /// [`sequences`](Self::sequences) and [`extended`](Self::extended) are drawn independently, so
+    /// `calm(1.0)` leaves only those.
     #[must_use]
     pub const fn calm(mut self, probability: f64) -> Self {
         self.calm = probability;
@@ -250,6 +254,26 @@ impl Swarm {
     #[must_use]
     pub const fn chains(mut self, chains: f64) -> Self {
         self.chains = chains;
+        self
+    }
+
+    /// Sets the average number of additional episodes that start at a *step* of any node. A seed gets
+    /// from none to twice as many. By default, a quarter to a third of the seeds of a
+    /// [`Test`](crate::Test) have them, mostly without other faults. That includes none of the first few,
+    /// and none of a test with process hosts, which has [`aimed`](Self::aimed) episodes instead.
+    ///
+    /// A step is an event of the library, a transition of one of its state machines, a disk operation,
+    /// the departure or arrival of data, or an assertion of
+    /// [`sometimes`](steadfast::runtime::Observer::sometimes) that holds. The run chooses among the
+    /// steps that it meets, and prefers rare kinds. The fault starts when the task that has made the
+    /// step next waits, and affects the node of the step, a peer, or a link between them.
+    ///
+    /// A third of these faults are followed by another at one of the next rare steps, which usually
+    /// belongs to the recovery. With crashes and pauses, a node can also hang for 200 ms and then crash.
+    /// With holds, there are also [delays of some ports](crate::fault::ExtendedFault::PortDelay).
+    #[must_use]
+    pub const fn on_steps(mut self, episodes: f64) -> Self {
+        self.at_steps = Some(episodes);
         self
     }
 
@@ -343,6 +367,11 @@ impl Swarm {
             .map_or(self.has_processes, |aiming| aiming != Aiming::Off)
     }
 
+    /// Returns whether some seeds of a test aim at steps without a call of `on_steps`.
+    pub(super) const fn aims_at_steps_by_default(&self) -> bool {
+        self.at_steps.is_none() && self.aimed.is_none() && !self.has_processes
+    }
+
     /// Returns the moments at which a seed aims. By default, consecutive seeds take turns: an aimed
     /// fault often takes a host down before a timed one can meet its requests.
     pub(super) const fn aiming(&self, seed: u64) -> Aiming {
@@ -364,6 +393,7 @@ impl Swarm {
             slow_disks: 0.0,
             at_events: 0.0,
             chains: 0.0,
+            at_steps: Some(0.0),
             sequences: 0.0,
             aimed: Some(Aiming::Off),
             uniform: true,
@@ -390,7 +420,7 @@ impl Swarm {
         let swarm = self.clone().following_traffic();
         let episodes = match Shapes::new(self, topology, topology.nodes).turn(seed) {
             Turn::Shaped(episodes) if !is_calm => Some(episodes),
-            Turn::Mixed(number) if !is_calm => swarm.draw_solo(number, seed, topology),
+            Turn::Mixed(number) if !is_calm => swarm.draw_turn(number, seed, topology),
             Turn::Shaped(_) | Turn::Mixed(_) => None,
         };
         episodes.unwrap_or_else(|| swarm.draw(seed, topology))

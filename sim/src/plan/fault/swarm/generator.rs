@@ -8,6 +8,7 @@ use steadfast::runtime::NodeId;
 
 use super::aimed::{Aiming, aimed, with_companions};
 use super::at_events::{at_events, chains};
+use super::at_steps::at_steps;
 use super::config::Swarm;
 use super::extended::extended;
 use super::fault_kind::FaultKind;
@@ -46,6 +47,7 @@ impl<'a> Generator<'a> {
         episodes.extend(sequences(self));
         episodes.extend(extended(self));
         episodes.extend(chains(self));
+        episodes.extend(at_steps(self));
         episodes.truncate(Swarm::EPISODES_MAX);
         // Timed episodes come first, by start time, and then triggered ones, by event count.
         episodes.compact_sort_by_key(|episode| match episode.start {

@@ -2,6 +2,7 @@
 
 mod aimed;
 mod at_events;
+mod at_steps;
 mod config;
 mod event_pattern;
 mod extended;

@@ -1,11 +1,13 @@
-//! Seeds in which one kind of fault dominates, so that no other kind can mask it.
+//! Seeds in which one kind of fault dominates, or the faults at steps do, so that no others can mask them.
 
 use std::iter::successors;
 
 use steadfast::__private::collections::CompactSort;
 
+use super::at_steps::at_steps;
 use super::config::Swarm;
 use super::fault_kind::FaultKind;
+use super::generator::Generator;
 use crate::fault::{Episode, ExtendedFaultKind};
 use crate::plan::key::Key;
 use crate::plan::topology::Topology;
@@ -15,6 +17,9 @@ const FIRST_MIXES: u64 = 4;
 
 /// The number of attempts at a solo. A kind with a low average often draws no episode.
 const DRAWS_MAX: usize = 8;
+
+/// The average number of faults at steps, in a seed that has them by default.
+const AT_STEPS: f64 = 4.0;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Solo {
@@ -45,22 +50,46 @@ impl Solo {
 
 impl Swarm {
     /// Generates the episodes of the seed with this number among those without a shape, unless that has
-    /// a mix. Each kind first has one turn. Solos and mixes then alternate.
-    pub(super) fn draw_solo(
+    /// a plain mix. Each kind first has one solo. Mixes, solos and faults at steps then take turns.
+    pub(super) fn draw_turn(
         &self,
         number: u64,
         seed: u64,
         topology: &Topology,
     ) -> Option<Vec<Episode>> {
-        let solos = self.solos();
-        let count = solos.len() as u64;
-        let turn = number.checked_sub(FIRST_MIXES).filter(|_| count > 1)?;
-        let index = match turn.checked_sub(count) {
-            None => turn,
-            Some(later) if later % 2 == 1 => later / 2 % count,
-            Some(_) => return None,
+        let mut solos = self.solos();
+        if solos.len() == 1 {
+            // Every mix is a solo.
+            solos.clear();
+        }
+        let turn = number.checked_sub(FIRST_MIXES)?;
+        let Some(later) = turn.checked_sub(solos.len() as u64) else {
+            return self.draw_solo(solos[turn as usize], seed, topology);
         };
-        let solo = solos[index as usize];
+        let period = if self.aims_at_steps_by_default() {
+            4
+        } else {
+            2
+        };
+        match later % period {
+            0 => None,
+            1 => {
+                let index = (later / period).checked_rem(solos.len() as u64)?;
+                self.draw_solo(solos[index as usize], seed, topology)
+            }
+            _ => {
+                let swarm = self.clone().on_steps(AT_STEPS);
+                if later % (2 * period) == 3 {
+                    return Some(swarm.draw(seed, topology));
+                }
+                first_nonempty(seed, |seed| {
+                    at_steps(&Generator::new(&swarm, seed, topology))
+                })
+            }
+        }
+    }
+
+    fn draw_solo(&self, solo: Solo, seed: u64, topology: &Topology) -> Option<Vec<Episode>> {
         let mut swarm = self.clone();
         swarm.kinds.retain(|(kind, _)| {
             solo == Solo::Basic(*kind) || *kind == FaultKind::Crash && solo.needs_crash()
@@ -72,9 +101,7 @@ impl Swarm {
             swarm.slow_disks = 0.0;
         }
         swarm.uniform = true;
-        let seeds = successors(Some(seed), |seed| Some(Key::new(*seed, "solo").bits()));
-        let mut draws = seeds.take(DRAWS_MAX).map(|seed| swarm.draw(seed, topology));
-        draws.find(|episodes| !episodes.is_empty())
+        first_nonempty(seed, |seed| swarm.draw(seed, topology))
     }
 
     /// Returns the kinds, beginning with those that have no shape.
@@ -89,4 +116,10 @@ impl Swarm {
         solos.compact_sort_by_key(|solo| solo.has_shape());
         solos
     }
+}
+
+fn first_nonempty(seed: u64, draw: impl Fn(u64) -> Vec<Episode>) -> Option<Vec<Episode>> {
+    let seeds = successors(Some(seed), |seed| Some(Key::new(*seed, "solo").bits()));
+    let mut draws = seeds.take(DRAWS_MAX).map(draw);
+    draws.find(|episodes| !episodes.is_empty())
 }

@@ -86,6 +86,9 @@ pub(crate) fn describe_parameters(fault: &Fault) -> Option<String> {
         AnyFault::Extended(ExtendedFault::FailedWrite | ExtendedFault::FailedSync) => {
             Some("then a crash".to_owned())
         }
+        AnyFault::Extended(ExtendedFault::PortDelay { milliseconds }) => {
+            Some(format!("{milliseconds} ms"))
+        }
         AnyFault::Extended(extended) => extended.rate().map(|rate| format!("{rate} bytes/s")),
         AnyFault::Hold
         | AnyFault::Cut { in_flight: false }

@@ -42,7 +42,7 @@ pub enum Moment {
 
 /// The name that similar moments share, such as `write of /data/log.*`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Kind(String);
+pub(crate) struct Kind(pub(super) String);
 
 impl Kind {
     /// Returns the kind of the moments for which a host has too many kinds already.
@@ -143,7 +143,7 @@ fn directory(path: &str) -> &str {
 }
 
 /// Replaces the numbers and the random words of a path with `*`.
-fn generalize(path: &str) -> String {
+pub(crate) fn generalize(path: &str) -> String {
     let is_separator = |char: char| !char.is_ascii_alphanumeric() && char != '_';
     let mut pattern = String::new();
     for part in path.split_inclusive(is_separator) {

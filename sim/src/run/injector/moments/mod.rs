@@ -4,8 +4,11 @@
 //! moment is chosen with a probability that is proportional to the mean interval of its kind. Every
 //! kind is thus hit about equally often, including one that first occurs late in the run. Kinds that
 //! occur only a few times get more, because a fault may keep them from occurring again.
+//!
+//! This file counts the system calls of process hosts, and `steps` the steps of all nodes.
 
 mod kind;
+mod steps;
 #[cfg(test)]
 mod tests;
 
@@ -16,12 +19,14 @@ use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use self::kind::{Classifier, Kind};
+use self::steps::Steps;
 use crate::fault::{Aim, Choice};
 use crate::plan::{Key, Plan};
 use crate::run::os::{MomentCount, MomentCounts};
 use crate::trace::render::without_numbers;
 
 pub use kind::Moment;
+pub(crate) use kind::generalize;
 
 /// The number of a host's kinds after which further ones are [`Kind::overflow`].
 const KINDS_MAX: usize = 128;
@@ -40,6 +45,8 @@ pub(crate) struct Moments {
     /// The time from which windows count. `None` while no faults are injected.
     origin: Option<u64>,
     hosts: SortedMap<NodeId, Host>,
+    /// `None` while nothing waits for a step.
+    steps: Option<Steps>,
     waiting: Vec<Waiting>,
     /// The started episodes, each with the aim that names its moment.
     started: Vec<(u32, Aim)>,
@@ -97,6 +104,7 @@ struct InWindow {
 pub(crate) struct Starts {
     pub(crate) kind: Kind,
     pub(crate) episodes: Vec<u32>,
+    ends_program: bool,
 }
 
 /// The frequency of a moment's kind on its host.
@@ -146,9 +154,12 @@ impl Moments {
                 kinds: SortedMap::new(),
             })
         });
+        let waiting = Vec::from_iter(waiting);
+        let aims_at_steps = (waiting.iter()).any(|waiting| waiting.aim.node == Aim::ANY_NODE);
         Self {
             seed: plan.seed,
-            waiting: waiting.collect(),
+            steps: aims_at_steps.then(Steps::default),
+            waiting,
             ..Self::default()
         }
     }
@@ -180,14 +191,31 @@ impl Moments {
         let kind = classifier.kind(now, subject.incarnation, moment, name_of)?;
         let kind = host.bounded(kind);
         let rarity = host.count(&kind, now, elapsed);
+        let starts = self.start(subject.node, elapsed, kind, |aim| rarity.probability(aim))?;
+        // The summary lists the moments from which a program had to recover, so other faults are no hits.
+        if starts.ends_program {
+            let host = self.hosts.get_mut(&subject.node)?;
+            host.kinds.entry(starts.kind.clone()).or_default().hit += 1;
+        }
+        Some(starts)
+    }
+
+    /// Returns the episodes that are aimed at `node` and start at this moment, if any.
+    fn start(
+        &mut self,
+        node: NodeId,
+        elapsed: Duration,
+        kind: Kind,
+        probability: impl Fn(&Aim) -> f64,
+    ) -> Option<Starts> {
         let key = Key::new(self.seed, "moment").with_text(kind.name());
         let mut episodes = Vec::new();
         let mut ends_program = false;
         for waiting in &mut self.waiting {
-            if waiting.aim.node != subject.node || !waiting.aim.window.contains(&elapsed) {
+            if waiting.aim.node != node || !waiting.aim.window.contains(&elapsed) {
                 continue;
             }
-            let Some(aim) = waiting.choose(&kind, rarity, key) else {
+            let Some(aim) = waiting.choose(&kind, probability(&waiting.aim), key) else {
                 continue;
             };
             ends_program |= waiting.ends_program;
@@ -199,11 +227,11 @@ impl Moments {
         }
         self.waiting
             .retain(|waiting| !episodes.contains(&waiting.episode));
-        // The summary lists the moments from which a program had to recover, so other faults are no hits.
-        if ends_program {
-            host.kinds.entry(kind.clone()).or_default().hit += 1;
-        }
-        Some(Starts { kind, episodes })
+        Some(Starts {
+            kind,
+            episodes,
+            ends_program,
+        })
     }
 
     /// Writes the moments that the seed has chosen into the plan, which then has the same run. Its
@@ -228,7 +256,7 @@ impl Moments {
 impl Waiting {
     /// Counts a moment in the window, and returns the aim that names it if the episode starts. The
     /// choice does not depend on other episodes, so naming their moments does not change it.
-    fn choose(&mut self, kind: &Kind, rarity: Rarity, key: Key) -> Option<Aim> {
+    fn choose(&mut self, kind: &Kind, probability: f64, key: Key) -> Option<Aim> {
         let Aim {
             node,
             window,
@@ -242,7 +270,6 @@ impl Waiting {
         } else if let Choice::Nth(count) = moment {
             self.seen >= *count
         } else {
-            let probability = rarity.probability(&self.aim);
             let probability = probability.min((SHARE_MAX - *spent) / 2.0);
             *spent += probability;
             let key = key.with(node.0.into()).with(window.start.as_nanos() as u64);

@@ -81,6 +81,7 @@ pub(crate) fn begin_episode(
     commands: &mut Vec<NodeCommand>,
 ) {
     if let Some(episode) = state.injector.begin(now, index) {
+        state.note_step(now, index);
         apply_episode(state, now, index, &episode, commands);
     }
 }

@@ -1,8 +1,13 @@
-//! Starts the episodes that are aimed at the moments of process hosts.
+//! Starts the episodes that are aimed at the system calls of process hosts, or at the steps of any node.
 
-use crate::run::injector::{Moment, Subject};
-use crate::run::runtime::{QueuedEvent, SimRuntime};
-use crate::trace::{RunEvent, TraceEvent};
+use std::fmt::Arguments;
+
+use steadfast::runtime::NodeId;
+
+use crate::run::injector::{Moment, Starts, Subject, generalize, peer};
+use crate::run::runtime::{QueuedEvent, SimRuntime, State};
+use crate::trace::render::without_numbers;
+use crate::trace::{DiskEvent, EventKind, NodeEvent, RunEvent, TraceEvent};
 
 /// Returns whether faults can be aimed at the node. The node of the clients has no moments.
 #[must_use]
@@ -38,17 +43,107 @@ pub fn reach_moment(runtime: &SimRuntime, moment: &Moment) {
         )
     });
     state.injector.moments = moments;
-    let Some(started) = started else {
-        return;
-    };
-    let text = format!("a fault starts after {}", started.kind.name()).into();
-    state.record(now, Some(node), TraceEvent::Run(RunEvent::Note { text }));
-    for episode in started.episodes {
-        let start = QueuedEvent::EpisodeStart(episode);
-        state.event_queue.push(now, now, start);
+    if let Some(started) = started {
+        state.note_moment(now, node, started.kind.name());
+        state.start_aimed(now, node, None, started);
     }
-    state.injector.is_start_due = true;
-    state.event_queue.wake_pump();
+}
+
+impl State {
+    /// Reports a step of a node, with the other node that it concerns.
+    #[inline]
+    pub(crate) fn step(
+        &mut self,
+        now: u64,
+        node: NodeId,
+        peer: Option<NodeId>,
+        name: Arguments<'_>,
+    ) {
+        if self.injector.moments.counts_steps() {
+            self.count_step(now, node, peer, name.to_string());
+        }
+    }
+
+    /// Reports a step of a socket. Its name ends with the peer's, because most ports are random.
+    #[inline]
+    pub(crate) fn socket_step(&mut self, now: u64, node: NodeId, peer: NodeId, name: &str) {
+        if self.injector.moments.counts_steps() {
+            let name = format!("{name} {}", without_numbers(&self.program_name(peer)));
+            self.count_step(now, node, Some(peer), name);
+        }
+    }
+
+    /// Returns the name and the peer of the step that an event is, if steps are counted.
+    pub(crate) fn step_of(
+        &self,
+        node: NodeId,
+        event: &TraceEvent,
+    ) -> Option<(String, Option<NodeId>)> {
+        if !self.injector.moments.counts_steps() {
+            return None;
+        }
+        let kind = EventKind::of(event).name();
+        let name = match event {
+            TraceEvent::Disk(DiskEvent::Done { file, .. }) => {
+                format!("{kind} of {}", generalize(file))
+            }
+            TraceEvent::Core(_) | TraceEvent::Node(NodeEvent::Stopping { .. }) => kind.to_owned(),
+            // These are the simulator's own actions, or have steps with better names.
+            TraceEvent::Run(_)
+            | TraceEvent::Node(_)
+            | TraceEvent::Task(_)
+            | TraceEvent::Net(_)
+            | TraceEvent::Disk(_)
+            | TraceEvent::Fault(_) => return None,
+        };
+        Some((name, peer(node, event)))
+    }
+
+    pub(crate) fn count_step(
+        &mut self,
+        now: u64,
+        node: NodeId,
+        peer: Option<NodeId>,
+        name: String,
+    ) {
+        // No fault applies to the workload's host.
+        let is_node = |node: &NodeId| self.find(*node).is_some();
+        let peer = peer.filter(is_node).filter(|peer| *peer != node);
+        if !is_node(&node) || self.journal.is_closed() {
+            return;
+        }
+        let Some(stepped) = self.injector.moments.step(now, node, name) else {
+            return;
+        };
+        let wakers = self.event_waits.observe_step(node, stepped.weight);
+        self.release(wakers);
+        if let Some(starts) = stepped.starts {
+            self.start_aimed(now, node, peer, starts);
+        }
+    }
+
+    /// Notes the step of an episode that is due, if it has one. A note at the step itself could separate
+    /// the events of one poll, which checkers expect together.
+    pub(super) fn note_step(&mut self, now: u64, episode: u32) {
+        if let Some((node, kind)) = self.injector.step_of(episode) {
+            self.note_moment(now, node, &kind);
+        }
+    }
+
+    fn note_moment(&mut self, now: u64, node: NodeId, kind: &str) {
+        let text = format!("a fault starts after {kind}").into();
+        self.record(now, Some(node), TraceEvent::Run(RunEvent::Note { text }));
+    }
+
+    fn start_aimed(&mut self, now: u64, node: NodeId, peer: Option<NodeId>, starts: Starts) {
+        for episode in starts.episodes {
+            self.injector.place(episode, node, peer);
+            self.event_queue
+                .push(now, now, QueuedEvent::EpisodeStart(episode));
+        }
+        self.injector.is_start_due = true;
+        self.event_queue.wake_pump();
+    }
 }
 
 /// Returns whether a moment has started an episode that has yet to take effect. It does so once

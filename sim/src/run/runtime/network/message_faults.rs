@@ -1,5 +1,7 @@
 //! The effect of link faults on one message.
 
+use std::time::Duration;
+
 use crate::fault::{AnyFault, Delay, ExtendedFault};
 use crate::plan::Key;
 use crate::run::injector::LinkFault;
@@ -43,10 +45,12 @@ impl MessageEffect {
 }
 
 /// Computes the effect from keyed hashes, so that a fault treats a message the same way
-/// regardless of other faults. `copy_delay_max` bounds the delay of a duplicate.
+/// regardless of other faults. `port` is the destination of its data, if it has any. `copy_delay_max`
+/// bounds the delay of a duplicate.
 pub(crate) fn decide(
     seed: u64,
     message: MessageId,
+    port: Option<u16>,
     faults: &[LinkFault],
     copy_delay_max: u64,
 ) -> MessageEffect {
@@ -92,6 +96,15 @@ pub(crate) fn decide(
                     effect.copy = Some(effect.copy.map_or(behind, |other| other.max(behind)));
                 }
                 twice
+            }
+            AnyFault::Extended(ExtendedFault::PortDelay { milliseconds }) => {
+                let ports = Key::new(seed, "ports").with(link_fault.key);
+                let is_late = port.is_some_and(|port| ports.with(port.into()).chance(0.5));
+                if is_late {
+                    let extra = nanoseconds(Duration::from_millis(milliseconds));
+                    effect.extra = effect.extra.saturating_add(extra);
+                }
+                is_late
             }
             // Bandwidth limits depend on earlier messages; see `bandwidth.rs`.
             AnyFault::Extended(_)

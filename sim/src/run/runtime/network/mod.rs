@@ -118,8 +118,15 @@ impl State {
         let id = submission.id;
         let is_full = submission.is_full;
         let delay = submission.delay;
-        let effect = (!submission.faults.is_empty())
-            .then(|| decide(self.seed, id, submission.faults, copy_delay_max));
+        let effect = (!submission.faults.is_empty()).then(|| {
+            decide(
+                self.seed,
+                id,
+                Some(port.0),
+                submission.faults,
+                copy_delay_max,
+            )
+        });
         let len_max = Links::PAYLOAD_LEN_MAX;
         if payload.len() > len_max {
             self.record_refused(now, id);
@@ -147,6 +154,12 @@ impl State {
         self.record_message(now, from, event);
         let due = now.saturating_add(self.slowed(now, from, delay));
         self.injector.traffic.count(from, to);
+        self.step(
+            now,
+            from,
+            Some(to),
+            format_args!("a message to port {}", port.0),
+        );
         self.depart(now, due, id, Packet::Message { port, payload }, effect);
         Ok(())
     }
@@ -166,6 +179,7 @@ impl State {
         if packet.content().is_some() {
             self.journal.ownership.tasks.sent(current_task());
             self.injector.traffic.count(from, to);
+            self.socket_step(now, from, to, "data to");
         }
         let copy_delay_max = self.links.copy_delay_max();
         let submission = self.links.next(from, to, &self.injector);
@@ -176,8 +190,9 @@ impl State {
             (LOOPBACK_DELAY, None)
         } else {
             let is_healthy = submission.faults.is_empty();
-            let effect =
-                (!is_healthy).then(|| decide(self.seed, id, submission.faults, copy_delay_max));
+            let port = packet.content().map(|(port, _)| port);
+            let effect = (!is_healthy)
+                .then(|| decide(self.seed, id, port, submission.faults, copy_delay_max));
             (delay, effect)
         };
         if is_full {
@@ -310,7 +325,15 @@ impl State {
         let from = id.from;
         let (offer, receiver) = enqueue(inbox, Message { from, payload });
         let cause = match offer {
-            Offer::Taken => return Some(Enqueued { id, copy, receiver }),
+            Offer::Taken => {
+                self.step(
+                    now,
+                    id.to,
+                    Some(from),
+                    format_args!("a message on port {}", port.0),
+                );
+                return Some(Enqueued { id, copy, receiver });
+            }
             Offer::Full => DropCause::InboxFull,
             Offer::Closed => DropCause::PortClosed,
         };
@@ -335,7 +358,8 @@ impl State {
         let MessageId { from, to, .. } = message;
         let is_traced = self.traced_content(message, &packet).is_some();
         // Traffic between the workload's clients and the nodes is counted too.
-        let is_counted = from != to && packet.content().is_some();
+        let has_data = packet.content().is_some();
+        let is_counted = from != to && has_data;
         let delivered = NetEvent::Delivered { message, copy };
         let woken = wakers.len();
         match *packet {
@@ -377,6 +401,12 @@ impl State {
         }
         if wakers.len() > woken {
             self.note_runnable(now, to);
+            let step = if has_data {
+                "data from"
+            } else {
+                "a change of a connection to"
+            };
+            self.socket_step(now, to, from, step);
         }
     }
 

@@ -304,6 +304,13 @@ impl Observer for SimRuntime {
     fn sometimes(&self, name: &'static str, condition: bool) {
         if self.0.is_alive() {
             record_assertion(name, condition);
+            let shared = &self.0.shared;
+            if condition && shared.is_simulated() {
+                let now = shared.now();
+                shared
+                    .lock()
+                    .step(now, self.0.node, None, format_args!("`{name}`"));
+            }
         }
     }
 
@@ -334,6 +341,9 @@ impl Observer for SimRuntime {
             let shared = &self.0.shared;
             let now = shared.now();
             let mut state = shared.lock();
+            if let ExtendedEvidence::Transition { machine, variant } = evidence {
+                return state.step(now, self.0.node, None, format_args!("{machine} {variant}"));
+            }
             annotate_evidence(&mut state, now, self.0.node, evidence);
             annotate_for_snapshot(&mut state, now, self.0.node, evidence);
             // Only replays have these, so a checker must not depend on them.

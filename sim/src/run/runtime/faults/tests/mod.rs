@@ -11,6 +11,7 @@ mod nodes;
 mod observed;
 mod programs;
 mod rates;
+mod steps;
 
 use std::time::Duration;
 

@@ -1,0 +1,154 @@
+//! Swarm episodes that are [aimed](Aim) at the steps of any node.
+
+use std::time::Duration;
+
+use super::at_events::{fault_and_target, target_of};
+use super::config::Swarm;
+use super::fault_kind::FaultKind;
+use super::generator::{Generator, choose_weighted, extra_indexes};
+use crate::fault::{
+    Aim, Choice, Episode, ExtendedFault, ExtendedFaultKind, Fault, Start, Target, Trigger,
+};
+use crate::plan::fault::Timing;
+use crate::plan::key::Key;
+
+/// The probability that a fault is followed by another within its recovery.
+const SECOND_FAULT: f64 = 0.35;
+
+/// The weight of a fault that takes effect at once, relative to one that needs luck.
+const IMMEDIATE: u32 = 6;
+
+const EXTENDED: [(ExtendedFaultKind, ExtendedFault); 4] = [
+    (ExtendedFaultKind::Stop, ExtendedFault::Stop),
+    (ExtendedFaultKind::Kill, ExtendedFault::Kill),
+    (ExtendedFaultKind::Reset, ExtendedFault::Reset),
+    (ExtendedFaultKind::StoreErrors, ExtendedFault::StoreErrors),
+];
+
+const CRASH: Fault = Fault::Crash { wipe_disk: false };
+
+/// The length of a hang. It exceeds the delay of an acknowledgement, but few timeouts.
+const HANG: Duration = Duration::from_millis(200);
+
+/// The longest delay of one protocol. Its messages may arrive that long after the episode.
+const PORT_DELAY_MAX: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Copy)]
+enum Strike {
+    Basic(FaultKind),
+    Extended(ExtendedFault),
+    PortDelay,
+    /// A pause that ends in a crash. The machine acknowledges data that its program never reads.
+    Hang,
+}
+
+pub(super) fn at_steps(generator: &Generator<'_>) -> Vec<Episode> {
+    let swarm = generator.swarm;
+    let all = generator.part("steps");
+    let span = swarm.last.saturating_sub(swarm.first);
+    let mut episodes = Vec::new();
+    let strikes = strikes(swarm);
+    if generator.nodes.is_empty() || span.is_zero() || strikes.is_empty() {
+        return episodes;
+    }
+    let mut add = |key: Key, aim: &Aim| {
+        let strike = choose_weighted(key.with_text("kind"), &strikes);
+        episodes.extend(episodes_at(generator, key, strike, aim));
+    };
+    for index in extra_indexes(all, swarm.at_steps.unwrap_or_default()) {
+        let key = all.with(index);
+        // Early starts are favoured, because a workload may end long before the window.
+        let start = swarm.first + span.mul_f64(0.9 * key.with_text("start").unit().powf(1.5));
+        let choices = [(Choice::Any, 1), (Choice::Rare, 2)];
+        let mut aim = Aim {
+            node: Aim::ANY_NODE,
+            window: start..swarm.last,
+            moment: choose_weighted(key.with_text("choice"), &choices),
+        };
+        add(key, &aim);
+        if key.with_text("is followed").chance(SECOND_FAULT) {
+            aim.moment = Choice::Recovery;
+            add(key.with_text("second"), &aim);
+        }
+    }
+    episodes
+}
+
+/// Returns the swarm's faults whose effect depends on the moment, with their weights.
+fn strikes(swarm: &Swarm) -> Vec<(Strike, u32)> {
+    use FaultKind::{Crash, Cut, Hold, Pause};
+    let mut strikes = Vec::new();
+    for &(kind, weight) in &swarm.kinds {
+        let factor = match kind {
+            Crash | Cut | Pause => IMMEDIATE,
+            Hold => IMMEDIATE / 2,
+            // Like a clock fault, this has the same effect if it starts a little earlier.
+            FaultKind::TornTail => continue,
+            _ if FaultKind::CLOCKS.contains(&kind) => continue,
+            _ => 1,
+        };
+        strikes.push((Strike::Basic(kind), weight.saturating_mul(factor)));
+    }
+    if swarm.has(Hold) {
+        strikes.push((Strike::PortDelay, IMMEDIATE));
+    }
+    // The crash would follow the pause of any node, including one that the swarm excludes.
+    if swarm.has(Pause) && swarm.has(Crash) && swarm.nodes.is_empty() {
+        strikes.push((Strike::Hang, 2 * IMMEDIATE));
+    }
+    for (kind, fault) in EXTENDED {
+        if swarm.extended > 0.0 && swarm.extended_kinds.contains(&kind) {
+            strikes.push((Strike::Extended(fault), IMMEDIATE));
+        }
+    }
+    strikes
+}
+
+fn episodes_at(generator: &Generator<'_>, key: Key, strike: Strike, aim: &Aim) -> Vec<Episode> {
+    let swarm = generator.swarm;
+    let length = generator.length(key);
+    let own = Target::Node(Target::EVENT_NODE);
+    let episode = |(fault, target), length| Episode {
+        fault,
+        target,
+        start: aim.to_start(),
+        duration: Some(length),
+    };
+    let target_like = |kind| target_of(generator, key, kind);
+    match strike {
+        Strike::Basic(kind) => {
+            let (fault, target) = fault_and_target(generator, key, kind);
+            let tears = fault == CRASH && target == own && swarm.has(FaultKind::TornTail);
+            // It comes first, because episodes with equal starts begin in the order of the plan.
+            let torn =
+                (tears && key.with_text("torn").chance(0.5)).then_some((Fault::TornTail, own));
+            let faults = torn.into_iter().chain([(fault, target)]);
+            faults.map(|fault| episode(fault, length)).collect()
+        }
+        Strike::Extended(fault) => vec![episode(
+            (fault.into(), target_like(FaultKind::Crash)),
+            length,
+        )],
+        Strike::PortDelay => {
+            let milliseconds = length.min(PORT_DELAY_MAX).as_millis().max(1) as u64;
+            let fault = ExtendedFault::PortDelay { milliseconds };
+            vec![episode(
+                (fault.into(), target_like(FaultKind::Hold)),
+                length,
+            )]
+        }
+        Strike::Hang => {
+            let hang = HANG.min(swarm.longest).max(swarm.shortest);
+            let timing = Timing {
+                window: aim.window.clone(),
+                delay: hang.mul_f64(0.9),
+            };
+            let event = Trigger::timed("node.paused", &timing);
+            let crash = Episode {
+                start: Start::On { event, count: 1 },
+                ..episode((CRASH, own.clone()), length)
+            };
+            vec![episode((Fault::Pause, own), hang), crash]
+        }
+    }
+}
