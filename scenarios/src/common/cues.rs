@@ -1,54 +1,27 @@
-//! Operations that begin at a protocol event, and so between two steps of another procedure.
+//! Operations that begin between two steps of another procedure.
 //!
-//! A *cue* is an operation of the plan whose action is `@` and an event, as in `@store.led`. The
-//! operation after it begins at that event, or else at its own time. A cue therefore delays nothing,
-//! and shrinking can remove it on its own.
+//! A *cue* is an operation of the plan with the action `@step`. The operation after it begins at a rare
+//! step, or else at its own time. A cue therefore delays nothing, and shrinking can remove it on its
+//! own. Stored plans also have cues that name an event, as in `@store.led`.
 
 use std::time::Duration;
 
 use steadfast::runtime::NodeId;
-use steadfast_sim::__private::next_event;
+use steadfast_sim::__private::{RARE_STEP, next_event};
 use steadfast_sim::{Operation, Plan, World};
 
 use super::Rng;
 
 const MARK: char = '@';
 
-/// The steps of starts, restarts and stops.
-pub(crate) const SUPERVISION: &[&str] = &[
-    "child.",
-    "child.stopping",
-    "child.restart_scheduled",
-    "supervisor.",
-    "process.",
-];
-
-/// The steps of registrations, of their replication and of their cleanup.
-pub(crate) const REGISTRY: &[&str] = &["registry.", "registry.registered", "process.", "member."];
-
-/// The steps of elections, replication, snapshots and restarts.
-pub(crate) const STORE: &[&str] = &[
-    "store.led",
-    "store.voted",
-    "store.stored",
-    "store.opened",
-    "store.truncated",
-    "store.installed",
-    "disk.append",
-    "disk.replace",
-    "disk.remove",
-    "node.crashed",
-];
-
 /// Puts a cue before some operations in half of the plans. The operations must be in their final order.
-pub(crate) fn add_cues(plan: &mut Plan, events: &[&str]) {
+pub(crate) fn add_cues(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "cues");
     let share = rng.one_of(&[0.0, 0.0, 0.2, 0.6]);
-    let events = [(); 4].map(|()| rng.one_of(events));
     for operation in std::mem::take(&mut plan.operations) {
         if rng.chance(share) {
             plan.operations.push(Operation {
-                action: format!("{MARK}{}", rng.one_of(&events)).into(),
+                action: format!("{MARK}{RARE_STEP}").into(),
                 value: rng.between(0, u32::MAX.into()),
                 ..operation
             });

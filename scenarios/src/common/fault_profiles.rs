@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use steadfast_sim::__private::start_earlier;
 use steadfast_sim::Plan;
 use steadfast_sim::fault::{
     Episode, ExtendedFault, Fault, FaultKind, Start, Swarm, Target, Trigger,
@@ -30,51 +31,6 @@ const WRITE_STEPS: [(Trigger, u64); 4] = [
     (Trigger::LeaderStored, 60),
     (Trigger::FollowerStored, 100),
     (Trigger::LeaderApplied, 60),
-];
-
-/// Trigger events for supervised children and their registered names.
-const CHILD_EVENTS: [&str; 8] = [
-    "child.",
-    "child.exited",
-    "child.restart_scheduled",
-    "child.stopping",
-    "supervisor.stopping",
-    "registry.registered",
-    "registry.unregistered",
-    "boot.",
-];
-
-/// Trigger events for file writes.
-const FILE_EVENTS: [&str; 4] = ["disk.append", "disk.replace", "disk.sync", "disk.remove"];
-
-/// Trigger events for a replicated store and its clients. Rare events are listed
-/// individually; domain prefixes cover the rest.
-const REPLICA_EVENTS: [&str; 13] = [
-    "store.voted",
-    "store.led",
-    "store.truncated",
-    "store.installed",
-    "disk.replace store/snapshot",
-    "disk.replace store/snapshot",
-    "disk.sync store/snapshot",
-    "disk.replace store/log",
-    "coordination.",
-    "coordination.",
-    "coordination.session.",
-    "registry.",
-    "node.started",
-];
-
-/// Trigger events for communication between cluster members.
-const MEMBER_EVENTS: [&str; 8] = [
-    "member.",
-    "member.suspected",
-    "member.down",
-    "registry.peer_synced",
-    "registry.conflict_lost",
-    "registry.",
-    "node.started",
-    "message.sent",
 ];
 
 /// Generates the episodes for a plan's seed. One in ten is permanent, so that the liveness
@@ -107,9 +63,7 @@ pub(crate) fn set_length_and_faults(plan: &mut Plan, profile: fn(&Plan) -> Vec<E
     plan.limits.safety = SHORT_SAFETY;
     plan.episodes = profile(plan);
     for episode in &mut plan.episodes {
-        if let Start::At(at) = &mut episode.start {
-            *at = Duration::from_millis((*at / SHORT_SPEEDUP).as_millis() as u64);
-        }
+        start_earlier(episode, SHORT_SPEEDUP);
     }
 }
 
@@ -135,7 +89,7 @@ pub(crate) fn nodes(plan: &Plan) -> Vec<Episode> {
         .and(&[FaultKind::ClockDrift])
         .intensity(4.0)
         .triggers([Trigger::Restart, Trigger::AbnormalExit]);
-    let swarm = swarm.on_events(1.0, CHILD_EVENTS).sequences(0.3);
+    let swarm = swarm.on_steps(1.0).sequences(0.3);
     with_points(generate(&swarm, plan), plan)
 }
 
@@ -150,7 +104,7 @@ pub(crate) fn disks(plan: &Plan) -> Vec<Episode> {
         FaultKind::DiskFull,
     ];
     let swarm = Swarm::of(&kinds).weight(FaultKind::Crash, 3);
-    let swarm = swarm.slow_disks(1.0).on_events(2.0, FILE_EVENTS);
+    let swarm = swarm.slow_disks(1.0).on_steps(2.0);
     generate(&swarm.sequences(0.3), plan)
 }
 
@@ -176,7 +130,7 @@ fn replicas_with(more: &[FaultKind], plan: &Plan) -> Vec<Episode> {
         .and(more)
         .and(FaultKind::CLOCKS)
         .weight(FaultKind::Crash, 3)
-        .on_events(2.0, REPLICA_EVENTS)
+        .on_steps(2.0)
         .sequences(0.3);
     with_points(add_leader_faults(generate(&swarm, plan), plan, true), plan)
 }
@@ -193,7 +147,8 @@ pub(crate) fn outages(plan: &Plan) -> Vec<Episode> {
         FaultKind::DiskFull,
     ];
     let swarm = Swarm::of(&kinds).weight(FaultKind::Crash, 2);
-    let episodes = add_leader_faults(generate(&swarm.intensity(4.0), plan), plan, true);
+    let swarm = swarm.intensity(4.0).on_steps(1.0);
+    let episodes = add_leader_faults(generate(&swarm, plan), plan, true);
     with_points(episodes, plan)
 }
 
@@ -241,7 +196,7 @@ pub(crate) fn replicas_without_pauses(plan: &Plan) -> Vec<Episode> {
     let swarm = Swarm::of(FaultKind::MESSAGES)
         .and(&[FaultKind::Crash, FaultKind::TornTail, FaultKind::ClockDrift])
         .weight(FaultKind::Crash, 3)
-        .on_events(2.0, REPLICA_EVENTS)
+        .on_steps(2.0)
         .sequences(0.3);
     let mut episodes = add_leader_faults(generate(&swarm, plan), plan, false);
     limit_drift(&mut episodes);
@@ -295,7 +250,7 @@ pub(crate) fn nodes_and_messages(plan: &Plan) -> Vec<Episode> {
         .and(FaultKind::NODES)
         .and(FaultKind::CLOCKS)
         .and(&[FaultKind::CrashWiped])
-        .on_events(1.5, MEMBER_EVENTS)
+        .on_steps(1.5)
         .sequences(0.3);
     with_points(generate(&swarm, plan), plan)
 }

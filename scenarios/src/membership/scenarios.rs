@@ -177,7 +177,7 @@ fn plan(plan: &mut Plan) {
         return;
     }
     plan.operations = rng.operations(count, until, nodes, &actions, u64::from(nodes));
-    cues::add_cues(plan, &["member.", "membership.", "node."]);
+    cues::add_cues(plan);
     plan.episodes = fault_profiles::nodes_and_messages(plan);
 }
 

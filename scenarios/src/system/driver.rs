@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 use steadfast::System;
 use steadfast::runtime::NodeId;
+use steadfast_sim::__private::RARE_STEP;
 use steadfast_sim::fault::{ExtendedFault, Start};
 use steadfast_sim::{Plan, TestError, World};
 
@@ -15,7 +16,7 @@ use super::disturbances::Cause;
 use super::ledger::{Ledger, member};
 use super::node::NODE_STARTS;
 use super::notes::{Note, Scope, Topic};
-use super::plan::{BUSY_UNTIL, EVENTS, backlog_lead};
+use super::plan::{BUSY_UNTIL, backlog_lead};
 use super::removal::remove;
 use super::settings::{Deployment, Engine, Settings};
 use super::settle::{QUIET_MAX, await_calls, check_roles, compare_views, settle};
@@ -243,7 +244,7 @@ async fn make_planned_calls(world: &World, in_calm_phase: bool) {
 /// In a plan with cues, waits for an event, so that the operator's next step interrupts a procedure.
 async fn aim_step(world: &World, limit: Duration, rng: &mut Rng) {
     if cues::planned(world.plan()).iter().any(Planned::has_cue) {
-        cues::await_event(world, rng.one_of(&EVENTS), None, limit, rng).await;
+        cues::await_event(world, RARE_STEP, None, limit, rng).await;
     }
 }
 

@@ -6,7 +6,7 @@ use steadfast::__private::collections::CompactSort;
 use steadfast::runtime::NodeId;
 use steadfast_sim::Plan;
 use steadfast_sim::fault::{
-    Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind, Start, Swarm, Target, Trigger,
+    Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind, Start, Swarm, Target,
 };
 
 use super::calm::{CALM_PHASE, Kind};
@@ -14,7 +14,7 @@ use super::operations::{CALM, Needs};
 use super::settings::{Deployment, Engine, FAILOVER_TTL, Settings};
 use super::variations::Variation;
 use super::{calm, driver, inspection, node, operations};
-use crate::common::{Rng, cues, fault_profiles, generate_latency, on_event, on_note};
+use crate::common::{Rng, cues, fault_profiles, generate_latency, on_note};
 
 /// The time until which faults and most calls begin.
 pub(super) const BUSY_UNTIL: Duration = Duration::from_secs(8);
@@ -30,28 +30,6 @@ const HOSTILE_SHARE: f64 = 1.0 / 3.0;
 
 /// The share of calm plans among those that can be calm, which makes 40% of all plans.
 const CALM_SHARE: f64 = 0.58;
-
-/// The events that trigger faults, calls and the operator's steps.
-pub(super) const EVENTS: [&str; 18] = [
-    "store.led",
-    "store.voted",
-    "store.stored data/leader",
-    "store.stored membership",
-    "store.applied",
-    "disk.sync",
-    "disk.replace",
-    "coordination.",
-    "coordination.session.",
-    "registry.",
-    "member.",
-    "child.",
-    "supervisor.stopping",
-    "process.spawned system/cluster/children/",
-    "process.exited",
-    "failure.incident",
-    "node.started",
-    "node.stopping",
-];
 
 pub(super) fn generate(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "system");
@@ -78,7 +56,7 @@ pub(super) fn generate(plan: &mut Plan) {
         add_accidents(plan, count, &mut rng);
     }
     add_calm_phase(plan, count, &mut rng);
-    cues::add_cues(plan, &EVENTS);
+    cues::add_cues(plan);
     add_reminders_and_names(plan);
     let settings = Settings::generate(plan);
     for variation in Variation::ALL {
@@ -247,14 +225,6 @@ fn add_restarts(plan: &mut Plan, rng: &mut Rng) {
         let at = rng.time(Duration::ZERO, second * 6 / 10);
         add(Fault::Crash { wipe_disk: false }, target, at, rng);
     }
-    if rng.chance(0.3) {
-        let fault = rng.one_of(&[stop, stop, ExtendedFault::Kill.into()]);
-        let target = Target::Node(rng.one_of(&[Target::EVENT_NODE, Target::EVENT_PEER]));
-        let event = Trigger::event(rng.one_of(&EVENTS));
-        let count = 1 << rng.between(0, 7);
-        let duration = rng.time(second / 100, second);
-        episodes.push(on_event(event, count, fault, target, duration));
-    }
     plan.episodes.extend(episodes);
     if settings.failing_start.is_some() {
         let target = Target::Node(Target::EVENT_NODE);
@@ -389,8 +359,6 @@ fn swarm(plan: &Plan, rng: &mut Rng) -> Swarm {
         .weight(FaultKind::Crash, 3)
         .intensity(3.0)
         .slow_disks(0.5)
-        .on_events(1.0, EVENTS)
-        .chains(0.5)
         .sequences(0.3);
     let swarm = match rng.between(0, 6) {
         // This store does not survive its node.
@@ -407,6 +375,7 @@ fn swarm(plan: &Plan, rng: &mut Rng) -> Swarm {
     // Long faults outlast sessions and links, and the longest outlast the retries of a checkpoint.
     let shortest = longest / rng.one_of(&[50, 50, 2]);
     swarm
+        .on_steps(1.5)
         .between(Duration::ZERO, BUSY_UNTIL)
         .lengths(shortest, longest)
 }

@@ -226,6 +226,6 @@ fn generate(plan: &mut Plan, label: &str, (min, max): (u64, u64), actions: &[Act
     let count = rng.between(min, max);
     let until = Duration::from_secs(9);
     plan.operations = rng.operations(count, until, plan.topology.nodes, actions, VALUES);
-    cues::add_cues(plan, cues::REGISTRY);
+    cues::add_cues(plan);
     plan.episodes = fault_profiles::nodes(plan);
 }

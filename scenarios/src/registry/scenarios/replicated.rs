@@ -89,7 +89,7 @@ fn plan_switches(plan: &mut Plan, name: &str, weight: usize, bulk: &[Action], en
     plan.limits.safety = Duration::from_secs(8);
     let until = Duration::from_secs(7);
     plan.operations = rng.operations(count, until, plan.topology.nodes, &actions, VALUES);
-    cues::add_cues(plan, cues::REGISTRY);
+    cues::add_cues(plan);
 }
 
 /// Nodes migrate their registries into and out of a shared store while names are being
@@ -146,7 +146,7 @@ pub(crate) const CLUSTER: RegistryScenario = RegistryScenario {
 
 fn plan_cluster(plan: &mut Plan) {
     plan_operations(plan);
-    cues::add_cues(plan, cues::REGISTRY);
+    cues::add_cues(plan);
     plan.episodes = fault_profiles::nodes_and_messages(plan);
 }
 

@@ -166,7 +166,7 @@ fn plan(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "members");
     let changes = rng.between(4, 16);
     plan.operations = rng.operations(changes, end, NODES, &Change::weighted(), 1);
-    cues::add_cues(plan, cues::STORE);
+    cues::add_cues(plan);
 }
 
 async fn boot(node: Node<SimRuntime>, mode: JoinMode) -> Result<(), TestError> {

@@ -72,7 +72,7 @@ fn plan(plan: &mut Plan) {
     let restarts = rng.between(0, 4).saturating_sub(1);
     let until = plan.limits.safety;
     plan.operations = rng.operations(restarts, until, plan.topology.nodes, &[RESTART], 3);
-    cues::add_cues(plan, cues::STORE);
+    cues::add_cues(plan);
 }
 
 fn store(node: &Node<SimRuntime>, plan: &Plan) -> (ChildSpec<SimRuntime>, Store) {

@@ -119,7 +119,7 @@ fn plan(plan: &mut Plan) {
         &Action::weighted(),
         Step::VALUES,
     );
-    cues::add_cues(plan, cues::STORE);
+    cues::add_cues(plan);
     let outages = rng.one_of(&[0.0, 0.0, 0.05, 0.2]);
     let crashes = rng.one_of(&[0.0, 0.0, 0.2, 0.5]);
     plan.episodes = Vec::new();

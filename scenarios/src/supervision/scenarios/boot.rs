@@ -230,7 +230,7 @@ fn plan(plan: &mut Plan) {
     let services = SERVICES.len() as u64;
     let nodes = plan.topology.nodes;
     plan.operations = rng.operations(count, Duration::from_secs(9), nodes, &actions, services);
-    cues::add_cues(plan, cues::SUPERVISION);
+    cues::add_cues(plan);
     plan.episodes = fault_profiles::nodes(plan);
 }
 

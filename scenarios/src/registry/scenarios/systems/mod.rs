@@ -109,8 +109,7 @@ fn plan(plan: &mut Plan) {
     let end = start + ms(rng.one_of(&[100, 3_000, 14_000, 14_000, 45_000]));
     if rng.chance(0.4) {
         let swarm = Swarm::of(FaultKind::MESSAGES).and(&[FaultKind::Crash, FaultKind::Pause]);
-        let events = ["registry.backend_switched", "member."];
-        let swarm = swarm.slow_disks(0.5).on_events(1.0, events).unhealed(0.0);
+        let swarm = swarm.slow_disks(0.5).on_steps(1.0).unhealed(0.0);
         plan.episodes = fault_profiles::with_points(swarm.draw(plan.seed, &plan.topology), plan);
         plan.episodes.retain(|it| it.duration.is_some());
     }

@@ -217,7 +217,7 @@ impl Preset {
         let until = Duration::from_secs(9);
         plan.operations = rng.operations(count, until, nodes, self.actions, 1_000);
         form_bursts(plan);
-        cues::add_cues(plan, cues::SUPERVISION);
+        cues::add_cues(plan);
         plan.episodes = (self.faults)(plan);
     }
 }
