@@ -19,20 +19,12 @@ enum Join {
         waiter: Option<u64>,
         at: u64,
         period: u64,
-        age: Age,
+        /// Whether they were polled before. An owner that turns from one task to another polls both at
+        /// one instant too.
+        is_repeated: bool,
     },
     /// Those in a `JoinSet` with this task.
     Set(u64),
-}
-
-/// The history of a handle at a poll. Those of one join have the same, whereas an owner that turns
-/// from one task to another polls both at one instant too.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Age {
-    /// Its task was spawned at this instant.
-    New,
-    Unpolled,
-    Polled,
 }
 
 /// The joins of a handle.
@@ -61,23 +53,15 @@ impl Joins {
         self.handles.insert(number, Membership { latest, previous });
     }
 
-    /// Records that `waiter` polls the handle of a task, which `is_new` if it was spawned `at` that time.
-    pub(super) fn on_poll(&mut self, at: u64, number: u64, waiter: Option<u64>, is_new: bool) {
-        let age = match (self.handles.contains_key(&number), is_new) {
-            (true, _) => Age::Polled,
-            (false, true) => Age::New,
-            (false, false) => Age::Unpolled,
+    /// Records that `waiter` polls the handle of a task.
+    pub(super) fn on_poll(&mut self, at: u64, number: u64, waiter: Option<u64>) {
+        let join = Join::Poll {
+            waiter,
+            at,
+            period: self.period,
+            is_repeated: self.handles.contains_key(&number),
         };
-        let period = self.period;
-        self.add(
-            number,
-            Join::Poll {
-                waiter,
-                at,
-                period,
-                age,
-            },
-        );
+        self.add(number, join);
     }
 
     /// Records the poll of a new task's handle. If it replaces a failed task of its site, the waiter

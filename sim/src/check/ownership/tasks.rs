@@ -426,12 +426,14 @@ impl Ownership {
             TaskEvent::Collected => tasks.running.get_mut(&number)?.handle = Handle::Collected,
             TaskEvent::CollectedWith(member) => tasks.joins.add_beside(number, member),
             TaskEvent::AwaitedBy(waiter) => {
-                let task = tasks.running.get(&number);
-                let is_new = task.is_some_and(|task| task.spawned_at == now);
-                if is_new && let Some(group) = task.and_then(|task| task.group(Kind::Tasks)) {
+                let new = tasks
+                    .running
+                    .get(&number)
+                    .filter(|task| task.spawned_at == now);
+                if let Some(group) = new.and_then(|task| task.group(Kind::Tasks)) {
                     tasks.joins.on_replacement(waiter, group);
                 }
-                tasks.joins.on_poll(now, number, waiter, is_new);
+                tasks.joins.on_poll(now, number, waiter);
             }
             TaskEvent::SetAwaited => tasks.joins.on_set_poll(number),
             TaskEvent::Checked => tasks.checked(number)?,

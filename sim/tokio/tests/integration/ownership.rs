@@ -201,7 +201,9 @@ fn errors_of_tasks_that_were_awaited_with_a_failed_one_are_not_reported() {
         tokio::try_join!(first, second, third).unwrap_err();
     };
     let dropped_later = async || {
-        let (mut first, mut second) = (tokio::spawn(refuse()), tokio::spawn(follow()));
+        let mut first = tokio::spawn(refuse());
+        sleep(SECOND / 10).await;
+        let mut second = tokio::spawn(follow());
         tokio::select! { biased; _ = &mut first => {}, _ = &mut second => {} }
         sleep(3 * SECOND).await;
     };
