@@ -79,13 +79,14 @@ fn strikes(swarm: &Swarm) -> Vec<(Strike, u32)> {
     use FaultKind::{Crash, Cut, Hold, Pause};
     let mut strikes = Vec::new();
     for &(kind, weight) in &swarm.kinds {
-        let factor = match kind {
-            Crash | Cut | Pause => IMMEDIATE,
-            Hold => IMMEDIATE / 2,
-            // Like a clock fault, this has the same effect if it starts a little earlier.
-            FaultKind::TornTail => continue,
-            _ if FaultKind::CLOCKS.contains(&kind) => continue,
-            _ => 1,
+        // These have the same effect if they start a little earlier.
+        if kind == FaultKind::TornTail || FaultKind::CLOCKS.contains(&kind) {
+            continue;
+        }
+        let factor = if [Crash, Cut, Hold, Pause].contains(&kind) {
+            IMMEDIATE
+        } else {
+            1
         };
         strikes.push((Strike::Basic(kind), weight.saturating_mul(factor)));
     }
@@ -106,13 +107,12 @@ fn strikes(swarm: &Swarm) -> Vec<(Strike, u32)> {
 
 fn episodes_at(generator: &Generator<'_>, key: Key, strike: Strike, aim: &Aim) -> Vec<Episode> {
     let swarm = generator.swarm;
-    let length = generator.length(key);
     let own = Target::Node(Target::EVENT_NODE);
-    let episode = |(fault, target), length| Episode {
+    let episode = |(fault, target)| Episode {
         fault,
         target,
         start: aim.to_start(),
-        duration: Some(length),
+        duration: generator.duration(key),
     };
     let target_like = |kind| target_of(generator, key, kind);
     match strike {
@@ -123,32 +123,37 @@ fn episodes_at(generator: &Generator<'_>, key: Key, strike: Strike, aim: &Aim) -
             let torn =
                 (tears && key.with_text("torn").chance(0.5)).then_some((Fault::TornTail, own));
             let faults = torn.into_iter().chain([(fault, target)]);
-            faults.map(|fault| episode(fault, length)).collect()
+            faults.map(episode).collect()
         }
-        Strike::Extended(fault) => vec![episode(
-            (fault.into(), target_like(FaultKind::Crash)),
-            length,
-        )],
+        Strike::Extended(fault) => vec![episode((fault.into(), target_like(FaultKind::Crash)))],
         Strike::PortDelay => {
-            let milliseconds = length.min(PORT_DELAY_MAX).as_millis().max(1) as u64;
+            let milliseconds = generator.length(key).min(PORT_DELAY_MAX).as_millis().max(1) as u64;
             let fault = ExtendedFault::PortDelay { milliseconds };
-            vec![episode(
-                (fault.into(), target_like(FaultKind::Hold)),
-                length,
-            )]
+            vec![episode((fault.into(), target_like(FaultKind::Hold)))]
         }
         Strike::Hang => {
             let hang = HANG.min(swarm.longest).max(swarm.shortest);
-            let timing = Timing {
-                window: aim.window.clone(),
-                delay: hang.mul_f64(0.9),
+            // The crash must start within the swarm's window too.
+            let window = aim.window.start..aim.window.end.saturating_sub(hang);
+            if window.is_empty() {
+                return Vec::new();
+            }
+            let pause = Episode {
+                start: Aim {
+                    window: window.clone(),
+                    ..aim.clone()
+                }
+                .to_start(),
+                duration: Some(hang),
+                ..episode((Fault::Pause, own.clone()))
             };
-            let event = Trigger::timed("node.paused", &timing);
+            let delay = hang.mul_f64(0.9);
+            let event = Trigger::timed("node.paused", &Timing { window, delay });
             let crash = Episode {
                 start: Start::On { event, count: 1 },
-                ..episode((CRASH, own.clone()), length)
+                ..episode((CRASH, own))
             };
-            vec![episode((Fault::Pause, own), hang), crash]
+            vec![pause, crash]
         }
     }
 }

@@ -258,9 +258,9 @@ impl Swarm {
     }
 
     /// Sets the average number of additional episodes that start at a *step* of any node. A seed gets
-    /// from none to twice as many. By default, a quarter to a third of the seeds of a
-    /// [`Test`](crate::Test) have them, mostly without other faults. That includes none of the first few,
-    /// and none of a test with process hosts, which has [`aimed`](Self::aimed) episodes instead.
+    /// from none to twice as many, unless it has a shape. By default, about a quarter of the seeds of a
+    /// [`Test`](crate::Test) have only these, within the bound of [`intensity`](Self::intensity). That
+    /// excludes the first few, and a test with process hosts, which has [`aimed`](Self::aimed) episodes.
     ///
     /// A step is an event of the library, a transition of one of its state machines, a disk operation,
     /// the departure or arrival of data, or an assertion of
@@ -269,7 +269,7 @@ impl Swarm {
     /// step next waits, and affects the node of the step, a peer, or a link between them.
     ///
     /// A third of these faults are followed by another at one of the next rare steps, which usually
-    /// belongs to the recovery. With crashes and pauses, a node can also hang for 200 ms and then crash.
+    /// belongs to the recovery. With crashes and pauses, a node can also hang briefly and then crash.
     /// With holds, there are also [delays of some ports](crate::fault::ExtendedFault::PortDelay).
     #[must_use]
     pub const fn on_steps(mut self, episodes: f64) -> Self {

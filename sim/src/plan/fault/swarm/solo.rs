@@ -78,13 +78,12 @@ impl Swarm {
                 self.draw_solo(solos[index as usize], seed, topology)
             }
             _ => {
-                let swarm = self.clone().on_steps(AT_STEPS);
-                if later % (2 * period) == 3 {
-                    return Some(swarm.draw(seed, topology));
-                }
-                first_nonempty(seed, |seed| {
-                    at_steps(&Generator::new(&swarm, seed, topology))
-                })
+                let swarm = self.clone().on_steps(AT_STEPS.min(self.intensity));
+                let draw = |seed| at_steps(&Generator::new(&swarm, seed, topology));
+                let mut episodes = first_nonempty(seed, draw)?;
+                // A program may tolerate no more faults than a mix can have.
+                episodes.truncate(((2.0 * self.intensity).round() as usize).max(1));
+                Some(episodes)
             }
         }
     }

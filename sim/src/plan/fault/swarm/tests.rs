@@ -319,3 +319,20 @@ fn default_for_processes_leaves_even_seeds_without_aimed_episodes() {
         assert_eq!(draw(&swarm.clone().for_processes(), seed), expected);
     }
 }
+
+#[test]
+fn default_faults_at_steps_stay_within_the_intensity_and_the_window() {
+    let last = Duration::from_secs(3);
+    let swarm = Swarm::of(&[FaultKind::Crash, FaultKind::Pause]).intensity(1.0);
+    let swarm = swarm.between(last / 3, last).lengths(last / 3, last);
+    let mut hangs = 0;
+    for seed in 0..200 {
+        let episodes = swarm.draw_for_test(seed, &Topology::new(1));
+        assert!(episodes.len() <= 2, "{episodes:?}");
+        for timing in episodes.iter().filter_map(|episode| episode.start.timing()) {
+            assert!(timing.window.end + timing.delay <= last);
+            hangs += 1;
+        }
+    }
+    assert!(hangs > 0);
+}
