@@ -196,8 +196,7 @@ fn time_limited_sweep_with_whole_system_has_rounds_unless_it_has_seeds() {
 #[test]
 fn sweep_with_rounds_resumes_in_the_same_order() {
     let steadfast = Steadfast::new();
-    let line =
-        "run journal early_acknowledgement whole_system --fail-fast --shrink 0 --format json";
+    let line = "run journal shared_intensity whole_system --fail-fast --shrink 0 --format json";
     steadfast.run(&format!("{line} --for 1ns --journal j"));
     // Inflate the work of `whole_system`, so that the next round has many seeds of the others. The
     // specimen then ends the sweep before a second slow run.
