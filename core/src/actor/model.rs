@@ -17,11 +17,6 @@ pub fn replayed<A: ClusterActor>(state: &[u8]) -> Option<A> {
     format::decode(state).ok().map(|(actor, _)| actor)
 }
 
-/// Returns the actor as it would be after a checkpoint and a restart.
-pub(super) fn reloaded<A: ClusterActor>(actor: &A) -> Option<A> {
-    replayed(&format::encode(actor, format::Readers::All).ok()?)
-}
-
 /// Runs a handler outside any process, as the sequential model of a simulated test. Takes and
 /// returns an encoded state, which is `None` for a new actor. Returns `None` if the handler fails.
 ///

@@ -245,12 +245,12 @@ pub enum ActorFact {
         digest: u64,
     },
     /// The state that an instance has loaded, or that its `start` hook or a handler has left. Only a
-    /// test that compares states gets this fact.
+    /// test that compares states gets this fact. Without a stored state, the first has the digests 0.
     State {
         /// The instance.
         instance: ProcessId,
-        /// A hash of the state's data, in any order.
-        digest: u64,
+        /// A hash of the state's data in any order, and one with the order.
+        digests: (u64, u128),
         /// The call that is about to be acknowledged, if there is one.
         call: Option<Acknowledged>,
     },

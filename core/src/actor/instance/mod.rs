@@ -23,7 +23,6 @@ use super::format::{self, Draft, Layout};
 use super::idleness::{Idleness, Verdict};
 use super::inheritance::inherit;
 use super::intake::Intake;
-use super::model::reloaded;
 use super::reminders::{Place, Reminders, Retries};
 use super::reminding::Successors;
 use super::request::Request;
@@ -31,7 +30,7 @@ use super::runner::{Keeper, Runner};
 use super::saver::Saver;
 use super::slot::{Slot, SlotError, Urgency};
 use super::storage::{Absence, Storage};
-use crate::cluster::encoding::{Shape, values_of};
+use crate::cluster::encoding::{Shape, digests_of, values_of};
 use crate::cluster::{Activity, Body, Ending, Origin, Report, StartArgs, Timer, truncated};
 use crate::failure::Severity;
 use crate::label::Label;
@@ -282,7 +281,7 @@ impl<A: ClusterActor> Instance<A> {
         self.step()
             .value(origin, &self.actor)
             .attest(&self.runner.context);
-        self.attest_state(false);
+        self.attest_state(false, origin == StepPart::StartsNew);
         let mut loaded = Shape::default();
         if self.storage().layout.is_some() {
             loaded = self.shape();
@@ -326,7 +325,7 @@ impl<A: ClusterActor> Instance<A> {
         self.runner.context.send_replies();
         self.activity.report(Report::Started);
         attest(&self.runner.context, ActorFact::Started);
-        self.attest_state(false);
+        self.attest_state(false, false);
         self.runner.mailbox.hold(false);
         Ok(())
     }
@@ -493,7 +492,7 @@ impl<A: ClusterActor> Instance<A> {
             self.storage().reminders.succeed();
             self.activity.report(Report::Handled);
             attest(&self.runner.context, ActorFact::Handled);
-            self.attest_state(request.reply.has_caller());
+            self.attest_state(request.reply.has_caller(), false);
         }
         // One save has shown that the store works, and another could delay the move indefinitely.
         self.is_ready_to_move = self.is_ready_to_move && self.can_be_stored();
@@ -517,15 +516,14 @@ impl<A: ClusterActor> Instance<A> {
             .attest(context);
     }
 
-    fn attest_state(&mut self, has_caller: bool) {
+    fn attest_state(&mut self, has_caller: bool, is_new: bool) {
         if self.runner.context.runtime().audits_states()
-            && let Some(digest) = values_of(&self.actor)
+            && let Some(digests) = digests_of(&self.actor)
         {
             let call = has_caller.then(|| {
                 if !self.is_stored() {
                     Acknowledged::Unsaved
-                } else if reloaded(&self.actor).and_then(|actor| values_of(&actor)) == Some(digest)
-                {
+                } else if self.reloaded_values() == Some(digests.0) {
                     Acknowledged::Saved
                 } else {
                     Acknowledged::Altered
@@ -533,11 +531,18 @@ impl<A: ClusterActor> Instance<A> {
             });
             let fact = ActorFact::State {
                 instance: self.runner.context.id(),
-                digest,
+                // `Default` may contain a time or a random number.
+                digests: if is_new { (0, 0) } else { digests },
                 call,
             };
             attest(&self.runner.context, fact);
         }
+    }
+
+    /// Returns the hash of the state as it would be after a checkpoint and a restart.
+    fn reloaded_values(&self) -> Option<u64> {
+        let encoded = format::encode(&self.actor, format::Readers::All).ok()?;
+        values_of(&format::decode::<A>(&encoded).ok()?.0)
     }
 
     /// Attests the typed replies of a handler, and its result if that is a reply too.

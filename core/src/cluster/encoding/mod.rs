@@ -35,6 +35,7 @@ pub(crate) use body::{Body, Encoded, Form, Layout};
 #[cfg(all(unix, feature = "control"))]
 pub(crate) use body::{check_fields, from_named, to_named};
 pub(crate) use check::is_as_by_position;
+pub(crate) use contents::digests_of;
 pub use contents::values_of;
 pub(crate) use draft::{Draft, Readers};
 pub(crate) use positions::{SHIFTED, is_shifted};

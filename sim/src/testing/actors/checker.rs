@@ -82,11 +82,11 @@ impl Checker for ActorChecker {
             instances.entry(*instance).or_default().push(*digest);
         } else if let ActorFact::State {
             instance,
-            digest,
+            digests,
             call,
         } = *fact
         {
-            self.losses.observe(time, key, instance, digest, call);
+            self.losses.observe(time, key, instance, digests, call);
         }
     }
 

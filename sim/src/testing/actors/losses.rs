@@ -22,23 +22,35 @@ pub(in crate::testing) fn loss_warning() -> String {
     )
 }
 
+/// The hash of a state's data in any order, and that with the order.
+type Digests = (u64, u128);
+
 /// The states of one instance.
 struct States {
     /// Their digests in order, without repetitions.
-    digests: Vec<u64>,
+    digests: Vec<Digests>,
     /// The index of the last one that a call has produced, and its durability at the reply.
     acknowledged: Option<(usize, Acknowledged)>,
+    /// The states of its predecessor, one of which its `start` hook has yet to restore.
+    expected: Option<Vec<Digests>>,
 }
 
 impl States {
-    fn is_outdated(&self, digest: u64) -> bool {
-        let last = self.digests.iter().rposition(|known| *known == digest);
-        match self.acknowledged {
-            // An unknown state may be the result of the `stop` hook.
-            Some((index, Acknowledged::Unsaved)) => last.is_some_and(|last| last < index),
-            Some((index, Acknowledged::Altered)) => last < Some(index),
-            Some(_) | None => false,
-        }
+    /// Returns `false` for an unknown state, which may be the result of the `stop` hook.
+    fn is_outdated(&self, loaded: Digests) -> bool {
+        let Some((index, Acknowledged::Unsaved)) = self.acknowledged else {
+            return false;
+        };
+        // A hash set has another order after it is loaded.
+        let exact = self.digests.iter().rposition(|known| *known == loaded);
+        let last = exact.or_else(|| self.digests.iter().rposition(|known| known.0 == loaded.0));
+        last.is_some_and(|last| last < index)
+    }
+
+    /// Returns the acknowledged state and the later ones, if loading alters it.
+    fn altered(&self) -> Option<Vec<Digests>> {
+        let (index, call) = self.acknowledged?;
+        (call == Acknowledged::Altered).then(|| self.digests[index..].to_vec())
     }
 }
 
@@ -58,27 +70,33 @@ impl Losses {
         time: u64,
         key: &Label,
         instance: ProcessId,
-        digest: u64,
+        digests: Digests,
         call: Option<Acknowledged>,
     ) {
         let instances = self.instances.entry(key.clone()).or_default();
         let Some((_, states)) = instances.iter_mut().rfind(|(id, _)| *id == instance) else {
-            if (instances.last()).is_some_and(|(_, previous)| previous.is_outdated(digest)) {
+            let previous = instances.last().map(|(_, previous)| previous);
+            if previous.is_some_and(|previous| previous.is_outdated(digests)) {
                 self.first.get_or_insert_with(|| (key.clone(), time));
             }
             let states = States {
-                digests: vec![digest],
+                digests: vec![digests],
                 acknowledged: None,
+                expected: previous.and_then(States::altered),
             };
             return instances.push((instance, states));
         };
-        if states.digests.last() == Some(&digest) {
+        if (states.expected.take()).is_some_and(|all| all.iter().all(|state| state.0 != digests.0))
+        {
+            self.first.get_or_insert_with(|| (key.clone(), time));
+        }
+        if states.digests.last() == Some(&digests) {
             return;
         }
         if let Some(call) = call {
             states.acknowledged = Some((states.digests.len(), call));
             self.has_checkpoints |= call != Acknowledged::Unsaved;
         }
-        states.digests.push(digest);
+        states.digests.push(digests);
     }
 }

@@ -15,7 +15,7 @@ use steadfast::process::Context;
 
 use super::{SECOND, assert_contains, failure, idle, quick, stderr_of};
 use crate::fault::names::kind_of;
-use crate::fault::{ExtendedFaultKind, Fault, FaultKind, Start, Swarm};
+use crate::fault::{Aim, ExtendedFaultKind, Fault, FaultKind, Start, Swarm};
 use crate::plan::Plan;
 use crate::testing::{Test, test};
 
@@ -110,9 +110,8 @@ fn recommended_faults_are_survivable_and_end_in_time() {
             assert!(episode.fault != Fault::Crash { wipe_disk: true } && !episode.fault.corrupts());
             let start = match (&episode.start, episode.start.timing()) {
                 (Start::At(at), _) => *at,
-                (Start::On { .. }, timing) => timing
-                    .map(|timing| timing.window.end + timing.delay)
-                    .unwrap(),
+                (Start::On { .. }, Some(timing)) => timing.window.end + timing.delay,
+                (Start::On { .. }, None) => Aim::of(&episode.start).unwrap().window.end,
             };
             assert!(
                 start + episode.duration.unwrap() <= SECOND * 40,
@@ -223,33 +222,65 @@ fn loss_behind_constant_replies_fails() {
     );
 }
 
-#[test]
-fn saved_field_that_is_not_loaded_fails() {
-    #[derive(Default, Serialize, Deserialize)]
-    struct Total {
-        calls: u64,
-        #[serde(skip_deserializing)]
-        sum: u64,
-    }
-    impl Actor for Total {
-        type Message = u64;
-        type Reply = usize;
-        async fn handle(
-            &mut self,
-            number: u64,
-            context: &mut ActorContext<Self>,
-        ) -> ActorResult<usize> {
-            self.calls += 1;
-            self.sum += number;
-            context.checkpoint();
-            Ok(0)
+/// Replies with a constant. `Queue<0>` only rotates its items and never saves, `Queue<1>` saves a sum
+/// that it does not load, and `Queue<2>` computes that sum again when it starts.
+#[derive(Serialize, Deserialize)]
+struct Queue<const KIND: u8> {
+    created: SystemTime,
+    items: Vec<u64>,
+    #[serde(skip_deserializing)]
+    sum: u64,
+}
+
+impl<const KIND: u8> Default for Queue<KIND> {
+    #[expect(clippy::disallowed_methods, reason = "each new state must differ")]
+    fn default() -> Self {
+        let (created, items) = (SystemTime::now(), Vec::from_iter(0..100));
+        Self {
+            created,
+            items,
+            sum: 0,
         }
     }
-    impl ClusterActor for Total {
-        const NAME: &str = "total";
+}
+
+impl<const KIND: u8> Actor for Queue<KIND> {
+    type Message = u64;
+    type Reply = usize;
+
+    async fn start(&mut self, _: &mut ActorContext<Self>) -> ActorResult {
+        self.sum = if KIND == 2 {
+            self.items.iter().sum()
+        } else {
+            0
+        };
+        Ok(())
     }
-    let report = failure(|| run_log::<Total>("not_loaded"));
-    assert_contains(&report, &["the actor total/", "deserialize every field"]);
+
+    async fn handle(&mut self, item: u64, context: &mut ActorContext<Self>) -> ActorResult<usize> {
+        self.items.rotate_left(1);
+        if KIND > 0 {
+            self.items.push(item);
+            self.sum += item;
+            context.checkpoint();
+        }
+        Ok(0)
+    }
+}
+
+impl<const KIND: u8> ClusterActor for Queue<KIND> {
+    const NAME: &str = "queue";
+}
+
+#[test]
+fn lost_order_and_a_field_that_is_not_restored_fail() {
+    for run in [run_log::<Queue<0>>, run_log::<Queue<1>>] {
+        assert_contains(
+            &failure(|| run("lossy")),
+            &["the actor queue/", "acknowledged change"],
+        );
+    }
+    run_log::<Queue<2>>("derived");
 }
 
 #[test]

@@ -107,6 +107,12 @@ pub fn values_of(value: &impl Serialize) -> Option<u64> {
     Contents::of(value).ok().map(|contents| contents.values())
 }
 
+/// Returns the result of [`values_of`], and a hash that also covers the order.
+pub(crate) fn digests_of(value: &impl Serialize) -> Option<(u64, u128)> {
+    let contents = Contents::of(value).ok()?;
+    Some((contents.values(), contents.fingerprint()))
+}
+
 /// The state of a walk over a whole value.
 #[derive(Default)]
 struct Walk<'a> {
