@@ -29,6 +29,15 @@ jobs:
           name: mutants
           path: mutants.txt
 
+  planted:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v6
+      - run: tests/mutants/planted.sh
+      - run: tests/mutants/unseen/sweep.py
+        if: always()
+
   fuzz:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

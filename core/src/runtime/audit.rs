@@ -91,7 +91,7 @@ pub enum ExtendedEvidence {
     },
     /// A state machine has taken an input, entered a state or produced an effect. Faults are aimed at these.
     Transition {
-        /// The machine and the role of `variant`, such as `a child's slot enters`.
+        /// The machine and the role of `variant`, such as `a cluster child enters`.
         machine: &'static str,
         /// The name of the input, state or effect.
         variant: &'static str,

@@ -1,0 +1,75 @@
+#!/usr/bin/env python3
+"""Counts the bugs of bugs.patch that a timed sweep catches, and prints only their IDs.
+
+Without an argument, it first builds a patched copy of the library. An argument names a command that
+was built with the patch.
+"""
+
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[3]
+OUT = ROOT / "target/unseen"
+AREAS = ["supervision", "registry", "coordination", "store", "actors", "stopping"]
+# The short sweep removes the bugs that fail or block most runs, which would hide the others.
+SWEEPS = ["30s", "10m"]
+# The number of seeds of one failure in which further bugs are searched for.
+SEEDS_MAX = 12
+
+
+def build():
+    script = """
+        rm -rf "$0/source" && mkdir "$0/source"
+        git ls-files -z | xargs -0 tar -c | tar -x -m -C "$0/source"
+        patch -s -p1 -d "$0/source" <tests/mutants/unseen/bugs.patch
+        cd "$0/source" && cargo build --profile test --bin steadfast --target-dir ../build
+    """
+    subprocess.run(["sh", "-ec", script, OUT], cwd=ROOT, check=True)
+    return OUT / "build/debug/steadfast"
+
+
+def run(bugs, *arguments):
+    options = "--no-config --shrink 0 --jobs 1 --watchdog 20 --format json".split()
+    return subprocess.run(
+        [COMMAND, "run", *options, "--out", OUT / "capsules", *arguments],
+        env={**os.environ, "STEADFAST_PLANTED": ",".join(bugs)},
+        capture_output=True,
+    )
+
+
+def culprit(bugs, fails):
+    """Returns a bug that fails a run alone, or None if only a combination does."""
+    while len(bugs) > 1:
+        halves = bugs[: len(bugs) // 2], bugs[len(bugs) // 2 :]
+        bugs = next((half for half in halves if fails(half)), [])
+    return bugs[0] if bugs else None
+
+
+OUT.mkdir(parents=True, exist_ok=True)
+COMMAND = sys.argv[1] if len(sys.argv) > 1 else build()
+bugs = [f"{area}_{number}" for area in AREAS for number in range(1, 5)]
+left = list(bugs)
+for length in SWEEPS:
+    before = sum(os.times()[2:4])
+    sweep = json.loads(run(left, "--for", length).stdout)
+    seconds = sum(os.times()[2:4]) - before
+    print(f"{sweep['total']['runs']} runs in {seconds:.0f} CPU seconds", flush=True)
+    for failure in sweep["failures"]:
+        for seed in failure["seeds"][:SEEDS_MAX]:
+            arguments = failure["scenario"], "--seeds", str(seed)
+
+            def fails(bugs):
+                return run(bugs, *arguments).returncode != 0
+
+            while fails(left):
+                if fails([]):
+                    sys.exit(f"error: seed {seed} of {failure['scenario']} fails without a bug")
+                bug = culprit(left, fails)
+                if bug is None:
+                    break
+                left.remove(bug)
+                print("caught:", bug, flush=True)
+print(f"{len(bugs) - len(left)} of {len(bugs)} caught; survivors:", *left)
