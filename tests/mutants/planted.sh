@@ -65,7 +65,7 @@ link_does_not_signal ownership books
 report_blames_the_holder ownership books
 panic_while_stopping_is_ignored ownership books
 exiting_parent_hides_a_panic ownership books
-released_guard_stays_held locks workload
+released_guard_stays_held locks claims
 backup_is_local store_lagging_node
 purge_before_snapshot store_lagging_node raft_recovery
 old_manifest_is_removed_first store_lagging_node raft_recovery
