@@ -2,7 +2,7 @@
 //!
 //! - `action` maps typed actions to their names in plans, and declares those of a scenario.
 //! - `rng` and `fault_profiles` generate plans, and `uniform` disables their per-seed mix.
-//! - `cues` starts operations at protocol events, and `episodes` starts faults there.
+//! - `cues` starts operations at rare steps, and `episodes` starts faults at events.
 //! - `results` and `delivery` have the rules for every call and every message.
 //! - `cancellation` drops a future after some polls, and yields to other tasks.
 //! - `mutex` guards shared state.

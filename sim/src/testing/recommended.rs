@@ -218,7 +218,8 @@ impl Test {
     /// The [duration](Self::duration) defaults to 60 s, or to six times the `session_ttl` if that is
     /// longer. The body may then take up to three times as long, so that faults cannot make it miss
     /// its deadline. All faults end within the first two thirds of the duration: check for recovery
-    /// after that, for example in [`settle`](Self::settle).
+    /// after that, for example in [`settle`](Self::settle). Every crashed node returns, which can hide a
+    /// missing failover. To test that, also schedule a [`crash`](Self::crash) that outlasts the check.
     ///
     /// Every fourth seed pauses or partitions a node for longer than the `session_ttl`, often while it
     /// holds a lock, a leadership or a name. Keep the workload running for at least 25 s to observe the

@@ -322,14 +322,14 @@ impl Runs {
         let unmet = summary.never_held.iter();
         summary.warnings.extend(
             unmet
-                .filter_map(|it| failovers::warning(it))
-                .map(|it| format!("{} passed, but {it}", self.test.scenario.name())),
+                .filter_map(|assertion| failovers::warning(assertion))
+                .map(|text| format!("{} passed, but {text}", self.test.scenario.name())),
         );
         summary.scheduled = self
             .test
             .scheduled
             .iter()
-            .map(|it| it.0.to_owned())
+            .map(|fault| fault.0.to_owned())
             .collect();
         summary.run_warnings.extend(self.test.monitor.warnings());
         // A kept failure must fail again, even if it was recorded as a single orphan.
@@ -340,8 +340,10 @@ impl Runs {
             .filter(|_| self.test.policy.checks_tasks);
         let kept = kept.map(|stored| stored.plan.clone()).collect();
         let first = self.checks.seeds.map(|seeds| seeds.range().start);
-        let first = first.or(self.checks.stored.first().map(|it| it.plan.seed));
-        let examined = self.examine(watchdog, |it| it.examine(first.unwrap_or(0), kept))?;
+        let first = first.or(self.checks.stored.first().map(|stored| stored.plan.seed));
+        let examined = self.examine(watchdog, |examination| {
+            examination.examine(first.unwrap_or(0), kept)
+        })?;
         if let Some(leak) = examined.leak {
             return Ok(TestResult::Failed(self.describe_leak(leak, watchdog)));
         }
