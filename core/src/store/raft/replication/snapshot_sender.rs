@@ -75,7 +75,8 @@ impl SnapshotTransfer<'_> {
         let runtime = self.peers.node.runtime();
         let first_len = runtime.threshold("store.transfer.piece", self.peers.piece_len);
         let mut pieces = Pieces::new(machine, first_len);
-        let transfer = current().random();
+        // A simulated stream repeats if the store restarts, and the receiver skips a known transfer.
+        let transfer = current().random() ^ runtime.now().0;
         let mut number = 0;
         let sent = loop {
             let (data, is_last) = pieces.next_piece();
