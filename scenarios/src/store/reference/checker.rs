@@ -108,7 +108,8 @@ pub(crate) struct StoreResponses {
     /// premature.
     lease_ends: SortedMap<u64, bool>,
     leases: Leases,
-    has_written: bool,
+    /// The time of the first acknowledged change. Before it, the store may have had no leader.
+    available_at: Option<u64>,
     has_faults: bool,
 }
 
@@ -191,7 +192,7 @@ impl StoreResponses {
             findings.violated(LIMITS_ENFORCED, detail);
         }
         if let Response::Unavailable(reason) | Response::Unknown(reason) = &response
-            && self.has_written
+            && self.available_at.is_some()
             && !self.has_faults
             && !(bounds.forgets && reason == FORGOTTEN)
         {
@@ -216,8 +217,8 @@ impl StoreResponses {
             );
             findings.violated(NOT_STALE, detail);
         }
-        self.has_written |= changed;
         if changed {
+            self.available_at.get_or_insert(now);
             self.invoked_at.insert(revision, invocation.at);
         }
         self.newest = self.newest.max(revision);
@@ -761,7 +762,7 @@ impl Checker for StoreResponses {
                 self.advance(now, findings);
             }
             Note::Lapsed(lease)
-                if self.has_written && !self.has_faults && !self.leases.was_revoked(lease) =>
+                if !self.has_faults && self.leases.must_last(lease, self.available_at) =>
             {
                 let detail = format!("lease {lease} expired although it was being renewed");
                 findings.violated(LEASE_LASTS_TTL, detail);

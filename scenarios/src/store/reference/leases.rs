@@ -59,9 +59,11 @@ impl Leases {
         }
     }
 
-    /// Returns whether the revocation of a lease was requested.
-    pub(super) fn was_revoked(&self, lease: u64) -> bool {
-        self.revoked.contains(&lease)
+    /// Returns whether renewals must keep a lease. One that was requested before the store was
+    /// available may have spent its TTL in the first election.
+    pub(super) fn must_last(&self, lease: u64, available_at: Option<u64>) -> bool {
+        let requested_at = self.known.get(&lease).map(|lease| lease.renewed);
+        available_at.is_some() && requested_at >= available_at && !self.revoked.contains(&lease)
     }
 
     /// Returns whether a lease definitely exists at `now`.
