@@ -195,6 +195,24 @@ fn disk_within_the_documented_limit_is_not_reported() {
 }
 
 #[test]
+fn steady_load_is_committed_by_followers_that_respond_after_a_heartbeat() {
+    let test = cluster("raft_slow_followers", 3, &[2, 3]).seeds(0..1);
+    test.run(|world| async move {
+        prepare(&world).await?;
+        world.note("slow");
+        let store = store_of(&world, NODES[0])?.within(SECOND);
+        let write = async |step| {
+            world.sleep(SECOND / 50 * step).await;
+            store.put("steady", "1").await
+        };
+        let results = join_all((0..200).map(write)).await;
+        Ok(results
+            .into_iter()
+            .try_for_each(|result| result.map(drop))?)
+    });
+}
+
+#[test]
 fn timeout_of_a_membership_change_includes_the_start_of_the_store() {
     let test = simulation("raft_change_at_start", 0..1).nodes(1);
     let test = test.boot(async |_: Node<SimRuntime>| Ok::<(), TestError>(()));

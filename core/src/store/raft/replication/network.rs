@@ -13,7 +13,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
     SnapshotResponse, VoteRequest, VoteResponse,
 };
-use openraft::{EmptyNode, OptionalSend, Snapshot};
+use openraft::{EmptyNode, Entry, OptionalSend, Snapshot};
 
 use super::ballot::Ballot;
 use super::disk_delay::DiskDelay;
@@ -294,6 +294,8 @@ pub(crate) struct Peer {
     peers: Peers,
     target: NodeId,
     large: Option<LargeAppend>,
+    /// The last entry of a small append that has had no response.
+    unconfirmed: Option<LogId>,
 }
 
 impl RaftNetworkFactory<Types> for Peers {
@@ -304,6 +306,7 @@ impl RaftNetworkFactory<Types> for Peers {
             peers: self.clone(),
             target: NodeId(target),
             large: None,
+            unconfirmed: None,
         }
     }
 }
@@ -342,6 +345,27 @@ impl Peer {
             Some(_) | None => drop(failure.into_error()),
         }
         outcome
+    }
+
+    /// Sends a small append. A retry omits the entries that were added since the first attempt.
+    ///
+    /// A follower that needs more than `limit` for its fsyncs responds in time only to entries that it
+    /// already has. Under a steady load, it would otherwise never acknowledge any.
+    async fn append_small(
+        &mut self,
+        mut rpc: AppendEntriesRequest<Types>,
+        limit: Duration,
+    ) -> Appended {
+        let is_newer = |entry: &Entry<Types>| Some(entry.log_id) > self.unconfirmed;
+        let repeated = rpc.entries.iter().position(is_newer).filter(|len| *len > 0);
+        rpc.entries.truncate(repeated.unwrap_or(usize::MAX));
+        self.unconfirmed = rpc.entries.last().map(|entry| entry.log_id);
+        let response = self.peers.append(self.target, rpc, limit).await?;
+        let sent = self.unconfirmed.take();
+        if repeated.is_some() && response == AppendEntriesResponse::Success {
+            return Ok(AppendEntriesResponse::PartialSuccess(sent));
+        }
+        Ok(response)
     }
 
     /// Starts a large append or continues to wait for it. Cancel safe.
@@ -444,7 +468,7 @@ impl RaftNetwork<Types> for Peer {
         let appended = if encoded_len(&rpc.entries) > small {
             self.append_large(rpc).await
         } else {
-            self.peers.append(self.target, rpc, option.hard_ttl()).await
+            self.append_small(rpc, option.hard_ttl()).await
         };
         self.report_outcome(appended).map_err(|error| {
             // A bootstrapping node declines only while it adopts the cluster ID.
