@@ -285,6 +285,8 @@ struct Process {
     fatal_signal: Option<FatalSignal>,
     /// The time of the first kill.
     killed: Option<u64>,
+    /// Whether one of its children has exited since its fatal signal.
+    has_outlived_child: bool,
     /// Whether its exit reason may have been fixed when it was killed, because it was
     /// already waiting for its children.
     may_outlast_kill: bool,
@@ -394,7 +396,8 @@ impl Signals {
                     .values()
                     .any(|other| other.parent == Some(process));
                 if let Some(process) = self.processes.get_mut(&process) {
-                    process.may_outlast_kill |= has_children && process.fatal_signal.is_some();
+                    process.may_outlast_kill |= process.has_outlived_child
+                        || has_children && process.fatal_signal.is_some();
                     process.killed.get_or_insert(record.time);
                 }
             }
@@ -567,6 +570,9 @@ impl Signals {
             self.enqueue(record, watcher, signal);
         }
         if let Some(parent) = exited.parent {
+            if let Some(parent) = self.processes.get_mut(&parent) {
+                parent.has_outlived_child |= parent.fatal_signal.is_some();
+            }
             let signal = ToldSignal::ChildExited {
                 process: id,
                 reason: reason.clone(),
