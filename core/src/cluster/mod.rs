@@ -96,7 +96,7 @@ pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild, StateReport}
 #[cfg(all(unix, feature = "control"))]
 pub(crate) use supervisor::{Hold, Restarted, RetireError};
 #[cfg(feature = "raft")]
-pub(crate) use supervisor::{Quorum, Voter};
+pub(crate) use supervisor::{Quorum, Voter, depart_early};
 #[cfg(fuzzing)]
 pub(crate) use {
     messaging::{Frame, Packet},

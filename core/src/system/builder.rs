@@ -466,6 +466,12 @@ impl SystemBuilder {
             store_checks::refuse_unused_raft_data(node, &self.config).await?;
         }
         let store = self.store.take().map(|make| make(node));
+        let election = match &self.config.store {
+            Some(StoreSettings::Raft { election, .. }) => *election,
+            Some(_) | None => Duration::ZERO,
+        };
+        let limits = Limits::new(self.config.stop_limit, election);
+        parts.cluster_limits = self.messaging.is_some().then_some(limits);
         let components = Components::start(node, &self.config, &cluster, store, parts).await?;
         if let Some(coordinator) = &components.coordinator {
             let store = coordinator.store();
@@ -481,11 +487,6 @@ impl SystemBuilder {
         let cluster = self.messaging.as_ref().map(|spec| {
             let registry = components.registry.clone();
             let coordinator = components.coordinator.clone();
-            let election = match &self.config.store {
-                Some(StoreSettings::Raft { election, .. }) => *election,
-                Some(_) | None => Duration::ZERO,
-            };
-            let limits = Limits::new(self.config.stop_limit, election);
             Cluster::new(node, spec, registry, coordinator, limits)
         });
         let config = self.config.clone();

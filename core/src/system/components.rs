@@ -92,6 +92,8 @@ impl Components {
             }
             (None, None) => None,
         };
+        #[cfg(feature = "raft")]
+        parts.raft.clone_from(&components.raft);
         let mut plain_store = None;
         if let Some(mut store) = store {
             if store.engine_kind() == EngineKind::Etcd {

@@ -7,6 +7,7 @@ use super::builder::{APPLICATION, SystemBuilder};
 use super::components::SYSTEM;
 use super::error::SystemError;
 use super::handle::System;
+use crate::cluster::Limits;
 use crate::failure::Severity;
 use crate::process::{Completion, ExitReason, Extent, Loss, Node};
 use crate::runtime::{BoxFuture, Clock as _, Runtime};
@@ -81,6 +82,10 @@ pub(super) struct Parts {
     node: Node,
     /// The supervisor of the components.
     pub(super) components: Option<SupervisorRef>,
+    #[cfg(feature = "raft")]
+    pub(super) raft: Option<crate::store::RaftStore>,
+    /// The limits of a cluster supervisor that has yet to start.
+    pub(super) cluster_limits: Option<Limits>,
     system: Option<System>,
     /// The start of the application, until it returns. It outlives an interrupted
     /// [`start`](Self::start), because dropping it would stop the workers before the handover.
@@ -93,6 +98,9 @@ impl Parts {
         Self {
             node,
             components: None,
+            #[cfg(feature = "raft")]
+            raft: None,
+            cluster_limits: None,
             system: None,
             application: None,
             is_armed: true,
@@ -113,6 +121,7 @@ impl Parts {
         let (messaging, tree) = builder.into_application(&system);
         if let Some(spec) = messaging {
             system.start_cluster(spec).await?;
+            self.cluster_limits = None;
         }
         let own = node.clone();
         let starting = Box::pin(async move { Supervisor::start(&own, APPLICATION, tree).await });
@@ -155,6 +164,18 @@ impl Parts {
     }
 
     async fn stop(&mut self, extent: Extent, limit: Duration) -> Ending {
+        #[cfg(feature = "raft")]
+        if let (Some(raft), Some(limits)) = (&self.raft, self.cluster_limits) {
+            let options = crate::coordination::CoordinatorOptions::default();
+            let unstarted = crate::coordination::Coordinator::new(
+                &self.node,
+                "coordination",
+                raft.store(),
+                options,
+            );
+            let directory = crate::cluster::Directory::new(unstarted, Default::default(), limits);
+            Box::pin(crate::cluster::depart_early(&directory, raft)).await;
+        }
         let starting = self.application.take();
         let start = pin!(async {
             let error = own_failure(self.system.as_ref()?, starting?.await.err()?)?;

@@ -205,13 +205,24 @@ pub(crate) async fn run_directory(
             activation::run(&directory),
             join(resume, waking::run(&directory)),
         );
-        let (never, _) = join(follow(&context, &directory), requests).await;
+        let (never, _) = join(follow(&directory), requests).await;
         match never {}
     };
     first(Box::pin(stop), Box::pin(work)).await
 }
 
-async fn follow(context: &Context, directory: &Directory) -> Infallible {
+/// Takes the departure of `voter` on a node that stops before its directory has started. Its vote
+/// may already have let other nodes start children.
+#[cfg(feature = "raft")]
+pub(crate) async fn depart_early(directory: &Directory, voter: &dyn suspension::Voter) {
+    directory
+        .runtime()
+        .reached("steadfast.cluster.starting_voter_departs");
+    let following = async { match follow(directory).await {} };
+    first(suspension::keep_quorum(directory, voter), following).await;
+}
+
+async fn follow(directory: &Directory) -> Infallible {
     let mut next = None;
     let mut reported = None;
     loop {
@@ -225,8 +236,8 @@ async fn follow(context: &Context, directory: &Directory) -> Infallible {
         } else if reported != Some(next) {
             // An outage is reported once, because the position of the watch stays the same.
             reported = Some(next);
-            context.node().failure(error).report(Severity::Warning);
+            directory.node().failure(error).report(Severity::Warning);
         }
-        context.sleep(directory.retry_delay()).await;
+        directory.runtime().sleep(directory.retry_delay()).await;
     }
 }

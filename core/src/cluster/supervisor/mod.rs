@@ -97,4 +97,4 @@ pub(crate) use suspension::SharedVoter;
 pub(super) use tenure::run_host;
 pub use view::{ChildLocation, ClusterChild};
 #[cfg(feature = "raft")]
-pub(crate) use {last_voter::Quorum, suspension::Voter};
+pub(crate) use {follow::depart_early, last_voter::Quorum, suspension::Voter};

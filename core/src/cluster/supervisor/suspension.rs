@@ -126,7 +126,8 @@ async fn depart(directory: &Directory, voter: &dyn Voter) {
     let has_others = || !other_hosts(directory).is_empty();
     let may_have_hosts = {
         let view = directory.view.lock();
-        !directory.type_names.is_empty() || view.is_suspended || !view.records.watched.is_empty()
+        let may_have_children = view.records.revision.is_none() || !view.records.watched.is_empty();
+        !directory.type_names.is_empty() || view.is_suspended || may_have_children
     };
     let limit = if has_others() { PROBE_LIMIT } else { BRIEF };
     // A node that was removed is no voter, although its replica may not show that.

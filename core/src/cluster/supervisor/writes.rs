@@ -132,6 +132,11 @@ impl<'a> Writes<'a> {
     /// Adds a write, which replaces the record in `over`.
     pub(super) fn write(&mut self, key: Key, mut write: Write, over: &Snapshot) {
         let runtime = self.directory.runtime();
+        // The record has changed since an unsent write of it, which could only fail its batch.
+        if let Some(outdated) = self.batch.iter().position(|(other, _)| *other == key) {
+            runtime.reached("steadfast.cluster.unsent_write_is_outdated");
+            self.batch.remove(outdated);
+        }
         let next = write.record.as_ref();
         if over.has_mail_key || next.is_some_and(|next| next.mail_len() > 0) {
             let inline_len_max = if over.hosts.may_separate_mail(&key.scope) {

@@ -377,7 +377,8 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
     let had_slow_child = cluster.children().iter().any(may_take_long);
     let mut is_unmarked = is_undrained && !cluster.drained().contains(&node);
     let drained = {
-        let mut drain = pin!(Cluster::drain(&cluster, node, caller.limit));
+        // It takes several writes in sequence, each of which may wait in a busy store.
+        let mut drain = pin!(Cluster::drain(&cluster, node, caller.limit * 3));
         poll_fn(|task| {
             let polled = drain.as_mut().poll(task);
             if is_unmarked && cluster.drained().contains(&node) {
