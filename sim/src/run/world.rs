@@ -13,6 +13,7 @@ use steadfast::runtime::{Incarnation, NodeId};
 
 use super::incident::{Incident, Incidents};
 use super::runtime::{Census, Shared, SimRuntime, nanoseconds};
+use crate::check::{LedgerEntry, Obligation};
 use crate::plan::Plan;
 use crate::trace::{RunEvent, TraceEvent};
 
@@ -217,6 +218,16 @@ impl World {
     /// Records a note with a typed value; see [`SimRuntime::fact`].
     pub fn fact(&self, fact: impl fmt::Display + serde::Serialize + Send + Sync + 'static) {
         self.shared.record_fact(None, fact);
+    }
+
+    /// Records an obligation; see [`Obligation`].
+    pub fn owe(&self, obligation: Obligation) {
+        self.shared.owe(None, obligation);
+    }
+
+    /// Fulfills the [`Obligation`] with this text, even if that is recorded later.
+    pub fn fulfill(&self, what: impl Into<Label>) {
+        self.fact(LedgerEntry::Fulfilled(what.into()));
     }
 }
 

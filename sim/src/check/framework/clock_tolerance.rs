@@ -32,7 +32,7 @@ pub(crate) fn begins_real_time(record: &Record) -> bool {
 }
 
 /// Allowed lateness of a fault-free simulated node: the time needed to poll all its tasks.
-const SLACK: Duration = Duration::from_millis(50);
+pub(crate) const SLACK: Duration = Duration::from_millis(50);
 
 /// Rounding error of converting between world time and node time, in nanoseconds.
 const ROUNDING: u64 = 1_000;

@@ -21,7 +21,7 @@ pub(crate) mod wording;
 
 pub(crate) use checker::checker_metadata;
 pub use checker::{Checker, Findings};
-pub(crate) use clock_tolerance::{ClockTolerance, REAL_SLACK, REAL_TIME, begins_real_time};
+pub(crate) use clock_tolerance::{ClockTolerance, REAL_SLACK, REAL_TIME, SLACK, begins_real_time};
 pub(crate) use deadlines::Deadlines;
 pub use disk_change::{DiskChange, FileVersion, FileVersions};
 pub(crate) use facts::EncodedFact;

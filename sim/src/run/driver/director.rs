@@ -157,6 +157,7 @@ impl<'a> Director<'a> {
         self.safety().await?;
         self.liveness().await?;
         self.recovery().await?;
+        self.idle().await?;
         self.shared.lock().injector.accepts_calls = false;
         let Some(policy) = &self.shared.policy else {
             return self.stop().await;
@@ -325,6 +326,25 @@ impl<'a> Director<'a> {
             }
             self.sleep(RECOVERY_POLL_INTERVAL).await?;
         }
+    }
+
+    /// Lets the nodes run until they have fulfilled their obligations. Without any that are open, it
+    /// leaves the trace as it is.
+    async fn idle(&self) -> Result<(), Aborted> {
+        let (began_at, limit) = (self.shared.now(), self.shared.plan.limits.liveness);
+        let needs_healing = (self.shared.lock().journal.ledger).begin_idle(began_at, limit);
+        if needs_healing {
+            self.end_calls();
+            self.apply(heal_all);
+        }
+        while self.shared.lock().journal.ledger.is_awaited() {
+            let waited = Duration::from_nanos(self.shared.now() - began_at);
+            self.sleep(RECOVERY_POLL_INTERVAL.max(waited / 64)).await?;
+            let now = self.shared.now();
+            self.shared.lock().journal.check_obligations(now);
+        }
+        // A program may have failed meanwhile.
+        self.check_programs()
     }
 
     /// Restarts every probation while a call's fault is active, because a host may be waiting for it.

@@ -7,7 +7,7 @@ use steadfast::runtime::NodeId;
 use super::releases::ReleaseLog;
 use crate::check::framework::DiskChange;
 use crate::check::ownership::Ownership;
-use crate::check::{Checker, Findings};
+use crate::check::{Checker, Findings, Ledger};
 use crate::explain::explain;
 use crate::record::{Outcome, Run, RunReport, Violation};
 use crate::run::incident::Incidents;
@@ -30,6 +30,7 @@ pub(crate) struct Journal {
     pub(crate) findings: Findings,
     pub(crate) ownership: Ownership,
     pub(crate) incidents: Incidents,
+    pub(crate) ledger: Ledger,
     #[cfg(not(steadfast_minimal))]
     pub(crate) releases: ReleaseLog,
     recorded_outcome: Option<Outcome>,
@@ -57,6 +58,7 @@ impl Journal {
             findings: Findings::new(),
             ownership: Ownership::default(),
             incidents: Incidents::default(),
+            ledger: Ledger::new(),
             #[cfg(not(steadfast_minimal))]
             releases: ReleaseLog::default(),
             recorded_outcome: None,
@@ -79,6 +81,7 @@ impl Journal {
                     self.findings.about(checker.name(), Some(record));
                     checker.observe(record, &mut self.findings);
                 }
+                self.ledger.observe(record, &mut self.findings);
             });
             self.end_on_findings(checked);
             if self.is_closed() {
@@ -86,6 +89,12 @@ impl Journal {
             }
         }
         self.close_if_full()
+    }
+
+    /// Ends the run if an obligation is overdue, although no event may have shown that.
+    pub(crate) fn check_obligations(&mut self, time: u64) {
+        self.ledger.check(self.records(), time, &mut self.findings);
+        self.end_on_findings(Ok(()));
     }
 
     /// Makes the digest independent of source locations. No checker or trigger sees that record.
@@ -191,6 +200,7 @@ impl Journal {
     /// Removes the checkers, whose rules do not hold for a workload that is repeated.
     pub(crate) fn stop_checking(&mut self) {
         self.checkers.clear();
+        self.ledger = Ledger::new();
     }
 
     /// Returns the outcome, if the run has failed.

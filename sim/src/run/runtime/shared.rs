@@ -17,7 +17,7 @@ use super::ownership::census_run::CensusHooks;
 use super::ownership::{Callers, Inspections, Policy};
 use super::state::State;
 use super::task::TokioRuntimes;
-use crate::check::EncodedFact;
+use crate::check::{Debtor, EncodedFact, LedgerEntry, Obligation};
 use crate::plan::{Behaviors, Plan};
 use crate::sync::Mutex;
 
@@ -86,6 +86,25 @@ impl Shared {
         let mut state = self.lock();
         let event = state.journal.findings.attach_to(text, value);
         state.record(now, node, event);
+    }
+
+    /// Records an obligation, unless its debtor has already ended. A real process cannot know that.
+    pub(crate) fn owe(&self, node: Option<NodeId>, obligation: Obligation) {
+        let has_ended = |debtor| match debtor {
+            Debtor::Node(node) => {
+                (self.lock().find(node)).is_some_and(|node| node.instance.is_none())
+            }
+            Debtor::Process(process) => {
+                let host = self
+                    .lock()
+                    .find(process.node)
+                    .map(|node| node.processes.clone());
+                host.is_some_and(|host| host.is_none_or(|host| !host.is_alive(process)))
+            }
+        };
+        if !(self.is_simulated() && obligation.debtor.is_some_and(has_ended)) {
+            self.record_fact(node, LedgerEntry::Owed(obligation));
+        }
     }
 
     /// See `EventWaits::next_event`. On real processes, no event completes the wait.

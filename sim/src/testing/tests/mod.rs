@@ -4,6 +4,7 @@ mod broken_releases;
 mod determinism;
 mod failure;
 mod kept;
+mod obligations;
 mod premises;
 mod production;
 mod recommended;

@@ -12,6 +12,7 @@ use steadfast::event::Event;
 use steadfast::process::ProcessId;
 use steadfast::runtime::{Entropy, EntropyStream, Identity, Incarnation, NodeId, Observer};
 
+use crate::check::{LedgerEntry, Obligation};
 use crate::plan::Key;
 use crate::record::Origin;
 use crate::run::os::record_assertion;
@@ -253,6 +254,18 @@ impl SimRuntime {
         if self.0.is_alive() {
             self.0.shared.record_fact(Some(self.0.node), fact);
         }
+    }
+
+    /// Records an obligation, unless this incarnation is dead; see [`Obligation`].
+    pub fn owe(&self, obligation: Obligation) {
+        if self.0.is_alive() {
+            self.0.shared.owe(Some(self.0.node), obligation);
+        }
+    }
+
+    /// Fulfills the [`Obligation`] with this text, even if that is recorded later.
+    pub fn fulfill(&self, what: impl Into<Label>) {
+        self.fact(LedgerEntry::Fulfilled(what.into()));
     }
 
     /// Records an event of this node, which must be alive.

@@ -1,0 +1,294 @@
+//! The ledger of what a workload is owed, and by when.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use steadfast::__private::collections::{SortedMap, SortedSet};
+use steadfast::Label;
+use steadfast::event::{Event, ProcessEvent};
+use steadfast::process::ProcessId;
+use steadfast::runtime::NodeId;
+
+use crate::check::framework::{ClockTolerance, Deadlines, Findings, SLACK, invariants};
+use crate::record::Subject;
+use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
+
+invariants! {
+    FULFILLED = "every obligation is fulfilled in time";
+}
+
+/// The stored name of the checker.
+pub(super) const NAME: &str = "obligations";
+
+/// The longest time limit, because the run waits for it.
+const LIMIT_MAX: Duration = Duration::from_secs(24 * 3_600);
+
+/// Something that must happen in a run, such as the delivery of an acknowledged message.
+///
+/// Record it with [`SimRuntime::owe`](crate::SimRuntime::owe) or [`World::owe`](crate::World::owe)
+/// where the request is made, and call `fulfill` with the same text where it happens, on any node.
+/// The text must identify one request, because the calls may come in any order and be repeated.
+///
+/// If an obligation is open after the workload and `settle`, the run gets an *idle phase*: all faults
+/// heal, and the nodes keep running. The run fails unless the obligation is fulfilled within
+/// [`Limits::liveness`](crate::Limits::liveness). That includes those that the nodes record in the
+/// first such period. Later ones are checked only if they have a [limit](Self::within) that passes.
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast_sim::SimRuntime;
+/// use steadfast_sim::check::Obligation;
+///
+/// /// Called by a client once the server has accepted a job.
+/// fn accepted(job: u64) {
+///     if let Some(runtime) = SimRuntime::current() {
+///         runtime.owe(Obligation::new(format!("job {job} is done")));
+///     }
+/// }
+///
+/// /// Called by the worker that has finished it.
+/// fn done(job: u64) {
+///     if let Some(runtime) = SimRuntime::current() {
+///         runtime.fulfill(format!("job {job} is done"));
+///     }
+/// }
+///
+/// steadfast_sim::test("jobs").seeds(0..3).run(async |world| {
+///     accepted(1);
+///     world.sleep(Duration::from_secs(1)).await;
+///     done(1);
+///     Ok(())
+/// });
+/// ```
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[must_use = "an obligation has no effect until it is passed to `owe`"]
+pub struct Obligation {
+    what: Label,
+    limit: Option<Duration>,
+    pub(crate) debtor: Option<Debtor>,
+}
+
+/// The party whose end releases it from an obligation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Debtor {
+    Node(NodeId),
+    Process(ProcessId),
+}
+
+impl Debtor {
+    const fn node(self) -> NodeId {
+        match self {
+            Self::Node(node) | Self::Process(ProcessId { node, .. }) => node,
+        }
+    }
+}
+
+impl Obligation {
+    /// Creates an obligation that no fault cancels, and that is due in the idle phase.
+    pub fn new(what: impl Into<Label>) -> Self {
+        Self {
+            what: what.into(),
+            limit: None,
+            debtor: None,
+        }
+    }
+
+    /// Makes it due after `limit` plus 50 ms, even under faults. The limit is at most a day.
+    ///
+    /// The time counts on the clock of the node that an `unless_` method names, or else on that of
+    /// the recording node. It is extended while that node is paused or slowed. If an open obligation
+    /// is recorded again, both limits apply.
+    pub fn within(mut self, limit: Duration) -> Self {
+        self.limit = Some(limit.min(LIMIT_MAX));
+        self
+    }
+
+    /// Cancels it if the node is down, or once it crashes or stops. Replaces an earlier condition.
+    pub const fn unless_node_ends(mut self, node: NodeId) -> Self {
+        self.debtor = Some(Debtor::Node(node));
+        self
+    }
+
+    /// Cancels it once the process has exited, or its node has crashed. Without a call of `fulfill`,
+    /// the obligation is therefore that the process exits. Replaces an earlier condition.
+    pub const fn unless_process_exits(mut self, process: ProcessId) -> Self {
+        self.debtor = Some(Debtor::Process(process));
+        self
+    }
+}
+
+/// A fact that changes the ledger.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) enum LedgerEntry {
+    Owed(Obligation),
+    Fulfilled(Label),
+}
+
+impl fmt::Display for LedgerEntry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Owed(Obligation { what, limit, .. }) => match limit {
+                Some(limit) => write!(f, "owed within {limit:?}: {what}"),
+                None => write!(f, "owed: {what}"),
+            },
+            Self::Fulfilled(what) => write!(f, "fulfilled: {what}"),
+        }
+    }
+}
+
+/// The text of an obligation and the index of its record, since it may be recorded with other terms.
+type Id = (Label, u64);
+
+struct Open {
+    obligation: Obligation,
+    since: u64,
+    /// The node on whose clock its limit counts, or `None` for the world's.
+    clock: Option<NodeId>,
+}
+
+/// The start of the idle phase, and the time that it allows an obligation without a limit.
+#[derive(Clone, Copy)]
+struct Idle {
+    since: u64,
+    limit: Duration,
+}
+
+pub(crate) struct Ledger {
+    open: SortedMap<Id, Open>,
+    fulfilled: SortedSet<Label>,
+    /// The earliest times at which obligations can be overdue.
+    deadlines: Deadlines<Id>,
+    clocks: ClockTolerance,
+    idle: Option<Idle>,
+}
+
+fn after(time: u64, duration: Duration) -> u64 {
+    time.saturating_add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX))
+}
+
+impl Ledger {
+    pub(crate) const fn new() -> Self {
+        Self {
+            open: SortedMap::new(),
+            fulfilled: SortedSet::new(),
+            deadlines: Deadlines::new(),
+            clocks: ClockTolerance::new(),
+            idle: None,
+        }
+    }
+
+    pub(crate) fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        self.clocks.observe(record);
+        // A late fulfilment must not hide the missed deadline.
+        self.check(record.index, record.time, findings);
+        if let TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, .. })) = record.event
+        {
+            self.cancel(|debtor| debtor == Debtor::Process(process));
+        } else if let TraceEvent::Node(NodeEvent::Crashed { .. } | NodeEvent::Stopped { .. }) =
+            record.event
+        {
+            self.cancel(|debtor| Some(debtor.node()) == record.node);
+        } else if let TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop }) = record.event
+            && self.idle.is_none()
+        {
+            // A run on real processes has no idle phase.
+            self.begin_idle(record.time, Duration::ZERO);
+            self.check(record.index, record.time + 1, findings);
+        } else if let Some(entry) = findings.fact(record) {
+            self.enter(entry, record);
+        }
+    }
+
+    fn cancel(&mut self, has_ended: impl Fn(Debtor) -> bool) {
+        (self.open).retain(|_, open| !open.obligation.debtor.is_some_and(&has_ended));
+    }
+
+    fn enter(&mut self, entry: LedgerEntry, record: &Record) {
+        match entry {
+            LedgerEntry::Owed(obligation) if self.fulfilled.contains(&obligation.what) => {}
+            LedgerEntry::Owed(obligation) => {
+                let id = (obligation.what.clone(), record.index);
+                let open = Open {
+                    clock: obligation.debtor.map(Debtor::node).or(record.node),
+                    since: record.time,
+                    obligation,
+                };
+                self.deadlines.set(record.time, id.clone());
+                self.open.insert(id, open);
+            }
+            LedgerEntry::Fulfilled(what) => {
+                let all = (what.clone(), 0)..=(what.clone(), u64::MAX);
+                self.open.extract_if(all, |_, _| true).for_each(drop);
+                self.fulfilled.insert(what);
+            }
+        }
+    }
+
+    /// Starts the time of the obligations without a limit. Returns `true` if there are any, so that
+    /// the faults must heal.
+    pub(crate) fn begin_idle(&mut self, now: u64, limit: Duration) -> bool {
+        self.idle = Some(Idle { since: now, limit });
+        let mut needs_healing = false;
+        for (id, open) in &self.open {
+            self.deadlines.set(open.since, id.clone());
+            needs_healing |= open.obligation.limit.is_none();
+        }
+        needs_healing
+    }
+
+    /// Returns `true` if the idle phase must continue. Nodes may record obligations forever, so it
+    /// does not wait for all of them.
+    pub(crate) fn is_awaited(&self) -> bool {
+        let Some(idle) = self.idle else { return false };
+        self.open.values().any(|open| match open.obligation.limit {
+            Some(_) => open.since <= idle.since,
+            None => open.since <= after(idle.since, idle.limit),
+        })
+    }
+
+    /// Reports the obligations that are overdue at the record with this index and time.
+    pub(crate) fn check(&mut self, index: u64, now: u64, findings: &mut Findings) {
+        while let Some(id) = self.deadlines.pop_overdue(now) {
+            let Some(open) = self.open.get(&id) else {
+                continue;
+            };
+            let (due, limit) = match (open.obligation.limit, open.clock, self.idle) {
+                (Some(limit), Some(node), _) => {
+                    (self.clocks.latest(node, open.since, now, limit), limit)
+                }
+                (Some(limit), None, _) => (after(open.since, limit + SLACK), limit),
+                (None, _, Some(Idle { since, limit })) => {
+                    (after(open.since.max(since), limit), limit)
+                }
+                (None, _, None) => continue,
+            };
+            if now <= due {
+                self.deadlines.set(due, id);
+                continue;
+            }
+            findings.about(NAME, None);
+            findings.move_to(index, now);
+            open.report(limit, findings);
+        }
+    }
+}
+
+impl Open {
+    fn report(&self, limit: Duration, findings: &mut Findings) {
+        let (what, since) = (&self.obligation.what, Duration::from_nanos(self.since));
+        let phase = (self.obligation.limit).map_or(" without faults", |_| "");
+        let detail =
+            format!("owed since +{since:?}, and not fulfilled in {limit:?}{phase}: {what}");
+        match self.obligation.debtor {
+            Some(Debtor::Process(process)) => {
+                findings.violated_by(FULFILLED, detail, [Subject::Process(process)]);
+            }
+            // The report then selects events by the words of the text.
+            Some(Debtor::Node(_)) | None => findings.violated(FULFILLED, detail),
+        }
+    }
+}
