@@ -200,7 +200,8 @@ pub(super) async fn guarded<T>(
             Poll::Ready(Err(format!("panic: {}", panic_text(&*panic)).into()))
         })
     });
-    let result = timeout(runtime, LIMIT, call).await;
+    let limit = runtime.time_limit("steadfast.limit.database", LIMIT);
+    let result = timeout(runtime, limit, call).await;
     let result = result.unwrap_or_else(|elapsed| Err(elapsed.into()));
     result.map_err(|error| truncated(&ErrorCause::new(&*error).to_string()))
 }

@@ -11,7 +11,7 @@ use super::envelope::Envelope;
 use super::evidence::Step;
 use super::reply::{NoResult, Replies, ReplyTo};
 use super::storage::Storage;
-use super::timers::{TimerId, Timers, TooManyTimers};
+use super::timers::{TIMERS_MAX, TimerId, Timers, TooManyTimers};
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, ProcessId};
 use crate::runtime::{BoxFuture, Clock as _, Timestamp};
@@ -288,7 +288,11 @@ impl<A: Actor> ActorContext<A> {
         &mut self,
         add: impl FnOnce(&mut Timers<A::Message>) -> Result<T, TooManyTimers>,
     ) -> Result<T, TooManyTimers> {
-        let added = add(self.timers.get_or_insert_default());
+        let timers = self.timers.get_or_insert_default();
+        if let Some(Process { context, .. }) = &self.process {
+            timers.len_max = (context.runtime()).budget("steadfast.limit.timers", TIMERS_MAX);
+        }
+        let added = add(timers);
         if let (Err(error), Some(Process { context, .. })) = (&added, &self.process) {
             let error = format_args!("{}: {error}", context.path());
             context.node().refuse("timers and watches", error);

@@ -17,7 +17,7 @@ use crate::store::Value;
 
 const FORMAT_V4: u8 = 4;
 /// The maximum size of an actor's reminders, all of which each checkpoint writes.
-const LEN_MAX: usize = 64 << 10;
+pub(super) const LEN_MAX: usize = 64 << 10;
 /// An upper bound on the size of a reminder without its name and its message.
 const OVERHEAD: usize = 24;
 /// The delay after the first failure of a reminder, which doubles up to the maximum.
@@ -174,7 +174,11 @@ impl Reminders {
     }
 
     /// Adds or replaces a reminder. Returns `false` if it keeps an existing one instead.
-    pub(super) fn set(&mut self, reminder: Reminder) -> Result<bool, ReminderError> {
+    pub(super) fn set(
+        &mut self,
+        reminder: Reminder,
+        len_max: usize,
+    ) -> Result<bool, ReminderError> {
         let replaced = self.pending.iter().find(|it| it.name == reminder.name);
         let reserved = match &self.phase {
             Phase::Starting(own) if replaced.is_some() && !own.contains(&reminder.name) => {
@@ -185,7 +189,7 @@ impl Reminders {
             } if next.name != reminder.name => next.size(),
             Phase::Starting(_) | Phase::Running | Phase::Firing { .. } => 0,
         };
-        if self.size() + reserved - replaced.map_or(0, Reminder::size) + reminder.size() > LEN_MAX {
+        if self.size() + reserved - replaced.map_or(0, Reminder::size) + reminder.size() > len_max {
             return Err(ReminderError::TooLarge);
         }
         match &mut self.phase {
@@ -430,7 +434,7 @@ mod tests {
             failures: 3,
             message: vec![5].into(),
         };
-        reminders.set(reminder.clone()).unwrap();
+        reminders.set(reminder.clone(), LEN_MAX).unwrap();
         let value = [4, 1, 1, b'a', 7, 3, 1, 5, 2, 9];
         assert_eq!(*reminders.join(vec![2, 9].into()), value);
         let (loaded, state) = Reminders::split(&value);

@@ -143,10 +143,12 @@ impl<A: ClusterActor> ActorContext<A> {
             due,
             message: encoded.into(),
         };
+        let len_max =
+            (self.runtime()).tuned("steadfast.limit.reminders", super::reminders::LEN_MAX, 128);
         let is_set = self
             .storage()
             .reminders
-            .set(reminder)
+            .set(reminder, len_max)
             .inspect_err(|error| {
                 let error = format_args!("{}: {error}", self.path());
                 self.node().refuse("reminders", error);

@@ -392,7 +392,7 @@ impl Slot {
         urgency: Urgency,
     ) -> Result<(), SlotError> {
         let runtime = self.directory.runtime().clone();
-        let deadline = runtime.now() + urgency.limit();
+        let deadline = runtime.now() + runtime.time_limit("steadfast.limit.save", urgency.limit());
         let mut delay = Duration::from_millis(1);
         let mut is_retry = false;
         let mut conflicts = 0;

@@ -10,7 +10,7 @@ use crate::process::ProcessId;
 use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Timestamp};
 
 /// The number of such messages that an actor may have pending.
-const TIMERS_MAX: usize = 65_536;
+pub(super) const TIMERS_MAX: usize = 65_536;
 
 /// Identifies a timer of one instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,6 +33,7 @@ pub(super) struct Timers<M> {
     exited: VecDeque<(u64, ProcessId, M)>,
     /// The number of messages to itself that the instance has taken.
     own_taken: u64,
+    pub(super) len_max: usize,
     last_number: u64,
     timer: Timer,
 }
@@ -46,6 +47,7 @@ impl<M> Default for Timers<M> {
             exits: None,
             exited: VecDeque::new(),
             own_taken: 0,
+            len_max: TIMERS_MAX,
             last_number: 0,
             timer: Timer::default(),
         }
@@ -60,7 +62,7 @@ impl<M: 'static> Timers<M> {
     /// Returns a number for another message, if there is room for it.
     fn admit(&mut self) -> Result<u64, TooManyTimers> {
         self.last_number += 1;
-        (self.len() < TIMERS_MAX)
+        (self.len() < self.len_max)
             .then_some(self.last_number)
             .ok_or(TooManyTimers)
     }

@@ -274,11 +274,11 @@ impl Shared {
     }
 
     fn admit_session(&self) -> Result<Permit, StartChildError> {
-        let limit = self.options.sessions_max;
-        self.sessions.try_acquire(limit).ok_or_else(|| {
-            let node = &self.state.client.node;
-            node.refuse("sessions", StartChildError::MaxChildren { limit })
-        })
+        let node = &self.state.client.node;
+        let limit = (node.runtime()).budget("steadfast.limit.sessions", self.options.sessions_max);
+        self.sessions
+            .try_acquire(limit)
+            .ok_or_else(|| node.refuse("sessions", StartChildError::MaxChildren { limit }))
     }
 
     fn session(&self, options: SessionOptions) -> BoxFuture<'_, Result<Session, SessionError>> {

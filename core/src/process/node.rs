@@ -631,9 +631,11 @@ impl Node {
             if !table.admits(parent) {
                 return Err(SpawnError::ParentEnding);
             }
-            if table.len() >= Self::PROCESSES_MAX {
+            // With fewer, the library's own processes would leave no room for any other.
+            let limit =
+                (self.0.runtime).tuned("steadfast.limit.processes", Self::PROCESSES_MAX, 48);
+            if table.len() >= limit {
                 drop(table);
-                let limit = Self::PROCESSES_MAX;
                 return Err(self.refuse("processes", SpawnError::TooManyProcesses { limit }));
             }
             let process = ProcessId {

@@ -304,6 +304,24 @@ impl AnyRuntime {
         self.tuned(name, usual, usual / 4)
     }
 
+    /// Returns a budget of `docs/limits.md`, which the simulator's fault `LowLimits` may reduce to a
+    /// few. `name` starts with `steadfast.limit.`.
+    pub(crate) fn budget(&self, name: &'static str, usual: usize) -> usize {
+        if !self.0.fault_point(name) {
+            return usual;
+        }
+        usual.min(self.tuned("steadfast.limit.least", 3, 1))
+    }
+
+    /// Like [`budget`](Self::budget), for the time after which the library gives up a wait.
+    #[cfg(not(steadfast_minimal))]
+    pub(crate) fn time_limit(&self, name: &'static str, usual: Duration) -> Duration {
+        if !self.0.fault_point(name) {
+            return usual;
+        }
+        usual / self.tuned("steadfast.limit.least", 10, 100)
+    }
+
     /// Returns the `usual` value of a size or time that is only a matter of tuning, or `rare` if the
     /// fault point `name` fires. Each call decides anew, and either value must be correct.
     pub(crate) fn tuned<T>(&self, name: &'static str, usual: T, rare: T) -> T {

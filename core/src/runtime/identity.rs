@@ -40,7 +40,7 @@ pub trait Observer {
     /// return an error that the operation may return, or use a smaller batch.
     ///
     /// Always `false` in production. The simulator turns points on by name and per seed, during
-    /// its fault `FaultPoints`. Names that start with `store.error.` are reserved.
+    /// its fault `FaultPoints`. Names that start with `store.error.` or `steadfast.` are reserved.
     ///
     /// ```
     /// use steadfast::runtime::Observer;

@@ -10,7 +10,7 @@ use super::clock::AnyClock;
 use super::error::{Unavailable, WatchError};
 use super::permit::{Permit, Permits};
 use super::transaction::{Operation, Transaction};
-use crate::runtime::{Clock, timeout};
+use crate::runtime::{AnyRuntime, Clock, timeout};
 
 /// The smallest number of concurrent renewals and queries of leases. A low limit on requests must
 /// not make leases expire.
@@ -95,8 +95,13 @@ impl Budgets {
         &self,
         class: Class,
         demand: Demand,
+        simulator: Option<&AnyRuntime>,
     ) -> Result<Option<Permit>, Unavailable> {
-        let limit = self.requests_max;
+        let limit = lowered(
+            simulator,
+            "steadfast.limit.store_requests",
+            self.requests_max,
+        );
         let held_max = match demand {
             Demand::Ordinary => limit,
             Demand::Release => with_releases(limit),
@@ -108,8 +113,12 @@ impl Budgets {
             .ok_or(Unavailable::TooManyInFlight { limit })
     }
 
-    pub(super) fn admit_watch(&self, class: Class) -> Result<Permit, WatchError> {
-        let limit = self.watches_max;
+    pub(super) fn admit_watch(
+        &self,
+        class: Class,
+        simulator: Option<&AnyRuntime>,
+    ) -> Result<Permit, WatchError> {
+        let limit = lowered(simulator, "steadfast.limit.store_watches", self.watches_max);
         let permit = self.classes[class as usize].watches.try_acquire(limit);
         permit.ok_or(WatchError::TooMany { limit })
     }
@@ -133,6 +142,10 @@ impl Budgets {
             Ok(_) | Err(_) => Err(Unavailable::TimedOut { limit }),
         }
     }
+}
+
+fn lowered(simulator: Option<&AnyRuntime>, name: &'static str, usual: usize) -> usize {
+    simulator.map_or(usual, |runtime| runtime.budget(name, usual))
 }
 
 const fn with_releases(requests_max: usize) -> usize {

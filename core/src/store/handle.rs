@@ -178,8 +178,10 @@ impl Store {
     /// than `len` bytes free.
     pub(crate) fn lacks_reserve(&self, len: usize) -> bool {
         let reported = self.engine.size_and_quota();
-        reported
-            .is_some_and(|(size, quota)| Reserve::States.raise(quota).saturating_sub(size) < len)
+        injected::is_full(&*self.engine, Some(Reserve::States))
+            || reported.is_some_and(|(size, quota)| {
+                Reserve::States.raise(quota).saturating_sub(size) < len
+            })
     }
 
     /// See [`Engine::usage`].
@@ -224,11 +226,15 @@ impl Store {
         }
     }
 
+    fn simulator(&self) -> Option<&AnyRuntime> {
+        self.engine.audited().map(|(runtime, _)| runtime)
+    }
+
     fn admit(&self, demand: Demand) -> Result<Option<Permit>, Unavailable> {
         let Some(budgets) = self.engine.budgets() else {
             return Ok(None);
         };
-        let permit = budgets.admit(self.class, demand);
+        let permit = budgets.admit(self.class, demand, self.simulator());
         permit.map_err(|error| self.refuse("store requests", error))
     }
 
@@ -299,7 +305,7 @@ impl Store {
         let send = || self.engine.watch(from, self.limit);
         let watch = self.request("watch", Demand::Ordinary, send).await?;
         let budgets = self.engine.budgets();
-        let permit = budgets.map(|budgets| budgets.admit_watch(self.class));
+        let permit = budgets.map(|budgets| budgets.admit_watch(self.class, self.simulator()));
         let permit = permit.transpose();
         let permit = permit.map_err(|error| self.refuse("store watches", error))?;
         let mut watch = injected::watch(&*self.engine, watch, self.limit);
@@ -397,7 +403,10 @@ impl Store {
             Err(TransactError::from(unknown))
         } else {
             let demand = Demand::of(&transaction);
-            let send = || self.engine.transact(transaction, self.limit);
+            let send = || match injected::before_growth(&*self.engine, &transaction) {
+                Ok(()) => self.engine.transact(transaction, self.limit),
+                Err(full) => Box::pin(std::future::ready(Err(full))),
+            };
             self.write("transact", demand, send).await
         };
         if let Some(mut call) = call {

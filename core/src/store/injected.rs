@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use super::engine::Engine;
 use super::entry::Revision;
-use super::error::{Unavailable, Unknown, WatchError};
-use super::transaction::Transaction;
+use super::error::{TransactError, Unavailable, Unknown, WatchError};
+use super::reserve::Reserve;
+use super::transaction::{Operation, Transaction};
 use super::watch::{Changes, Watch, WatchSource};
 use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Entropy as _, Observer as _, Timestamp};
 use crate::sync::Mutex;
@@ -58,6 +59,29 @@ pub(super) fn before_write(engine: &dyn Engine) -> Result<(), Unknown> {
 pub(super) fn after_write(engine: &dyn Engine) -> Result<(), Unknown> {
     if fires(engine, "store.error.unknown") {
         return Err(connection_lost());
+    }
+    Ok(())
+}
+
+/// Returns `true` if the simulator has lowered the quota, and any reserve, below the store's size.
+pub(super) fn is_full(engine: &dyn Engine, reserve: Option<Reserve>) -> bool {
+    reserve != Some(Reserve::Records)
+        && fires(engine, "steadfast.limit.quota")
+        && (reserve.is_none() || fires(engine, "steadfast.limit.reserve"))
+}
+
+/// Returns an error for a transaction that may add data to such a store.
+pub(super) fn before_growth(engine: &dyn Engine, write: &Transaction) -> Result<(), TransactError> {
+    let is_put = |operation: &Operation| matches!(operation, Operation::Put { .. });
+    if engine.audited().is_some()
+        && write.success.iter().any(is_put)
+        && is_full(engine, Reserve::of(write))
+    {
+        let bytes = engine.size_and_quota().map_or(0, |(size, _)| size) + 1;
+        return Err(TransactError::Full {
+            bytes,
+            bytes_max: bytes - 1,
+        });
     }
     Ok(())
 }

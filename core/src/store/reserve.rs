@@ -42,6 +42,10 @@ impl Reserve {
         let Command::Transact(transaction) = command else {
             return None;
         };
+        Self::of(transaction)
+    }
+
+    pub(super) fn of(transaction: &Transaction) -> Option<Self> {
         let last = transaction.compares.last();
         let last = last.filter(|compare| compare.range.start().as_bytes() == MARKER.as_bytes())?;
         [Self::States, Self::Records]

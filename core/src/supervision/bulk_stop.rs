@@ -37,8 +37,9 @@ struct SlowBulkStop {
 
 impl BulkStop {
     /// Returns the state for a shutdown of this many children, if it is a bulk stop.
-    pub(super) fn for_children(children: usize) -> Option<Self> {
-        (children > THRESHOLD).then(|| Self {
+    pub(super) fn for_children(children: usize, supervisor: &Context) -> Option<Self> {
+        let threshold = (supervisor.runtime()).budget("steadfast.limit.bulk_stop", THRESHOLD);
+        (children > threshold).then(|| Self {
             children,
             is_reported: AtomicBool::new(false),
         })

@@ -17,9 +17,17 @@ const CALL_LIMIT: Duration = Duration::from_secs(30);
 /// The future of a response.
 pub(super) type ResponseFuture<'a, T> = BoxFuture<'a, Result<T, CallError>>;
 
+/// Returns the number of calls that each queue of a supervisor holds.
+pub(super) fn capacity(node: &Node) -> usize {
+    node.runtime()
+        .budget("steadfast.limit.supervisor_calls", CAPACITY)
+}
+
 /// Reports that a supervisor's queue has refused a call, and returns the caller's error.
 pub(super) fn report_overload(node: &Node) -> CallError {
-    let error = CallError::Overloaded { limit: CAPACITY };
+    let error = CallError::Overloaded {
+        limit: capacity(node),
+    };
     node.refuse("calls to a supervisor", error)
 }
 
@@ -64,7 +72,7 @@ impl<Q: Send> Client<Q> {
         request: impl FnOnce(Reply<T>) -> Q,
     ) -> ResponseFuture<'_, T> {
         let (sender, receiver) = reply();
-        let sent = self.requests.send(request(sender));
+        let sent = self.requests.send(request(sender), capacity(&self.node));
         Box::pin(async move {
             sent.map_err(|rejected| match rejected {
                 SendError::Closed => CallError::Gone,

@@ -223,7 +223,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
                 self.handle(spawned, &mut effects);
             }
         }
-        if let Some(bulk_stop) = BulkStop::for_children(signalled) {
+        if let Some(bulk_stop) = BulkStop::for_children(signalled, &self.context) {
             self.bulk_stop = Some(bulk_stop);
             let took = self.context.runtime().now().since(began);
             self.machine.extend_timeouts(took);
@@ -246,6 +246,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
                 runtime.stream(&label).unit()
             },
             has_outage: &|| self.listener.as_deref().is_some_and(Listener::has_outage),
+            capacity: &|| super::client::capacity(self.context.node()),
         };
         let mut fx = Vec::new();
         runtime.mark("a supervisor takes", &input);

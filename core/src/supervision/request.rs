@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::Waker;
 
-use super::machine::CAPACITY;
 use crate::label::Label;
 use crate::process::ExitReason;
 use crate::sync::{Mutex, register_waker};
@@ -25,7 +24,7 @@ struct Shared<T> {
 pub(super) enum SendError {
     /// The supervisor has exited.
     Closed,
-    /// [`CAPACITY`] requests are waiting.
+    /// The queue is at its capacity.
     Full,
 }
 
@@ -55,13 +54,13 @@ pub(super) fn requests<T>() -> (RequestSender<T>, RequestReceiver<T>) {
 
 impl<T> RequestSender<T> {
     /// Enqueues a request.
-    pub(super) fn send(&self, request: T) -> Result<(), SendError> {
+    pub(super) fn send(&self, request: T, capacity: usize) -> Result<(), SendError> {
         let waker = {
             let mut shared = self.0.lock();
             if !shared.open {
                 return Err(SendError::Closed);
             }
-            if shared.requests.len() >= CAPACITY {
+            if shared.requests.len() >= capacity {
                 return Err(SendError::Full);
             }
             shared.requests.push_back(request);

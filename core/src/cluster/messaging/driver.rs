@@ -185,7 +185,11 @@ impl Driver {
                 linked: false,
                 ..
             } if self.stopping.is_none() => {
-                let until = now + FLUSH_LIMIT;
+                let until = now
+                    + self
+                        .hub
+                        .runtime()
+                        .time_limit("steadfast.limit.flush", FLUSH_LIMIT);
                 self.flushing.get_or_insert((reason, until));
             }
             Signal::Exit { .. } | Signal::Down { .. } => {}

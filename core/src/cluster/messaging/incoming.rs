@@ -187,7 +187,10 @@ impl Incoming {
         if let Some(reply) = reply {
             self.respond(id, reply);
             let queued = || delivery.receiver.inlet.status().len;
-            for excess in self.open_calls.open(id, delivery.lane, queued) {
+            let limit = hub
+                .runtime()
+                .budget("steadfast.limit.waits", crate::cluster::error::WAITS_MAX);
+            for excess in self.open_calls.open(id, delivery.lane, limit, queued) {
                 self.end_excess_call(hub, excess, &delivery.receiver.key);
             }
         }

@@ -7,7 +7,6 @@
 use std::collections::VecDeque;
 
 use super::frame::Lane;
-use crate::cluster::error::WAITS_MAX;
 use crate::collections::SortedMap;
 
 /// The number of later calls that a receiver may take before it has replied to an excess call.
@@ -27,13 +26,19 @@ pub(super) struct OpenCalls {
 }
 
 impl OpenCalls {
-    /// Adds a call, and returns the calls that must end because they exceed the limit. `queued`
+    /// Adds a call, and returns the calls that must end because they exceed `limit`. `queued`
     /// returns the length of the receiver's mailbox.
-    pub(super) fn open(&mut self, id: u64, lane: Lane, queued: impl FnOnce() -> usize) -> Vec<u64> {
+    pub(super) fn open(
+        &mut self,
+        id: u64,
+        lane: Lane,
+        limit: usize,
+        queued: impl FnOnce() -> usize,
+    ) -> Vec<u64> {
         self.lanes.insert(id, lane);
         let receiver = self.receivers.entry(lane).or_default();
         receiver.open += 1;
-        if receiver.open <= WAITS_MAX {
+        if receiver.open <= limit {
             // The earlier excess calls are now within the limit.
             receiver.excess.clear();
             return Vec::new();

@@ -10,8 +10,8 @@ use crate::cluster::wire::Payload;
 use crate::collections::SortedMap;
 use crate::process::ProcessId;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
-use crate::runtime::NodeId;
 use crate::runtime::audit::Concern;
+use crate::runtime::{AnyRuntime, NodeId};
 use crate::types::Key;
 
 /// The number of queued bytes at which new requests wait.
@@ -170,8 +170,8 @@ impl Peer {
     }
 
     /// Returns `true` if no further task or monitor, whichever is given, may be requested.
-    pub(super) const fn is_at_limit(&self, kind: RequestKind) -> bool {
-        self.pending_counts[kind as usize] >= WAITS_MAX
+    pub(super) fn is_at_limit(&self, runtime: &AnyRuntime, kind: RequestKind) -> bool {
+        self.pending_counts[kind as usize] >= runtime.budget("steadfast.limit.waits", WAITS_MAX)
     }
 
     /// Returns the future of the response to a request.

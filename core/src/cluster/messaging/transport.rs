@@ -283,7 +283,7 @@ impl Transport {
             return Ok(None);
         }
         let peer = state.peer(self.runtime(), to);
-        let limit = if peer.is_at_limit(RequestKind::Monitor) {
+        let limit = if peer.is_at_limit(self.runtime(), RequestKind::Monitor) {
             LinkLimit::Monitors(to)
         } else if peer.link.queued() >= MONITOR_QUEUED_MAX {
             LinkLimit::Bytes(to)
@@ -425,7 +425,7 @@ impl Waiter {
         let number = state.next_number();
         let runtime = self.transport.runtime();
         let peer = state.peer(runtime, self.to);
-        if request.kind() == RequestKind::Task && peer.is_at_limit(RequestKind::Task) {
+        if request.kind() == RequestKind::Task && peer.is_at_limit(runtime, RequestKind::Task) {
             drop(state);
             let limit = self.transport.report_limit(LinkLimit::Tasks(self.to));
             return Poll::Ready(Err(Rejection::NotStarted(limit.to_string().into())));

@@ -267,6 +267,7 @@ impl<'a> Children<'a> {
             node: hub.runtime().node(),
             mode,
             stop_limit: settings.directory.limits.stop_limit,
+            time_limit: &|name, usual| hub.runtime().time_limit(name, usual),
             // During a suspension, only children keep each other running.
             has_sender: snapshot.is_wanted
                 && (settings.directory.is_stopping()

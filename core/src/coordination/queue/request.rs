@@ -523,10 +523,10 @@ pub(crate) async fn prepare_retry(
 /// Checks that the session is valid, and reserves a slot for withdrawing one request.
 pub(crate) fn reserve(session: &SessionState) -> Result<Slot, QueueError> {
     session.check().map_err(QueueError::Session)?;
-    let slot = session.withdrawals().reserve();
+    let node = &session.client().node;
+    let slot = session.withdrawals().reserve(node.runtime());
     slot.map_err(|limit| {
         let error = format_args!("the coordinator has reached its limit of {limit} requests");
-        let node = &session.client().node;
         node.refuse("lock and barrier requests", error);
         QueueError::TooMany { limit }
     })

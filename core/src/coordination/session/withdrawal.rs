@@ -13,6 +13,7 @@ use crate::coordination::keyspace::EntryKeys;
 use crate::coordination::resource::Resource;
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason};
+use crate::runtime::AnyRuntime;
 use crate::store::{
     Compare, Key, KeyRange, LeaseId, Operand, Operation, Relation, TransactError, Transaction,
 };
@@ -71,10 +72,11 @@ impl Withdrawals {
     }
 
     /// Reserves a slot for one withdrawal. Returns the limit as the error if none is free.
-    pub(crate) fn reserve(self: &Arc<Self>) -> Result<Slot, usize> {
+    pub(crate) fn reserve(self: &Arc<Self>, runtime: &AnyRuntime) -> Result<Slot, usize> {
+        let limit = runtime.budget("steadfast.limit.lock_requests", self.limit);
         let mut state = self.state.lock();
-        if state.taken >= self.limit {
-            return Err(self.limit);
+        if state.taken >= limit {
+            return Err(limit);
         }
         state.taken += 1;
         drop(state);

@@ -35,10 +35,14 @@ pub(crate) struct KeyLocks(Mutex<State>);
 
 impl KeyLocks {
     /// Maximum number of waiters per key.
-    const WAITERS_MAX: usize = 1024;
+    pub(crate) const WAITERS_MAX: usize = 1024;
 
     /// Acquires the lock if it is free, or joins the end of its queue.
-    pub(crate) fn claim(self: &Arc<Self>, key: Key) -> Result<LockRequest, RegistryError> {
+    pub(crate) fn claim(
+        self: &Arc<Self>,
+        key: Key,
+        waiters_max: usize,
+    ) -> Result<LockRequest, RegistryError> {
         let mut state = self.0.lock();
         state.last_ticket += 1;
         let ticket = state.last_ticket;
@@ -50,10 +54,10 @@ impl KeyLocks {
                     .locked
                     .insert(key.clone(), LockState { holder, waiting });
             }
-            Some(lock) if lock.waiting.len() >= Self::WAITERS_MAX => {
+            Some(lock) if lock.waiting.len() >= waiters_max => {
                 return Err(RegistryError::limit_reached(
                     format!("the wait queue for the lock on {key}"),
-                    Self::WAITERS_MAX,
+                    waiters_max,
                 ));
             }
             Some(lock) => lock.waiting.push_back(Waiter {

@@ -194,7 +194,8 @@ impl Shared {
 
     /// Joins the queue of switches.
     pub(super) fn request_switch(&self) -> Result<LockRequest, RegistryError> {
-        self.switches.claim(Key::new("switch", "switch"))
+        self.switches
+            .claim(Key::new("switch", "switch"), KeyLocks::WAITERS_MAX)
     }
 
     /// Records the origin of the active backend.

@@ -63,7 +63,11 @@ pub(super) fn locked(
             .backend
             .read(|backend| backend.count(&key.scope, &query))?;
         let refuse = |error| shared.node.refuse("waiters for a name lock", error);
-        let claim = shared.locks.claim(key).map_err(refuse)?;
+        let waiters_max = (shared.node.runtime()).budget(
+            "steadfast.limit.name_lock_waiters",
+            super::key_lock::KeyLocks::WAITERS_MAX,
+        );
+        let claim = shared.locks.claim(key, waiters_max).map_err(refuse)?;
         match timeout(shared.clock(), limit, claim.granted()).await {
             Ok(()) => Ok(KeyGuard(claim)),
             Err(_) => Err(RegistryError::DeadlineExceeded { limit }),

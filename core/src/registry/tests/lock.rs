@@ -49,7 +49,7 @@ fn name_locks_are_fifo_and_independent() {
 fn granted_claim_dropped_unpolled_passes_the_lock_on() {
     let locks = Arc::new(KeyLocks::default());
     let key = crate::registry::RegistryKey::new("s", "a");
-    let claims: Vec<_> = (0..3).map(|_| locks.claim(key.clone()).ok()).collect();
+    let claims: Vec<_> = (0..3).map(|_| locks.claim(key.clone(), 2).ok()).collect();
     let [first, second, third] = &claims[..] else {
         panic!("expected three requests");
     };

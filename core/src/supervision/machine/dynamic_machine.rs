@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::decision::{self, ExitAction};
 use super::lifecycle::{ChildLifecycle, ExitKind, RestartDecision, StartOutcome};
 use super::table::{ChildKey, State};
-use super::{CAPACITY, Effect, Env, Handling, Input, Machine, Reply, Response};
+use super::{Effect, Env, Handling, Input, Machine, Reply, Response};
 use crate::collections::SortedMap;
 use crate::event::SupervisionEvent;
 use crate::failure::Severity;
@@ -55,7 +55,7 @@ pub(crate) struct DynamicMachine<F> {
     /// Callers waiting for a child to exit. The first one for each child is never refused, because
     /// that child's exit may be what the others wait for.
     terminating: SortedMap<ChildKey, Vec<TerminateReply>>,
-    /// The number of those callers that were not the first; at most [`CAPACITY`].
+    /// The number of those callers that were not the first; at most [`Env::capacity`].
     repeated_terminations: usize,
     stopping: Option<ExitReason>,
     /// The time added to every shutdown timeout.
@@ -155,9 +155,12 @@ impl<F: Clone> DynamicMachine<F> {
                 self.lifecycle.discard(key, fx);
                 Ok(())
             }
-            Some(_) if is_repeated && self.repeated_terminations >= CAPACITY => {
+            Some(_) if is_repeated && self.repeated_terminations >= (env.capacity)() => {
                 fx.push(Effect::ReportOverload);
-                Err(CallError::Overloaded { limit: CAPACITY }.into())
+                Err(CallError::Overloaded {
+                    limit: (env.capacity)(),
+                }
+                .into())
             }
             Some((key, state)) => {
                 let is_caller = state.process().is_some() && state.process() == caller;

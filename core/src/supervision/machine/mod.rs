@@ -174,6 +174,8 @@ pub(super) struct Env<'a> {
     pub(super) random: &'a dyn Fn(&Label, u64) -> f64,
     /// Returns `true` while a service that the children depend on is down.
     pub(super) has_outage: &'a dyn Fn() -> bool,
+    /// Returns the number of calls that may wait, which is usually [`CAPACITY`].
+    pub(super) capacity: &'a dyn Fn() -> usize,
 }
 
 /// The state machine of a supervisor.

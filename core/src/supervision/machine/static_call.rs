@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use super::operation::{Operation, Purpose, Termination};
 use super::static_machine::StaticMachine;
 use super::table::{Child, ChildKey, State};
-use super::{CAPACITY, Effect, Env, Reply, Response, decision};
+use super::{Effect, Env, Reply, Response, decision};
 use crate::event::SupervisionEvent;
 use crate::label::Label;
 use crate::process::{Descendant, ProcessId, StartInfo};
@@ -245,9 +245,11 @@ impl<F: Clone> StaticMachine<F> {
         } else if request.caller.is_some_and(|caller| self.waits_for(caller)) {
             let response = request.call.reject(CallError::WouldDeadlock);
             fx.extend(response.map(Effect::Respond));
-        } else if self.waiting.len() >= CAPACITY {
+        } else if self.waiting.len() >= (env.capacity)() {
             fx.push(Effect::ReportOverload);
-            let error = CallError::Overloaded { limit: CAPACITY };
+            let error = CallError::Overloaded {
+                limit: (env.capacity)(),
+            };
             fx.extend(request.call.reject(error).map(Effect::Respond));
         } else {
             self.waiting.push_back(request);

@@ -78,7 +78,7 @@ impl Driver<'_> {
             table.begin_stop();
             table.list()
         });
-        self.bulk_stop = BulkStop::for_children(tasks.len());
+        self.bulk_stop = BulkStop::for_children(tasks.len(), self.context);
         for (process, _) in tasks.into_iter().rev() {
             self.stop_task(process, None);
         }

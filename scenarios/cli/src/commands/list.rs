@@ -265,7 +265,7 @@ const DISK_FAULTS: [(&str, &str); 2] = [
 ];
 
 /// One extended fault of each kind, with its one-line description.
-const EXTENDED_FAULTS: [(ExtendedFault, &str); 15] = [
+const EXTENDED_FAULTS: [(ExtendedFault, &str); 16] = [
     (
         ExtendedFault::Corrupt(Corruption::FlipBit),
         "one bit of synced data is inverted",
@@ -331,6 +331,10 @@ const EXTENDED_FAULTS: [(ExtendedFault, &str); 15] = [
     (
         ExtendedFault::PortDelay { milliseconds: 1 },
         "the data for some ports is delayed, so that protocols race",
+    ),
+    (
+        ExtendedFault::LowLimits,
+        "the library's budgets and time limits shrink, so that it refuses requests",
     ),
 ];
 

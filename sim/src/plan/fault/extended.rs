@@ -99,6 +99,12 @@ pub enum ExtendedFault {
         /// The additional delay.
         milliseconds: u64,
     },
+    /// A random subset of the library's budgets shrinks to a few requests, and of its fixed time
+    /// limits to a tenth or less. An ordinary workload then gets the errors of an overload, such as
+    /// `TooManyInFlight`, whose messages may still name the usual bound.
+    ///
+    /// The subset is the same on all nodes of the target. Timeouts that the program sets are unchanged.
+    LowLimits,
 }
 
 /// The damage that [`ExtendedFault::Corrupt`] does to a file.
@@ -151,6 +157,8 @@ pub enum ExtendedFaultKind {
     FailedWrite,
     /// [`ExtendedFault::FailedSync`].
     FailedSync,
+    /// [`ExtendedFault::LowLimits`].
+    LowLimits,
 }
 
 impl ExtendedFaultKind {
@@ -167,6 +175,7 @@ impl ExtendedFaultKind {
         Self::Reset,
         Self::FailedWrite,
         Self::FailedSync,
+        Self::LowLimits,
     ];
 }
 
@@ -191,6 +200,7 @@ impl ExtendedFault {
             Self::FailedWrite => "failed_write",
             Self::FailedSync => "failed_sync",
             Self::PortDelay { .. } => "port_delay",
+            Self::LowLimits => "low_limits",
         }
     }
 
@@ -205,6 +215,7 @@ impl ExtendedFault {
             | Self::Reset
             | Self::FailedWrite
             | Self::FailedSync
+            | Self::LowLimits
             | Self::PortDelay { .. } => None,
             Self::LinkBandwidth { bytes_per_second }
             | Self::UplinkBandwidth { bytes_per_second }
@@ -223,6 +234,7 @@ impl ExtendedFault {
             | Self::Reset
             | Self::FailedWrite
             | Self::FailedSync
+            | Self::LowLimits
             | Self::PortDelay { .. } => self,
             Self::LinkBandwidth { .. } => Self::LinkBandwidth { bytes_per_second },
             Self::UplinkBandwidth { .. } => Self::UplinkBandwidth { bytes_per_second },
@@ -246,6 +258,7 @@ impl ExtendedFault {
             Self::FailedWrite => (9, 0),
             Self::FailedSync => (10, 0),
             Self::PortDelay { milliseconds } => (11, milliseconds),
+            Self::LowLimits => (12, 0),
         };
         Fault::Reorder {
             probability: FIRST_TAG - tag as f64,
@@ -293,6 +306,7 @@ impl Fault {
             (9, 0) => ExtendedFault::FailedWrite,
             (10, 0) => ExtendedFault::FailedSync,
             (11, milliseconds) => ExtendedFault::PortDelay { milliseconds },
+            (12, 0) => ExtendedFault::LowLimits,
             _ => return None,
         })
     }

@@ -44,8 +44,8 @@ pub(crate) struct FaultPoints {
     pub(crate) episode: u32,
     /// The episode's contribution to the keys of its decisions.
     pub(crate) key: u64,
-    /// Whether it turns on the store's errors, or all other points.
-    pub(crate) are_store_errors: bool,
+    /// The fault, which decides the points that it turns on.
+    pub(crate) fault: ExtendedFault,
 }
 
 /// An active fault that makes disk operations fail at random.
@@ -126,12 +126,14 @@ impl NodeFaults {
                 self.disk_throughput = Some(lowest);
             }
             AnyFault::Extended(
-                kind @ (ExtendedFault::StoreErrors | ExtendedFault::FaultPoints),
+                fault @ (ExtendedFault::StoreErrors
+                | ExtendedFault::FaultPoints
+                | ExtendedFault::LowLimits),
             ) => {
                 self.points.push(FaultPoints {
                     episode,
                     key,
-                    are_store_errors: kind == ExtendedFault::StoreErrors,
+                    fault,
                 });
             }
             AnyFault::Drop { .. }

@@ -203,6 +203,7 @@ const fn fault_class(episode: &ActiveEpisode) -> u32 {
             | ExtendedFault::UplinkBandwidth { .. }
             | ExtendedFault::PortDelay { .. }
             | ExtendedFault::StoreErrors
+            | ExtendedFault::LowLimits
             | ExtendedFault::FaultPoints,
         ) => 2,
         AnyFault::Crash { .. } | AnyFault::Extended(ExtendedFault::Stop | ExtendedFault::Kill) => 3,

@@ -151,6 +151,7 @@ fn of_extended_kind(kind: ExtendedFaultKind) -> BoxedStrategy<ExtendedFault> {
             .boxed(),
         ExtendedFaultKind::Stop => Just(ExtendedFault::Stop).boxed(),
         ExtendedFaultKind::Kill => Just(ExtendedFault::Kill).boxed(),
+        ExtendedFaultKind::LowLimits => Just(ExtendedFault::LowLimits).boxed(),
         ExtendedFaultKind::StoreErrors => Just(ExtendedFault::StoreErrors).boxed(),
         ExtendedFaultKind::FaultPoints => Just(ExtendedFault::FaultPoints).boxed(),
         ExtendedFaultKind::Reset => Just(ExtendedFault::Reset).boxed(),

@@ -42,6 +42,7 @@ fn awaits_sends(step: &Step, env: &Env<'_>) -> bool {
         Reason::Request(timeout) => SENDS_LIMIT.min(timeout / 2),
         Reason::Stop | Reason::Drain | Reason::Other => SENDS_LIMIT,
     };
+    let limit = (env.time_limit)("steadfast.limit.sends", limit);
     let mut nodes = env.hosts.choices(&env.key.scope, next);
     // The view may not show yet that this host has withdrawn.
     nodes.retain(|node| *node != env.node || *env.mode == Mode::Serving);
@@ -261,7 +262,7 @@ impl Slot {
             return Timestamp::MAX;
         }
         if (env.place)(&claimed, &nodes) != Some(env.node) {
-            claim_at = claim_at + PLACEMENT_LIMIT;
+            claim_at = claim_at + (env.time_limit)("steadfast.limit.placement", PLACEMENT_LIMIT);
         }
         if env.now < claim_at {
             return claim_at;

@@ -55,8 +55,8 @@ impl Slot {
             return Timestamp::MAX;
         };
         let record = &stored.record;
-        let limit =
-            START_LIMIT.saturating_mul(2_u32.saturating_pow(record.extension.overdue_starts));
+        let limit = (env.time_limit)("steadfast.limit.start", START_LIMIT);
+        let limit = limit.saturating_mul(2_u32.saturating_pow(record.extension.overdue_starts));
         // A load has its own timeout, and may first wait behind very many others.
         let overdue_at = seen.status.hook_began_at.unwrap_or(env.now) + limit;
         // A change of the hosts causes another review.

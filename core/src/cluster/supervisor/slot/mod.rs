@@ -186,6 +186,8 @@ pub(super) struct Env<'a> {
     pub(super) node: NodeId,
     pub(super) mode: &'a Mode,
     pub(super) stop_limit: Duration,
+    /// Returns a named time limit, which only a simulation lowers.
+    pub(super) time_limit: &'a dyn Fn(&'static str, Duration) -> Duration,
     /// Whether a sender on this stopping node waits for the child, which no other node can run.
     pub(super) has_sender: bool,
     pub(super) may_write: bool,

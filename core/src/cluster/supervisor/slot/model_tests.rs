@@ -332,6 +332,7 @@ impl Model {
             node: NODE,
             mode: &a.mode,
             stop_limit: Duration::ZERO,
+            time_limit: &|_, usual| usual,
             has_sender: a.has_sender && hosts.candidates(&self.key.scope, &[]).is_empty(),
             may_write: true,
             lacks_reserve: &|| false,

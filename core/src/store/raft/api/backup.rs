@@ -244,7 +244,9 @@ pub(crate) fn of_running(
     limit: Duration,
 ) -> BoxFuture<'_, Result<Backup, Unavailable>> {
     Box::pin(async move {
-        let _permit = engine.budgets.admit(Class::System, Demand::Ordinary)?;
+        let _permit = engine
+            .budgets
+            .admit(Class::System, Demand::Ordinary, None)?;
         let deadline = engine.runtime.now() + limit;
         let machine = engine
             .with_state(Consistency::Linearizable, limit, |state| {

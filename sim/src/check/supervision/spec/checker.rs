@@ -10,11 +10,14 @@ use steadfast::runtime::NodeId;
 use steadfast::supervision::ShutdownPolicy;
 
 use super::lifecycle::StopCause;
-use super::note::{SupervisorCall, SupervisorNote, SupervisorRules};
+use super::note::{
+    SupervisorAnswer, SupervisorCall, SupervisorNote, SupervisorRefusal, SupervisorRules,
+};
 use super::supervisor::Supervisor;
 use crate::check::framework::{Checker, ClockTolerance, Findings, checker_metadata, invariants};
+use crate::fault::ExtendedFault;
 use crate::trace::subject::subject;
-use crate::trace::{NodeEvent, Record, TraceEvent};
+use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
 
 invariants! {
     VALID_NOTES = "a_note_can_be_read": "the checker's notes are well-formed";
@@ -54,6 +57,8 @@ pub struct Supervisors {
     calls: SortedMap<u64, ProcessId>,
     clocks: ClockTolerance,
     stopping_nodes: BTreeSet<NodeId>,
+    /// Whether a fault has lowered the limits, so that a few calls can overload a supervisor.
+    may_overload: bool,
 }
 
 impl Supervisors {
@@ -66,6 +71,7 @@ impl Supervisors {
             calls: SortedMap::new(),
             clocks: ClockTolerance::new(),
             stopping_nodes: BTreeSet::new(),
+            may_overload: false,
         }
     }
 
@@ -100,6 +106,11 @@ impl Supervisors {
                     return;
                 };
                 if let Some(supervisor) = self.supervisors.get_mut(&id) {
+                    if self.may_overload
+                        && answer == SupervisorAnswer::Refused(SupervisorRefusal::NotTaken)
+                    {
+                        supervisor.forget(call);
+                    }
                     supervisor.responded(record, call, &answer, &self.clocks, findings);
                 }
                 self.remove_if_finished(id);
@@ -225,6 +236,9 @@ impl Checker for Supervisors {
                 if let Some(node) = record.node {
                     self.node(node, event, findings);
                 }
+            }
+            TraceEvent::Fault(FaultEvent::Fired { fault, .. }) => {
+                self.may_overload |= *fault == ExtendedFault::LowLimits.into();
             }
             TraceEvent::Core(_)
             | TraceEvent::Fault(_)

@@ -101,6 +101,11 @@ impl Supervisor {
         self.calls.insert(call, pending);
     }
 
+    /// Removes a call that the supervisor has not accepted, and that therefore explains nothing.
+    pub(super) fn forget(&mut self, call: u64) {
+        self.calls.remove(&call);
+    }
+
     /// Checks the response to a pending call.
     pub(super) fn responded(
         &mut self,

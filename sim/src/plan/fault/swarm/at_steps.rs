@@ -18,11 +18,12 @@ const SECOND_FAULT: f64 = 0.35;
 /// The weight of a fault that takes effect at once, relative to one that needs luck.
 const IMMEDIATE: u32 = 6;
 
-const EXTENDED: [(ExtendedFaultKind, ExtendedFault); 4] = [
+const EXTENDED: [(ExtendedFaultKind, ExtendedFault); 5] = [
     (ExtendedFaultKind::Stop, ExtendedFault::Stop),
     (ExtendedFaultKind::Kill, ExtendedFault::Kill),
     (ExtendedFaultKind::Reset, ExtendedFault::Reset),
     (ExtendedFaultKind::StoreErrors, ExtendedFault::StoreErrors),
+    (ExtendedFaultKind::LowLimits, ExtendedFault::LowLimits),
 ];
 
 const CRASH: Fault = Fault::Crash { wipe_disk: false };

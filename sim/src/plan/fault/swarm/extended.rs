@@ -99,5 +99,6 @@ fn fault(key: Key, kind: ExtendedFaultKind) -> ExtendedFault {
         ExtendedFaultKind::Reset => ExtendedFault::Reset,
         ExtendedFaultKind::FailedWrite => ExtendedFault::FailedWrite,
         ExtendedFaultKind::FailedSync => ExtendedFault::FailedSync,
+        ExtendedFaultKind::LowLimits => ExtendedFault::LowLimits,
     }
 }

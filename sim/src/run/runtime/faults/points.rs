@@ -2,13 +2,20 @@
 
 use steadfast::runtime::NodeId;
 
+use crate::fault::ExtendedFault;
 use crate::plan::Key;
 use crate::run::injector::FaultPoints;
 use crate::run::runtime::State;
 use crate::trace::{RunEvent, TraceEvent};
 
-/// The prefix of the points that belong to [`StoreErrors`](crate::fault::ExtendedFault).
-const STORE_ERRORS: &str = "store.error.";
+/// The prefixes of the points that belong to another fault than `FaultPoints`.
+const PREFIXES: [(&str, ExtendedFault); 2] = [
+    ("store.error.", ExtendedFault::StoreErrors),
+    ("steadfast.limit.", ExtendedFault::LowLimits),
+];
+
+/// The share of the limits that one episode lowers.
+const LOWERED_SHARE: f64 = 0.4;
 
 /// The probabilities with which a point fires. Each episode selects one for each point.
 const PROBABILITIES: [f64; 6] = [0.0, 0.0, 0.02, 0.1, 0.5, 1.0];
@@ -19,8 +26,11 @@ pub(crate) fn fault_point(state: &mut State, now: u64, node: NodeId, name: &'sta
         return false;
     }
     let seed = state.seed;
-    // Under the earlier models, all points share one counter.
-    let counter = if state.behaviors.counts_each_point {
+    let owner = PREFIXES.iter().find(|(prefix, _)| name.starts_with(prefix));
+    let fault = owner.map_or(ExtendedFault::FaultPoints, |(_, fault)| *fault);
+    let is_limit = fault == ExtendedFault::LowLimits;
+    // Under the earlier models, all points of that time share one counter.
+    let counter = if state.behaviors.counts_each_point || is_limit {
         name
     } else {
         ""
@@ -34,8 +44,13 @@ pub(crate) fn fault_point(state: &mut State, now: u64, node: NodeId, name: &'sta
             .with(points.key)
             .with_text(name);
         let probability = PROBABILITIES[key.below(PROBABILITIES.len() as u64) as usize];
-        points.are_store_errors == name.starts_with(STORE_ERRORS)
-            && key.with(node.0.into()).with(visit).chance(probability)
+        // A limit stays low for the whole episode, so that the work that waits for it piles up.
+        let is_drawn = if is_limit {
+            key.chance(LOWERED_SHARE)
+        } else {
+            key.with(node.0.into()).with(visit).chance(probability)
+        };
+        points.fault == fault && is_drawn
     };
     let Some(episode) = node_state
         .faults

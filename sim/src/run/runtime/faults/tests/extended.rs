@@ -24,6 +24,7 @@ fn all() -> impl Iterator<Item = ExtendedFault> {
         ExtendedFault::Reset,
         ExtendedFault::FailedWrite,
         ExtendedFault::FailedSync,
+        ExtendedFault::LowLimits,
         ExtendedFault::PortDelay { milliseconds: 7 },
     ])
 }
