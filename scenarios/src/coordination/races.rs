@@ -36,7 +36,7 @@ const AMPLE: Duration = Duration::from_secs(40);
 /// More than the requests of a round.
 const REQUESTS_MAX: usize = 48;
 
-const WORKLOAD: Workload<Call> = Workload::DEFAULT.operations(30);
+const WORKLOAD: Workload<Call> = Workload::DEFAULT.operations(30).with_own_faults();
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description =

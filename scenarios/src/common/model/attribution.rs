@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use steadfast::Label;
 use steadfast_sim::__private::objects;
 use steadfast_sim::check::{Checker, Findings};
-use steadfast_sim::trace::{Record, TraceEvent};
+use steadfast_sim::trace::{FaultEvent, Record, TraceEvent};
 
 use super::expected_events::Step;
 
@@ -22,6 +22,9 @@ pub(crate) struct Attributed<C> {
     /// The record index and the action of the current operation.
     operation: Option<(u64, Label)>,
     events: VecDeque<Record>,
+    ends_at_fault: bool,
+    /// Whether a [disturbance](super::disturbance) has ended the model's predictions.
+    has_ended: bool,
 }
 
 impl<C> Attributed<C> {
@@ -51,6 +54,12 @@ impl<C: Checker> Checker for Attributed<C> {
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let step = findings.fact(record);
+        let is_fault = matches!(record.event, TraceEvent::Fault(FaultEvent::Fired { .. }));
+        self.ends_at_fault |= matches!(step, Some(Step::ExactUntilFault));
+        self.has_ended |= is_fault && self.ends_at_fault || matches!(step, Some(Step::Interrupted));
+        if self.has_ended {
+            return;
+        }
         if let Some(Step::Operation(action, _)) = &step {
             self.count += 1;
             self.operation = Some((record.index, action.clone()));

@@ -23,6 +23,10 @@ pub(super) enum Step {
     Operation(Label, u64),
     /// An event was emitted this many times, or at least once.
     Expects(Option<usize>, Label),
+    /// The model's predictions hold only until the first fault of the plan.
+    ExactUntilFault,
+    /// They end now, because the hosts stop during an operation.
+    Interrupted,
 }
 
 impl fmt::Display for Step {
@@ -31,6 +35,8 @@ impl fmt::Display for Step {
             Self::Operation(action, value) => write!(f, "operation {action} {value}"),
             Self::Expects(Some(count), event) => write!(f, "expected: {count} {event}"),
             Self::Expects(None, event) => write!(f, "expected: some {event}"),
+            Self::ExactUntilFault => f.write_str("the model is exact until the first fault"),
+            Self::Interrupted => f.write_str("the operation is interrupted"),
         }
     }
 }
@@ -96,7 +102,7 @@ impl Checker for ExpectedEvents {
                     findings.violated(EVENTS_EMITTED, detail);
                 }
             }
-            None => {}
+            Some(Step::ExactUntilFault | Step::Interrupted) | None => {}
         }
     }
 }

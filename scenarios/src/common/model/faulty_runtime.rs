@@ -94,7 +94,11 @@ impl Observer for FaultyRuntime {
         self.inner.sometimes(name, condition);
     }
 
-    fn fault_point(&self, _: &'static str) -> bool {
+    fn fault_point(&self, name: &'static str) -> bool {
+        // These change results, so only a fault of the plan may turn them on.
+        if name.starts_with("steadfast.limit.") {
+            return self.inner.fault_point(name);
+        }
         let points = &mut self.faults().points;
         points.as_mut().is_some_and(|rng| rng.chance(0.5))
     }

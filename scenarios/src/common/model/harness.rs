@@ -2,9 +2,11 @@
 
 use std::fmt::Debug;
 use std::panic::Location;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::{Either, select};
 use steadfast::process::{Context, ExitReason, Node, ProcessSpec};
 use steadfast::runtime::{BoxFuture, NodeId};
 use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorRef, SupervisorSpec};
@@ -13,8 +15,10 @@ use steadfast_sim::check::{Checker, standard};
 use steadfast_sim::{ScenarioBuilder, TestError, World};
 
 use super::attribution::Attributed;
+use super::disturbance;
 use super::expected_events::{ExpectedEvents, Step};
 use super::host::{Host, HostOrphans};
+use crate::common::cues::{self, Planned, planned};
 use crate::common::{Accepts as _, PlanAction, Rng, panics};
 
 pub(crate) type Checked<T = ()> = Result<T, TestError>;
@@ -34,6 +38,8 @@ pub(crate) struct Workload<A> {
     pub(crate) operations: u64,
     /// Returns the actions to choose from. Repeating an action makes it more likely.
     pub(crate) actions: fn() -> Vec<A>,
+    /// Whether its checks allow for faults of its own, so that the harness adds none.
+    pub(crate) has_own_faults: bool,
 }
 
 impl<A: PlanAction + Send> Workload<A> {
@@ -42,6 +48,7 @@ impl<A: PlanAction + Send> Workload<A> {
         nodes: 1,
         operations: 1,
         actions: A::weighted,
+        has_own_faults: false,
     };
 
     pub(crate) const fn nodes(self, nodes: u32) -> Self {
@@ -52,9 +59,16 @@ impl<A: PlanAction + Send> Workload<A> {
         Self { operations, ..self }
     }
 
+    pub(crate) const fn with_own_faults(mut self) -> Self {
+        self.has_own_faults = true;
+        self
+    }
+
     /// Like [`operations`], but decodes the actions.
     pub(crate) fn steps(self, world: &World) -> impl Iterator<Item = (A, Rng)> + Send {
-        let actions = world.plan().operations.iter().map(A::of);
+        let actions = planned(world.plan())
+            .into_iter()
+            .map(|planned| A::of(planned.operation));
         actions.zip(operations(world).map(|(_, rng)| rng))
     }
 }
@@ -77,9 +91,10 @@ where
         workload.nodes,
         workload.operations,
         actions,
+        workload.has_own_faults,
         Arc::new(client),
     )
-    .accepts(A::is_known)
+    .accepts(cues::or(A::is_known))
 }
 
 type Client = Arc<dyn Fn(World, Context) -> BoxFuture<'static, Checked> + Send + Sync>;
@@ -91,6 +106,7 @@ fn boxed_builder(
     nodes: u32,
     operations: u64,
     actions: Vec<&'static str>,
+    has_own_faults: bool,
     client: Client,
 ) -> ScenarioBuilder {
     panics::builder(name, description)
@@ -105,25 +121,35 @@ fn boxed_builder(
             plan.limits.safety = LONG / 2;
             let mut rng = Rng::new(plan.seed, name);
             plan.operations = rng.operations(operations, ms(1_000), nodes, &actions, 1 << 20);
+            if !has_own_faults {
+                disturbance::draw(plan);
+            }
         })
-        .drive(move |world| drive(world, client.clone()))
+        .drive(move |world| drive(world, client.clone(), has_own_faults))
 }
 
-async fn drive(world: World, client: Client) -> Checked {
+async fn drive(world: World, client: Client, has_own_faults: bool) -> Checked {
+    let has_faults = !has_own_faults && !world.plan().episodes.is_empty();
+    if has_faults {
+        world.fact(Step::ExactUntilFault);
+    }
     let node = node(&world, NodeId(1))?;
     let outside = world.clone();
     let process = node.start(ProcessSpec::new("client"), |context| async move {
-        if let Err(error) = client(world.clone(), context).await {
-            world.note(failure_note(&error));
+        if let Err(error) = client(outside.clone(), context).await {
+            outside.note(failure_note(&error));
         }
     })?;
-    let reason = node.exited(process).await;
-    Host::stop_all(&outside).await?;
-    if reason == ExitReason::Normal {
-        Ok(())
-    } else {
-        Err(reason.to_string().into())
+    let interruption = pin!(disturbance::interruption(&world));
+    match select(pin!(node.exited(process)), interruption).await {
+        Either::Left((ExitReason::Normal, _)) if !has_faults => {
+            return Host::stop_all(&world).await;
+        }
+        Either::Left((ExitReason::Normal, _)) | Either::Right((false, _)) => {}
+        Either::Left((reason, _)) => return Err(reason.to_string().into()),
+        Either::Right((true, _)) => node.kill(process),
     }
+    disturbance::stop_everything(&world, process).await
 }
 
 /// A check of the model that failed.
@@ -145,10 +171,12 @@ fn failure_note(error: &TestError) -> String {
 /// Returns the operations of the plan, each with a random generator for its arguments. Each
 /// operation is recorded in the trace when the iterator yields it.
 pub(crate) fn operations(world: &World) -> impl Iterator<Item = (&str, Rng)> + Send {
-    world.plan().operations.iter().map(|operation| {
-        world.fact(Step::Operation(operation.action.clone(), operation.value));
-        (&*operation.action, Rng::new(operation.value, "arguments"))
-    })
+    planned(world.plan())
+        .into_iter()
+        .map(|Planned { operation, .. }| {
+            world.fact(Step::Operation(operation.action.clone(), operation.value));
+            (&*operation.action, Rng::new(operation.value, "arguments"))
+        })
 }
 
 /// Returns the standard checkers, except those named in `names`.

@@ -57,9 +57,19 @@ impl Host {
     /// Stops all hosts of the run in reverse start order.
     pub(crate) async fn stop_all(world: &World) -> Checked {
         while let Some(node) = with_hosts(world, |hosts| hosts.running.pop()) {
-            expect_eq!("a node stops in time", node.stop(LONG).await, true)?;
+            // A model has checked the result of a stop that it has made itself.
+            if node.process_count() > 0 {
+                expect_eq!("a node stops in time", node.stop(LONG).await, true)?;
+            }
         }
         Ok(())
+    }
+
+    /// Like [`stop_all`](Self::stop_all), but kills the processes that do not stop soon.
+    pub(super) async fn stop_or_kill_all(world: &World) {
+        while let Some(node) = with_hosts(world, |hosts| hosts.running.pop()) {
+            node.stop(super::disturbance::STOP_LIMIT).await;
+        }
     }
 
     pub(crate) fn faults(&self) -> MutexGuard<'_, Faults> {

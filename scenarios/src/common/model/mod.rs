@@ -8,10 +8,12 @@
 //! - `expected_events` checks the events of an operation, and `attribution` names the
 //!   operation in a violation.
 //! - `host`, `faulty_runtime`, `faulty_store` and `database` fail on demand, and `link` at random.
+//! - `disturbance` adds the simulator's faults to some plans.
 //! - `polled` keeps a call in flight and detects lost wake-ups.
 
 mod attribution;
 pub(crate) mod database;
+mod disturbance;
 mod expected_events;
 mod faulty_runtime;
 pub(crate) mod faulty_store;

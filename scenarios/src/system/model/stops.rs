@@ -202,9 +202,8 @@ fn starts(script: &Script, exceeds_limit: bool, is_delayed: bool) -> Vec<u64> {
 }
 
 pub(super) async fn run(world: &World, client: &Context, rng: &mut Rng) -> Checked {
-    // The harness requires the stop of the host's own node to be in time, but this one may time out.
     let host = Host::new(world, NodeId(1))?;
-    let node = &Node::new(host.node.runtime().clone()).erased();
+    let node = &host.node;
     let began = world.time();
     let script = Script::generate(rng, node.runtime().now());
     let ending = script.ending;

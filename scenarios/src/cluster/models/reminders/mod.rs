@@ -43,7 +43,7 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(6);
+const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(6).with_own_faults();
 
 const CLIENT: NodeId = NodeId(1);
 const HOSTS: [NodeId; 2] = [NodeId(2), NodeId(3)];
@@ -73,6 +73,7 @@ fn generate(plan: &mut Plan) {
         nodes,
         operations,
         actions,
+        ..
     } = WORKLOAD;
     plan.topology.nodes = nodes;
     plan.limits.safety = LONG * 2;

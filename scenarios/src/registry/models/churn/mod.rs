@@ -75,6 +75,7 @@ actions! {
 const WORKLOAD: Workload<Action> = Workload {
     nodes: 3,
     operations: 30,
+    has_own_faults: true,
     actions: || {
         vec![
             Action::Meta,
