@@ -69,10 +69,6 @@ const EXCLUDED: &[(&[&str], &str)] = &[
         "is not exposed by a system; see `boot` and `membership`",
     ),
     (
-        &["process::Context::signal"],
-        "has a result only for a process that the caller controls; see `processes`",
-    ),
-    (
         &[
             "store::RaftStore::backup_stopped",
             "store::RaftStore::restore",
@@ -146,6 +142,7 @@ fn every_public_operation_is_generated_or_excluded() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     calls.visit_folder(&root.join("../scenarios/src/system"));
     calls.visit_folder(&root.join("../scenarios/src/coordination/calls"));
+    calls.visit_folder(&root.join("../scenarios/src/supervision/workload/programs"));
     calls.visit_folder(&root.join("../scenarios/src/registry/workload/exerciser"));
     let items = include_str!("public_items.txt").lines();
     let operations = items.filter_map(|item| item.strip_prefix("async fn steadfast::"));

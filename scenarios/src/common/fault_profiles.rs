@@ -6,10 +6,10 @@
 use std::time::Duration;
 
 use steadfast_sim::__private::start_earlier;
-use steadfast_sim::Plan;
 use steadfast_sim::fault::{
     Episode, ExtendedFault, Fault, FaultKind, Start, Swarm, Target, Trigger,
 };
+use steadfast_sim::{Plan, SimRuntime};
 
 use super::on_event;
 use super::rng::Rng;
@@ -67,14 +67,32 @@ pub(crate) fn set_length_and_faults(plan: &mut Plan, profile: fn(&Plan) -> Vec<E
     }
 }
 
-/// Enables the fault points throughout the safety phase of one plan in three.
+/// Enables the fault points throughout the safety phase of one plan in three, and lowers the limits
+/// during a part of it in one in five.
 pub(crate) fn with_points(mut episodes: Vec<Episode>, plan: &Plan) -> Vec<Episode> {
     if Rng::new(plan.seed, "fault points").chance(1.0 / 3.0) {
         let points = ExtendedFault::FaultPoints.into();
         let time = Duration::ZERO..plan.limits.safety;
         episodes.push(Episode::during(points, Target::All, time));
     }
+    let mut rng = Rng::new(plan.seed, "low limits");
+    if rng.chance(0.2) {
+        let start = rng.time(Duration::ZERO, plan.limits.safety / 2);
+        let time = start..start + plan.limits.safety / 2;
+        episodes.push(Episode::during(
+            ExtendedFault::LowLimits.into(),
+            Target::All,
+            time,
+        ));
+    }
     episodes
+}
+
+/// Returns whether the plan lowers the limits, so that a few requests may be refused.
+pub(crate) fn has_low_limits(runtime: &SimRuntime) -> bool {
+    let world = steadfast_sim::__private::host::world(runtime);
+    let mut episodes = world.plan().episodes.iter();
+    episodes.any(|episode| episode.fault == ExtendedFault::LowLimits.into())
 }
 
 /// Clock drift and slow nodes, for scenarios that need every node to stay responsive.

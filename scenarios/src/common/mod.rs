@@ -3,7 +3,7 @@
 //! - `action` maps typed actions to their names in plans, and declares those of a scenario.
 //! - `rng` and `fault_profiles` generate plans, and `uniform` disables their per-seed mix.
 //! - `cues` starts operations at rare steps, and `episodes` starts faults at events.
-//! - `results` and `delivery` have the rules for every call and every message.
+//! - `results`, `obligations` and `delivery` have the rules for every call and every message.
 //! - `cancellation` drops a future after some polls, and yields to other tasks.
 //! - `mutex` guards shared state.
 //! - `handles` and `tree` let a driver reach the nodes' components and supervisors.
@@ -19,6 +19,7 @@ pub(crate) mod fault_profiles;
 mod handles;
 pub(crate) mod model;
 mod mutex;
+mod obligations;
 pub(crate) mod panics;
 mod results;
 mod rng;
@@ -42,6 +43,7 @@ pub(crate) use delivery::{Deliveries, Order};
 pub(crate) use episodes::{on_event, on_note};
 pub(crate) use handles::Handles;
 pub(crate) use mutex::Mutex;
+pub(crate) use obligations::in_time;
 pub(crate) use results::{
     Checks, Expected, Verdict, ensure, is_corruption, is_unexpected, require, simulator,
 };

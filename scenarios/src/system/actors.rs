@@ -19,7 +19,7 @@ use super::messages::{
     Stamp, Ticket, announce, check_handled, check_once, check_order, check_sent, next_id,
 };
 use super::notes::{MessageId, Note, Program, Route, Scope, Topic};
-use super::programs::{NAMES, ONCE_AND_IN_ORDER, run_shape};
+use super::programs::{NAMES, ONCE_AND_IN_ORDER, behave};
 use super::scripts::{Clerk, HEALTHY_LEN_MAX, Script, Step, padding};
 use super::settings::is_second_release;
 use crate::common::{Handles, invariants};
@@ -414,7 +414,7 @@ impl Wallet {
                     peer.call(Order::Tip).await?;
                 }
                 Step::Spawn(shape) => {
-                    let body = move |context| run_shape(context, shape);
+                    let body = move |context| behave(context, shape);
                     context.spawn_child(ProcessSpec::new("helper"), body)?;
                 }
                 Step::Repeat(count, pace) => {
@@ -480,6 +480,9 @@ impl Wallet {
         }
         context.remind("replaced", delay, Order::Reminded)?;
         context.cancel_reminder("cancelled");
+        if let Some(known) = ledger(context).lock().wallets.get_mut(context.key()) {
+            known.reminder_at = context.runtime().unix_time() + delay;
+        }
         context.reply(caller, self.state.balances);
         self.has_checkpoint = true;
         Ok(())

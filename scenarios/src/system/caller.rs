@@ -1,11 +1,10 @@
 //! One call of an operation: its process and its arguments.
 
-use std::fmt::Debug;
 use std::time::Duration;
 
 use steadfast::process::{Node, ProcessSpec};
 use steadfast::registry::RegistryKey;
-use steadfast::runtime::{NodeId, timeout};
+use steadfast::runtime::{Clock as _, NodeId, timeout};
 use steadfast::store::{Revision, Store};
 use steadfast::{Context, Label, System};
 use steadfast_sim::{TestError, World};
@@ -15,7 +14,7 @@ use super::ledger::{SharedLedger, ledger, simulator};
 use super::notes::{Note, Program, Scope, Topic};
 use super::operations;
 use super::settings::Settings;
-use crate::common::{Checks, Rng, Verdict, ensure, invariants, is_corruption};
+use crate::common::{Checks, Rng, Verdict, ensure, in_time, invariants, is_corruption};
 
 invariants! {
     CALL_RETURNS = "every_call_returns": "every call returns";
@@ -27,6 +26,9 @@ invariants! {
 
 /// The time within which every operation must return, whatever the faults.
 pub(super) const CALL_MAX: Duration = Duration::from_secs(90);
+
+/// The time within which the faults have ended, and the system has recovered.
+const OWED_MAX: Duration = Duration::from_secs(80);
 
 /// A timeout that only a fault can exhaust.
 pub(super) const AMPLE: Duration = Duration::from_secs(5);
@@ -178,11 +180,6 @@ impl Caller {
         self.note(scope.complaint(invariant, &self.topic, detail));
     }
 
-    /// Notes a result that may contain the failure of a task.
-    pub(super) fn read(&self, result: impl Debug) {
-        self.note(Note::Reads(format!("{result:?}")));
-    }
-
     pub(super) fn store(&self) -> Result<Store, TestError> {
         Ok(self.system.store()?.within(self.limit))
     }
@@ -207,9 +204,31 @@ impl Caller {
         Context::sleep(&self.context, Duration::from_millis(millis)).await;
     }
 
-    /// Awaits something that has no timeout of its own.
+    /// Awaits something that has no timeout of its own, and that a fault may prevent.
     pub(super) async fn within<T>(&self, future: impl Future<Output = T>) -> Result<T, TestError> {
         Ok(timeout(self.context.runtime(), self.limit, future).await?)
+    }
+
+    /// Awaits something that the library owes the caller, such as the event of a watch. A fault may
+    /// delay it beyond the caller's timeout, which is then the error, but must not prevent it.
+    pub(super) async fn owed<F: Future>(
+        &self,
+        name: &str,
+        future: F,
+    ) -> Result<F::Output, TestError> {
+        let runtime = simulator(&self.context);
+        let deadline = runtime.now() + self.limit;
+        let output = in_time(
+            runtime,
+            format!("`{name}` in {}", self.topic),
+            OWED_MAX,
+            future,
+        )
+        .await;
+        if runtime.now() > deadline {
+            return Err(format!("`{name}` took longer than {:?}", self.limit).into());
+        }
+        Ok(output)
     }
 
     /// Returns the latest revision that any call has seen.

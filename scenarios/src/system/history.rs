@@ -1,5 +1,7 @@
 //! The checks that relate each instance of a cluster actor to the earlier ones.
 
+use std::time::Duration;
+
 use std::fmt::{self, Debug};
 use std::sync::Arc;
 
@@ -92,6 +94,8 @@ pub(super) struct History {
     pub(super) repair: Repair,
     /// Whether a caller knows that it has set the reminder for its second deposit.
     pub(super) is_scheduled: bool,
+    /// The time of that reminder, on the wall clock of the node that has set it.
+    pub(super) reminder_at: Duration,
 }
 
 impl History {
@@ -103,8 +107,9 @@ impl History {
         }
     }
 
-    pub(super) const fn awaits_reminder(&self) -> bool {
-        self.is_scheduled && self.last.balances.saved < 2
+    /// Returns whether its reminder has yet to fire, and is due by this time on the wall clock.
+    pub(super) fn awaits_reminder(&self, by: Duration) -> bool {
+        self.is_scheduled && self.last.balances.saved < 2 && self.reminder_at <= by
     }
 
     pub(super) const fn begin_handler(&mut self) {

@@ -22,7 +22,7 @@
 //! | `oracle.rs` | the checker that matches errors with their causes |
 //! | `losses.rs`, `stops.rs`, `drains.rs`, `incidents.rs` | its rules for accepted work, the results of stops and drains, and incidents |
 //! | `disturbances.rs`, `misbehaviour.rs` | those causes: faults and programs |
-//! | `sources.rs`, `views.rs` | the checkers of returned errors, and of the nodes' views of the store |
+//! | `views.rs` | the checker of the nodes' views of the store |
 //! | `model/` | the separate scenario `system_model` |
 //! | `tuned/` | the separate scenarios `system_stops` and `system_waits` |
 //!
@@ -65,7 +65,6 @@ mod roles;
 mod scripts;
 mod settings;
 mod settle;
-mod sources;
 #[expect(clippy::wildcard_enum_match_arm, reason = "it needs few kinds of note")]
 mod stops;
 #[cfg(test)]
@@ -79,7 +78,6 @@ use std::sync::Arc;
 use steadfast_sim::Scenario;
 
 use self::oracle::{Oracle, Shares};
-use self::sources::Sources;
 use self::views::Views;
 use crate::common::{Accepts as _, Mutex, cues, panics};
 use crate::store::workload::Recoverable;
@@ -107,7 +105,6 @@ pub(crate) const INVARIANT_NAMES: &[Names] = &[Names::new(
         placement::INVARIANTS,
         programs::INVARIANTS,
         roles::INVARIANTS,
-        sources::INVARIANTS,
         stops::INVARIANTS,
         views::INVARIANTS,
     ],
@@ -125,14 +122,15 @@ pub(crate) fn counting(shares: Arc<Mutex<Shares>>) -> Arc<dyn Scenario> {
         "complete systems run random operations and misbehaving programs; faults must explain errors",
     )
     .plan(plan::generate)
-    .boot(node::boot).checker(Recoverable::default)
+    .boot(node::boot)
+    .checker(Recoverable::default)
     .accepts(cues::or(plan::is_known))
     .drive(driver::drive)
     .ends_with_drive(true)
     .drive_must_end(true)
     .simulated_only("its nodes share one record of acknowledged operations")
     .checker(move || Oracle::new(shares.clone()))
-    .checker(Sources::default).checker(Outcomes::default)
+    .checker(Outcomes::default)
     .checker(Views::default)
     .build()
 }

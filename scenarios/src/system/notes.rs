@@ -183,12 +183,6 @@ pub(super) enum Note {
         actor: RegistryKey,
         has_failed: bool,
     },
-    /// A process is about to return an error.
-    Returns(ProcessId, String),
-    /// A process is a task that has a handle.
-    Task(ProcessId),
-    /// A caller has received a result that may contain the failure of a task.
-    Reads(String),
     Stops(Member),
     /// Its system has received the signal, so each loss counts from now on.
     CountsLosses(Member),

@@ -350,7 +350,7 @@ fn gather_operations(plan: &mut Plan, rng: &mut Rng) {
 }
 
 fn swarm(plan: &Plan, rng: &mut Rng) -> Swarm {
-    use ExtendedFaultKind::{Kill, Stop, StoreErrors};
+    use ExtendedFaultKind::{Kill, LowLimits, Stop, StoreErrors};
     let stalls = [FaultKind::Pause, FaultKind::Slow];
     let accidents = Swarm::of(FaultKind::MESSAGES)
         .and(&stalls)
@@ -364,12 +364,12 @@ fn swarm(plan: &Plan, rng: &mut Rng) -> Swarm {
         // This store does not survive its node.
         _ if Settings::generate(plan).engine == Engine::Memory => Swarm::of(&stalls)
             .intensity(1.0)
-            .extended(1.0, &[StoreErrors]),
-        0 => Swarm::of(&[]),
+            .extended(1.5, &[StoreErrors, LowLimits]),
+        0 => Swarm::of(&[]).extended(3.0, &[LowLimits, LowLimits, Stop]),
         1 => Swarm::of(&[]).extended(2.0, &[Stop]),
         2 => Swarm::of(&[]).extended(3.0, &[StoreErrors, StoreErrors, Stop, Kill]),
         3 => Swarm::of(&[FaultKind::Pause, FaultKind::Cut]).intensity(3.0),
-        _ => accidents.extended(1.5, &[Stop, Kill, StoreErrors]),
+        _ => accidents.extended(2.0, &[Stop, Kill, StoreErrors, LowLimits]),
     };
     let longest = Duration::from_secs(rng.one_of(&[1, 1, 3, 3, 6, 6, 20]));
     // Long faults outlast sessions and links, and the longest outlast the retries of a checkpoint.

@@ -107,14 +107,6 @@ impl Task for Shape {
     type Output = ();
 }
 
-/// Behaves as the shape says, as the body of a process that must exit with any error.
-pub(super) async fn run_shape(context: Context, shape: Shape) -> Result<(), TestError> {
-    let runtime = simulator(&context).clone();
-    let process = context.id();
-    let result = behave(context, shape).await;
-    result.inspect_err(|error| runtime.fact(Note::Returns(process, error.to_string())))
-}
-
 /// Behaves as the shape says.
 pub(super) fn behave(context: Context, shape: Shape) -> BoxFuture<'static, Result<(), TestError>> {
     if !shape.is_harmless() {
@@ -128,7 +120,7 @@ pub(super) fn behave(context: Context, shape: Shape) -> BoxFuture<'static, Resul
                 if child.kills_parent {
                     context.node().kill(parent);
                 }
-                run_shape(context, child).await
+                behave(context, child).await
             };
             context.spawn_child(ProcessSpec::new("helper"), body)?;
         }
@@ -387,7 +379,7 @@ pub(super) async fn rogue(
             break;
         }
     }
-    run_shape(context, shape).await?;
+    behave(context, shape).await?;
     Ok(shape)
 }
 

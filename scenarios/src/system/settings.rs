@@ -273,7 +273,7 @@ impl Settings {
             .actors_with(wallets)
             .child_type(ChildType::new(ROGUES, programs::rogue))
             .singleton(SINGLETON, programs::account)
-            .task(programs::run_shape)
+            .task(programs::behave)
             .task(programs::look_up)
             .task(programs::kill)
             .worker("echo", programs::echo)

@@ -7,6 +7,7 @@ use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::actor::ClusterActor as _;
 use steadfast::cluster::ChildLocation;
 use steadfast::registry::RegistryKey;
+use steadfast::runtime::Clock as _;
 use steadfast::store::{LeaseError, Store};
 use steadfast_sim::{TestError, World};
 
@@ -14,6 +15,7 @@ use super::actors::Wallet;
 use super::caller::{self, AMPLE, CALL_MAX, Call};
 use super::calm::Kind;
 use super::driver::{POLL_INTERVAL, are_ready, members, system};
+use super::history::History;
 use super::ledger::Ledger;
 use super::notes::Note;
 use super::operations;
@@ -101,13 +103,11 @@ async fn probe(world: &World) -> Result<(), TestError> {
     let ledger = world.shared_state::<Mutex<Ledger>>();
     let nodes = members(world);
     compare_views(world)?;
-    // No probe activates these actors.
-    if let Some((key, _)) = ledger
-        .lock()
-        .wallets
-        .iter()
-        .find(|it| it.1.awaits_reminder())
-    {
+    // No probe activates these actors. A clock that was far ahead has set a reminder for much later.
+    let clock = world.node(nodes[0]).ok_or("a node is down")?;
+    let by = clock.runtime().unix_time() + AMPLE;
+    let is_awaited = |(_, wallet): &(_, &History)| wallet.awaits_reminder(by);
+    if let Some((key, _)) = ledger.lock().wallets.iter().find(is_awaited) {
         return Err(format!("the acknowledged reminder of {key} has not fired").into());
     }
     for node in &nodes {

@@ -16,7 +16,7 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::{
     Checks as _, Deliveries, EXPECTED_ERRORS, Handles, ONCE_AND_IN_ORDER, Order, Verdict,
-    await_safety_end, fault_profiles, generate_latency, invariants, panics, require,
+    await_safety_end, ensure, fault_profiles, generate_latency, invariants, panics,
 };
 
 invariants! {
@@ -199,13 +199,8 @@ impl Client {
                 let call = to.call(TIMEOUT, |reply| Request::Echo(stamp, reply));
                 let echo = self.track(stamp, call.await)?;
                 check_delivery(&self.context, |all| all.confirmed(stamp));
-                self.context
-                    .enforce(require(echo == stamp, REPLY_MATCHES, || {
-                        format!(
-                            "call {} of {} got the reply to {} of {}",
-                            stamp.1, stamp.0, echo.1, echo.0
-                        )
-                    }));
+                ensure!(self.context, echo == stamp, REPLY_MATCHES:
+                    "call {} of {} got the reply to {} of {}", stamp.1, stamp.0, echo.1, echo.0);
             }
             Operation::StallReceiver => to.cast(TIMEOUT, Request::Stall(self.up_to(1_500))).await?,
             Operation::Broadcast => {
@@ -224,11 +219,8 @@ impl Client {
         let monitor = self.cluster.monitor(process);
         to.cast(TIMEOUT, Request::Panic).await?;
         if let Ok(Down::Exited(reason)) = timeout(self.context.runtime(), TIMEOUT, monitor).await {
-            let is_abnormal = reason != ExitReason::Normal;
-            self.context
-                .enforce(require(is_abnormal, ACTUAL_EXIT_REASON, || {
-                    format!("{process} exited with {reason}")
-                }));
+            ensure!(self.context, reason != ExitReason::Normal, ACTUAL_EXIT_REASON:
+                "{process} exited with {reason}");
         }
         Ok(())
     }
@@ -251,10 +243,8 @@ impl Client {
             Ok(Err(error)) => return Err(error),
             Err(_) => true,
         };
-        self.context
-            .enforce(require(is_correct, RESULT_MATCHES, || {
-                format!("`run` of task {number} on {node} returned the result of another")
-            }));
+        ensure!(self.context, is_correct, RESULT_MATCHES:
+            "`run` of task {number} on {node} returned the result of another");
         Ok(())
     }
 }
@@ -283,9 +273,7 @@ async fn client(context: Context, plan: Arc<Plan>) -> Result<(), TestError> {
                             | Rejection::Unreachable(_)
                     )
             );
-            client
-                .context
-                .enforce(require(is_expected, EXPECTED_ERRORS, || error.to_string()));
+            ensure!(client.context, is_expected, EXPECTED_ERRORS: "{error}");
         }
         let pause = client.up_to(150);
         client.context.sleep(pause).await;

@@ -50,7 +50,7 @@ impl Client {
                 self.pass(&barrier).await?;
                 continue;
             }
-            let hold = self.in_time(Duration::ZERO, Barrier::hold(&barrier));
+            let hold = self.in_time("hold", Duration::ZERO, Barrier::hold(&barrier));
             match self.or_cancel(hold).await {
                 None => {}
                 Some(Err(BarrierError::AlreadyHeld { .. })) => self.pass(&barrier).await?,
@@ -78,7 +78,7 @@ impl Client {
     async fn pass(&mut self, barrier: &Barrier) -> Checked {
         let before = self.entries(SINGLE, &self.name).await?;
         let (within, is_short) = self.wait_limit();
-        let wait = self.in_time(within, Barrier::wait(barrier, within));
+        let wait = self.in_time("wait", within, Barrier::wait(barrier, within));
         match self.or_cancel(wait).await {
             None => return Ok(()),
             Some(Err(BarrierError::TimedOut { .. })) if is_short => return Ok(()),
@@ -108,7 +108,7 @@ impl Client {
             return self.reset(&barrier).await;
         }
         let within = self.moment() * self.rng.one_of(&[1, 3, 30]);
-        let enter = self.in_time(within, DoubleBarrier::enter(&barrier, within));
+        let enter = self.in_time("enter", within, DoubleBarrier::enter(&barrier, within));
         let result = match self.or_cancel(enter).await {
             None | Some(Err(BarrierError::TooMany { .. })) => Ok(()),
             Some(Err(BarrierError::Mismatch { found, .. })) if varies && found != count => Ok(()),
@@ -129,7 +129,7 @@ impl Client {
                 let generation = guard.generation();
                 let (within, is_short) = self.wait_limit();
                 self.note_leaving(&guard);
-                let leave = self.in_time(within, DoubleBarrierGuard::leave(guard, within));
+                let leave = self.in_time("leave", within, DoubleBarrierGuard::leave(guard, within));
                 match self.or_cancel(leave).await {
                     None => Ok(()),
                     Some(Err(BarrierError::TimedOut { .. })) if is_short => Ok(()),
@@ -157,7 +157,7 @@ impl Client {
         self.attendance(|all| all.reset.insert(self.name.clone()));
         let before = self.entries(DOUBLE, &self.name).await?;
         let ended = self
-            .in_time(Duration::ZERO, DoubleBarrier::reset(barrier))
+            .in_time("reset", Duration::ZERO, DoubleBarrier::reset(barrier))
             .await?;
         let after = self.entries(DOUBLE, &self.name).await?;
         let current = before.iter().find(|it| it.lease.is_none());

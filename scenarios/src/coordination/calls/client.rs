@@ -10,7 +10,7 @@ use steadfast_sim::SimRuntime;
 use super::Preset;
 use super::values::{DECISION_FINAL, INCREMENT_ONCE};
 use crate::common::model::{Checked, ms};
-use crate::common::{Cancel, Checks, Rng, Verdict, fail, poll_at_most};
+use crate::common::{Cancel, Checks, Rng, Verdict, fail, in_time, poll_at_most};
 
 /// Names that are prefixes of each other, with and without the separator of keys.
 pub(crate) const NAMES: [&str; 3] = ["a", "a/b", "ab"];
@@ -85,6 +85,23 @@ impl Client {
     /// Awaits something that has no timeout of its own.
     pub(super) async fn within<T>(&self, future: impl Future<Output = T>) -> Checked<T> {
         Ok(timeout(&self.runtime, self.limit, future).await?)
+    }
+
+    /// Fails the run if a call overruns its timeout by more than two requests to the store: one that
+    /// is in flight, and its withdrawal.
+    pub(super) fn in_time<F: Future>(
+        &self,
+        name: &str,
+        within: Duration,
+        call: F,
+    ) -> impl Future<Output = F::Output> + use<F> {
+        let limit = within + self.coordinator.store().limit() * 2;
+        in_time(
+            &self.runtime,
+            format!("`{name}` of {:?}", self.name),
+            limit,
+            call,
+        )
     }
 
     /// Sometimes drops a step and returns `None`: after a poll, or instead of the next one, when

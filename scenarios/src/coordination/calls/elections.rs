@@ -49,10 +49,9 @@ impl Client {
         for _ in 0..3 {
             let value = self.rng.one_of(&VALUES);
             let (within, is_short) = self.wait_limit();
-            let leadership = match self
-                .or_cancel(Election::campaign(&election, value, within))
-                .await
-            {
+            let campaign = Election::campaign(&election, value, within);
+            let campaign = self.in_time("campaign", within, campaign);
+            let leadership = match self.or_cancel(campaign).await {
                 None => continue,
                 Some(Err(ElectionError::TimedOut { .. })) if is_short => continue,
                 Some(leadership) => leadership?,

@@ -109,6 +109,7 @@ impl Client {
             let within = self.rng.chance(0.7).then_some(within);
             let deadline = within.map(|within| self.runtime.now() + within);
             let request = acquire(&used.session, &names, kind, within);
+            let request = self.in_time("lock", within.unwrap_or_default(), request);
             let result = self.or_cancel(request).await;
             if let Some(result) = &result {
                 self.check_result(&names[0], &used.session, deadline, result);

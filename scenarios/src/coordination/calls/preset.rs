@@ -6,11 +6,11 @@ use std::time::Duration;
 use steadfast::coordination::{
     Election, ElectionError, Leader, Leadership, LockGuard, LockKind, Session,
 };
-use steadfast::runtime::{Clock as _, Timestamp, timeout};
+use steadfast::runtime::{Clock as _, Timestamp};
 use steadfast_sim::__private::notes::RequestAnswer;
 
 use super::client::Client;
-use crate::common::{WITHIN_TIMEOUT, ensure, fail, invariants, listed, outcome};
+use crate::common::{ensure, invariants, listed, outcome};
 use crate::coordination::workload::FencedResources;
 
 invariants! {
@@ -48,12 +48,6 @@ impl Preset {
         is_strict: false,
         checks_tokens: true,
     };
-
-    /// Returns the time by which a call may overrun its timeout: one store operation plus a
-    /// margin, or the pause of a node.
-    const fn slack(self) -> Duration {
-        Duration::from_secs(if self.is_strict { 3 } else { 5 })
-    }
 }
 
 impl Client {
@@ -71,25 +65,6 @@ impl Client {
             session,
             word,
         });
-    }
-
-    /// Fails the run if a call overruns its timeout.
-    pub(super) fn in_time<F: Future>(
-        &self,
-        within: Duration,
-        call: F,
-    ) -> impl Future<Output = F::Output> + use<F> {
-        let (runtime, preset, name) = (self.runtime.clone(), self.preset, self.name.clone());
-        let mut call = Box::pin(call);
-        async move {
-            if let Some(preset) = preset {
-                match timeout(&runtime, within + preset.slack(), &mut call).await {
-                    Ok(output) => return output,
-                    Err(error) => fail(&runtime, WITHIN_TIMEOUT, format!("{name}: {error}")),
-                }
-            }
-            call.await
-        }
     }
 
     /// Checks the deadline of a new session. Other scenarios have stores that round a TTL.

@@ -219,7 +219,8 @@ impl Client {
         if self.rng.chance(0.3) {
             return Ok(());
         }
-        let released = self.or_cancel(release()).await;
+        let released = self.in_time("release", Duration::ZERO, release());
+        let released = self.or_cancel(released).await;
         // The second release would end the grant.
         if let Some(released) = &released {
             self.check(&format!("release({token})"), released, |()| !is_held());

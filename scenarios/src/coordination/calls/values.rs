@@ -56,6 +56,7 @@ impl Client {
             Counter::compare_and_set(&counter, known, known + by, limit).await?;
             Ok(known + by)
         };
+        let update = self.in_time("update", limit, update);
         // Each cancellation widens the bounds of all later values, so it is rare.
         let result = if self.rng.chance(0.2) {
             self.or_cancel(update).await
@@ -119,7 +120,9 @@ impl Client {
             };
             self.history(|it: &mut Proposals| *it.possible.entry(value.clone()).or_default() += 1);
             let proposal = Consensus::propose(&consensus, &value, self.limit);
-            let result = self.or_cancel(self.in_time(self.limit, proposal)).await;
+            let result = self
+                .or_cancel(self.in_time("propose", self.limit, proposal))
+                .await;
             let (instance, decided) = (self.name.as_str(), matches!(result, Some(Ok(_))));
             self.note(ProposalAnswer { instance, decided });
             if let Some(Err(
@@ -132,7 +135,7 @@ impl Client {
         }
         let was_decided = self.history(|it: &mut Proposals| it.decision.is_some());
         let learning = Consensus::learn(&consensus, self.limit);
-        let learned = self.in_time(self.limit, learning).await?;
+        let learned = self.in_time("learn", self.limit, learning).await?;
         ensure!(self, learned.is_some() || !was_decided, DECISION_FINAL:
             "`learn` returned no decision after another call had returned one");
         self.check_decision(learned);

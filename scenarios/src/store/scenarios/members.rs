@@ -18,8 +18,8 @@ use crate::common::{
     Accepts as _, Handles, PlanAction, Rng, await_safety_end, cues, fault_profiles, panics,
 };
 use crate::store::workload::{
-    CallTimeouts, Change, ClientBehavior, ClusterAdmin, HISTORY, LeaderCalls, QuorumProgress,
-    Recoverable, register_client, with_short_history,
+    Change, ClientBehavior, ClusterAdmin, HISTORY, LeaderCalls, QuorumProgress, Recoverable,
+    register_client, with_short_history,
 };
 
 /// Total number of nodes, and number of initial voters.
@@ -147,7 +147,6 @@ pub(crate) fn build(
         .simulated_only("its driver queries all nodes for the leader before it changes the voters")
         .plan(plan)
         .checker(Recoverable::default)
-        .checker(CallTimeouts::default)
         .checker(QuorumProgress::confirmations_only)
         .boot(move |node, _plan| boot(node, mode))
         .accepts(cues::or(Change::is_known))

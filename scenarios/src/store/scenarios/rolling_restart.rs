@@ -18,8 +18,8 @@ use crate::common::{Accepts as _, Handles, Rng, await_safety_end, fault_profiles
 use crate::coordination::calls::Preset;
 use crate::coordination::workload::{FINAL_TIMEOUT, Fixture, NODES, Primitive, probe_in_session};
 use crate::store::workload::{
-    Availability, CRASH, CallTimeouts, ClientBehavior, HISTORY, LeaderCalls, Recoverable,
-    hold_session, register_client,
+    Availability, CRASH, ClientBehavior, HISTORY, LeaderCalls, Recoverable, hold_session,
+    register_client,
 };
 
 /// Maximum duration of the workload.
@@ -155,7 +155,6 @@ pub(crate) fn build(
         })
         .simulated_only("its driver transfers leadership away from a node before restarting it")
         .checker(Recoverable::default)
-        .checker(CallTimeouts::default)
         .boot(|node, plan| async move { boot(node, &plan).await })
         .accepts(|action| action == RETIRE)
         .drive(drive)

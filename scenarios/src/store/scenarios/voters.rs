@@ -13,8 +13,8 @@ use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::{Accepts as _, Expected, PlanAction, Rng, actions, cues};
 use crate::store::workload::{
-    AdminCall, CRASH, CUT, CallTimeouts, ClusterAdmin, LeaderCalls, Load, QuorumProgress, Replicas,
-    SAFETY, boot_replica, scripted,
+    AdminCall, CRASH, CUT, ClusterAdmin, LeaderCalls, Load, QuorumProgress, Replicas, SAFETY,
+    boot_replica, scripted,
 };
 
 type Nodes = BTreeSet<NodeId>;
@@ -84,7 +84,6 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     .accepts(cues::or(Action::is_known))
     .drive(drive)
     .checker(|| QuorumProgress::new(PROGRESS_MAX))
-    .checker(CallTimeouts::default)
     .build()
 }
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use steadfast::runtime::{Incarnation, NodeId};
+use steadfast::runtime::NodeId;
 use steadfast::store::{RaftStatus, RaftStore};
+use steadfast_sim::check::Obligation;
 use steadfast_sim::{SimRuntime, World};
 
-use super::call_timeouts::TimedCall;
 use super::quorum_progress::AdminCall;
 use crate::common::{Checks as _, Expected, Handles, actions};
 
@@ -16,7 +16,7 @@ use crate::common::{Checks as _, Expected, Handles, actions};
 const TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Time by which a call may overrun its timeout.
-const SLACK: Duration = Duration::from_millis(100);
+const SLACK: Duration = Duration::from_millis(50);
 
 /// Interval at which the leader is polled for.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -50,22 +50,19 @@ fn is_changed(
     }
 }
 
-/// The checked calls to one incarnation of a leader. The scenario needs the checker
-/// [`CallTimeouts`](super::CallTimeouts).
+/// The checked calls to one incarnation of a leader.
 pub(crate) struct LeaderCalls<'a> {
     world: &'a World,
     node: NodeId,
-    incarnation: Option<Incarnation>,
     pub(crate) replica: &'a Replica,
 }
 
 impl<'a> LeaderCalls<'a> {
     /// `replica` must belong to the running incarnation of `node`.
-    pub(crate) fn new(world: &'a World, node: NodeId, replica: &'a Replica) -> Self {
+    pub(crate) const fn new(world: &'a World, node: NodeId, replica: &'a Replica) -> Self {
         Self {
             world,
             node,
-            incarnation: world.incarnation(node),
             replica,
         }
     }
@@ -79,16 +76,22 @@ impl<'a> LeaderCalls<'a> {
         call: impl Future<Output = Result<(), E>>,
         holds: impl FnOnce(RaftStatus) -> bool,
     ) -> bool {
-        let node = self.node;
-        self.world.fact(TimedCall::Began(node, name.to_owned()));
-        let within = timeout + SLACK;
-        let Some(result) = self.world.within(within, call).await else {
-            if self.world.is_up(node) && self.world.incarnation(node) == self.incarnation {
-                self.world
-                    .fact(TimedCall::Overran(node, name.to_owned(), within));
+        let (world, node) = (self.world, self.node);
+        let what = format!("`{name}` on {node} from {:?} returns", world.time());
+        let obligation = Obligation::new(what.clone()).within(timeout + SLACK);
+        world.owe(obligation.unless_node_ends(node));
+        // The timeout of the call ends with its node.
+        let incarnation = world.incarnation(node);
+        let has_ended = || !world.is_up(node) || world.incarnation(node) != incarnation;
+        let mut call = std::pin::pin!(call);
+        let result = loop {
+            match world.within(timeout + SLACK, &mut call).await {
+                Some(result) => break result,
+                None if has_ended() => return false,
+                None => {}
             }
-            return false;
         };
+        world.fulfill(what);
         self.world
             .check(name, &result, |()| self.replica.status().is_none_or(holds));
         result.is_ok()

@@ -5,14 +5,12 @@
 //! - `api_client` generates calls for the reference model, and `execute` performs them.
 //! - `sampled_requests` applies that model to a few keys of a store that has other users.
 //! - `replicas` and `writers` form a cluster whose driver starts faults step by step.
-//! - `cluster_admin` changes the voters, and `call_timeouts` checks that its calls return in time.
 //! - `availability` bounds the gaps between writes, and `quorum_progress` requires commits
 //!   whenever a quorum is connected.
 //! - `recoverable` runs recovery on each `disk_image` that a power failure could leave.
 
 mod api_client;
 mod availability;
-mod call_timeouts;
 mod cluster_admin;
 mod disk_image;
 mod execute;
@@ -26,7 +24,6 @@ mod writers;
 
 pub(crate) use api_client::{SmallLimits, lease_lifecycle_works, run_api_client, watch_all_keys};
 pub(crate) use availability::{Availability, WRITES_COMPLETE, hold_session};
-pub(crate) use call_timeouts::CallTimeouts;
 pub(crate) use cluster_admin::{Change, ClusterAdmin, LeaderCalls};
 pub(crate) use follower::{EVERY_CHANGE, Followers, follow};
 pub(crate) use quorum_progress::{AdminCall, QuorumProgress};

@@ -319,7 +319,7 @@ pub(super) async fn publish(caller: &mut Caller) -> Outcome {
         Wallet::send(context, &at, to, Order::Tip).await,
         ActorError::NotDelivered(Rejection::NoReceiver)
     );
-    if let Down::Exited(_) = caller.within(exit).await? {
+    if let Down::Exited(_) = caller.owed("monitor", exit).await? {
         address.call(Order::Read).await?;
         let stale = Wallet::call(context, &at, to, Order::Read).await;
         ensure!(caller, stale.is_err(), FAILED_CALL_IS_ERROR:

@@ -308,7 +308,7 @@ pub(super) async fn short_lived_child(caller: &mut Caller) -> Outcome {
     }
     let last = caller.ledger.lock().account_process(&name);
     caller.note(Note::Deleted(last.unwrap_or(process)));
-    let down = caller.within(monitor).await?;
+    let down = caller.owed("monitor", monitor).await?;
     if !matches!(down, Down::Exited(_)) {
         return Err(format!("the monitor of {process} reports {down:?}").into());
     }

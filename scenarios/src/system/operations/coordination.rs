@@ -142,8 +142,8 @@ pub(super) async fn lose_session(caller: &mut Caller) -> Outcome {
         1..=3 => session.orphan(),
         _ => session.close().await?,
     }
-    caller.within(Session::ended(&session)).await?;
-    caller.within(losses).await
+    caller.owed("ended", Session::ended(&session)).await?;
+    caller.owed("lost", losses).await
 }
 
 /// Waits until the status of a node, which is read from its own replica, satisfies `check`.

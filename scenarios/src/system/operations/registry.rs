@@ -196,14 +196,14 @@ pub(super) async fn watch(caller: &mut Caller) -> Outcome {
     let registry = registry(caller)?;
     let name = caller.own_name();
     let mut subscription = registry.watch(NAMES, Query::all().name(&*name))?;
-    caller.within(subscription.next()).await?;
+    caller.owed("next", subscription.next()).await?;
     Registry::register(
         &registry,
         Registration::new(NAMES, name, caller.context.id()),
     )
     .await?;
     let notice = caller
-        .within(RegistrySubscription::next(&mut subscription))
+        .owed("next", RegistrySubscription::next(&mut subscription))
         .await?;
     Ok(notice.map(drop).ok_or("the subscription has ended")?)
 }

@@ -183,7 +183,7 @@ pub(super) async fn watch(caller: &mut Caller) -> Outcome {
     let mut past = unless!(past, WatchError::Compacted { .. });
     for watch in [&mut live, &mut past] {
         for revision in &revisions {
-            let changes = caller.within(Watch::next(watch)).await?;
+            let changes = caller.owed("next", Watch::next(watch)).await?;
             let changes = unless!(changes, WatchError::Compacted { .. });
             ensure!(caller, changes.revision == *revision, WATCH_COMPLETE:
                 "the watch of key {key} delivered {}, expected {revision}", changes.revision);
@@ -210,7 +210,7 @@ pub(super) async fn mirror(caller: &mut Caller) -> Outcome {
     let mut copy = revisions(first.entries);
     let mut revision = first.revision;
     while revision < end {
-        let changes = caller.within(watch.next()).await?;
+        let changes = caller.owed("next", watch.next()).await?;
         let changes = unless!(changes, WatchError::Compacted { .. });
         revision = changes.revision;
         for change in changes.changes.iter() {
@@ -252,7 +252,7 @@ pub(super) async fn prefix(caller: &mut Caller) -> Outcome {
     let revision = store.put(&*key, "").await?;
     let mut own = Vec::new();
     while own.is_empty() {
-        let changes = caller.within(watch.next()).await?;
+        let changes = caller.owed("next", watch.next()).await?;
         let changes = unless!(changes, WatchError::Compacted { .. });
         for change in changes.changes.iter() {
             if let Change::Put { entry, .. } = change

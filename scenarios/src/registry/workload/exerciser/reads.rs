@@ -14,6 +14,7 @@ use super::{
     DISPATCH_ONCE, ENTRY_AS_REQUESTED, Exerciser, LOCKS_IN_ORDER, MEMBERS_AGREE, REACHES_HOLDER,
     SCOPES, TABLES_CONSISTENT,
 };
+use crate::common::fault_profiles::has_low_limits;
 use crate::common::model::{LONG, Polled};
 use crate::common::{EXPECTED_ERRORS, Rng, difference, ensure, listed, outcome};
 
@@ -315,6 +316,12 @@ impl Exerciser {
             let mut earlier = Vec::new();
             for (index, (key, call, guard)) in claims.iter_mut().enumerate() {
                 *guard = guard.take().or(call.output());
+                // A refused request has no place in the queue.
+                if matches!(guard, Some(Err(RegistryError::LimitReached { .. })))
+                    && has_low_limits(&self.runtime)
+                {
+                    continue;
+                }
                 let expected = (!earlier.contains(key)).then_some(true);
                 let found = guard.as_ref().map(Result::is_ok);
                 let state = found.map_or("waiting", |is_ok| if is_ok { "held" } else { "failed" });

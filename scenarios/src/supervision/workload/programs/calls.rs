@@ -3,6 +3,8 @@
 //! Concurrent programs can cause almost any error, so only the effects that they cannot undo are
 //! checked. The scenario `supervisors` checks the errors.
 
+use std::time::Duration;
+
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::supervision::{
     ChildInfo, DynamicSupervisorRef, ReconfigureError, RestartChildError, RestartGroupError,
@@ -12,9 +14,9 @@ use steadfast::supervision::{
 use super::outcomes::Fact;
 use super::process::Program;
 use super::specs::{self, IDS};
-use super::timing::{LONG, limit};
+use super::timing::limit;
 use super::{Group, POOL, TREE};
-use crate::common::{CONFIRMED_HOLDS, Checks as _, EXPECTED_ERRORS, fail};
+use crate::common::{CONFIRMED_HOLDS, Checks as _, EXPECTED_ERRORS, ensure, fail};
 
 impl Group {
     pub(super) fn check_start(&self, result: Result<StartedChild, StartChildError>) {
@@ -59,7 +61,7 @@ impl Program {
         };
         self.group.add(tree.id());
         let id = self.rng.one_of(&IDS);
-        let before = tree.which_child(id).await.ok();
+        let before = SupervisorRef::which_child(&tree, id).await.ok();
         let tree = tree.with_limit(limit(&mut self.rng));
         let group = self.group.clone();
         let rng = &mut super::fork(&mut self.rng);
@@ -71,14 +73,14 @@ impl Program {
         let (group, rng) = (&self.group, &mut self.rng);
         match rng.between(0, 11) {
             0 | 1 => group.check_start(tree.start_child(specs::child(group, rng, id, 1)).await),
-            2 | 3 => match tree.restart_child(id).await {
+            2 | 3 => match SupervisorRef::restart_child(tree, id).await {
                 Ok(_) => self.check_ended("restart_child", before),
                 Err(RestartChildError::Failed(reason)) => {
                     group.runtime.fact(Fact::Returned(reason));
                 }
                 Err(_) => {}
             },
-            4 | 5 => match tree.restart_group(id).await {
+            4 | 5 => match SupervisorRef::restart_group(tree, id).await {
                 Ok(()) => self.check_ended("restart_group", before),
                 Err(RestartGroupError::Failed { reason, .. }) => {
                     group.runtime.fact(Fact::Returned(reason));
@@ -90,14 +92,20 @@ impl Program {
                 self.check_ended("terminate_child", before.filter(|_| is_done));
             }
             8 => {
-                let is_done = tree.delete_child(id).await.is_ok();
+                let is_done = SupervisorRef::delete_child(tree, id).await.is_ok();
                 self.check_ended("delete_child", before.filter(|_| is_done));
             }
-            9 => group.check_change(&tree.upgrade(specs::tree(group, rng, 0)).await),
-            10 => group.check_change(&tree.reconfigure(specs::tree(group, rng, 0).flags()).await),
+            9 => {
+                group.check_change(&SupervisorRef::upgrade(tree, specs::tree(group, rng, 0)).await)
+            }
+            10 => group.check_change(
+                &SupervisorRef::reconfigure(tree, specs::tree(group, rng, 0).flags()).await,
+            ),
             _ => {
                 let limit = limit(rng);
-                let stopped = group.promptly("stop", limit < LONG, tree.stop(limit)).await;
+                let stopped = group
+                    .in_time("stop", limit, SupervisorRef::stop(tree, limit))
+                    .await;
                 self.check_stop(tree.id(), &stopped);
             }
         }
@@ -107,11 +115,13 @@ impl Program {
         let Some(root) = self.group.root() else {
             return;
         };
-        let Ok(pool) = root.child_dynamic_supervisor(POOL).await else {
+        let Ok(pool) = SupervisorRef::child_dynamic_supervisor(&root, POOL).await else {
             return;
         };
         self.group.add(pool.id());
-        let children = pool.which_children().await.unwrap_or_default();
+        let children = DynamicSupervisorRef::which_children(&pool)
+            .await
+            .unwrap_or_default();
         let child = children.iter().find(|_| self.rng.chance(0.5));
         let pool = pool.with_limit(limit(&mut self.rng));
         let group = self.group.clone();
@@ -123,12 +133,14 @@ impl Program {
 
     async fn change_pool(&mut self, pool: &DynamicSupervisorRef, child: Option<&ChildInfo>) {
         let (group, rng) = (&self.group, &mut self.rng);
-        match (rng.between(0, 9), child) {
+        match (rng.between(0, 10), child) {
             (0..=5, Some(child)) => {
                 let is_removed = match child.process.filter(|_| rng.chance(0.5)) {
-                    Some(process) => pool.terminate_child(process).await.is_ok(),
+                    Some(process) => DynamicSupervisorRef::terminate_child(pool, process)
+                        .await
+                        .is_ok(),
                     None => matches!(
-                        pool.terminate_child_by_id(child.id.clone()).await,
+                        DynamicSupervisorRef::terminate_child_by_id(pool, child.id.clone()).await,
                         Ok(()) | Err(TerminateChildError::NotFound)
                     ),
                 };
@@ -136,18 +148,38 @@ impl Program {
                     self.check_ended("terminate_child", Some(child));
                     let listed = pool.which_children().await.unwrap_or_default();
                     let is_gone = listed.iter().all(|other| other.id != child.id);
-                    self.require(is_gone, CONFIRMED_HOLDS, || {
-                        format!("`which_children` lists {} after its removal", child.id)
-                    });
+                    ensure!(self, is_gone, CONFIRMED_HOLDS:
+                        "`which_children` lists {} after its removal", child.id);
                 }
             }
             (6, Some(_)) => {
                 let limit = limit(rng);
-                let stopped = group.promptly("stop", limit < LONG, pool.stop(limit)).await;
+                let stopped = group
+                    .in_time("stop", limit, DynamicSupervisorRef::stop(pool, limit))
+                    .await;
                 self.check_stop(pool.id(), &stopped);
+                if stopped.is_ok() {
+                    group
+                        .in_time("ended", Duration::ZERO, DynamicSupervisorRef::ended(pool))
+                        .await;
+                }
             }
-            (7, _) => group.check_change(&pool.reconfigure(specs::pool(rng).flags()).await),
-            _ => group.check_start(pool.start_child(specs::child(group, rng, "job", 1)).await),
+            (8, _) => {
+                // The ID of a listed child ends with a number, so this one matches none.
+                let is_found = pool.terminate_child_by_id("job").await.is_ok();
+                ensure!(self, !is_found, CONFIRMED_HOLDS: "`terminate_child_by_id` found a prefix");
+                let count = DynamicSupervisorRef::count_children(pool)
+                    .await
+                    .unwrap_or_default();
+                ensure!(self, count.active <= count.specs, CONFIRMED_HOLDS:
+                    "{} of {} children are active", count.active, count.specs);
+            }
+            (7, _) => group.check_change(
+                &DynamicSupervisorRef::reconfigure(pool, specs::pool(rng).flags()).await,
+            ),
+            _ => group.check_start(
+                DynamicSupervisorRef::start_child(pool, specs::child(group, rng, "job", 1)).await,
+            ),
         }
     }
 }

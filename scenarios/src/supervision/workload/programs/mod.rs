@@ -44,7 +44,7 @@ const POOL: &str = "pool";
 pub(crate) enum Focus {
     /// A random kind.
     Any,
-    /// Tasks, with this step as the most frequent one.
+    /// Tasks, and this step as the most frequent one.
     Tasks(Step),
     /// Signals alone, with this step as the most frequent one. The group omits everything that the
     /// checker `Signals` cannot predict: tasks, panics in destructors, and kills of its root.
@@ -63,6 +63,8 @@ pub(crate) struct Group {
     focus: Focus,
     tasks: TaskSupervisorRef,
     tasks_max: usize,
+    /// The policy of a task whose spec has none.
+    task_policy: ShutdownPolicy,
     /// The steps of its programs. A small selection makes each combination of them likely.
     steps: Vec<Step>,
     /// Whether the destructors of its tasks' values may panic.
@@ -97,15 +99,17 @@ impl Group {
         rng: &mut Rng,
     ) -> (Arc<Self>, ChildSpec) {
         let tasks_max = rng.one_of(&[2, 100, 100]);
+        let task_policy = specs::shutdown(rng);
         let options = TaskSupervisorOptions::default()
             .max_children(tasks_max)
-            .shutdown(specs::shutdown(rng));
+            .shutdown(task_policy);
         let (task_supervisor, tasks) = TaskSupervisor::child_spec("tasks", options);
         let group = Arc::new(Self {
             runtime: runtime.clone(),
             focus,
             tasks,
             tasks_max,
+            task_policy,
             steps: Step::select(rng, focus),
             has_bad_values: rng.chance(0.2),
             state: Mutex::new(State {

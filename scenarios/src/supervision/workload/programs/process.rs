@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use steadfast::process::{Context, ExitReason, MonitorRef, ProcessId};
 use steadfast::runtime::BoxFuture;
+use steadfast::supervision::ShutdownPolicy;
 
 use super::outcomes::{Act, Fact};
 use super::tasks::Handle;
 use super::{Focus, Group, fork};
-use crate::common::{CONFIRMED_HOLDS, Checks as _, Rng, actions, require};
+use crate::common::{CONFIRMED_HOLDS, Checks, Rng, Verdict, actions, ensure};
 
 actions! {
     /// A step of a program. The aliases are actions of released plans.
@@ -101,11 +102,30 @@ pub(super) struct Program {
     pub(super) group: Arc<Group>,
     pub(super) rng: Rng,
     pub(super) handles: Vec<Handle>,
+    /// The tasks that must exit once their handles are gone, with their policies.
+    pub(super) owned: Vec<(ProcessId, ShutdownPolicy)>,
     /// The tasks that it has started without a link.
     pub(super) unlinked: Vec<ProcessId>,
     pub(super) monitors: Vec<MonitorRef>,
     /// `None` until the program first sets it.
     pub(super) traps: Option<bool>,
+}
+
+impl Checks for Program {
+    fn enforce(&self, verdict: Verdict) {
+        self.context.enforce(verdict.map_err(|mut violation| {
+            violation.detail = format!("in {}, {}", self.context.id(), violation.detail);
+            violation
+        }));
+    }
+}
+
+impl Drop for Program {
+    fn drop(&mut self) {
+        for (task, policy) in &self.owned {
+            self.group.owe_exit(*task, *policy);
+        }
+    }
 }
 
 /// Runs a program as the body of a process.
@@ -145,6 +165,7 @@ impl Program {
             group,
             rng,
             handles: Vec::new(),
+            owned: Vec::new(),
             unlinked: Vec::new(),
             monitors: Vec::new(),
             traps: None,
@@ -155,21 +176,10 @@ impl Program {
         self.group.runtime.fact(Fact::Acts(self.context.id(), act));
     }
 
-    pub(super) fn require(
-        &self,
-        holds: bool,
-        invariant: &'static str,
-        detail: impl FnOnce() -> String,
-    ) {
-        let detail = || format!("in {}, {}", self.context.id(), detail());
-        self.context.enforce(require(holds, invariant, detail));
-    }
-
     /// Checks that a process has exited once `call` has returned.
     pub(super) fn require_exit(&self, call: &str, process: ProcessId) {
-        self.require(self.has_exited(process), CONFIRMED_HOLDS, || {
-            format!("`{call}` returned while {process} was alive")
-        });
+        ensure!(self, self.has_exited(process), CONFIRMED_HOLDS:
+            "`{call}` returned while {process} was alive");
     }
 
     pub(super) fn has_exited(&self, process: ProcessId) -> bool {
@@ -211,6 +221,7 @@ impl Program {
                 let step = rng.one_of(&group.steps);
                 group.wake();
                 group.attempt(rng, Box::pin(self.take(step))).await;
+                self.owe_exits();
             }
         }
         match rng.between(0, 7) {

@@ -4,14 +4,14 @@
 //! `Signals`, which predicts every signal and exit reason.
 
 use futures_util::FutureExt as _;
-use steadfast::process::{ExitReason, FullPolicy, Next, ProcessId, ProcessSpec, Signal};
+use steadfast::process::{Context, ExitReason, FullPolicy, Next, ProcessId, ProcessSpec, Signal};
 use steadfast::runtime::timeout;
 use steadfast_sim::__private::notes::SignalNote;
 
 use super::outcomes::Act;
 use super::process::{Program, run};
 use super::timing::limit;
-use crate::common::{CONFIRMED_HOLDS, EXPECTED_ERRORS, fail, invariants};
+use crate::common::{CONFIRMED_HOLDS, EXPECTED_ERRORS, ensure, fail, invariants};
 
 invariants! {
     PREVIOUS_TRAP_SETTING = "trap_exit returns the previous setting";
@@ -49,9 +49,8 @@ impl Program {
         let previous = self.context.trap_exit(traps);
         self.note(Act::Traps(traps));
         if let Some(expected) = self.traps.replace(traps) {
-            self.require(previous == expected, PREVIOUS_TRAP_SETTING, || {
-                format!("`trap_exit` returned {previous}, but was last set to {expected}")
-            });
+            ensure!(self, previous == expected, PREVIOUS_TRAP_SETTING:
+                "`trap_exit` returned {previous}, but was last set to {expected}");
             self.record(SignalNote::Traps { process, traps });
         } else {
             self.group.state.lock().programs.push(process);
@@ -168,17 +167,15 @@ impl Program {
         let sent = address.try_send(());
         let next = self.context.next(&mut mailbox).now_or_never();
         let is_left = sent.is_ok() && mailbox.try_receive().is_some();
-        self.require(next.is_none() && is_left, NO_MESSAGE_WHILE_EXITING, || {
-            "`next` took an input after the process had terminated itself".into()
-        });
+        ensure!(self, next.is_none() && is_left, NO_MESSAGE_WHILE_EXITING:
+            "`next` took an input after the process had terminated itself");
     }
 
     pub(super) async fn await_exit(&mut self, process: ProcessId) {
         let node = self.context.node();
         let has_path = node.path(process).is_some();
-        self.require(has_path == node.is_alive(process), LIVE_HAS_PATH, || {
-            format!("`path` and `is_alive` disagree about {process}")
-        });
+        ensure!(self, has_path == node.is_alive(process), LIVE_HAS_PATH:
+            "`path` and `is_alive` disagree about {process}");
         let limit = limit(&mut self.rng);
         if let Ok(reason) = timeout(&self.group.runtime, limit, node.exited(process)).await {
             self.require_exit("exited", process);
@@ -202,7 +199,7 @@ impl Program {
         }
         // `exit_requested` would discard other signals before they are recorded.
         loop {
-            let signal = self.context.signal().await;
+            let signal = Context::signal(&self.context).await;
             let is_request = matches!(signal, Signal::Exit { linked: false, .. });
             self.read(signal, false);
             if is_request {
@@ -221,9 +218,8 @@ impl Program {
             2 => {
                 let (_address, mut mailbox) = self.context.mailbox::<()>(1, FullPolicy::Wait);
                 let Next::Signal(signal) = self.context.next(&mut mailbox).await else {
-                    return self.require(false, CONFIRMED_HOLDS, || {
-                        "`next` returned no signal, although its mailbox is open and empty".into()
-                    });
+                    return ensure!(self, false, CONFIRMED_HOLDS:
+                        "`next` returned no signal, although its mailbox is open and empty");
                 };
                 self.read(signal, true);
             }
@@ -246,9 +242,8 @@ impl Program {
             monitor, process, ..
         } = &signal
         {
-            self.require(self.monitors.contains(monitor), CONFIRMED_HOLDS, || {
-                format!("a monitor of {process} fired twice, or after `demonitor`")
-            });
+            ensure!(self, self.monitors.contains(monitor), CONFIRMED_HOLDS:
+                "a monitor of {process} fired twice, or after `demonitor`");
             self.monitors.retain(|other| other != monitor);
         }
         if let Signal::Exit {

@@ -7,15 +7,16 @@ use steadfast::process::{Context, ExitReason, ProcessId};
 use steadfast::runtime::{AnyRuntime, BoxFuture, Clock as _};
 use steadfast::supervision::ShutdownPolicy;
 use steadfast::supervision::tasks::{
-    LateTasks, OnTimeout, StartTaskError, StreamOptions, Task, TaskError, TaskSpec, WaitMany,
-    Waited, wait_many,
+    LateTasks, OnTimeout, StartTaskError, StreamOptions, Task, TaskError, TaskSpec, TaskStream,
+    TaskSupervisorRef, WaitMany, Waited, wait_many,
 };
+use steadfast_sim::check::Obligation;
 
 use super::outcomes::{Act, Fact};
 use super::process::{self, Guard, Program};
-use super::timing::{LONG, limit};
+use super::timing::limit;
 use super::{Group, fork, specs};
-use crate::common::{Checks as _, EXPECTED_ERRORS, ensure, invariants, require};
+use crate::common::{EXPECTED_ERRORS, ensure, invariants};
 
 invariants! {
     RECORDS_CALLER = "a task knows for whom it works": "a task records its caller";
@@ -41,13 +42,27 @@ invariants! {
 
 pub(super) type Handle = Task<AnyRuntime, Guard>;
 
+/// Returns the time within which a process must exit, unless its policy has none.
+const fn exit_limit(policy: ShutdownPolicy) -> Option<Duration> {
+    match policy {
+        ShutdownPolicy::Brutal => Some(Duration::ZERO),
+        ShutdownPolicy::Timeout(limit) => Some(limit),
+        ShutdownPolicy::Infinite => None,
+    }
+}
+
+impl Group {
+    pub(super) fn owe_exit(&self, task: ProcessId, policy: ShutdownPolicy) {
+        if let Some(limit) = exit_limit(policy) {
+            let exit = Obligation::new(format!("{task} exits")).within(limit);
+            self.runtime.owe(exit.unless_process_exits(task));
+        }
+    }
+}
+
 fn check_caller(task: &Context, caller: ProcessId) {
-    let callers = task.callers();
-    task.enforce(require(
-        callers.first() == Some(&caller),
-        RECORDS_CALLER,
-        || format!("`callers` of {} does not begin with {caller}", task.id()),
-    ));
+    ensure!(task, task.callers().first() == Some(&caller), RECORDS_CALLER:
+        "`callers` of {} does not begin with {caller}", task.id());
 }
 
 fn work(context: Context, group: Arc<Group>, caller: ProcessId) -> BoxFuture<'static, Guard> {
@@ -73,8 +88,10 @@ impl Program {
     /// Starts a task, and returns its handle if it has one.
     fn start_task(&mut self) -> Option<Handle> {
         let mut spec = TaskSpec::new("task");
+        let mut policy = self.group.task_policy;
         if self.rng.chance(0.5) {
-            spec = spec.shutdown(specs::shutdown(&mut self.rng));
+            policy = specs::shutdown(&mut self.rng);
+            spec = spec.shutdown(policy);
         }
         let (tasks, group) = (&self.group.tasks, self.group.clone());
         let caller = self.context.id();
@@ -96,24 +113,33 @@ impl Program {
         };
         let (listed, max) = (tasks.tasks(), self.group.tasks_max);
         let is_within_limit = listed.len() <= max && listed.len() == tasks.task_count();
-        self.require(is_within_limit, WITHIN_TASK_LIMIT, || {
-            let (len, count) = (listed.len(), tasks.task_count());
-            format!("`tasks` lists {len} and `task_count` is {count}, with a limit of {max}")
-        });
+        let (len, count) = (listed.len(), tasks.task_count());
+        ensure!(self, is_within_limit, WITHIN_TASK_LIMIT:
+            "`tasks` lists {len} and `task_count` is {count}, with a limit of {max}");
         if let Err(StartTaskError::MaxChildren { limit }) = started {
             let count = listed.len();
-            self.require(limit == max && count == max, REJECTED_AT_LIMIT, || {
-                format!("a task was rejected for a limit of {limit}, with {count} of {max} running")
-            });
+            ensure!(self, limit == max && count == max, REJECTED_AT_LIMIT:
+                "a task was rejected for a limit of {limit}, with {count} of {max} running");
         }
         let task = started.ok()??;
         let is_listed =
             (listed.iter()).any(|(id, name)| *id == task.id() && name.starts_with("task#"));
-        self.require(is_listed, TASK_LISTED, || {
-            format!("`tasks` omits the new task {}", task.id())
-        });
+        ensure!(self, is_listed, TASK_LISTED:
+            "`tasks` omits the new task {}", task.id());
         self.group.add(task.id());
+        self.owned.push((task.id(), policy));
         Some(task)
+    }
+
+    /// Records that each task whose handle is gone must exit, within the policy of its spec.
+    pub(super) fn owe_exits(&mut self) {
+        for (task, policy) in std::mem::take(&mut self.owned) {
+            if self.handles.iter().any(|handle| handle.id() == task) {
+                self.owned.push((task, policy));
+            } else {
+                self.group.owe_exit(task, policy);
+            }
+        }
     }
 
     /// Checks the result of a task against the way in which its body has ended.
@@ -121,24 +147,22 @@ impl Program {
         let reason = match result {
             Ok(Some(mut value)) => {
                 value.is_armed = false;
-                self.require(value.creator == task, EXPECTED_RESULT, || {
-                    format!("the result of {task} is the value of {}", value.creator)
-                });
+                ensure!(self, value.creator == task, EXPECTED_RESULT:
+                    "the result of {task} is the value of {}", value.creator);
                 return self.note(Act::Joins(task, None));
             }
             Err(TaskError::TimedOut { .. }) => return,
             Ok(None) | Err(TaskError::SupervisorEnded { .. }) => None,
             Err(TaskError::Exited { reason, .. }) => Some(reason),
             Err(error) => {
-                return self.require(false, EXPECTED_RESULT, || format!("{task} failed: {error}"));
+                return ensure!(self, false, EXPECTED_RESULT: "{task} failed: {error}");
             }
         };
         // A supervisor that panics in the destructor of one value drops the others.
         let is_lost =
             !self.group.has_bad_values && self.group.state.lock().returned.contains(&task);
-        self.require(!is_lost, EXPECTED_RESULT, || {
-            format!("{task} returned a value, but its result has none")
-        });
+        ensure!(self, !is_lost, EXPECTED_RESULT:
+            "{task} returned a value, but its result has none");
         if let Some(reason) = &reason {
             self.group.runtime.fact(Fact::Returned(reason.clone()));
         }
@@ -155,9 +179,8 @@ impl Program {
             let is_held = self.handles.iter().any(|task| task.id() == from);
             let is_due =
                 (*reason != ExitReason::Normal || is_held) && !self.unlinked.contains(&from);
-            self.require(is_due, SIGNAL_NEEDS_LINK, || {
-                format!("its task {from} sent the signal `{reason}`")
-            });
+            ensure!(self, is_due, SIGNAL_NEEDS_LINK:
+                "its task {from} sent the signal `{reason}`");
         }
     }
 
@@ -170,55 +193,65 @@ impl Program {
         let Some(id) = self.handles.last().map(Task::id) else {
             return;
         };
-        let has_exited = self.has_exited(id);
         let limit = limit(&mut self.rng);
+        let due = if self.has_exited(id) {
+            Duration::ZERO
+        } else {
+            limit
+        };
         if self.rng.chance(0.3) {
             // The handle outlives a cancellation of this step.
             let last = self.handles.len() - 1;
-            let polled = self.handles[last].poll_for(limit);
-            if let Some(result) = self.group.promptly("poll_for", has_exited, polled).await {
+            let polled = Task::poll_for(&mut self.handles[last], limit);
+            if let Some(result) = self.group.in_time("poll_for", due, polled).await {
                 self.check_result(id, result.map(Some));
                 let mut task = self.handles.remove(last);
                 let again = task.poll_for(Duration::ZERO).await;
                 let is_taken = matches!(again, Some(Err(TaskError::AnswerTaken { .. })));
-                self.require(is_taken, RESULT_ONCE, || {
-                    format!("a second `poll_for` of {id} did not fail")
-                });
-                let error = task.kill().await.err();
+                ensure!(self, is_taken, RESULT_ONCE:
+                    "a second `poll_for` of {id} did not fail");
+                let error = Task::kill(task).await.err();
                 let is_taken = matches!(error, Some(TaskError::AnswerTaken { .. }));
-                self.require(is_taken, RESULT_ONCE, || {
-                    format!("`kill` of {id} did not fail after `poll_for` had taken the result")
-                });
+                ensure!(self, is_taken, RESULT_ONCE:
+                    "`kill` of {id} did not fail after `poll_for` had taken the result");
             }
         } else if let Some(task) = self.handles.pop_if(|_| self.rng.chance(0.8)) {
             self.note(Act::MayUnlink(id));
             let result = match self.rng.between(0, 4) {
                 0 => return drop(task),
-                1 => return task.ignore(),
+                1 => {
+                    self.owned.retain(|(other, _)| *other != id);
+                    return task.ignore();
+                }
                 2 => {
                     let deadline = self.group.runtime.now() + limit;
-                    let wait = self.group.promptly("wait", has_exited, task.wait(limit));
+                    let wait = self.group.in_time("wait", due, Task::wait(task, limit));
                     let result = wait.await.map(Some);
                     if let Err(TaskError::TimedOut { limit: named, .. }) = &result {
                         let early = deadline.since(self.group.runtime.now());
-                        self.require(*named == limit && early.is_zero(), NO_EARLY_TIMEOUT, || {
-                            format!(
-                                "`wait({limit:?})` of {id} timed out {early:?} early, as {named:?}"
-                            )
-                        });
+                        ensure!(self, *named == limit && early.is_zero(), NO_EARLY_TIMEOUT:
+                            "`wait({limit:?})` of {id} timed out {early:?} early, as {named:?}");
                     }
                     result
                 }
                 _ => {
                     let policy = specs::shutdown(&mut self.rng);
-                    let slow = [ShutdownPolicy::Infinite, ShutdownPolicy::Timeout(LONG)];
-                    let is_due = has_exited || !slow.contains(&policy);
-                    let shutdown = task.shutdown(policy);
-                    let result = self.group.promptly("shutdown", is_due, shutdown).await;
+                    // This request replaces the policy of the spec, even if the call is cancelled.
+                    self.owned.retain(|(other, _)| *other != id);
+                    self.group.owe_exit(id, policy);
+                    let due = exit_limit(policy).filter(|_| !self.has_exited(id));
+                    let due = due.or(self.has_exited(id).then_some(Duration::ZERO));
+                    let result = match due {
+                        Some(due) => {
+                            self.group
+                                .in_time("shutdown", due, task.shutdown(policy))
+                                .await
+                        }
+                        None => Task::shutdown(task, policy).await,
+                    };
                     let has_timed_out = matches!(result, Err(TaskError::TimedOut { .. }));
-                    self.require(!has_timed_out, EXPECTED_RESULT, || {
-                        format!("`shutdown` of {id} timed out")
-                    });
+                    ensure!(self, !has_timed_out, EXPECTED_RESULT:
+                        "`shutdown` of {id} timed out");
                     result
                 }
             };
@@ -241,8 +274,7 @@ impl Program {
         ids.iter().for_each(|id| self.note(Act::MayUnlink(*id)));
         let deadline = self.group.runtime.now() + options.limit;
         let wait = wait_many(std::mem::take(&mut self.handles), options);
-        let is_due = options.limit < LONG;
-        let results = self.group.promptly("wait_many", is_due, wait).await;
+        let results = self.group.in_time("wait_many", options.limit, wait).await;
         let has_expired = self.group.runtime.now() >= deadline;
         let done = results
             .iter()
@@ -250,10 +282,9 @@ impl Program {
             .count();
         let is_enough = done == options.count.min(ids.len());
         let is_complete = results.len() == ids.len() && (is_enough || has_expired);
-        self.require(is_complete, WAIT_REACHES_COUNT, || {
-            let (len, total, count) = (results.len(), ids.len(), options.count);
-            format!("`wait_many` for {count} of {total} tasks returned {len}, with {done} done")
-        });
+        let (len, total, count) = (results.len(), ids.len(), options.count);
+        ensure!(self, is_complete, WAIT_REACHES_COUNT:
+            "`wait_many` for {count} of {total} tasks returned {len}, with {done} done");
         for (id, waited) in ids.into_iter().zip(results) {
             let (outcome, follows_policy) = match waited {
                 Waited::Done(result) => {
@@ -265,16 +296,19 @@ impl Program {
                     self.handles.push(task);
                     ("kept", is_enough || late == LateTasks::Keep)
                 }
-                Waited::Ignored => ("ignored", has_expired && late == LateTasks::Ignore),
+                Waited::Ignored => {
+                    self.owned.retain(|(other, _)| *other != id);
+                    ("ignored", has_expired && late == LateTasks::Ignore)
+                }
                 Waited::Killed(_) => {
+                    self.group.owe_exit(id, ShutdownPolicy::Brutal);
                     self.check_result(id, Ok(None));
                     ("killed", has_expired && late == LateTasks::Kill)
                 }
             };
-            self.require(follows_policy, UNFINISHED_POLICY, || {
-                let when = if has_expired { "after" } else { "before" };
-                format!("`wait_many` with `{late:?}` {outcome} {id} {when} its timeout")
-            });
+            let when = if has_expired { "after" } else { "before" };
+            ensure!(self, follows_policy, UNFINISHED_POLICY:
+                "`wait_many` with `{late:?}` {outcome} {id} {when} its timeout");
         }
     }
 
@@ -311,18 +345,18 @@ impl Program {
             tasks.stream_nolink(&self.context, left.clone(), options, body)
         };
         let Ok(mut stream) = stream else {
-            return self.require(false, EXPECTED_ERRORS, || {
-                "`stream` rejected valid options".into()
-            });
+            return ensure!(self, false, EXPECTED_ERRORS:
+                "`stream` rejected valid options");
         };
         for _ in 0..rng.between(1, 8) {
             let next = async {
-                let next = self.group.promptly("next", limit < LONG, stream.next());
+                let next = self
+                    .group
+                    .in_time("next", limit, TaskStream::next(&mut stream));
                 let (input, is_last) = match next.await {
                     None => {
-                        return self.require(left.is_empty(), STREAM_COMPLETE, || {
-                            format!("a stream ended without the results for the inputs {left:?}")
-                        });
+                        return ensure!(self, left.is_empty(), STREAM_COMPLETE:
+                            "a stream ended without the results for the inputs {left:?}");
                     }
                     Some(Ok((input, value))) => {
                         self.check_result(value.creator, Ok(Some(value)));
@@ -338,10 +372,9 @@ impl Program {
                 };
                 let index = left.iter().position(|other| Some(*other) == input);
                 let is_due = index.is_some_and(|index| index == 0 || !is_ordered || is_last);
-                self.require(is_due, STREAM_ORDERED, || {
-                    let input = input.map_or("no input".into(), |input| format!("input {input}"));
-                    format!("a stream yielded the result for {input} while {left:?} were pending")
-                });
+                let found = input.map_or("no input".into(), |input| format!("input {input}"));
+                ensure!(self, is_due, STREAM_ORDERED:
+                    "a stream yielded the result for {found} while {left:?} were pending");
                 left.retain(|other| Some(*other) != input && !is_last);
             };
             self.group.attempt(rng, Box::pin(next)).await;
@@ -354,7 +387,7 @@ impl Program {
         let supervisor = self.group.tasks.id();
         let path = supervisor.and_then(|it| node.path(it));
         let is_descendant = path.is_some_and(|path| self.context.path().starts_with(&*path));
-        self.group.tasks.stop().await;
+        TaskSupervisorRef::stop(&self.group.tasks).await;
         if let Some(supervisor) = supervisor.filter(|_| !is_descendant) {
             self.require_exit("stop", supervisor);
         }

@@ -5,11 +5,11 @@ use std::pin::pin;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use futures_util::future::{Either, select};
+use futures_util::future::select;
 use steadfast::runtime::{BoxFuture, Clock as _, Timestamp};
 
 use super::Group;
-use crate::common::{Cancel, Rng, WITHIN_TIMEOUT, fail, poll_at_most};
+use crate::common::{Cancel, Rng, in_time, poll_at_most};
 
 const TICK: Duration = Duration::from_millis(1);
 
@@ -92,23 +92,13 @@ impl Group {
         }
     }
 
-    /// Awaits a call that needs at most a [`short`] time if it `is_due`. The bound counts timers, so
-    /// that a pause of the node does not use it up.
-    pub(super) async fn promptly<F: Future>(&self, name: &str, is_due: bool, call: F) -> F::Output {
-        if !is_due {
-            return call.await;
-        }
-        let bound = async {
-            for _ in 0..100 {
-                self.runtime.sleep(TICK).await;
-            }
-        };
-        match select(pin!(call), pin!(bound)).await {
-            Either::Left((output, _)) => output,
-            Either::Right(((), call)) => {
-                fail(&self.runtime, WITHIN_TIMEOUT, format!("`{name}` hangs"));
-                call.await
-            }
-        }
+    /// Awaits a call that must return within `limit`.
+    pub(super) async fn in_time<F: Future>(
+        &self,
+        name: &str,
+        limit: Duration,
+        call: F,
+    ) -> F::Output {
+        in_time(&self.runtime, format!("`{name}`"), limit, call).await
     }
 }
