@@ -84,6 +84,11 @@ pub(super) async fn register(
     registry.register(registration).await
 }
 
+#[track_caller]
+pub(super) fn audit(registry: &Registry) -> Checked {
+    expect_eq!("findings of an audit", registry.audit(), vec![])
+}
+
 fn holder(context: &Context) -> Checked<ProcessId> {
     Ok(context.spawn_child(ProcessSpec::new("holder"), |_| std::future::pending::<()>())?)
 }

@@ -15,7 +15,7 @@ use steadfast::store::{KeyRange, Read, Store};
 use steadfast::supervision::{SupervisorRef, Tree};
 use steadfast_sim::{Scenario, World};
 
-use super::backends::register;
+use super::backends::{audit, register};
 use crate::common::model::{
     Checked, Fault, FaultyStore, LONG, NODES, Polled, Workload, builder, expect_counts,
     expect_emitted, expect_eq, expect_matches, ms, node, supervise,
@@ -219,11 +219,7 @@ impl Model<'_> {
         self.replica.registry.node().kill(self.replica.holder);
         self.world.sleep(ms(5)).await;
         self.replica.expect_names("")?;
-        expect_eq!(
-            "findings of an audit",
-            self.replica.registry.audit(),
-            vec![]
-        )?;
+        audit(&self.replica.registry)?;
         let inner = &self.store.inner;
         let names = || async {
             let mut entries = inner.read(Read::new(KeyRange::all())).await?.entries;
@@ -427,11 +423,7 @@ async fn run(world: World, context: Context) -> Checked {
         Action::SwitchBackend => model.switch_backend().await?,
         Action::FailOver => model.fail_over().await?,
     }
-    expect_eq!(
-        "findings of an audit",
-        model.replica.registry.audit(),
-        vec![]
-    )?;
+    audit(&model.replica.registry)?;
     drop(model.replica.top.stop(LONG).await?);
     expect_eq!(
         "leases after the stop",

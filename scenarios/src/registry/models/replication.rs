@@ -15,7 +15,7 @@ use steadfast::registry::{
 use steadfast::runtime::SendError;
 use steadfast_sim::{Scenario, World};
 
-use super::backends::{member, register};
+use super::backends::{audit, member, register};
 use crate::common::model::{
     Checked, Host, LONG, NODES, Service, Workload, builder, expect_counts, expect_emitted,
     expect_eq, expect_matches, ms,
@@ -121,7 +121,7 @@ impl Model<'_> {
                 counts.registered - counts.removed,
                 handle.stats().entries() as u64,
             )?;
-            expect_eq!("findings of an audit", handle.audit(), vec![])?;
+            audit(handle)?;
         }
         Ok(())
     }

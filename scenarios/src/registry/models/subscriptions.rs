@@ -12,7 +12,7 @@ use steadfast::registry::{
 };
 use steadfast_sim::{Scenario, World};
 
-use super::backends::register;
+use super::backends::{audit, register};
 use crate::common::model::{
     Checked, LONG, Polled, Workload, builder, expect_emitted, expect_eq, expect_matches, ms,
     supervise,
@@ -359,7 +359,7 @@ async fn run(world: World, context: Context) -> Checked {
             (registry.stats().entries(), registry.filter_count()),
             (0, 0),
         )?;
-        expect_eq!("findings of an audit", registry.audit(), vec![])?;
+        audit(registry)?;
     }
     Ok(())
 }

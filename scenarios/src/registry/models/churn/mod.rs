@@ -23,7 +23,7 @@ use steadfast_sim::check::builtin::Reports;
 use steadfast_sim::fault::{FaultKind, Swarm};
 use steadfast_sim::{Plan, Scenario, World};
 
-use super::backends::member;
+use super::backends::{audit, member};
 use super::consistent::workers;
 use crate::common::model::{
     Checked, Fault, FaultyStore, Host, LONG, NODES, Service, Workload, builder, expect_eq,
@@ -508,11 +508,7 @@ impl Model {
         for replica in &self.replicas {
             replica.handle.settle();
             replica.handle.read_all();
-            expect_eq!(
-                "findings of an audit",
-                replica.handle.registry.audit(),
-                vec![]
-            )?;
+            audit(&replica.handle.registry)?;
         }
         self.check_fields()
     }
