@@ -8,11 +8,11 @@ use steadfast::process::{Context, Node, ProcessId};
 use steadfast::registry::consistent::{Consistent, ConsistentConfig, OnLoss};
 use steadfast::registry::{Keys, Registration, Registry, RegistryError, Removal};
 use steadfast::runtime::{Clock as _, Entropy as _, Identity as _, Incarnation, NodeId};
-use steadfast::store::{RaftOptions, RaftStore};
+use steadfast::store::{LocalOptions, LocalStore, RaftOptions, RaftStore};
 use steadfast::supervision::{ChildSpec, Supervisor};
 use steadfast_sim::check::linearizability::{Linearizable, Register};
 use steadfast_sim::history::{HistoryRecorder, RecordedCall, Value};
-use steadfast_sim::{Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Scenario, ScenarioBuilder, SimRuntime, TestError, World};
 
 use crate::common::tree::one_for_one;
 use crate::common::{Handles, await_safety_end, fault_profiles, panics};
@@ -33,6 +33,14 @@ const PAUSE_MAX: u64 = 150;
 /// Session TTL. It is longer than a run, so a crashed node keeps its names and every change
 /// of a name results from a client request.
 const TTL: Duration = Duration::from_secs(600);
+
+/// The stores that back the nodes' registries.
+#[derive(Clone, Copy)]
+pub(crate) enum Stores {
+    Shared,
+    /// Each node has a local store, so a registration does not exclude other nodes.
+    Separate,
+}
 
 /// Encodes the holder of a name as a history value.
 fn holder(node: NodeId, incarnation: Incarnation) -> Value {
@@ -147,25 +155,44 @@ async fn run_client(context: Context<SimRuntime>, registry: Registry<SimRuntime>
 
 /// Builds the scenario.
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    panics::builder(
+    builder(
         "registry_consistent",
         "names are registered in a Raft store; the history of each name is checked for \
          linearizability",
+        Stores::Shared,
     )
-    .plan(|plan| plan.episodes = fault_profiles::replicas(plan))
-    .boot(|node, _plan| boot(node))
-    .drive(await_safety_end)
-    .single_threaded()
-    .settle(settle)
-    .checker(|| Linearizable::new(HISTORY, Register))
     .build()
 }
 
-async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
+/// Returns a builder for the scenario or its specimen.
+pub(crate) fn builder(
+    name: &'static str,
+    description: &'static str,
+    stores: Stores,
+) -> ScenarioBuilder {
+    panics::builder(name, description)
+        .plan(|plan| plan.episodes = fault_profiles::replicas(plan))
+        .boot(move |node, _plan| boot(node, stores))
+        .drive(await_safety_end)
+        .single_threaded()
+        .settle(settle)
+        .checker(|| Linearizable::new(HISTORY, Register))
+}
+
+async fn boot(node: Node<SimRuntime>, stores: Stores) -> Result<(), TestError> {
     let runtime = node.runtime();
-    let options = with_short_history(RaftOptions::new((1..=NODES).map(NodeId)));
-    let (child, raft) = RaftStore::child_spec(runtime, "store", options);
-    let store = raft.store().within(TIMEOUT / 2);
+    let (child, store, raft) = match stores {
+        Stores::Shared => {
+            let options = with_short_history(RaftOptions::new((1..=NODES).map(NodeId)));
+            let (child, raft) = RaftStore::child_spec(runtime, "store", options);
+            (child, raft.store(), Some(raft))
+        }
+        Stores::Separate => {
+            let (child, store) = LocalStore::child_spec(runtime, "store", LocalOptions::default());
+            (child, store, None)
+        }
+    };
+    let store = store.within(TIMEOUT / 2);
     let mut backend = None;
     let registry = Registry::with_backend(&node, HISTORY, |host| {
         let config = ConsistentConfig::default().ttl(TTL).on_loss(OnLoss::Tell);
@@ -176,7 +203,9 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     registry.open_scope(SCOPE, Keys::Unique).await?;
     let spec = one_for_one(100).child(child);
     let top = Supervisor::start(&node, "top", spec).await?;
-    Handles::publish(runtime, raft);
+    if let Some(raft) = raft {
+        Handles::publish(runtime, raft);
+    }
     Handles::publish(runtime, registry.clone());
     record_releases(runtime);
     // The session cannot start until a quorum is available.

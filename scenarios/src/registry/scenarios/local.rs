@@ -5,16 +5,7 @@ use std::time::Duration;
 use steadfast_sim::Plan;
 
 use crate::common::{PlanAction, Rng, cues, fault_profiles};
-use crate::registry::workload::{
-    Action, Constructor, ProcessTree, RegistryScenario, VALUES, local, monitored,
-};
-
-const fn tree(clients: (u64, u64)) -> ProcessTree {
-    ProcessTree {
-        clients,
-        late_node: None,
-    }
-}
+use crate::registry::workload::{Action, Mode, RegistryScenario, VALUES};
 
 /// Clients on one node race to register the same names, and update and lose them.
 pub(crate) const RACE: RegistryScenario = RegistryScenario {
@@ -22,10 +13,11 @@ pub(crate) const RACE: RegistryScenario = RegistryScenario {
     description: "processes race to register a few names; each name has one holder, which is \
         reported to losers",
     nodes: (1, 2),
-    tree: tree((2, 6)),
+    clients: (2, 6),
+    late_node: None,
     plan: plan_race,
-    open: Constructor::Bare(local),
-    shared: false,
+    mode: Mode::Local,
+    bug: None,
 };
 
 fn plan_race(plan: &mut Plan) {
@@ -61,7 +53,7 @@ pub(crate) const GROUPS: RegistryScenario = RegistryScenario {
     description: "processes join groups repeatedly, leave and exit; each join is counted exactly \
         once",
     nodes: (1, 1),
-    tree: tree((2, 8)),
+    clients: (2, 8),
     plan: plan_groups,
     ..RACE
 };
@@ -90,7 +82,7 @@ pub(crate) const HANDOVER: RegistryScenario = RegistryScenario {
     description: "children fail and restart; each finds its name free and no lookup returns its \
         predecessor",
     nodes: (1, 3),
-    tree: tree((1, 4)),
+    clients: (1, 4),
     plan: plan_handover,
     ..RACE
 };
@@ -114,7 +106,7 @@ pub(crate) const MASS_DEATH: RegistryScenario = RegistryScenario {
     name: "registry_mass_death",
     description: "processes that hold many names all exit at once; all their entries are removed",
     nodes: (1, 1),
-    tree: tree((8, 8)),
+    clients: (8, 8),
     plan: plan_mass_death,
     ..RACE
 };
@@ -153,7 +145,7 @@ pub(crate) const MIGRATION: RegistryScenario = RegistryScenario {
     description: "the backend is switched under load; no registration is lost and watchers are \
         unaffected",
     nodes: (1, 2),
-    tree: tree((2, 6)),
+    clients: (2, 6),
     plan: plan_migration,
     ..RACE
 };
@@ -188,9 +180,9 @@ pub(crate) const SERVICES: RegistryScenario = RegistryScenario {
     description: "processes send by name, broadcast to groups and lock names; an unhealthy \
         backend is replaced",
     nodes: (1, 1),
-    tree: tree((2, 6)),
+    clients: (2, 6),
     plan: plan_services,
-    open: Constructor::Configured(monitored),
+    mode: Mode::Monitored,
     ..RACE
 };
 

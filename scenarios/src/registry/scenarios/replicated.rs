@@ -8,10 +8,7 @@ use steadfast_sim::Plan;
 use steadfast_sim::fault::{Episode, Fault, FaultKind, Start, Swarm, Target};
 
 use crate::common::{PlanAction, Rng, cues, fault_profiles};
-use crate::registry::workload::{
-    Action, Constructor, ProcessTree, RegistryScenario, VALUES, replicated,
-    switching_to_consistent, switching_to_replicated,
-};
+use crate::registry::workload::{Action, Mode, RegistryScenario, VALUES};
 
 /// A replicated registry under temporary network partitions.
 pub(crate) const SPLIT: RegistryScenario = RegistryScenario {
@@ -19,13 +16,11 @@ pub(crate) const SPLIT: RegistryScenario = RegistryScenario {
     description: "symmetric and one-way partitions cause duplicate names; conflicts are resolved \
         after healing",
     nodes: (2, 5),
-    tree: ProcessTree {
-        clients: (1, 3),
-        late_node: None,
-    },
+    clients: (1, 3),
+    late_node: None,
     plan: plan_split,
-    open: Constructor::Bare(replicated),
-    shared: true,
+    mode: Mode::Replicated,
+    bug: None,
 };
 
 fn plan_split(plan: &mut Plan) {
@@ -47,7 +42,7 @@ pub(crate) const SHARING: RegistryScenario = RegistryScenario {
         replicated one",
     nodes: (2, 4),
     plan: plan_sharing,
-    open: Constructor::Configured(switching_to_replicated),
+    mode: Mode::Sharing,
     ..SPLIT
 };
 
@@ -100,7 +95,7 @@ pub(crate) const MOVING: RegistryScenario = RegistryScenario {
         loses a name",
     nodes: (3, 3),
     plan: plan_moving,
-    open: Constructor::Configured(switching_to_consistent),
+    mode: Mode::Moving,
     ..SPLIT
 };
 
@@ -156,10 +151,7 @@ pub(crate) const LATE_JOIN: RegistryScenario = RegistryScenario {
     description: "a node joins late, receives the full registry and loses its conflicting \
         registrations",
     nodes: (2, 4),
-    tree: ProcessTree {
-        late_node: Some(NodeId(2)),
-        ..SPLIT.tree
-    },
+    late_node: Some(NodeId(2)),
     plan: plan_late_join,
     ..SPLIT
 };

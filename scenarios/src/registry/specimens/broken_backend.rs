@@ -2,106 +2,97 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
-use steadfast::__private::collections::{CompactSort, SortedMap};
 use steadfast::Label;
-use steadfast::process::{Node, ProcessId};
+use steadfast::process::{Context, ProcessId};
+use steadfast::registry::replicated::{Claim, OnConflict, ReplicatedConfig, Resolver};
 use steadfast::registry::{
-    Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, EntryParts, Host as _, Keys,
-    Local, MetadataUpdate, MetadataValue, Query, Registered, Registration, RegistryEntry,
-    RegistryError, RegistryKey, Removal, SharedHost, Update, Updated,
+    Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, Host as _, Keys, MetadataUpdate,
+    MetadataValue, Query, Registered, Registration, Registry, RegistryEntry, RegistryError,
+    RegistryKey, Removal, Update, Updated,
 };
+use steadfast::runtime::NodeId;
+use steadfast::supervision::ChildSpec;
 use steadfast_sim::SimRuntime;
 
 use super::bug::RegistryBug;
 use super::filtering_host::FilteringHost;
-use super::second_table::SecondTable;
 use crate::common::{Mutex, forward, yield_now};
-use crate::registry::workload::{GROUPS, Setup};
+use crate::registry::workload::{Backends, BrokenRegistry, Children, NAMES};
+
+/// Interval at which a node re-registers the losers of conflicts.
+const REVIVAL_INTERVAL: Duration = Duration::from_millis(300);
 
 type Outcome<T> = Answer<Result<T, RegistryError>>;
 type Rows<T> = Result<Vec<T>, (usize, RegistryError)>;
 
-/// The extra state that the planted bugs use.
-#[derive(Default)]
-struct BugState {
-    first_caller: Option<ProcessId>,
-    /// Cached lookup results, by scope and name.
-    cache: SortedMap<(String, String), RegistryEntry>,
-    /// Every entry ever registered, as it was at registration.
-    index: Vec<RegistryEntry>,
-    /// Every name ever registered, by process.
-    reverse: SortedMap<ProcessId, Vec<RegistryKey>>,
-    second_table: SecondTable,
-}
-
 /// A wrapper that adds one bug to a correct backend.
-pub(super) struct BrokenBackend {
+struct BrokenBackend {
     bug: RegistryBug,
     inner: Arc<dyn Backend>,
     host_filter: Arc<FilteringHost>,
-    state: Mutex<BugState>,
+    first_caller: Mutex<Option<ProcessId>>,
+}
+
+impl BrokenRegistry for RegistryBug {
+    fn open(&self, backends: &Backends, children: &mut Children) -> Registry<SimRuntime> {
+        let (bug, node, setup) = (*self, &backends.node, backends.setup);
+        Registry::with_backend(node, NAMES, |host| {
+            let host_filter = Arc::new(FilteringHost::new(host, bug));
+            let inner: Arc<dyn Backend> = if backends.mode.is_shared() {
+                let config = configure(setup.replicated(), bug, host_filter.node());
+                Arc::new(backends.replica(host_filter.clone(), config, children))
+            } else {
+                Arc::new(setup.local(node, host_filter.clone()))
+            };
+            if bug == Self::Resurrection {
+                let (inner, host_filter) = (inner.clone(), host_filter.clone());
+                let body = move |context| revive(context, inner.clone(), host_filter.clone());
+                children.push(ChildSpec::worker("revival", body));
+            }
+            BrokenBackend {
+                bug,
+                inner,
+                host_filter,
+                first_caller: Mutex::default(),
+            }
+        })
+    }
+}
+
+/// Returns the replication settings of the node `me`.
+fn configure(config: ReplicatedConfig, bug: RegistryBug, me: NodeId) -> ReplicatedConfig {
+    if bug == RegistryBug::Resurrection {
+        // The loser of a conflict must stay alive to regain the name.
+        return config.on_conflict(OnConflict::Tell);
+    }
+    let prefers_own = bug == RegistryBug::SelfishResolver;
+    if prefers_own || bug == RegistryBug::PoliteResolver {
+        let rank = move |claim: &Claim| u64::from((claim.process.node == me) == prefers_own);
+        return config.resolver(Resolver::new(rank));
+    }
+    config
+}
+
+/// Periodically re-registers the losers of conflicts, which succeeds once the name is free.
+async fn revive(context: Context<SimRuntime>, inner: Arc<dyn Backend>, host: Arc<FilteringHost>) {
+    loop {
+        context.sleep(REVIVAL_INTERVAL).await;
+        let losers = host.losers.lock().clone();
+        for (RegistryKey { scope, name }, loser) in losers {
+            let again = Registration::new(scope, name, loser);
+            inner.register(again).now().ok();
+        }
+    }
 }
 
 impl BrokenBackend {
-    pub(super) fn new(
-        host: SharedHost,
-        node: &Node<SimRuntime>,
-        setup: &Setup,
-        bug: RegistryBug,
-    ) -> Self {
-        let host_filter = Arc::new(FilteringHost::new(host, bug));
-        let inner = Local::memory(host_filter.clone(), node.runtime(), setup.options());
-        Self::wrapping(Arc::new(inner), host_filter, bug)
-    }
-
-    /// Wraps a backend that uses `host_filter` as its host.
-    pub(super) fn wrapping(
-        inner: Arc<dyn Backend>,
-        host_filter: Arc<FilteringHost>,
-        bug: RegistryBug,
-    ) -> Self {
-        let state = Mutex::default();
-        Self {
-            bug,
-            inner,
-            host_filter,
-            state,
-        }
-    }
-
     fn remember(&self, wanted: &Registration) {
-        self.host_filter.forget_loss(&wanted.key, wanted.process);
-        let mut state = self.state.lock();
-        state.first_caller.get_or_insert(wanted.process);
-        let names = state.reverse.entry(wanted.process).or_default();
-        if !names.contains(&wanted.key) {
-            names.push(wanted.key.clone());
-            names.compact_sort();
-        }
-        state.index.push(RegistryEntry::from(EntryParts {
-            key: wanted.key.clone(),
-            process: wanted.process,
-            metadata: wanted.metadata.clone(),
-            revision: 0,
-            priority: wanted.priority,
-            handle: wanted.handle.clone(),
-        }));
-    }
-
-    /// Returns the cached entry for a name, if its holder is alive and the cache has another
-    /// holder or other metadata than the table.
-    fn cached(&self, scope: &str, name: &str) -> Option<RegistryEntry> {
-        if self.bug != RegistryBug::StaleCache {
-            return None;
-        }
-        let key = (scope.to_owned(), name.to_owned());
-        let entry = self.state.lock().cache.get(&key).cloned()?;
-        let stored = self.inner.lookup(scope, name).ok()?;
-        let is_stale = stored.is_none_or(|stored| {
-            (stored.process, &stored.metadata) != (entry.process, &entry.metadata)
-        });
-        (is_stale && self.host_filter.admits(entry.process)).then_some(entry)
+        self.first_caller.lock().get_or_insert(wanted.process);
+        // A process that requests a name again no longer counts as its loser.
+        let losers = &mut self.host_filter.losers.lock();
+        losers.retain(|lost, loser| (lost, *loser) != (&wanted.key, wanted.process));
     }
 
     fn insert_unchecked(&self, wanted: Registration) -> Outcome<Registered> {
@@ -143,51 +134,31 @@ impl BrokenBackend {
         }
     }
 
-    /// Registers in the first table, then in the second.
-    fn register_twice(&self, wanted: Registration) -> Outcome<Registered> {
-        let done = self.inner.register(wanted);
-        if let Answer::Now(Ok(registered)) = &done {
-            self.state.lock().second_table.registered(&registered.entry);
-        }
-        done
+    /// Returns whether a kind of call sees the stale rows, if `own_bug` affects only that kind.
+    fn is_stale(&self, own_bug: RegistryBug) -> bool {
+        self.bug == own_bug || self.host_filter.stale_rows.affect_all_calls()
     }
 
-    const fn has_stale_rows(&self) -> bool {
-        matches!(self.bug, RegistryBug::ZombieRow | RegistryBug::LostDelete)
+    /// Returns the stale row that a lookup finds.
+    fn cached(&self, scope: &str, name: &str) -> Option<RegistryEntry> {
+        let stale = self
+            .host_filter
+            .stale_rows
+            .get(&RegistryKey::new(scope, name));
+        stale.filter(|_| self.is_stale(RegistryBug::StaleCache))
     }
 
-    /// Returns whether a query is served from the second table.
-    fn uses_second_table(&self, scope: &str, query: &Query) -> bool {
-        self.bug == RegistryBug::TwoTables && *scope != *GROUPS && query.holder().is_none()
+    /// Returns the holder of the stale row that blocks the writes of a name.
+    fn stale_holder(&self, key: &RegistryKey) -> Option<ProcessId> {
+        let stale_rows = &self.host_filter.stale_rows;
+        let stale = stale_rows.get(key)?;
+        stale_rows.affect_all_calls().then_some(stale.process)
     }
 
     /// Returns the error for registering a name that has a stale row.
     fn stale_conflict(&self, key: &RegistryKey) -> Option<RegistryError> {
-        let stale = self.host_filter.stale_rows.get(&key.scope, &key.name)?;
-        let key = key.clone();
-        let holder = stale.process;
+        let (holder, key) = (self.stale_holder(key)?, key.clone());
         Some(RegistryError::AlreadyRegistered { key, holder })
-    }
-
-    /// Returns the error for modifying a name that has a stale row.
-    fn stale_not_local(&self, key: &RegistryKey) -> Option<RegistryError> {
-        let stale = self.host_filter.stale_rows.get(&key.scope, &key.name)?;
-        let process = stale.process;
-        Some(RegistryError::NotLocal { process })
-    }
-
-    /// Evaluates a query against an index that is updated only on registration.
-    fn found_by_index(&self, scope: &str, query: &Query) -> Vec<RegistryEntry> {
-        let state = self.state.lock();
-        let entries = state.index.iter().rev();
-        let mut latest = SortedMap::new();
-        for entry in entries.filter(|entry| *entry.key.scope == *scope) {
-            latest.entry(entry.key.clone()).or_insert(entry.clone());
-        }
-        let is_alive =
-            |entry: &RegistryEntry| self.host_filter.admits(entry.process) && query.matches(entry);
-        let max = query.most().unwrap_or(usize::MAX);
-        latest.into_values().filter(is_alive).take(max).collect()
     }
 }
 
@@ -220,7 +191,6 @@ impl Backend for BrokenBackend {
         if self.bug == RegistryBug::WideClear {
             self.clear_prefixed(scope);
         }
-        self.state.lock().second_table.clear(scope);
         self.inner.close_scope(scope)
     }
 
@@ -238,7 +208,6 @@ impl Backend for BrokenBackend {
                     fresh: false,
                 }))
             }
-            (RegistryBug::TwoTables, _) if **scope != *GROUPS => self.register_twice(wanted),
             _ => self.inner.register(wanted),
         }
     }
@@ -265,8 +234,8 @@ impl Backend for BrokenBackend {
     }
 
     fn unregister(&self, mut removal: Removal) -> Outcome<RegistryEntry> {
-        if let Some(error) = self.stale_not_local(&removal.key) {
-            return Answer::Now(Err(error));
+        if let Some(process) = self.stale_holder(&removal.key) {
+            return Answer::Now(Err(RegistryError::NotLocal { process }));
         }
         let RegistryKey { scope, name } = &removal.key;
         match (self.bug, removal.process) {
@@ -282,14 +251,7 @@ impl Backend for BrokenBackend {
             }
             _ => {}
         }
-        let by = removal.by;
-        let done = self.inner.unregister(removal);
-        if let Answer::Now(Ok(entry)) = &done
-            && by == Some(entry.process)
-        {
-            self.state.lock().second_table.unregistered(entry);
-        }
-        done
+        self.inner.unregister(removal)
     }
 
     fn update(&self, mut update: Update) -> Outcome<Updated> {
@@ -298,14 +260,10 @@ impl Backend for BrokenBackend {
         {
             update.revision = MetadataUpdate::Replace(wanted);
         }
-        if let Some(error) = self.stale_not_local(&update.key) {
-            return Answer::Now(Err(error));
+        if let Some(process) = self.stale_holder(&update.key) {
+            return Answer::Now(Err(RegistryError::NotLocal { process }));
         }
-        let done = self.inner.update(update);
-        if let Answer::Now(Ok(updated)) = &done {
-            self.state.lock().second_table.updated(&updated.entry);
-        }
-        done
+        self.inner.update(update)
     }
 
     fn whereis(&self, scope: &str, name: &str) -> Result<Option<ProcessId>, RegistryError> {
@@ -317,52 +275,28 @@ impl Backend for BrokenBackend {
         if let Some(entry) = self.cached(scope, name) {
             return Ok(Some(entry));
         }
-        if let Some(stale) = self.host_filter.stale_rows.get(scope, name) {
-            return Ok(Some(stale));
-        }
         let entry = self.inner.lookup(scope, name)?;
-        if self.bug == RegistryBug::TwoTables && entry.is_none() {
-            let is_alive = |process| self.host_filter.admits(process);
-            return Ok(self.state.lock().second_table.find(scope, name, is_alive));
-        }
-        if let Some(entry) = &entry {
-            let key = (scope.to_owned(), name.to_owned());
-            self.state.lock().cache.insert(key, entry.clone());
-            if self.bug == RegistryBug::LazyCleanUp && !self.host_filter.admits(entry.process) {
-                self.inner.process_exited(entry.process);
-                return Ok(None);
-            }
+        if let Some(entry) = &entry
+            && self.bug == RegistryBug::LazyCleanUp
+            && !self.host_filter.admits(entry.process)
+        {
+            self.inner.process_exited(entry.process);
+            return Ok(None);
         }
         Ok(entry)
     }
 
     fn members(&self, scope: &str, name: &str) -> Result<Vec<RegistryEntry>, RegistryError> {
-        let cached = self.cached(scope, name);
-        if let Some(entry) = cached.or_else(|| self.host_filter.stale_rows.get(scope, name)) {
-            return Ok(vec![entry]);
+        match self.cached(scope, name) {
+            Some(entry) => Ok(vec![entry]),
+            None => self.inner.members(scope, name),
         }
-        if self.bug == RegistryBug::TwoTables && *scope != *GROUPS {
-            return Ok(self.lookup(scope, name)?.into_iter().collect());
-        }
-        self.inner.members(scope, name)
     }
 
     fn select(&self, scope: &str, query: &Query) -> Result<Vec<RegistryEntry>, RegistryError> {
         let by_index = self.bug == RegistryBug::StaleIndex && query.equalities().next().is_some();
-        if by_index && self.inner.members(scope, "").is_ok() {
-            return Ok(self.found_by_index(scope, query));
-        }
-        if self.uses_second_table(scope, query) {
+        if by_index || self.is_stale(RegistryBug::TwoTables) {
             query.check()?;
-            self.inner.count(scope, &Query::all())?;
-            let is_alive = |process| self.host_filter.admits(process);
-            return Ok(self
-                .state
-                .lock()
-                .second_table
-                .select(scope, query, is_alive));
-        }
-        if self.has_stale_rows() {
             let all = self.inner.select(scope, &Query::all())?;
             return Ok(self.host_filter.stale_rows.overlay(scope, query, all));
         }
@@ -370,10 +304,7 @@ impl Backend for BrokenBackend {
     }
 
     fn count(&self, scope: &str, query: &Query) -> Result<usize, RegistryError> {
-        if self.has_stale_rows() {
-            return Ok(self.select(scope, query)?.len());
-        }
-        self.inner.count(scope, query)
+        Ok(self.select(scope, query)?.len())
     }
 
     fn frozen(
@@ -382,7 +313,7 @@ impl Backend for BrokenBackend {
         query: &Query,
         action: &mut dyn FnMut(),
     ) -> Result<Vec<RegistryEntry>, RegistryError> {
-        if !self.has_stale_rows() {
+        if !self.host_filter.stale_rows.affect_all_calls() {
             return self.inner.frozen(scope, query, action);
         }
         let all = self.inner.frozen(scope, &Query::all(), action)?;
@@ -390,17 +321,9 @@ impl Backend for BrokenBackend {
     }
 
     fn held_by(&self, process: ProcessId) -> Vec<RegistryKey> {
-        if self.bug == RegistryBug::StaleReverse && self.host_filter.admits(process) {
-            let state = self.state.lock();
-            return state.reverse.get(&process).cloned().unwrap_or_default();
-        }
         let mut held = self.inner.held_by(process);
-        if self.has_stale_rows() {
-            let stale_rows = &self.host_filter.stale_rows;
-            held.retain(|key| stale_rows.get(&key.scope, &key.name).is_none());
-            held.extend(stale_rows.held_by(process));
-            held.compact_sort();
-            held.dedup();
+        if self.is_stale(RegistryBug::StaleReverse) {
+            self.host_filter.stale_rows.overlay_keys(process, &mut held);
         }
         held
     }
@@ -409,17 +332,18 @@ impl Backend for BrokenBackend {
         if self.bug == RegistryBug::LazyCleanUp {
             return;
         }
-        let owns_the_table = self.state.lock().first_caller == Some(process);
+        let owns_the_table = *self.first_caller.lock() == Some(process);
         if self.bug == RegistryBug::TableOfFirstCaller && owns_the_table {
-            self.state.lock().first_caller = None;
+            *self.first_caller.lock() = None;
             self.lose_everything();
         }
         self.inner.process_exited(process);
+        self.host_filter.stale_rows.forget(process);
     }
 
     fn stats(&self) -> BackendStats {
         let mut stats = self.inner.stats();
-        if self.has_stale_rows() {
+        if self.host_filter.stale_rows.affect_all_calls() {
             for scope in &mut stats.scopes {
                 let seen = self.count(&scope.scope, &Query::all());
                 scope.entries = seen.unwrap_or(scope.entries);

@@ -35,9 +35,13 @@ pub(super) enum RegistryBug {
     BlindSwap,
     /// Switching the backend loses a registration.
     LostInMigration,
-    /// Two tables hold the same names, but some writes reach only one. Lookups read the
+    /// Two tables hold the same names, but updates reach only one. Lookups read the
     /// first table and queries the second.
     TwoTables,
+    /// Each node resolves a conflict in favour of the other.
+    PoliteResolver,
+    /// Each node resolves a conflict in its own favour.
+    SelfishResolver,
     /// The loser of a cross-node conflict regains the name when the winner releases it.
     Resurrection,
     /// A third node keeps the entry of the loser of a conflict between two other nodes.

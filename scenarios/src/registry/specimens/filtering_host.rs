@@ -24,7 +24,8 @@ pub(super) struct FilteringHost {
     silent: AtomicBool,
     changes: AtomicU64,
     first_holders: Mutex<SortedMap<RegistryKey, ProcessId>>,
-    losers: Mutex<SortedMap<RegistryKey, ProcessId>>,
+    /// The loser of the latest conflict over each name.
+    pub(super) losers: Mutex<SortedMap<RegistryKey, ProcessId>>,
     pub(super) stale_rows: StaleRows,
 }
 
@@ -47,17 +48,6 @@ impl FilteringHost {
         let done = action();
         self.silent.store(false, Ordering::Relaxed);
         done
-    }
-
-    /// Returns the loser of the latest conflict over each name.
-    pub(super) fn losers(&self) -> SortedMap<RegistryKey, ProcessId> {
-        self.losers.lock().clone()
-    }
-
-    /// Forgets that a process has lost a name, because it requests the name again.
-    pub(super) fn forget_loss(&self, key: &RegistryKey, process: ProcessId) {
-        let losers = &mut self.losers.lock();
-        losers.retain(|lost, loser| (lost, *loser) != (key, process));
     }
 
     /// Returns the first holder of a name, recording `holder` if there is none yet.
@@ -87,22 +77,16 @@ impl Host for FilteringHost {
                 self.first_holder(&entry.key, entry.process);
             }
         }
-        if matches!(self.bug, RegistryBug::ZombieRow | RegistryBug::LostDelete) {
-            let passed = self.stale_rows.pass(changes);
-            if !passed.is_empty() {
-                self.host.changed(&passed);
-            }
-            return;
-        }
+        let changes = self.stale_rows.pass(changes);
         let count = self.changes.fetch_add(1, Ordering::Relaxed) + 1;
         let registers = |change| matches!(change, &RegistryChange::Registered(_));
         let is_withheld = count.is_multiple_of(GAP) && !changes.iter().any(registers);
         if self.bug == RegistryBug::WatchGap && is_withheld {
-            for change in changes {
+            for change in &changes {
                 self.host.announce(change.fact(self.registry()));
             }
-        } else {
-            self.host.changed(changes);
+        } else if !changes.is_empty() {
+            self.host.changed(&changes);
         }
     }
 

@@ -1,46 +1,23 @@
 //! Registry specimens. Most run a catalogue scenario on `broken_backend`, a wrapper that adds
-//! one `bug` to a correct backend with the help of `filtering_host`, `second_table` and
-//! `stale_rows`.
+//! one `bug` to a correct backend with the help of `filtering_host` and `stale_rows`.
 
 mod broken_backend;
 mod bug;
 mod filtering_host;
-mod replicated;
-mod second_table;
-mod separate_stores;
 mod stale_rows;
 
-use steadfast::process::Node;
-use steadfast::registry::Registry;
-use steadfast::registry::replicated::{Claim, Resolver};
-use steadfast::runtime::Identity as _;
-use steadfast_sim::SimRuntime;
+use steadfast_sim::check::builtin::Exclusive;
 
 use crate::common::{specimen, violation};
+use crate::registry::scenarios::consistent::{self, Stores};
 use crate::registry::scenarios::local::{GROUPS, HANDOVER, MIGRATION, RACE};
 use crate::registry::scenarios::replicated::{CLUSTER, SPLIT};
-use crate::registry::workload::{
-    BrokenRegistry, Constructor, NAMES, OpenedRegistry, RegistryScenario, Setup, replicated_with,
-};
+use crate::registry::workload::RegistryScenario;
 use crate::{CaughtBy, Specimen};
-use broken_backend::BrokenBackend;
 use bug::RegistryBug;
 
 /// The checkers that can detect a missed update on one node. Any of them may be first.
 const STALE_ROW_CHECKERS: &[&str] = &["registry_agreement", "registry_reports", "registry_holders"];
-
-impl BrokenRegistry for RegistryBug {
-    fn open(&self, node: &Node<SimRuntime>, setup: &Setup) -> Result<OpenedRegistry, String> {
-        if matches!(
-            self,
-            Self::Resurrection | Self::ZombieRow | Self::LostDelete
-        ) {
-            return replicated::open(node, setup, *self);
-        }
-        let backend = |host| BrokenBackend::new(host, node, setup, *self);
-        Ok(Registry::with_backend(node, NAMES, backend).into())
-    }
-}
 
 /// Returns a specimen that runs the `base` scenario on a registry with a bug.
 fn broken(
@@ -50,11 +27,10 @@ fn broken(
     bug: &'static RegistryBug,
     caught_by: CaughtBy,
 ) -> Specimen {
-    let open = Constructor::Broken(bug);
     let scenario = RegistryScenario {
         name,
         description,
-        open,
+        bug: Some(bug),
         ..base
     };
     specimen(scenario.build(), caught_by)
@@ -62,16 +38,22 @@ fn broken(
 
 /// Returns all registry specimens.
 pub(crate) fn all() -> Vec<Specimen> {
-    let exclusive = CaughtBy::Checker("registry_exclusive");
-    let separate_stores = vec![specimen(separate_stores::scenario(), exclusive)];
     [
         lifecycle_bugs(),
         write_bugs(),
         read_bugs(),
         replication_bugs(),
-        separate_stores,
+        vec![separate_stores()],
     ]
     .concat()
+}
+
+fn separate_stores() -> Specimen {
+    let description =
+        "each node backs its registry with a separate store, so all of them acquire the same name";
+    let builder = consistent::builder("separate_stores", description, Stores::Separate);
+    let scenario = builder.checker(Exclusive::new).build();
+    specimen(scenario, CaughtBy::Checker("registry_exclusive"))
 }
 
 fn lifecycle_bugs() -> Vec<Specimen> {
@@ -206,25 +188,21 @@ fn read_bugs() -> Vec<Specimen> {
 
 fn replication_bugs() -> Vec<Specimen> {
     vec![
-        specimen(RegistryScenario {
- name: "polite_resolver",
- description: "each node resolves a name conflict in favour of the other, so both holders lose \
-     the name",
- open: Constructor::Bare(|node, setup| {
-                    let me = node.runtime().node();
-                    let prefer_other = move |claim: &Claim| u64::from(claim.process.node != me);
-                    replicated_with(node, setup, Some(Resolver::new(prefer_other)))
-                }),
- ..SPLIT }.build(), CaughtBy::Checker("registry_conflicts")),
-        specimen(RegistryScenario {
- name: "selfish_resolver",
- description: "each node resolves a name conflict in its own favour, so the name keeps two holders",
- open: Constructor::Bare(|node, setup| {
-                    let me = node.runtime().node();
-                    let prefer_own = move |claim: &Claim| u64::from(claim.process.node == me);
-                    replicated_with(node, setup, Some(Resolver::new(prefer_own)))
-                }),
- ..SPLIT }.build(), CaughtBy::Checker("registry_agreement")),
+        broken(
+            SPLIT,
+            "polite_resolver",
+            "each node resolves a name conflict in favour of the other, so both holders lose the \
+             name",
+            &RegistryBug::PoliteResolver,
+            CaughtBy::Checker("registry_conflicts"),
+        ),
+        broken(
+            SPLIT,
+            "selfish_resolver",
+            "each node resolves a name conflict in its own favour, so the name keeps two holders",
+            &RegistryBug::SelfishResolver,
+            CaughtBy::Checker("registry_agreement"),
+        ),
         broken(
             SPLIT,
             "resurrected_loser",

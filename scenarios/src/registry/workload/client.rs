@@ -34,13 +34,13 @@ pub(super) fn private_name(node: NodeId, client: u64) -> RegistryKey {
     RegistryKey::new(SERVICES, format!("home/{node}.{client}"))
 }
 
-struct Client {
+struct Client<'a> {
     context: Context<SimRuntime>,
-    exerciser: Arc<Exerciser>,
+    exerciser: &'a Exerciser,
     private_name: RegistryKey,
 }
 
-impl Client {
+impl Client<'_> {
     /// Registers the client's private name. Its predecessor has exited, so the name must be
     /// free.
     async fn register_private_name(&self) {
@@ -71,7 +71,7 @@ impl Client {
 
     /// Executes a command. Returns an error that only an outage of a store can explain.
     async fn execute(&self, command: Command, rng: &mut Rng) -> Checked {
-        let (exerciser, id) = (&self.exerciser, self.context.id());
+        let (exerciser, id) = (self.exerciser, self.context.id());
         match command {
             Command::Claim => exerciser.write(Some(Write::Claim(id)), LIMIT, rng).await?,
             Command::Join => exerciser.write(Some(Write::Join(id)), LIMIT, rng).await?,
@@ -98,7 +98,7 @@ impl Client {
     }
 
     async fn reopen_scope(&self, rng: &mut Rng) -> Checked {
-        let exerciser = &self.exerciser;
+        let exerciser = self.exerciser;
         let (scope, keys) = rng.one_of(&[SCOPES[0], SCOPES[2]]);
         let closing = exerciser.close_scope(&exerciser.registry, scope);
         let closed = exerciser.as_write(closing).await;
@@ -162,7 +162,7 @@ impl Client {
     /// Opens a second registry, exercises it at its capacity and drops it.
     async fn fill_small_registry(&self, rng: &mut Rng) -> Checked {
         let runtime = self.context.runtime();
-        let name = format!("annex {}", runtime.shared_state::<Fixture>().next_watch());
+        let name = format!("annex {}", self.exerciser.next_id());
         let config = options::common(rng).backend(options::local(rng));
         let node = self.exerciser.registry.node();
         let registry = Registry::new(node, name, config.entries_max(3)).await?;
@@ -193,20 +193,19 @@ impl Client {
 /// Runs a client.
 pub(super) async fn run_client(
     context: Context<SimRuntime>,
-    exerciser: Arc<Exerciser>,
+    fixture: Arc<Fixture>,
     index: u64,
 ) -> ExitReason {
-    let fixture = context.runtime().shared_state::<Fixture>();
     let (address, mut mailbox) = context.mailbox(16, FullPolicy::Reject);
     let id = context.id();
     let client = Client {
         context,
-        exerciser,
+        exerciser: &fixture.exerciser,
         private_name: private_name(id.node, index),
     };
     client.register_private_name().await;
     client.exerciser.adopt(index, id);
-    fixture.add_client(index, id, address);
+    fixture.clients.lock().insert(index, (id, address));
     client.context.ready();
     loop {
         match client.context.next(&mut mailbox).await {

@@ -1,6 +1,7 @@
 //! The settle phase of the registry scenarios, which runs after a quorum of nodes is
 //! healed.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use steadfast::__private::collections::SortedSet;
@@ -9,7 +10,7 @@ use steadfast::registry::{Metadata, Registry, RegistryKey};
 use steadfast::runtime::NodeId;
 use steadfast_sim::{SimRuntime, TestError, World};
 
-use super::backend_switch::{TO_LOCAL, TO_SHARED};
+use super::backends::{TO_LOCAL, TO_SHARED};
 use super::client::private_name;
 use super::exerciser::SCOPES;
 use super::fixture::Fixture;
@@ -104,15 +105,13 @@ async fn await_agreement(world: &World, agreed: impl Fn() -> bool) -> bool {
 /// Drains one node, as before a graceful leave. Its entries must soon disappear from the
 /// other nodes, although the node and its processes stay alive.
 async fn drain_one(world: &World) {
-    let fixture = world.shared_state::<Fixture>();
     let Some(node) = world.core().into_iter().next_back() else {
         return;
     };
-    let Some(registry) = fixture.registry(node) else {
-        return;
-    };
     // The store may be unreachable, and a node with a local registry has nothing to drain.
-    if registry.drain().await.is_ok() {
+    if let Some(fixture) = Fixture::of(world, node)
+        && fixture.registry.drain().await.is_ok()
+    {
         await_removal(world, node, NAMES_DRAINED, || true).await;
     }
 }
@@ -129,38 +128,33 @@ async fn await_private_names(world: &World, clients: u64) -> Result<(), TestErro
 
 /// Returns whether a node's backend is unhealthy and has not been replaced yet.
 fn waits_for_fail_over(world: &World, node: NodeId) -> bool {
-    let fixture = world.shared_state::<Fixture>();
-    let registry = fixture.registry(node);
-    let kind = registry.map(|registry| registry.backend_kind());
-    fixture.is_unhealthy(node) && kind == Some(UnhealthyBackend::KIND)
+    Fixture::of(world, node).is_some_and(|fixture| {
+        fixture.backends.is_unhealthy.load(Ordering::Relaxed)
+            && fixture.registry.backend_kind() == UnhealthyBackend::KIND
+    })
 }
 
 /// Switches a node to a local backend, if it supports switching. Its entries must soon
 /// disappear from the other nodes, although the node and its processes stay alive.
 async fn stop_sharing(world: &World, node: NodeId) {
-    let fixture = world.shared_state::<Fixture>();
-    if fixture.switch_target(node, TO_LOCAL).is_none() {
-        return;
+    if let Some(fixture) = Fixture::of(world, node)
+        && let Some(shared) = fixture.backends.mode.shared_kind()
+    {
+        switch(world, &fixture, TO_LOCAL, SWITCH_TIMEOUT).await;
+        let is_local = || {
+            Fixture::of(world, node).is_some_and(|latest| latest.registry.backend_kind() != shared)
+        };
+        await_removal(world, node, NAMES_WITHDRAWN, is_local).await;
     }
-    switch(world, node, TO_LOCAL, SWITCH_TIMEOUT).await;
-    let shared = fixture.shared_kind(node);
-    let is_local = || {
-        let registry = fixture.registry(node);
-        registry.is_some_and(|registry| Some(registry.backend_kind()) != shared)
-    };
-    await_removal(world, node, NAMES_WITHDRAWN, is_local).await;
 }
 
 /// Waits, while `is_gone` holds, until no other healed node sees entries of `node`. Fails
 /// the run on timeout.
 async fn await_removal(world: &World, node: NodeId, invariant: &str, is_gone: impl Fn() -> bool) {
-    let fixture = world.shared_state::<Fixture>();
     let limit = world.time() + REMOVED_WITHIN;
     let others = || world.core().into_iter().filter(|other| *other != node);
     let sees = |other| {
-        fixture
-            .registry(other)
-            .is_some_and(|registry| has_entries_of(&registry, node))
+        Fixture::of(world, other).is_some_and(|fixture| has_entries_of(&fixture.registry, node))
     };
     while is_gone() && others().any(sees) {
         if world.time() > limit {
@@ -184,34 +178,31 @@ fn has_entries_of(registry: &Registry<SimRuntime>, node: NodeId) -> bool {
 
 /// Switches a node to the shared backend, if it supports switching.
 async fn start_sharing(world: &World, node: NodeId) {
-    let fixture = world.shared_state::<Fixture>();
-    while let Some(registry) = fixture.registry(node)
-        && let Some(shared) = fixture.shared_kind(node)
-        && registry.backend_kind() != shared
+    while let Some(fixture) = Fixture::of(world, node)
+        && let Some(shared) = fixture.backends.mode.shared_kind()
+        && fixture.registry.backend_kind() != shared
     {
-        switch(world, node, TO_SHARED, SWITCH_TIMEOUT).await;
+        switch(world, &fixture, TO_SHARED, SWITCH_TIMEOUT).await;
         world.sleep(POLL_INTERVAL).await;
     }
 }
 
 fn audit(world: &World) {
-    let fixture = world.shared_state::<Fixture>();
     for node in world.core() {
-        if let Some(exerciser) = fixture.exerciser(node) {
-            exerciser.audit();
+        if let Some(fixture) = Fixture::of(world, node) {
+            fixture.exerciser.audit();
         }
     }
 }
 
 fn all_hold_private_names(world: &World, node: NodeId, clients: u64) -> bool {
-    let fixture = world.shared_state::<Fixture>();
-    let Some(registry) = fixture.registry(node) else {
+    let Some(fixture) = Fixture::of(world, node) else {
         return false;
     };
     (0..clients).all(|client| {
-        let holder = registry.whereis(SERVICES, &private_name(node, client).name);
-        let holder = holder.ok().flatten();
-        holder.is_some() && holder == fixture.client(node, client)
+        let name = private_name(node, client).name;
+        let holder = fixture.registry.whereis(SERVICES, &name).ok().flatten();
+        holder.is_some() && holder == fixture.client(client)
     })
 }
 
@@ -220,13 +211,12 @@ fn sees_all_clients(world: &World, clients: u64) -> bool {
     let Some(seen) = common_view(world) else {
         return false;
     };
-    let fixture = world.shared_state::<Fixture>();
     let holders: SortedSet<_> = seen.iter().map(|(_, process, _)| *process).collect();
     let quorum = world.core().into_iter();
     quorum
         .flat_map(|node| (0..clients).map(move |client| (node, client)))
         .all(|(node, client)| {
-            let client = fixture.client(node, client);
+            let client = Fixture::of(world, node).and_then(|fixture| fixture.client(client));
             client.is_some_and(|client| holders.contains(&client))
         })
 }
@@ -246,7 +236,7 @@ fn common_view(world: &World) -> Option<View> {
 /// Returns a node's view of the entries of the healed nodes, or `None` while it contains an
 /// entry of a dead incarnation.
 fn view(world: &World, node: NodeId) -> Option<View> {
-    let registry = world.shared_state::<Fixture>().registry(node)?;
+    let registry = &Fixture::of(world, node)?.registry;
     let quorum = world.core();
     let mut seen = Vec::new();
     for scope in scopes() {

@@ -2,28 +2,25 @@
 //!
 //! - `scenario` builds a scenario, `process_tree` starts its processes, and `convergence` is
 //!   its settle phase. `fixture` is their shared state.
-//! - `setup`, `replicated`, `backend_switch` and `unhealthy_backend` open the registries.
+//! - `backends` opens the registries with the settings in `setup`, or with an `unhealthy_backend`.
 //! - `operation` decodes the plan, and a `client` executes each resulting command.
 //! - `exerciser` makes and checks the calls, here as in the models and in a whole system.
 
-mod backend_switch;
+mod backends;
 mod client;
 mod convergence;
 pub(crate) mod exerciser;
 mod fixture;
 mod operation;
 mod process_tree;
-mod replicated;
 mod scenario;
 mod setup;
 mod unhealthy_backend;
 
-pub(crate) use backend_switch::{monitored, switching_to_consistent, switching_to_replicated};
+pub(crate) use backends::{Backends, BrokenRegistry, Children, Mode};
 pub(crate) use operation::{Action, VALUES};
-pub(crate) use process_tree::ProcessTree;
-pub(crate) use replicated::{replicated, replicated_with, replicated_wrapped};
 pub(crate) use scenario::RegistryScenario;
-pub(crate) use setup::{BrokenRegistry, Constructor, GROUPS, NAMES, OpenedRegistry, Setup, local};
+pub(crate) use setup::{GROUPS, NAMES};
 
 #[cfg(test)]
 use crate::manual::{Names, claims};

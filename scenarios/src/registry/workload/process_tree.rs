@@ -1,23 +1,28 @@
 //! The supervision tree of a node in a registry scenario, and the driver of its operations.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use steadfast::Label;
 use steadfast::process::Node;
-use steadfast::registry::{BackendSpec, RegistryError, SwitchError, SwitchOptions};
+use steadfast::registry::{Keys, RegistryError, SwitchError, SwitchOptions};
 use steadfast::runtime::{Clock as _, Identity as _, Incarnation, NodeId};
 use steadfast::supervision::{ChildSpec, Restart, SupervisorSpec};
 use steadfast_sim::{Plan, SimRuntime, World};
 
-use super::backend_switch::CONSISTENT;
+use super::backends::{Backends, Mode};
 use super::client::run_client;
 use super::exerciser::{Domain, Exerciser, SCOPES};
 use super::fixture::Fixture;
-use super::operation::{Action, Request, Step};
-use super::setup::{Constructor, LocalBackend, OpenedRegistry, Setup, open_scopes};
+use super::operation::{Action, Step};
+use super::scenario::RegistryScenario;
+use super::setup::SERVICES;
+use crate::common::model::Checked;
 use crate::common::tree::{self, one_for_one, start_top, top_supervisor};
-use crate::common::{CONFIRMED_HOLDS, PlanAction as _, Rng, ensure, failure_note, invariants};
+use crate::common::{
+    CONFIRMED_HOLDS, Handles, Mutex, PlanAction as _, Rng, ensure, failure_note, invariants,
+};
 
 invariants! {
     CLEAR_REMOVES_SCOPE = "clearing a scope removes it";
@@ -27,16 +32,7 @@ invariants! {
 /// Polling interval, in simulated time.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The bounds from which the processes of each node are generated.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct ProcessTree {
-    /// The minimum and maximum number of clients.
-    pub(crate) clients: (u64, u64),
-    /// A node whose first start is delayed by 1 to 5 seconds.
-    pub(crate) late_node: Option<NodeId>,
-}
-
-/// The values that a seed selects within the bounds of a [`ProcessTree`].
+/// The values that a seed selects within the bounds of a [`RegistryScenario`].
 pub(super) struct Shape {
     pub(super) clients: u64,
     /// The start delay of the late node.
@@ -47,7 +43,7 @@ fn client_id(index: u64) -> Label {
     format!("player{index}").into()
 }
 
-impl ProcessTree {
+impl RegistryScenario {
     pub(super) fn shape(self, seed: u64) -> Shape {
         let mut rng = Rng::new(seed, "tree");
         Shape {
@@ -59,84 +55,91 @@ impl ProcessTree {
     /// Opens the registry of a node, then starts the group `players` under the top supervisor.
     /// The clients are its children `player0`, `player1`, …; these names appear in traces and
     /// must not change.
-    pub(crate) async fn start(
-        self,
-        node: &Node<SimRuntime>,
-        plan: &Plan,
-        open: Constructor,
-    ) -> Result<(), String> {
-        let seed = plan.seed;
+    pub(super) async fn boot(self, node: Node<SimRuntime>, plan: Arc<Plan>) -> Checked {
         let runtime = node.runtime();
-        let id = runtime.node();
-        let shape = self.shape(seed);
-        if self.late_node == Some(id) && runtime.incarnation() == Incarnation(1) {
+        let shape = self.shape(plan.seed);
+        if self.late_node == Some(runtime.node()) && runtime.incarnation() == Incarnation(1) {
             runtime.sleep(shape.delay).await;
         }
-        let setup = Setup::generate(seed, plan.topology.nodes);
-        let OpenedRegistry { registry, children } = open.registry(node, &setup).await?;
-        open_scopes(&registry).await.map_err(|e| e.to_string())?;
-        let fixture = runtime.shared_state::<Fixture>();
-        let mut domain = Domain::generate(seed);
-        domain.is_synchronous = fixture.shared_kind(id) != Some(CONSISTENT);
+        let mut children = Vec::new();
+        let backends = Backends::new(&node, &plan, self.mode, &mut children)?;
+        let registry = match self.bug {
+            Some(bug) => bug.open(&backends, &mut children),
+            None => backends.open(&mut children).await?,
+        };
+        for (scope, keys) in SCOPES {
+            registry.open_scope(scope, keys).await?;
+        }
+        registry.open_scope(SERVICES, Keys::Unique).await?;
+        let mut domain = Domain::generate(plan.seed);
+        domain.is_synchronous = self.mode != Mode::Moving;
         let mut actions = plan.operations.iter().map(|operation| &operation.action);
-        let may_switch = matches!(open, Constructor::Configured(_))
-            || actions.any(|action| *action == Action::SwitchBackend.name());
-        domain.varies_joins = !may_switch;
+        domain.varies_joins = matches!(self.mode, Mode::Local | Mode::Replicated)
+            && actions.all(|action| *action != Action::SwitchBackend.name());
         // Nodes may be real processes, and specimens have resolvers of their own.
         domain.knows_remote_claims = false;
         let mut exerciser = Exerciser::new(registry.erased(), runtime.clone(), domain);
         // A custom backend has options that the registry's configuration lacks.
-        exerciser.config.owner_only = setup.owner_only;
-        let exerciser = Arc::new(exerciser);
+        exerciser.config.owner_only = backends.setup.owner_only;
+        let fixture = Arc::new(Fixture {
+            registry,
+            exerciser,
+            backends,
+            clients: Mutex::default(),
+        });
         let spec = || one_for_one(10_000);
         let mut clients = spec();
         for index in 0..shape.clients {
-            let exerciser = exerciser.clone();
-            let body = move |context| run_client(context, exerciser.clone(), index);
+            let fixture = fixture.clone();
+            let body = move |context| run_client(context, fixture.clone(), index);
             let spec = ChildSpec::worker(client_id(index), body);
             clients = clients.child(spec.restart(Restart::Permanent));
         }
         let first = children.into_iter().fold(spec(), SupervisorSpec::child);
         let top = first.child(ChildSpec::supervisor("players", clients));
-        fixture.set_registry(id, registry, exerciser);
-        start_top(node, top).await.map_err(|e| e.to_string())
+        Handles::publish(runtime, fixture);
+        start_top(&node, top).await
     }
 }
 
 /// Performs a step on a node that has `clients` clients.
 pub(super) async fn perform(world: &World, node: NodeId, step: Step, clients: u64) {
-    let fixture = world.shared_state::<Fixture>();
-    let send_to_node = |node, request: Request| {
-        for client in 0..clients {
-            fixture.send(node, client, request);
+    let send_to_node = |node, request| {
+        if let Some(fixture) = Fixture::of(world, node) {
+            for client in 0..clients {
+                fixture.send(client, request);
+            }
         }
     };
 
-    match step {
-        Step::SendToClient(client, request) => {
-            fixture.send(node, client, request);
-        }
-        Step::SendToNode(request) => send_to_node(node, request),
-        Step::SendEverywhere(request) => {
+    match (step, Fixture::of(world, node)) {
+        (Step::SendEverywhere(request), _) => {
             for node in world.plan().topology.ids() {
                 send_to_node(node, request);
             }
         }
-        Step::KillClient(client) => {
+        (_, None) => {}
+        (Step::SendToNode(request), _) => send_to_node(node, request),
+        (Step::SendToClient(client, request), Some(fixture)) => {
+            fixture.send(client, request);
+        }
+        (Step::KillClient(client), _) => {
             tree::kill(world, node, "players", &client_id(client)).await;
         }
-        Step::KillAllClients => kill_clients(world, node).await,
-        Step::ClearScope => clear_scope(world, node).await,
-        Step::SwitchBackend(backend) => switch(world, node, backend, Duration::from_secs(1)).await,
-        Step::SetUnhealthy(is_unhealthy) => fixture.set_unhealthy(node, is_unhealthy),
+        (Step::KillAllClients, _) => kill_clients(world, node).await,
+        (Step::ClearScope, Some(fixture)) => clear_scope(world, node, &fixture.exerciser).await,
+        (Step::SwitchBackend(value), Some(fixture)) => {
+            switch(world, &fixture, value, Duration::from_secs(1)).await;
+        }
+        (Step::SetUnhealthy(is_unhealthy), Some(fixture)) => {
+            let flag = &fixture.backends.is_unhealthy;
+            flag.store(is_unhealthy, Ordering::Relaxed);
+        }
     }
 }
 
 /// Stops all processes registered in a scope, and reopens the scope.
-async fn clear_scope(world: &World, node: NodeId) {
-    let Some(exerciser) = world.shared_state::<Fixture>().exerciser(node) else {
-        return;
-    };
+async fn clear_scope(world: &World, node: NodeId, exerciser: &Exerciser) {
     let (registry, (scope, keys)) = (&exerciser.registry, SCOPES[2]);
     let cleared = exerciser.as_write(registry.clear_scope(scope, POLL_INTERVAL * 2));
     let Some(cleared) = world.within(POLL_INTERVAL * 20, cleared).await else {
@@ -160,21 +163,13 @@ async fn kill_clients(world: &World, node: NodeId) {
     }
 }
 
-/// Switches a node to one of its recorded backends, or to a local one if it has none.
-pub(super) async fn switch(world: &World, node: NodeId, value: u64, limit: Duration) {
-    let fixture = world.shared_state::<Fixture>();
-    let Some((registry, exerciser)) = fixture.registry(node).zip(fixture.exerciser(node)) else {
-        return;
-    };
-    let mut setup = Setup::generate(world.plan().seed, world.plan().topology.nodes);
-    setup.local_backend = LocalBackend::with_partitions(1 + value as usize % 5);
-    let switch_target = fixture.switch_target(node, value);
-    let backend = switch_target
-        .unwrap_or_else(|| BackendSpec::new(move |node, host| setup.backend(node, host)));
+/// Switches a node to the backend that `value` selects.
+pub(super) async fn switch(world: &World, fixture: &Fixture, value: u64, limit: Duration) {
+    let (exerciser, backend) = (&fixture.exerciser, fixture.backends.select(value));
     let options = SwitchOptions::within(limit)
         .giving_up_remote_entries()
         .giving_up_taken_names();
-    let switch = registry.switch_to(backend, options);
+    let switch = fixture.registry.switch_to(backend, options);
     let switched = exerciser.as_write(switch).await;
     match switched {
         Ok(_) => exerciser.audit(),

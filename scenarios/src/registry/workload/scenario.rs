@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
+use steadfast::runtime::NodeId;
 use steadfast_sim::check::builtin::{Agreement, Exclusive, Reports};
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
+use super::backends::{BrokenRegistry, Mode};
 use super::convergence::{converged, settled};
 use super::operation::{Action, Step};
-use super::process_tree::{ProcessTree, perform};
-use super::setup::{Constructor, NAMES};
+use super::process_tree::perform;
+use super::setup::NAMES;
 use crate::common::{Accepts as _, PlanAction as _, Rng, cues, generate_latency, panics};
 
 /// A registry scenario, with either an independent registry per node or one that all nodes
@@ -21,14 +23,15 @@ pub(crate) struct RegistryScenario {
     pub(crate) description: &'static str,
     /// The minimum and maximum number of nodes.
     pub(crate) nodes: (u64, u64),
-    /// The processes on each node.
-    pub(crate) tree: ProcessTree,
+    /// The minimum and maximum number of clients on each node.
+    pub(crate) clients: (u64, u64),
+    /// A node whose first start is delayed by 1 to 5 seconds.
+    pub(crate) late_node: Option<NodeId>,
     /// Adds generated operations and faults to an empty plan.
     pub(crate) plan: fn(&mut Plan),
-    /// The constructor of each node's registry.
-    pub(crate) open: Constructor,
-    /// Whether all nodes must eventually converge.
-    pub(crate) shared: bool,
+    pub(crate) mode: Mode,
+    /// The planted bug of a specimen.
+    pub(crate) bug: Option<&'static dyn BrokenRegistry>,
 }
 
 impl RegistryScenario {
@@ -40,16 +43,13 @@ impl RegistryScenario {
                 generate_latency(plan);
                 (self.plan)(plan);
             })
-            .boot(move |node, plan| async move {
-                self.tree.start(&node, &plan, self.open).await?;
-                Ok(())
-            })
+            .boot(move |node, plan| self.boot(node, plan))
             .accepts(cues::or(Action::is_known))
-            .drive(move |world| drive(world, self.tree))
-            .settle(move |world| settle(world, self.tree, self.shared))
+            .drive(move |world| self.drive(world))
+            .settle(move |world| self.settle(world))
             .single_threaded()
             .checker(Reports::new);
-        if self.shared {
+        if self.mode.is_shared() {
             // `Exclusive` reports nothing for nodes that never share a store.
             scenario
                 .checker(|| Agreement::of(NAMES))
@@ -59,23 +59,23 @@ impl RegistryScenario {
             scenario.build()
         }
     }
-}
 
-async fn drive(world: World, tree: ProcessTree) -> Result<(), TestError> {
-    let clients = tree.shape(world.plan().seed).clients;
-    for planned in cues::planned(world.plan()) {
-        let operation = planned.due(&world).await;
-        let step = Step::decode(operation, clients);
-        perform(&world, operation.node, step, clients).await;
+    async fn drive(self, world: World) -> Result<(), TestError> {
+        let clients = self.shape(world.plan().seed).clients;
+        for planned in cues::planned(world.plan()) {
+            let operation = planned.due(&world).await;
+            let step = Step::decode(operation, clients);
+            perform(&world, operation.node, step, clients).await;
+        }
+        Ok(())
     }
-    Ok(())
-}
 
-async fn settle(world: World, tree: ProcessTree, shared: bool) -> Result<(), TestError> {
-    let clients = tree.shape(world.plan().seed).clients;
-    if shared {
-        converged(&world, clients).await
-    } else {
-        settled(&world, clients).await
+    async fn settle(self, world: World) -> Result<(), TestError> {
+        let clients = self.shape(world.plan().seed).clients;
+        if self.mode.is_shared() {
+            converged(&world, clients).await
+        } else {
+            settled(&world, clients).await
+        }
     }
 }

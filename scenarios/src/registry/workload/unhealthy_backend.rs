@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use steadfast::Label;
 use steadfast::event::HealthStatus;
@@ -11,18 +12,15 @@ use steadfast::registry::{
     Query, Registered, Registration, RegistryEntry, RegistryError, RegistryKey, Removal, Update,
     Updated,
 };
-use steadfast::runtime::NodeId;
 
-use super::fixture::Fixture;
 use crate::common::forward;
 
 type Outcome<T> = Answer<Result<T, RegistryError>>;
 
-/// A local backend whose health status is set through the fixture.
+/// A local backend whose health status is set by the plan.
 pub(super) struct UnhealthyBackend {
     pub(super) inner: Local,
-    pub(super) node: NodeId,
-    pub(super) fixture: Arc<Fixture>,
+    pub(super) is_unhealthy: Arc<AtomicBool>,
 }
 
 impl UnhealthyBackend {
@@ -68,7 +66,7 @@ impl Backend for UnhealthyBackend {
 
     fn health(&self) -> BackendHealth {
         let mut health = self.inner.health();
-        if self.fixture.is_unhealthy(self.node) {
+        if self.is_unhealthy.load(Ordering::Relaxed) {
             health.status = HealthStatus::Unhealthy;
             health.detail = "injected health failure".into();
         }

@@ -18,6 +18,7 @@ mod request;
 mod subscriber;
 mod writes;
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use steadfast::__private::collections::SortedMap;
@@ -115,6 +116,14 @@ impl Exerciser {
             _ => self.write(None, limit, rng).await?,
         }
         Ok(())
+    }
+
+    /// Returns a number that is unique in the run, for a subscription or a registry.
+    pub(super) fn next_id(&self) -> u64 {
+        #[derive(Default)]
+        struct Ids(AtomicU64);
+        let ids = self.runtime.shared_state::<Ids>();
+        ids.0.fetch_add(1, Ordering::Relaxed)
     }
 
     fn is_alive(&self, process: ProcessId) -> bool {

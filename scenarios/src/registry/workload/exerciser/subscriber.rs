@@ -24,7 +24,6 @@ use super::{
 };
 use crate::common::model::{Checked, Woken};
 use crate::common::{Rng, difference, ensure, listed};
-use crate::registry::workload::fixture::Fixture;
 
 pub(super) struct Subscriber {
     subscription: RegistrySubscription,
@@ -221,7 +220,7 @@ impl Subscriber {
             return;
         }
         let filter = Filter {
-            watch: on.runtime.shared_state::<Fixture>().next_watch(),
+            watch: on.next_id(),
             scope,
             asked,
             view: None,
