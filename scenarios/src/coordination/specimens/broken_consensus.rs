@@ -5,8 +5,7 @@ use std::time::Duration;
 use steadfast::Label;
 use steadfast::coordination::Coordinator;
 use steadfast::event::{ConsensusEvent, CoordinationEvent, Event};
-use steadfast::process::Context;
-use steadfast::runtime::{Clock as _, Entropy as _, Observer as _, Timestamp};
+use steadfast::runtime::{Clock as _, EntropyStream, Observer as _, Timestamp};
 use steadfast::store::{
     Compare, Consistency, KeyRange, Operation, Read, Reading, Revision, Store, TransactError,
     Transaction,
@@ -32,14 +31,8 @@ pub(super) enum ConsensusBug {
 
 impl ConsensusBug {
     /// Proposes values until the workload is closed.
-    pub(super) async fn run(
-        self,
-        context: Context<SimRuntime>,
-        name: &'static str,
-        coordinator: Coordinator<SimRuntime>,
-    ) {
-        let runtime = context.runtime();
-        let mut rng = runtime.stream(name);
+    pub(super) async fn run(self, coordinator: Coordinator<SimRuntime>, mut rng: EntropyStream) {
+        let runtime = coordinator.node().runtime();
         loop {
             pause(runtime, &mut rng, 150).await;
             let proposal = Proposal {

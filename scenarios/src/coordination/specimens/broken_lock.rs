@@ -3,22 +3,21 @@
 
 use std::time::Duration;
 
-use steadfast::Label;
-use steadfast::coordination::{Coordinator, FencingToken, LockKind, Session, SessionOptions};
-use steadfast::event::{CoordinationEvent, Event, LockEvent};
-use steadfast::process::Context;
-use steadfast::runtime::{Clock as _, Entropy as _, Observer as _, Timestamp, timeout};
-use steadfast::store::{
-    Compare, KeyRange, Operation, Order, Read, Revision, Store, TransactError, Transaction,
-};
+use steadfast::coordination::{Coordinator, LockKind};
+use steadfast::event::CoordinationEvent::Lock;
+use steadfast::event::LockEvent;
+use steadfast::runtime::{Clock as _, EntropyStream, Timestamp, timeout};
+use steadfast::store::{Compare, KeyRange, Order, Read, Revision, TransactError};
 use steadfast_sim::SimRuntime;
 
 use super::LONG;
-use crate::coordination::workload::{
-    FINAL_TIMEOUT, FencedResources, millis, pause, probe_in_session,
-};
+use super::participant::{OnDrop, Participant};
+use crate::coordination::workload::{FINAL_TIMEOUT, FencedResources, millis, probe_in_session};
 
 const LOCKS: [&str; 2] = ["left", "right"];
+
+/// All broken locks are mutexes.
+const KIND: LockKind = LockKind::Mutex;
 
 /// A session TTL so short that a brief outage makes the session expire.
 const SHORT: Duration = Duration::from_millis(600);
@@ -56,32 +55,18 @@ impl LockBug {
             Self::ChecksThenTakes | Self::ReleasesAnyHolder | Self::Inverted => false,
         }
     }
-}
 
-/// All broken locks are mutexes.
-const KIND: LockKind = LockKind::Mutex;
-
-impl LockBug {
     /// Acquires locks until the workload is closed.
     ///
     /// Released capsules of `double_grant` depend on the number and order of the random draws.
-    pub(super) async fn run(
-        self,
-        context: Context<SimRuntime>,
-        name: &'static str,
-        coordinator: Coordinator<SimRuntime>,
-    ) {
-        let runtime = context.runtime();
-        let mut rng = runtime.stream(name);
+    pub(super) async fn run(self, coordinator: Coordinator<SimRuntime>, mut rng: EntropyStream) {
+        let runtime = coordinator.node().runtime();
         let expires = self == Self::OutlivesItsSession;
         let (ttl, hold_max) = if expires { (SHORT, 1_500) } else { (LONG, 250) };
         loop {
-            pause(runtime, &mut rng, 200).await;
-            let Ok(session) = coordinator.session(SessionOptions::ttl(ttl)).await else {
-                continue;
-            };
+            let client = Participant::open(&coordinator, self, ttl, 200, &mut rng).await;
             for _ in 0..1 + rng.below(8) {
-                if !session.is_alive() {
+                if !client.session.is_alive() {
                     break;
                 }
                 if runtime.shared_state::<FencedResources>().is_closing() {
@@ -90,196 +75,144 @@ impl LockBug {
                 }
                 let name = LOCKS[usize::from(rng.next_u64() % 9 == 2)];
                 let [within, _, hold, _] = [2_000, 1, hold_max, 1].map(|max| millis(&mut rng, max));
-                let request = self.request(&session, runtime, name);
-                if let Some(guard) = request.acquire(within).await {
-                    runtime.sleep(hold).await;
-                    guard.release().await;
-                }
+                client.use_lock(name, within, hold).await;
                 runtime.sleep(millis(&mut rng, 80)).await;
             }
             match rng.below(4) {
                 // If this fails, the session expires.
-                0 | 1 => drop(session.close().await),
-                2 => session.orphan(),
-                _ => drop(session),
+                0 | 1 => drop(client.session.close().await),
+                2 => client.session.orphan(),
+                _ => drop(client),
             }
         }
     }
 
     /// Returns whether every lock can be acquired in turn.
     pub(super) async fn is_available(self, coordinator: Coordinator<SimRuntime>) -> bool {
-        let runtime = coordinator.node().runtime();
+        let runtime = coordinator.node().runtime().clone();
         let probe = |session| async move {
+            let client = Participant {
+                runtime,
+                session,
+                bug: self,
+            };
             for name in LOCKS {
-                let guard = self
-                    .request(&session, runtime, name)
-                    .acquire(FINAL_TIMEOUT)
-                    .await;
-                guard.ok_or("the lock is not available")?.release().await;
+                let used = client.use_lock(name, FINAL_TIMEOUT, Duration::ZERO).await;
+                used.ok_or("the lock is not available")?;
             }
             Ok(())
         };
         probe_in_session(&coordinator, probe).await
     }
-
-    fn request(
-        self,
-        session: &Session<SimRuntime>,
-        runtime: &SimRuntime,
-        name: &'static str,
-    ) -> Request {
-        let suffix = if self.queues() {
-            format!("{}-{}", session.id(), runtime.now().0)
-        } else {
-            "taken".to_owned()
-        };
-        Request {
-            session: session.clone(),
-            runtime: runtime.clone(),
-            bug: self,
-            name,
-            key: format!("{}{suffix}", key_prefix(name)),
-        }
-    }
-}
-
-/// A request for a broken lock.
-struct Request {
-    session: Session<SimRuntime>,
-    runtime: SimRuntime,
-    bug: LockBug,
-    name: &'static str,
-    key: String,
 }
 
 fn key_prefix(name: &str) -> String {
     format!("homemade/{name}/")
 }
 
-impl Request {
-    fn store(&self) -> &Store {
-        self.session.store()
-    }
-
-    fn put(&self) -> Operation {
-        Operation::put_leased(self.key.as_str(), "here", self.session.id())
-    }
-
-    fn emit(&self, event: LockEvent) {
-        self.runtime
-            .observe(&Event::Coordination(CoordinationEvent::Lock(event)));
-    }
-
-    /// Acquires the lock, waiting at most `within`.
-    async fn acquire(self, within: Duration) -> Option<Guard> {
-        let started_at = self.runtime.now();
-        let deadline = started_at + within;
-        let lock = Label::from(self.name);
-        let kind = KIND;
-        let session = self.session.id();
-        self.emit(LockEvent::Requested {
-            lock: lock.clone(),
-            kind,
+impl Participant<LockBug> {
+    /// Acquires a lock, holds it for a while and releases it. Returns `None` if it is not granted
+    /// `within` the timeout.
+    async fn use_lock(&self, name: &'static str, within: Duration, hold: Duration) -> Option<()> {
+        let (session, started_at) = (self.session.id(), self.runtime.now());
+        self.emit(Lock(LockEvent::Requested {
+            lock: name.into(),
+            kind: KIND,
             session,
-        });
+        }));
+        let mut key = key_prefix(name);
         let created = if self.bug.queues() {
-            self.wait_in_queue(deadline).await
+            key += &format!("{session}-{}", started_at.0);
+            self.wait_in_queue(name, &key, started_at + within).await
         } else {
-            self.take(deadline).await
+            key += "taken";
+            self.take(name, &key, started_at + within).await
         };
         let Some(created) = created else {
-            let why = "it has given up".into();
-            self.emit(LockEvent::Refused {
-                lock,
-                kind,
+            self.emit(Lock(LockEvent::Refused {
+                lock: name.into(),
+                kind: KIND,
                 session,
-                why,
-            });
+                why: "it has given up".into(),
+            }));
             return None;
         };
-        let token = if self.bug == LockBug::CountsByClock {
-            self.runtime.unix_time().as_micros() as u64
-        } else {
-            created.0
-        };
-        let guard = Guard {
-            lock: self,
-            token: FencingToken(Revision(token)),
-            created,
-            since: started_at,
-            released: false,
-        };
-        guard.emit_grant(guard.lock.runtime.now().since(started_at));
-        Some(guard)
+        let token = self.token(created, self.bug == LockBug::CountsByClock);
+        self.emit(Lock(LockEvent::Granted {
+            lock: name.into(),
+            kind: KIND,
+            session,
+            token,
+            waited: self.runtime.now().since(started_at),
+            queue: 1,
+        }));
+        let guard = OnDrop(|| {
+            self.emit(Lock(LockEvent::Released {
+                lock: name.into(),
+                kind: KIND,
+                session,
+                token,
+                held: self.runtime.now().since(started_at),
+            }));
+        });
+        self.runtime.sleep(hold).await;
+        drop(guard);
+        let own = (self.bug != LockBug::ReleasesAnyHolder).then_some(created);
+        self.remove(name, &key, own).await;
+        if own.is_none() {
+            self.runtime.sleep(POLL_INTERVAL * 10).await;
+            self.remove(name, &key, None).await;
+        }
+        Some(())
     }
 
     /// Polls until the lock's single key is free, and creates it.
-    async fn take(&self, deadline: Timestamp) -> Option<Revision> {
+    async fn take(&self, name: &str, key: &str, deadline: Timestamp) -> Option<Revision> {
         while self.runtime.now() < deadline {
-            let condition = match self.bug {
-                LockBug::Inverted => {
-                    let others = LOCKS.into_iter().filter(|other| *other != self.name);
-                    others
-                        .map(|other| Compare::empty(KeyRange::prefix(key_prefix(other))))
-                        .collect()
-                }
-                LockBug::ChecksThenTakes => {
-                    let free = self.store().get(self.key.as_str()).await;
-                    if free.is_ok_and(|found| found.is_none()) {
-                        Vec::new()
-                    } else {
-                        self.runtime.sleep(POLL_INTERVAL).await;
-                        continue;
-                    }
-                }
-                LockBug::ReleasesAnyHolder
-                | LockBug::StaysQueued
-                | LockBug::MissesWakeUps
-                | LockBug::CountsByClock
-                | LockBug::OutlivesItsSession => vec![Compare::missing(self.key.as_str())],
+            let created = if self.bug == LockBug::Inverted {
+                let other = LOCKS[usize::from(name == LOCKS[0])];
+                let is_free = Compare::empty(KeyRange::prefix(key_prefix(other)));
+                self.put_if(Some(is_free), key).await
+            } else {
+                self.create(key, self.bug == LockBug::ChecksThenTakes).await
             };
-            let change = Transaction::when(condition).then([self.put()]);
-            match self.store().transact(change).await {
-                Ok(done) if done.succeeded => return Some(done.revision),
+            match created {
+                Ok(Some(revision)) => return Some(revision),
                 // The write is indeterminate, so abandon the session.
                 Err(TransactError::Unknown(_)) => {
                     self.session.orphan();
                     return None;
                 }
-                Ok(_) | Err(_) => self.runtime.sleep(POLL_INTERVAL).await,
+                Ok(None) | Err(_) => self.runtime.sleep(POLL_INTERVAL).await,
             }
         }
         None
     }
 
-    async fn wait_in_queue(&self, deadline: Timestamp) -> Option<Revision> {
-        let entered = self.store().transact(Transaction::of([self.put()])).await;
-        if entered.is_err() {
+    async fn wait_in_queue(&self, name: &str, key: &str, deadline: Timestamp) -> Option<Revision> {
+        if self.put_if(None, key).await.is_err() {
             self.session.orphan();
             return None;
         }
         loop {
-            let range = KeyRange::prefix(key_prefix(self.name));
+            let range = KeyRange::prefix(key_prefix(name));
             let read = Read::new(range.clone()).order(Order::CreateRevision);
-            let mut first = None;
-            if let Ok(reading) = self.store().read(read).await {
-                first = reading.entries.into_iter().next();
-            }
-            if let Some(first) = first
-                && first.key.to_string() == self.key
+            if let Ok(reading) = self.store().read(read).await
+                && let Some(first) = reading.into_first()
+                && first.key.to_string() == key
             {
                 return Some(first.create_revision);
             }
             let rest = deadline.since(self.runtime.now());
             if rest.is_zero() || !self.session.is_alive() {
-                self.emit(LockEvent::Withdrawn {
-                    lock: self.name.into(),
+                self.emit(Lock(LockEvent::Withdrawn {
+                    lock: name.into(),
                     kind: KIND,
                     session: self.session.id(),
                     token: None,
-                });
+                }));
                 if self.bug != LockBug::StaysQueued {
-                    self.leave(None).await;
+                    self.remove(name, key, None).await;
                 }
                 return None;
             }
@@ -292,70 +225,14 @@ impl Request {
         }
     }
 
-    async fn leave(&self, created: Option<Revision>) {
-        let gone = Operation::delete(self.key.as_str());
-        let condition = created.map(|at| Compare::create_revision(self.key.as_str(), at));
-        let change = Transaction::when(condition).then([gone]);
-        while let Err(TransactError::Unknown(_)) = self.store().transact(change.clone()).await {
+    async fn remove(&self, name: &str, key: &str, created: Option<Revision>) {
+        while let Err(TransactError::Unknown(_)) = self.delete(key, created).await {
             self.runtime.sleep(POLL_INTERVAL * 10).await;
         }
-        self.emit(LockEvent::Removed {
-            lock: self.name.into(),
+        self.emit(Lock(LockEvent::Removed {
+            lock: name.into(),
             session: self.session.id(),
             token: None,
-        });
-    }
-}
-
-/// A guard for a held broken lock.
-struct Guard {
-    lock: Request,
-    token: FencingToken,
-    created: Revision,
-    since: Timestamp,
-    released: bool,
-}
-
-impl Drop for Guard {
-    /// Emits the release event even if the holder is killed.
-    fn drop(&mut self) {
-        self.emit_release();
-    }
-}
-
-impl Guard {
-    fn emit_grant(&self, waited: Duration) {
-        self.lock.emit(LockEvent::Granted {
-            lock: Label::from(self.lock.name),
-            kind: KIND,
-            session: self.lock.session.id(),
-            token: self.token,
-            waited,
-            queue: 1,
-        });
-    }
-
-    fn emit_release(&mut self) {
-        if std::mem::replace(&mut self.released, true) {
-            return;
-        }
-        self.lock.emit(LockEvent::Released {
-            lock: Label::from(self.lock.name),
-            kind: KIND,
-            session: self.lock.session.id(),
-            token: self.token,
-            held: self.lock.runtime.now().since(self.since),
-        });
-    }
-
-    async fn release(mut self) {
-        self.emit_release();
-        let releases_any_holder = self.lock.bug == LockBug::ReleasesAnyHolder;
-        let created = (!releases_any_holder).then_some(self.created);
-        self.lock.leave(created).await;
-        if releases_any_holder {
-            self.lock.runtime.sleep(POLL_INTERVAL * 10).await;
-            self.lock.leave(created).await;
-        }
+        }));
     }
 }

@@ -1,31 +1,31 @@
-//! Coordination specimens. Each `broken_*` module implements one primitive with planted bugs.
+//! Coordination specimens. Each `broken_*` module implements one primitive with planted bugs, most
+//! from the steps in `participant`.
 
 mod broken_barrier;
 mod broken_consensus;
-mod broken_counter;
 mod broken_double_barrier;
 mod broken_election;
 mod broken_lock;
+mod participant;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::process::Node;
-use steadfast::supervision::ChildSpec;
+use steadfast::process::Context;
+use steadfast::runtime::{Entropy as _, EntropyStream};
 use steadfast_sim::check::builtin::{
     Barriers, Decisions, DoubleBarriers, Leaderships, LockHolders, Observers,
 };
-use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
+use steadfast_sim::{Scenario, SimRuntime};
 
-use crate::common::{await_safety_end, bare_builder, fault_profiles, specimen, violation};
+use crate::common::{fault_profiles, specimen, violation};
 use crate::coordination::calls::Preset;
 use crate::coordination::scenarios::{with_counters, with_fencing};
-use crate::coordination::workload::{CounterImpl, Fixture, builder};
+use crate::coordination::workload::{CounterBug, CounterImpl, builder};
 use crate::{CaughtBy, Specimen};
-use broken_barrier::{BarrierBug, use_broken_barrier};
+use broken_barrier::BarrierBug;
 use broken_consensus::ConsensusBug;
-use broken_counter::CounterBug;
-use broken_double_barrier::{DoubleBarrierBug, use_broken_double_barrier};
+use broken_double_barrier::DoubleBarrierBug;
 use broken_election::ElectionBug;
 use broken_lock::LockBug;
 
@@ -45,6 +45,11 @@ pub(crate) fn all() -> Vec<Specimen> {
 /// A session TTL so long that, in most runs, only a crash makes the session expire.
 const LONG: Duration = Duration::from_secs(4);
 
+/// Returns the random stream of a client.
+fn stream(context: &Context<SimRuntime>, name: &str) -> EntropyStream {
+    context.runtime().stream(name)
+}
+
 /// Builds a scenario with a broken lock. A bug that appears on session expiry needs partitions;
 /// the other bugs need sessions that stay alive.
 fn lock_scenario(name: &'static str, description: &'static str, bug: LockBug) -> Arc<dyn Scenario> {
@@ -53,7 +58,7 @@ fn lock_scenario(name: &'static str, description: &'static str, bug: LockBug) ->
     } else {
         fault_profiles::replicas_without_expiry
     };
-    let body = move |context, name, coordinator| bug.run(context, name, coordinator);
+    let body = move |context, name, coordinator| bug.run(coordinator, stream(&context, name));
     let probe = move |coordinator| bug.is_available(coordinator);
     builder(name, description, faults, body, probe)
         .checker(LockHolders::new)
@@ -131,7 +136,7 @@ fn unfenced() -> Specimen {
 fn broken_elections() -> Vec<Specimen> {
     let election = |name, description, bug: ElectionBug, checker, invariant| {
         let faults = fault_profiles::replicas_without_expiry;
-        let body = move |context, name, coordinator| bug.run(context, name, coordinator);
+        let body = move |context, name, coordinator| bug.run(coordinator, stream(&context, name));
         let scenario = builder(name, description, faults, body, |_| async { true })
             .checker(Leaderships::new)
             .checker(Observers::new);
@@ -175,12 +180,12 @@ fn broken_counters() -> Vec<Specimen> {
         counter(
             "lost_increment",
             "a counter uses a non-atomic read-modify-write, so concurrent increments are lost",
-            &CounterBug::NonAtomic,
+            CounterBug::NonAtomic,
         ),
         counter(
             "increment_counted_twice",
             "an indeterminate increment is retried and may be applied twice",
-            &CounterBug::Retries,
+            CounterBug::Retries,
         ),
     ]
 }
@@ -188,7 +193,7 @@ fn broken_counters() -> Vec<Specimen> {
 fn broken_consensus() -> Vec<Specimen> {
     let consensus = |name, description, bug: ConsensusBug, invariant| {
         let faults = fault_profiles::replicas;
-        let body = move |context, name, coordinator| bug.run(context, name, coordinator);
+        let body = move |context, name, coordinator| bug.run(coordinator, stream(&context, name));
         let scenario = builder(name, description, faults, body, |_| async { true })
             .single_threaded()
             .checker(Decisions::new);
@@ -216,79 +221,44 @@ fn broken_consensus() -> Vec<Specimen> {
     ]
 }
 
-/// The kind of barrier and its bug.
-#[derive(Clone, Copy)]
-enum Broken {
-    /// A double barrier, which a fixed number of participants enter together.
-    Double(DoubleBarrierBug),
-    /// A barrier that one client holds while others wait.
-    Single(BarrierBug),
-}
-
-/// Builds a scenario in which one client on each of three nodes uses a broken barrier.
-fn barrier_scenario(
-    name: &'static str,
-    description: &'static str,
-    broken: Broken,
-) -> Arc<dyn Scenario> {
-    bare_builder(name, description)
-        .plan(|plan| plan.episodes = fault_profiles::clocks(plan))
-        .boot(move |node, plan| async move { boot(node, &plan, broken).await })
-        .drive(await_safety_end)
-        .settle(|world| async move { Fixture::settle(&world, |_| async { true }).await })
-        .checker(Barriers::new)
-        .checker(DoubleBarriers::new)
-        .build()
-}
-
-async fn boot(node: Node<SimRuntime>, plan: &Plan, broken: Broken) -> Result<(), TestError> {
-    let fixture = Fixture::new(node, plan);
-    let coordinator = fixture.coordinator.clone();
-    let participant = ChildSpec::worker("guest", move |context| {
-        let coordinator = coordinator.clone();
-        async move {
-            match broken {
-                Broken::Double(bug) => use_broken_double_barrier(context, coordinator, bug).await,
-                Broken::Single(bug) => use_broken_barrier(context, coordinator, bug).await,
-            }
-        }
-    });
-    fixture.run(vec![participant]).await
-}
-
 fn broken_barriers() -> Vec<Specimen> {
-    let barrier = |name, description, broken, invariant| {
-        let checker = match broken {
-            Broken::Double(_) => "assemblies",
-            Broken::Single(_) => "gates",
-        };
-        let caught_by = violation(checker, invariant);
-        specimen(barrier_scenario(name, description, broken), caught_by)
+    let faults = fault_profiles::clocks;
+    let double = |name, description, bug: DoubleBarrierBug, invariant| {
+        let body = move |context, name, coordinator| bug.run(coordinator, stream(&context, name));
+        let scenario = builder(name, description, faults, body, |_| async { true });
+        let scenario = scenario.checker(DoubleBarriers::new).build();
+        specimen(scenario, violation("assemblies", invariant))
+    };
+    let single = |name, description, bug: BarrierBug, invariant| {
+        let body = move |context, name, coordinator| bug.run(coordinator, stream(&context, name));
+        let scenario = builder(name, description, faults, body, |_| async { true });
+        let scenario = scenario.checker(Barriers::new).build();
+        specimen(scenario, violation("gates", invariant))
     };
     vec![
-        barrier(
+        double(
             "barrier_ghosts",
             "a participant that timed out is still counted, so the others pass the barrier \
              without it",
-            Broken::Double(DoubleBarrierBug::CountsTimedOut),
+            DoubleBarrierBug::CountsTimedOut,
             "nobody_passes_before_all_are_there",
         ),
-        barrier(
+        double(
             "reset_drops_waiters",
             "resetting a barrier does not notify its waiters",
-            Broken::Double(DoubleBarrierBug::DropsWaiters),
+            DoubleBarrierBug::DropsWaiters,
             "a_reset_answers_all_who_wait",
         ),
-        barrier(
+        single(
             "barrier_held_twice",
             "check-then-act race: two clients find a barrier free and both hold it",
-            Broken::Single(BarrierBug::ChecksThenHolds),
+            BarrierBug::ChecksThenHolds,
             "one_holds_a_barrier",
         ),
-        barrier(
+        single(
             "barrier_passed_early",
             "a waiter treats any change to a barrier as its release",
-            Broken::Single(BarrierBug::PassesOnAnyChange),
+            BarrierBug::PassesOnAnyChange,
             "nobody_passes_a_held_barrier",
         ),
     ]

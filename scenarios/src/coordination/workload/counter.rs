@@ -1,25 +1,43 @@
-//! A client that exercises the correct or a broken counter, and records a history.
+//! A client that uses a counter correctly or with a planted bug, and records a history.
 
 use std::time::Duration;
 
 use steadfast::coordination::{Coordinator, Counter, CounterError};
 use steadfast::process::Context;
-use steadfast::runtime::{BoxFuture, Entropy as _, EntropyStream, Identity as _, timeout};
+use steadfast::runtime::{Entropy as _, EntropyStream, Identity as _, timeout};
 use steadfast_sim::SimRuntime;
-use steadfast_sim::history::{HistoryRecorder, RecordedCall, Value};
+use steadfast_sim::history::{HistoryRecorder, Value};
 
 use super::fixture::{millis, pause};
 
-/// A counter with a planted bug.
-pub(crate) trait BrokenCounter: Sync {
-    /// Performs an operation on the named counter, waiting at most `within`.
-    fn perform<'a>(
-        &self,
-        coordinator: &'a Coordinator<SimRuntime>,
-        name: &str,
-        request: Request,
+/// A bug planted in the increments of a counter.
+#[derive(Clone, Copy)]
+pub(crate) enum CounterBug {
+    /// Uses a non-atomic read-modify-write.
+    NonAtomic,
+    /// Retries an indeterminate increment.
+    Retries,
+}
+
+impl CounterBug {
+    async fn add(
+        self,
+        counter: &Counter<SimRuntime>,
+        by: i64,
         within: Duration,
-    ) -> BoxFuture<'a, Outcome>;
+    ) -> Result<i64, CounterError> {
+        match self {
+            Self::NonAtomic => {
+                let sum = counter.load(within).await? + by;
+                counter.store(sum, within).await.map(|_| sum)
+            }
+            // The timeout of the first attempt is close to the typical latency.
+            Self::Retries => match counter.add(by, within / 100).await {
+                Err(CounterError::Unknown { .. }) => counter.add(by, within).await,
+                result => result,
+            },
+        }
+    }
 }
 
 /// The counter implementation under test.
@@ -28,35 +46,12 @@ pub(crate) enum CounterImpl {
     /// The library's implementation.
     Library,
     /// An implementation with a planted bug.
-    Broken(&'static dyn BrokenCounter),
-}
-
-/// The result of a counter operation.
-pub(crate) enum Outcome {
-    Done(Value),
-    Failed,
-    Unknown,
-}
-
-impl Outcome {
-    /// Records the result in the history. Returns the value if it is an integer.
-    fn record(self, call: RecordedCall) -> Option<i64> {
-        match self {
-            Self::Done(Value::Int(value)) => {
-                call.ok(value);
-                return Some(value);
-            }
-            Self::Done(value) => call.ok(value),
-            Self::Failed => call.failed(),
-            Self::Unknown => call.unknown(),
-        }
-        None
-    }
+    Broken(CounterBug),
 }
 
 /// A counter operation.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Request {
+enum Request {
     Load,
     Add(i64),
     Store(i64),
@@ -71,44 +66,6 @@ impl Request {
             Self::Add(by) => ("add", by.into()),
             Self::Store(value) => ("write", value.into()),
             Self::Swap(old, new) => ("cas", (Value::from(old), Value::from(new)).into()),
-        }
-    }
-}
-
-fn outcome<T>(result: Result<T, CounterError>, to_value: impl Fn(T) -> Value) -> Outcome {
-    match result {
-        Ok(value) => Outcome::Done(to_value(value)),
-        Err(CounterError::Unexpected { .. }) => Outcome::Done(false.into()),
-        Err(CounterError::Unknown { .. }) => Outcome::Unknown,
-        Err(_) => Outcome::Failed,
-    }
-}
-
-impl CounterImpl {
-    const fn is_library(self) -> bool {
-        matches!(self, Self::Library)
-    }
-
-    /// Performs an operation on the named counter, waiting at most `within`.
-    async fn perform(
-        self,
-        coordinator: &Coordinator<SimRuntime>,
-        name: &str,
-        request: Request,
-        within: Duration,
-    ) -> Outcome {
-        if let Self::Broken(counter) = self {
-            return counter.perform(coordinator, name, request, within).await;
-        }
-        let counter = Counter::new(coordinator, name);
-        match request {
-            Request::Load => outcome(counter.load(within).await, Value::from),
-            Request::Add(by) => outcome(counter.add(by, within).await, Value::from),
-            Request::Store(value) => outcome(counter.store(value, within).await, |_| Value::Null),
-            Request::Swap(old, new) => {
-                let swapped = counter.compare_and_set(old, new, within).await;
-                outcome(swapped, Value::from)
-            }
         }
     }
 }
@@ -130,20 +87,53 @@ struct Client<'a> {
     process: String,
 }
 
-impl Client<'_> {
-    async fn perform_recorded(
-        &self,
-        counter: &str,
-        request: Request,
-        within: Duration,
-    ) -> Option<i64> {
+impl<'a> Client<'a> {
+    fn new(
+        implementation: CounterImpl,
+        coordinator: &'a Coordinator<SimRuntime>,
+        name: &str,
+    ) -> Self {
+        let runtime = coordinator.node().runtime();
+        Self {
+            implementation,
+            coordinator,
+            recorder: HistoryRecorder::of_node(runtime, COUNTERS),
+            process: format!("{}/{name}", runtime.node()),
+        }
+    }
+
+    /// Performs and records an operation. Returns its result if that is an integer.
+    async fn perform(&self, name: &str, request: Request, within: Duration) -> Option<i64> {
         let (op, argument) = request.to_history();
-        let process = self.process.as_str();
-        let call = self.recorder.invoke(process, op, Some(counter), argument);
-        let pending = self
-            .implementation
-            .perform(self.coordinator, counter, request, within);
-        pending.await.record(call)
+        let call = self
+            .recorder
+            .invoke(self.process.as_str(), op, Some(name), argument);
+        let counter = Counter::new(self.coordinator, name);
+        let result = match (request, self.implementation) {
+            (Request::Load, _) => counter.load(within).await.map(Value::from),
+            (Request::Add(by), CounterImpl::Library) => {
+                counter.add(by, within).await.map(Value::from)
+            }
+            (Request::Add(by), CounterImpl::Broken(bug)) => {
+                bug.add(&counter, by, within).await.map(Value::from)
+            }
+            (Request::Store(value), _) => counter.store(value, within).await.map(|_| Value::Null),
+            (Request::Swap(old, new), _) => counter
+                .compare_and_set(old, new, within)
+                .await
+                .map(Value::from),
+        };
+        match result {
+            Ok(Value::Int(value)) => {
+                call.ok(value);
+                return Some(value);
+            }
+            Ok(value) => call.ok(value),
+            Err(CounterError::Unexpected { .. }) => call.ok(false),
+            Err(CounterError::Unknown { .. }) => call.unknown(),
+            Err(_) => call.failed(),
+        }
+        None
     }
 }
 
@@ -168,18 +158,13 @@ pub(crate) async fn use_counters(
 ) {
     let runtime = context.runtime();
     let mut rng = runtime.stream(name);
-    let client = Client {
-        implementation,
-        coordinator: &coordinator,
-        recorder: HistoryRecorder::of_node(runtime, COUNTERS),
-        process: format!("{}/{name}", context.id().node),
-    };
+    let client = Client::new(implementation, &coordinator, name);
     let mut seen = 0;
     loop {
         pause(runtime, &mut rng, 120).await;
         let (counter, request) = generate(&mut rng, seen);
         let within = millis(&mut rng, 1_500);
-        let is_cancelled = rng.below(10) == 0 && implementation.is_library();
+        let is_cancelled = rng.below(10) == 0 && matches!(implementation, CounterImpl::Library);
         let cancel_after = if is_cancelled {
             // Cancel the call while it is in flight. Calls to broken counters are never
             // cancelled, because their outcome must be known.
@@ -187,7 +172,7 @@ pub(crate) async fn use_counters(
         } else {
             within * 4
         };
-        let pending = client.perform_recorded(counter, request, within);
+        let pending = client.perform(counter, request, within);
         if let Ok(Some(value)) = timeout(runtime, cancel_after, pending).await
             && counter == SCORE
         {
@@ -203,16 +188,10 @@ pub(crate) async fn counters_available(
     implementation: CounterImpl,
     within: Duration,
 ) -> bool {
-    let runtime = coordinator.node().runtime();
-    let client = Client {
-        implementation,
-        coordinator: &coordinator,
-        recorder: HistoryRecorder::of_node(runtime, COUNTERS),
-        process: format!("{}/last", runtime.node()),
-    };
+    let client = Client::new(implementation, &coordinator, "last");
     for counter in [VISITS, SCORE] {
         if client
-            .perform_recorded(counter, Request::Load, within)
+            .perform(counter, Request::Load, within)
             .await
             .is_none()
         {

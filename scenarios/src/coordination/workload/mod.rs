@@ -10,9 +10,7 @@ mod fenced_resources;
 mod fixture;
 
 pub(crate) use clients::{Primitive, draw_round, probe_in_session};
-pub(crate) use counter::{
-    BrokenCounter, COUNTERS, CounterImpl, Outcome, Request, counters_available, use_counters,
-};
+pub(crate) use counter::{COUNTERS, CounterBug, CounterImpl, counters_available, use_counters};
 pub(crate) use fenced_resources::FencedResources;
 pub(crate) use fixture::{FINAL_TIMEOUT, Fixture, NODES, TTL, builder, millis, pause};
 
