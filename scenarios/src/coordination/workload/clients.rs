@@ -9,6 +9,7 @@ use steadfast::coordination::{
 };
 use steadfast::process::Context;
 use steadfast::runtime::{Entropy as _, EntropyStream};
+use steadfast::supervision::ChildSpec;
 use steadfast_sim::SimRuntime;
 
 use super::fixture::{FINAL_TIMEOUT, TTL, millis, pause};
@@ -65,6 +66,19 @@ impl Primitive {
             (Self::Consensus, _) => return (Call::Consensus, draw_round(runtime, rng)),
         };
         (call, name.to_owned())
+    }
+
+    /// Returns a child that [runs](Self::run) the calls.
+    pub(crate) fn client(
+        self,
+        preset: Preset,
+        name: &'static str,
+        coordinator: &Coordinator<SimRuntime>,
+    ) -> ChildSpec<SimRuntime> {
+        let coordinator = coordinator.clone();
+        ChildSpec::worker(name, move |context| {
+            self.run(preset, context, name, coordinator.clone())
+        })
     }
 
     /// Makes calls until the workload is closed. The long-lived sessions then stay open, so that a

@@ -25,62 +25,41 @@ pub(crate) const FINAL_TIMEOUT: Duration = Duration::from_secs(8);
 /// Timeout of one store operation.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The store and coordinator of one node.
-pub(crate) struct Fixture {
+/// Starts a node with a store, a coordinator and the clients of that coordinator.
+pub(crate) async fn start_node(
     node: Node<SimRuntime>,
-    store: ChildSpec<SimRuntime>,
-    raft: RaftStore<SimRuntime>,
-    pub(crate) coordinator: Coordinator<SimRuntime>,
+    plan: &Plan,
+    clients: impl FnOnce(&Coordinator<SimRuntime>) -> Vec<ChildSpec<SimRuntime>>,
+) -> Result<(), TestError> {
+    // A shrunk plan may have fewer nodes than there are voters.
+    let voters = plan.topology.nodes.max(NODES);
+    // Keep the history and the log short, so that snapshots are created and sent.
+    let options = RaftOptions::new((1..=voters).map(NodeId))
+        .limits(Limits::default().history_len_max(400))
+        .snapshot_after(150, 50);
+    let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
+    let store = raft.store().within(TIMEOUT);
+    let coordinator = Coordinator::new(&node, "coordination", store, CoordinatorOptions::default());
+    let mut spec = one_for_one(100)
+        .child(child)
+        .child(coordinator.child_spec());
+    for client in clients(&coordinator) {
+        spec = spec.child(client);
+    }
+    Supervisor::start(&node, "top", spec).await?;
+    Handles::publish(node.runtime(), raft);
+    Handles::publish(node.runtime(), coordinator);
+    Ok(())
 }
 
-impl Fixture {
-    /// Creates the components of a node without starting them.
-    pub(crate) fn new(node: Node<SimRuntime>, plan: &Plan) -> Self {
-        // A shrunk plan may have fewer nodes than there are voters.
-        let voters = plan.topology.nodes.max(NODES);
-        // Keep the history and the log short, so that snapshots are created and sent.
-        let options = RaftOptions::new((1..=voters).map(NodeId))
-            .limits(Limits::default().history_len_max(400))
-            .snapshot_after(150, 50);
-        let (store, raft) = RaftStore::child_spec(node.runtime(), "store", options);
-        let handle = raft.store().within(TIMEOUT);
-        let options = CoordinatorOptions::default();
-        let coordinator = Coordinator::new(&node, "coordination", handle, options);
-        Self {
-            node,
-            store,
-            raft,
-            coordinator,
-        }
-    }
-
-    /// Starts the node with the given clients.
-    pub(crate) async fn run(self, clients: Vec<ChildSpec<SimRuntime>>) -> Result<(), TestError> {
-        let mut spec = one_for_one(100)
-            .child(self.store)
-            .child(self.coordinator.child_spec());
-        for client in clients {
-            spec = spec.child(client);
-        }
-        Supervisor::start(&self.node, "top", spec).await?;
-        Handles::publish(self.node.runtime(), self.raft);
-        Handles::publish(self.node.runtime(), self.coordinator);
-        Ok(())
-    }
-
-    /// Closes the workload, and retries `probe` until it succeeds on one node of the healed
-    /// quorum.
-    pub(crate) async fn settle<F>(
-        world: &World,
-        probe: impl Fn(Coordinator<SimRuntime>) -> F + Send + Sync,
-    ) -> Result<(), TestError>
-    where
-        F: Future<Output = bool> + Send,
-    {
-        world.shared_state::<FencedResources>().close();
-        Handles::retry_on_quorum(world, |_, coordinator| probe(coordinator)).await;
-        Ok(())
-    }
+/// Closes the workload, and retries `probe` until it succeeds on one node of the healed quorum.
+pub(crate) async fn close_and_probe<F: Future<Output = bool> + Send>(
+    world: World,
+    probe: impl Fn(Coordinator<SimRuntime>) -> F + Send + Sync,
+) -> Result<(), TestError> {
+    world.shared_state::<FencedResources>().close();
+    Handles::retry_on_quorum(&world, |_, coordinator| probe(coordinator)).await;
+    Ok(())
 }
 
 /// Returns a builder for a scenario in which two clients on each of three nodes run `body`
@@ -106,18 +85,20 @@ where
             set_length_and_faults(plan, faults);
         })
         .takes_any_nodes()
-        .boot(move |node, plan| {
-            let fixture = Fixture::new(node, &plan);
-            let clients = ["a", "b"].map(|name| {
-                let coordinator = fixture.coordinator.clone();
-                ChildSpec::worker(name, move |context| {
-                    body(context, name, coordinator.clone())
-                })
-            });
-            fixture.run(clients.into())
+        .boot(move |node, plan| async move {
+            let clients = |coordinator: &Coordinator<SimRuntime>| {
+                let client = |name| {
+                    let coordinator = coordinator.clone();
+                    ChildSpec::worker(name, move |context| {
+                        body(context, name, coordinator.clone())
+                    })
+                };
+                vec![client("a"), client("b")]
+            };
+            start_node(node, &plan, clients).await
         })
         .drive(await_safety_end)
-        .settle(move |world| async move { Fixture::settle(&world, probe).await })
+        .settle(move |world| close_and_probe(world, probe))
 }
 
 /// Waits for up to `millis_max` milliseconds before a client's next step, or forever once the

@@ -12,7 +12,9 @@ mod fixture;
 pub(crate) use clients::{Primitive, draw_round, probe_in_session};
 pub(crate) use counter::{COUNTERS, CounterBug, CounterImpl, counters_available, use_counters};
 pub(crate) use fenced_resources::FencedResources;
-pub(crate) use fixture::{FINAL_TIMEOUT, Fixture, NODES, TTL, builder, millis, pause};
+pub(crate) use fixture::{
+    FINAL_TIMEOUT, NODES, TTL, builder, close_and_probe, millis, pause, start_node,
+};
 
 #[cfg(test)]
 use crate::manual::{Names, claims};

@@ -5,14 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::coordination::Coordinator;
-use steadfast::process::Node;
 use steadfast::supervision::ChildSpec;
 use steadfast_sim::check::linearizability::{Linearizable, Register};
-use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
+use steadfast_sim::{Scenario, SimRuntime};
 
 use crate::common::{await_safety_end, fault_profiles, generate_latency, panics, retry_start};
 use crate::coordination::calls::Preset;
-use crate::coordination::workload::{Fixture, Primitive};
+use crate::coordination::workload::{Primitive, close_and_probe, start_node};
 use crate::store::workload::{ClientBehavior, HISTORY, Recoverable, register_client};
 
 /// Delay before a failed node start is retried.
@@ -32,25 +31,22 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     .takes_any_nodes()
     .checker(Recoverable::default)
     .boot(|node, plan| async move {
-        retry_start(&node, RETRY_DELAY, || start(node.clone(), &plan)).await
+        retry_start(&node, RETRY_DELAY, || {
+            start_node(node.clone(), &plan, clients)
+        })
+        .await
     })
     .drive(await_safety_end)
-    .settle(|world| async move { Fixture::settle(&world, accepts_writes).await })
+    .settle(|world| close_and_probe(world, accepts_writes))
     .checker(|| Linearizable::new(HISTORY, Register))
     .build()
 }
 
-async fn start(node: Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
-    let fixture = Fixture::new(node, plan);
-    let locks = fixture.coordinator.clone();
-    let store = fixture.coordinator.store();
-    let clients = vec![
-        ChildSpec::worker("player", move |context| {
-            Primitive::Locks.run(Preset::FENCED, context, "player", locks.clone())
-        }),
-        register_client("client", store, ClientBehavior::Correct),
-    ];
-    fixture.run(clients).await
+fn clients(coordinator: &Coordinator<SimRuntime>) -> Vec<ChildSpec<SimRuntime>> {
+    vec![
+        Primitive::Locks.client(Preset::FENCED, "player", coordinator),
+        register_client("client", coordinator.store(), ClientBehavior::Correct),
+    ]
 }
 
 async fn accepts_writes(coordinator: Coordinator<SimRuntime>) -> bool {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::coordination::{Coordinator, Mutex};
-use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 use steadfast::store::RaftStore;
 use steadfast::supervision::ChildSpec;
@@ -16,10 +15,12 @@ use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::{Accepts as _, Handles, Rng, await_safety_end, fault_profiles, panics, tree};
 use crate::coordination::calls::Preset;
-use crate::coordination::workload::{FINAL_TIMEOUT, Fixture, NODES, Primitive, probe_in_session};
+use crate::coordination::workload::{
+    FINAL_TIMEOUT, NODES, Primitive, close_and_probe, probe_in_session, start_node,
+};
 use crate::store::workload::{
-    Availability, CRASH, ClientBehavior, HISTORY, LeaderCalls, Recoverable, hold_session,
-    register_client,
+    Availability, CRASH, ClientBehavior, HISTORY, LeaderCalls, Recoverable,
+    hold_session, register_client,
 };
 
 /// Maximum duration of the workload.
@@ -155,10 +156,10 @@ pub(crate) fn build(
         })
         .simulated_only("its driver transfers leadership away from a node before restarting it")
         .checker(Recoverable::default)
-        .boot(|node, plan| async move { boot(node, &plan).await })
+        .boot(|node, plan| async move { start_node(node, &plan, clients).await })
         .accepts(|action| action == RETIRE)
         .drive(drive)
-        .settle(|world| async move { Fixture::settle(&world, can_lock).await })
+        .settle(|world| close_and_probe(world, can_lock))
         .checker(|| Availability::new(GAP_MAX))
         .checker(|| Linearizable::new(HISTORY, Register))
         .checker(LockHolders::new)
@@ -168,23 +169,16 @@ pub(crate) fn build(
         .build()
 }
 
-async fn boot(node: Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
-    let fixture = Fixture::new(node, plan);
-    let [keeper, locks, elections] = [(); 3].map(|()| fixture.coordinator.clone());
-    let store = fixture.coordinator.store();
-    let clients = vec![
+fn clients(coordinator: &Coordinator<SimRuntime>) -> Vec<ChildSpec<SimRuntime>> {
+    let keeper = coordinator.clone();
+    vec![
         ChildSpec::worker("keeper", move |context| {
             hold_session(context, keeper.clone())
         }),
-        ChildSpec::worker("player", move |context| {
-            Primitive::Locks.run(Preset::STRICT, context, "player", locks.clone())
-        }),
-        ChildSpec::worker("candidate", move |context| {
-            Primitive::Elections.run(Preset::STRICT, context, "candidate", elections.clone())
-        }),
-        register_client("client", store, ClientBehavior::Correct),
-    ];
-    fixture.run(clients).await
+        Primitive::Locks.client(Preset::STRICT, "player", coordinator),
+        Primitive::Elections.client(Preset::STRICT, "candidate", coordinator),
+        register_client("client", coordinator.store(), ClientBehavior::Correct),
+    ]
 }
 
 async fn drive(world: World) -> Result<(), TestError> {
