@@ -7,21 +7,20 @@ use steadfast::System;
 use steadfast::coordination::{Mutex, SessionEnd};
 use steadfast::process::Context;
 use steadfast::runtime::{Port, SendError};
-use steadfast::store::etcd::{EtcdOptions, EtcdStore};
+use steadfast::store::etcd::EtcdOptions;
 use steadfast::store::{
     Compare, KeyRange, Limits, LocalOptions, LocalStore, Operation, Read, ReadError, Revision,
     Store, TransactError, Transaction, Unavailable, Unknown, WatchError,
 };
-use steadfast_sim::etcd::{Member, MemberWire, Restrictions};
+use steadfast_sim::etcd::Restrictions;
 use steadfast_sim::{Scenario, World};
 
 use crate::common::model::{
     Checked, Host, LONG, NODES, Polled, Workload, builder, expect_eq, expect_matches, ms, promptly,
-    supervise,
 };
 use crate::common::{Rng, actions};
+use crate::store::workload::{connect_etcd, start_member};
 
-const MEMBER: Port = Port(2_379);
 const KEY: &str = "key";
 const ATTEMPT: Duration = ms(300);
 const PAUSE: Duration = ms(100);
@@ -177,9 +176,7 @@ impl Model<'_> {
     /// Starts a node with a store of its own, whose responses arrive on `port`.
     async fn system(&self, port: Port) -> Checked<System> {
         let node = Host::new(self.world, NODES[0])?.node;
-        let wire = MemberWire::open(node.runtime(), [NODES[1], NODES[2]], MEMBER, port)?;
-        let options = EtcdOptions::default();
-        let store = EtcdStore::over(node.runtime().clone(), Arc::new(wire), options);
+        let store = connect_etcd(node.runtime(), &NODES[1..], port, EtcdOptions::default())?;
         let builder = System::builder().store_from(move |_| store.clone());
         Ok(builder.start_on(&node).await?)
     }
@@ -354,15 +351,10 @@ impl Model<'_> {
     /// Checks that requests are validated against the configured limits, and that retries
     /// are delayed even if the configured pause is zero.
     async fn options(&self) -> Checked {
-        let runtime = self.client.node.runtime();
-        let wire = MemberWire::open(runtime, [NODES[1]], MEMBER, Port(2))?;
         let mut limits = Limits::default();
         limits.value_len_max = 1;
-        let store = EtcdStore::over(
-            runtime.clone(),
-            Arc::new(wire),
-            EtcdOptions::default().limits(limits).pause(ms(0)),
-        );
+        let options = EtcdOptions::default().limits(limits).pause(ms(0));
+        let store = connect_etcd(self.client.node.runtime(), &[NODES[1]], Port(2), options)?;
         expect_matches!(
             "a long value",
             store.put(KEY, "ab").await,
@@ -432,24 +424,15 @@ async fn run(world: World, context: Context) -> Checked {
     let members = [NODES[1], NODES[2]];
     let restrictions = Restrictions::default();
     for id in members {
-        let node = Host::new(&world, id)?.node;
-        let member = Member::restricted(
-            node.runtime(),
-            "etcd",
-            inner.clone(),
-            MEMBER,
-            restrictions.clone(),
-        );
-        supervise(&node, member).await?;
+        start_member(&Host::new(&world, id)?, inner.clone(), restrictions.clone()).await?;
     }
     let client = Host::new(&world, NODES[0])?;
-    let wire = MemberWire::open(client.node.runtime(), members, MEMBER, Port(1))?;
     let mut options = EtcdOptions::default()
         .attempt(ATTEMPT)
         .pause(PAUSE)
         .watch_timeout(WATCH_TIMEOUT);
     (options.in_flight_max, options.watches_max) = (2, 2);
-    let store = EtcdStore::over(client.node.runtime().clone(), Arc::new(wire), options);
+    let store = connect_etcd(client.node.runtime(), &members, Port(1), options)?;
     // Connect to the first member.
     store.get(KEY).await?;
     client.take_sent(members[0]);

@@ -1,7 +1,8 @@
-//! Store requests and responses as plain types, so that the checker shares no code with the
+//! Store requests and responses as plain types, so that the checker shares no logic with the
 //! library.
 
 use serde::{Deserialize, Serialize};
+use steadfast::store::Limits;
 
 // These types are serialized into trace notes, so their serde names are part of every digest.
 
@@ -58,6 +59,21 @@ pub(crate) struct ReadRequest {
     pub(crate) local: bool,
 }
 
+impl ReadRequest {
+    /// Returns a linearizable read in key order, optionally at an earlier revision.
+    pub(crate) const fn new(keys: Keys, at: Option<u64>) -> Self {
+        Self {
+            keys,
+            at,
+            created_until: None,
+            limit: None,
+            by: SortBy::Key,
+            descending: false,
+            local: false,
+        }
+    }
+}
+
 /// The response to a read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Found {
@@ -106,6 +122,21 @@ pub(crate) enum Step {
     Read(ReadRequest),
 }
 
+/// A transaction.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Transaction {
+    pub(crate) tests: Vec<Condition>,
+    pub(crate) then: Vec<Step>,
+    pub(crate) otherwise: Vec<Step>,
+}
+
+impl Transaction {
+    /// Returns the steps of both branches.
+    pub(crate) fn steps(&self) -> impl Iterator<Item = &Step> {
+        self.then.iter().chain(&self.otherwise)
+    }
+}
+
 /// The result of a step.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Done {
@@ -119,11 +150,7 @@ pub(crate) enum Done {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Call {
     Read(ReadRequest),
-    Change {
-        tests: Vec<Condition>,
-        then: Vec<Step>,
-        otherwise: Vec<Step>,
-    },
+    Change(Transaction),
     Grant {
         lease: Option<u64>,
         ttl_ms: u64,
@@ -139,25 +166,16 @@ pub(crate) enum Call {
 
 impl Call {
     /// Returns a transaction without conditions.
-    pub(crate) const fn write(then: Vec<Step>) -> Self {
-        Self::Change {
-            tests: Vec::new(),
+    pub(crate) fn write(then: Vec<Step>) -> Self {
+        Self::Change(Transaction {
             then,
-            otherwise: Vec::new(),
-        }
+            ..Transaction::default()
+        })
     }
 
     /// Returns a linearizable read of one key, optionally at an earlier revision.
     pub(crate) const fn read(key: String, at: Option<u64>) -> Self {
-        Self::Read(ReadRequest {
-            keys: Keys::One(key),
-            at,
-            created_until: None,
-            limit: None,
-            by: SortBy::Key,
-            descending: false,
-            local: false,
-        })
+        Self::Read(ReadRequest::new(Keys::One(key), at))
     }
 }
 
@@ -246,30 +264,23 @@ impl Change {
     }
 }
 
-/// The limits of a store.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Bounds {
-    pub(crate) key_len: usize,
-    pub(crate) value_len: usize,
-    pub(crate) steps: usize,
-    pub(crate) transaction_bytes: usize,
-    pub(crate) rows: usize,
-    pub(crate) bytes: usize,
-    pub(crate) history: usize,
-    pub(crate) history_bytes: usize,
-    pub(crate) leases: usize,
-    pub(crate) ttl_min_ms: u64,
-    pub(crate) ttl_max_ms: u64,
-    pub(crate) watches: usize,
-    /// Whether the store retains so few responses that a client's may be forgotten.
-    pub(crate) forgets: bool,
+/// The changes of a revision, which are the first ones to a watch's keys at or after `from`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct WatchEvent {
+    pub(crate) keys: Keys,
+    pub(crate) from: u64,
+    pub(crate) revision: u64,
+    pub(crate) changes: Vec<Change>,
 }
+
+/// A limit on sessions and responses that is high enough for none to be forgotten in a run.
+pub(crate) const KEPT: usize = 1_024;
 
 /// A trace note that the store workload records.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Note {
     /// The limits of the store in this run.
-    Bounds(Bounds),
+    Limits(Limits),
     /// A call is about to be made. Call names are unique.
     #[serde(rename = "Asks")]
     Invoked {
@@ -284,15 +295,9 @@ pub(crate) enum Note {
         #[serde(rename = "answer")]
         response: Response,
     },
-    /// A watch reported the changes of a revision, the first matching ones at or after
-    /// `from`.
+    /// A watch reported changes.
     #[serde(rename = "Heard")]
-    Watched {
-        keys: Keys,
-        from: u64,
-        revision: u64,
-        changes: Vec<Change>,
-    },
+    Watched(WatchEvent),
     /// The watch on all keys resynchronized from these rows, because changes were
     /// compacted.
     #[serde(rename = "Anew")]

@@ -5,13 +5,14 @@
 )]
 
 use steadfast::__private::collections::{SortedMap, SortedSet};
+use steadfast::store::Limits;
 use steadfast_sim::__private::is_disruptive;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{FaultEvent, Record, TraceEvent};
 
-use super::call::{Bounds, Call, Change, Done, Keys, Note, Rejection, Response, Step};
+use super::call::{Call, Change, Done, KEPT, Keys, Note, Rejection, Response, Step, WatchEvent};
 use super::leases::Leases;
-use super::state::{Rows, apply, bytes, bytes_with_puts, find, holds, is_valid_call};
+use super::state::{Rows, apply, bytes, find, is_valid_call};
 use super::wording::verdict;
 use crate::common::{checker_metadata, invariants, listed};
 
@@ -54,14 +55,6 @@ struct Invocation {
     compacted: u64,
 }
 
-/// A watch event, to be checked once all revisions up to its own are known.
-struct WatchEvent {
-    keys: Keys,
-    from: u64,
-    revision: u64,
-    changes: Vec<Change>,
-}
-
 /// Checks the calls that store clients record against a reference model: a map from keys to
 /// rows.
 ///
@@ -80,7 +73,7 @@ struct WatchEvent {
 /// Memory use is bounded by the number of revisions in the run.
 #[derive(Default)]
 pub(crate) struct StoreResponses {
-    bounds: Option<Bounds>,
+    limits: Option<Limits>,
     /// The changes of each revision, and the time at which a watch first reported them.
     reported: SortedMap<u64, (Vec<Change>, u64)>,
     /// The full state at each revision, without gaps since the last resync.
@@ -101,6 +94,7 @@ pub(crate) struct StoreResponses {
     invoked_at: SortedMap<u64, u64>,
     open: SortedMap<String, Invocation>,
     waiting: SortedMap<(u64, String), (Invocation, Response, u64)>,
+    /// The events to check once all revisions up to their own are known.
     watch_events: Vec<WatchEvent>,
     /// The call that created each revision, where known.
     causes: SortedMap<u64, String>,
@@ -129,16 +123,7 @@ const fn revision_of(response: &Response) -> Option<u64> {
         Response::Changed { revision, .. }
         | Response::Granted { revision, .. }
         | Response::Revoked(revision) => Some(*revision),
-        Response::KeptAlive(_)
-        | Response::Renewed(_)
-        | Response::Lease { .. }
-        | Response::Leases(_)
-        | Response::Compacted
-        | Response::Watching(_)
-        | Response::Rejected(_)
-        | Response::Busy
-        | Response::Unavailable(_)
-        | Response::Unknown(_) => None,
+        _ => None,
     }
 }
 
@@ -160,13 +145,7 @@ impl StoreResponses {
                 self.compaction_requested = self.compaction_requested.max(revision);
             }
             Call::Revoke(lease) => self.leases.revoke(lease),
-            Call::Read(_)
-            | Call::Change { .. }
-            | Call::Grant { .. }
-            | Call::Renew(_)
-            | Call::Lease(_)
-            | Call::Leases
-            | Call::Watch(..) => {}
+            _ => {}
         }
         let invocation = Invocation {
             request,
@@ -181,20 +160,21 @@ impl StoreResponses {
         let Some(invocation) = self.open.remove(&call) else {
             return;
         };
-        let Some(bounds) = self.bounds.clone() else {
+        let Some(limits) = self.limits.clone() else {
             return;
         };
         let is_invalid = matches!(response, Response::Rejected(Rejection::Invalid(_)));
-        if is_valid_call(&invocation.request, &bounds)
+        if is_valid_call(&invocation.request, &limits)
             .is_some_and(|is_valid| is_valid == is_invalid)
         {
             let detail = format!("{call} ({}) {}", invocation.request, verdict(&response));
             findings.violated(LIMITS_ENFORCED, detail);
         }
+        let may_forget = limits.sessions_max.min(limits.session_answers_max) < KEPT;
         if let Response::Unavailable(reason) | Response::Unknown(reason) = &response
             && self.available_at.is_some()
             && !self.has_faults
-            && !(bounds.forgets && reason == FORGOTTEN)
+            && !(may_forget && reason == FORGOTTEN)
         {
             findings.violated(AVAILABLE, format!("{call}: {reason}"));
         }
@@ -202,7 +182,7 @@ impl StoreResponses {
             self.open.insert(call, invocation);
             return;
         }
-        self.check_lease(&invocation, &response, now, &bounds, findings);
+        self.check_lease(&invocation, &response, now, &limits, findings);
         self.check_history(&invocation, &response, now, findings);
         let Some(revision) = revision_of(&response) else {
             return;
@@ -236,7 +216,7 @@ impl StoreResponses {
         invocation: &Invocation,
         response: &Response,
         now: u64,
-        bounds: &Bounds,
+        limits: &Limits,
         findings: &mut Findings,
     ) {
         let mut uncertain = 0;
@@ -244,7 +224,7 @@ impl StoreResponses {
             if let Call::Grant { lease, ttl_ms } = &other.request {
                 uncertain += 1;
                 if let Some(lease) = lease {
-                    let ttl_ms = (*ttl_ms).max(bounds.ttl_min_ms);
+                    let ttl_ms = (*ttl_ms).max(limits.lease_ttl_min.as_millis() as u64);
                     self.leases.may_be_granted(*lease, ttl_ms);
                 }
             }
@@ -254,13 +234,13 @@ impl StoreResponses {
             Call::Grant { lease, ttl_ms } => {
                 let wanted = (*lease, *ttl_ms);
                 self.leases
-                    .granted(wanted, response, times, uncertain, bounds)
+                    .granted(wanted, response, times, uncertain, limits)
             }
             Call::Renew(lease) | Call::Revoke(lease) | Call::Lease(lease) => {
                 let changes = matches!(invocation.request, Call::Revoke(_));
                 self.leases.check_response(*lease, response, times, changes)
             }
-            Call::Leases | Call::Change { .. } => {
+            Call::Leases | Call::Change(_) => {
                 if let Response::Leases(listed) = response {
                     self.leases.listed(listed, times, uncertain == 0)
                 } else if let Response::Rejected(Rejection::NoLease(lease)) = response {
@@ -331,12 +311,10 @@ impl StoreResponses {
             let ((revision, call), (invocation, response, _)) = entry.remove_entry();
             self.check_response(revision, &call, &invocation, &response, findings);
         }
-        let (ready, rest) = std::mem::take(&mut self.watch_events)
-            .into_iter()
-            .partition(|event| event.revision <= self.known);
-        self.watch_events = rest;
-        let ready: Vec<WatchEvent> = ready;
-        for event in ready {
+        let ready = self
+            .watch_events
+            .extract_if(.., |event| event.revision <= self.known);
+        for event in Vec::from_iter(ready) {
             self.check_watch_event(&event, findings);
         }
     }
@@ -349,7 +327,7 @@ impl StoreResponses {
         response: &Response,
         findings: &mut Findings,
     ) {
-        let Some(bounds) = &self.bounds else { return };
+        let Some(limits) = &self.limits else { return };
         match (&invocation.request, response) {
             (Call::Read(search), Response::Found(found)) => {
                 let at = search.at.unwrap_or(revision);
@@ -359,7 +337,7 @@ impl StoreResponses {
                 }
                 let nothing = Rows::new();
                 let rows = self.rows.get(&at).or((at < FIRST).then_some(&nothing));
-                let expected = rows.map(|rows| find(rows, search, revision, bounds));
+                let expected = rows.map(|rows| find(rows, search, revision, limits));
                 if let Some(expected) = expected.filter(|expected| expected != found) {
                     let detail = format!(
                         "{call} ({}) returned {found}\nexpected {expected}",
@@ -369,11 +347,7 @@ impl StoreResponses {
                 }
             }
             (
-                Call::Change {
-                    tests,
-                    then,
-                    otherwise,
-                },
+                Call::Change(transaction),
                 Response::Changed {
                     succeeded, done, ..
                 },
@@ -382,9 +356,8 @@ impl StoreResponses {
                 let Some(rows) = self.rows.get(&before) else {
                     return;
                 };
-                let success = tests.iter().all(|test| holds(rows, test));
-                let steps = if success { then } else { otherwise };
-                let expected = apply(rows, steps, revision, bounds);
+                let expected = apply(rows, transaction, revision, limits);
+                let success = expected.succeeded;
                 if *succeeded != success || *done != expected.done {
                     let found = listed(done);
                     let wanted = listed(&expected.done);
@@ -403,7 +376,7 @@ impl StoreResponses {
                         format!("{call} ({}) made {}", invocation.request, listed(changes));
                     findings.violated(REVISION_HAS_CAUSE, detail);
                 }
-                self.check_puts(call, rows, steps, invocation, findings);
+                self.check_puts(call, rows, &expected.changes, invocation, findings);
             }
             _ => {}
         }
@@ -414,29 +387,33 @@ impl StoreResponses {
         &self,
         call: &str,
         rows: &Rows,
-        steps: &[Step],
+        changes: &[Change],
         invocation: &Invocation,
         findings: &mut Findings,
     ) {
         let max = self
-            .bounds
+            .limits
             .as_ref()
-            .map_or(usize::MAX, |bounds| bounds.bytes);
-        let puts = bytes_with_puts(rows, steps);
-        if let Some(puts) = puts.filter(|puts| *puts > max && *puts > bytes(rows)) {
-            let detail = format!("{call} grew the store to {puts} bytes, limit is {max}");
-            findings.violated(LIMITS_ENFORCED, detail);
-        }
-        for step in steps {
-            if let Step::Put {
-                lease: Some(lease), ..
-            } = step
-                && self.leases.was_gone(*lease, invocation.at)
+            .map_or(usize::MAX, |limits| limits.bytes_max);
+        // The deletions of a transaction do not make room for its puts.
+        let mut grown = rows.clone();
+        for change in changes {
+            let Change::Put { row, .. } = change else {
+                continue;
+            };
+            grown.insert(row.key.clone(), row.clone());
+            if let Some(lease) = row.lease
+                && self.leases.was_gone(lease, invocation.at)
             {
                 let detail =
                     format!("{call} attached a key to lease {lease}, which had already ended");
                 findings.violated(LEASE_LASTS_TTL, detail);
             }
+        }
+        let size = bytes(&grown);
+        if size > max && size > bytes(rows) {
+            let detail = format!("{call} grew the store to {size} bytes, limit is {max}");
+            findings.violated(LIMITS_ENFORCED, detail);
         }
     }
 
@@ -566,7 +543,7 @@ impl StoreResponses {
 
     /// Computes the oldest revision that the history limits retain.
     fn update_retention(&mut self) {
-        let Some(bounds) = &self.bounds else { return };
+        let Some(limits) = &self.limits else { return };
         let newest = self.known;
         let before = self.kept.get(&(newest - 1)).copied().unwrap_or(0);
         let mut first = before.max(FIRST + 1);
@@ -575,8 +552,9 @@ impl StoreResponses {
             changes.map(|(_, (changes, _))| changes.len()).sum()
         };
         let is_full = |first| {
-            len(first) > bounds.history
-                || bounds.history_bytes < usize::MAX && self.old_bytes(first) > bounds.history_bytes
+            len(first) > limits.history_len_max
+                || limits.history_bytes_max < usize::MAX
+                    && self.old_bytes(first) > limits.history_bytes_max
         };
         while first < newest && is_full(first) {
             first += 1;
@@ -616,7 +594,7 @@ impl StoreResponses {
     /// Attributes each unexplained revision to an indeterminate call, or reports a
     /// violation.
     fn find_causes(&self, findings: &mut Findings) {
-        let Some(bounds) = self.bounds.clone() else {
+        let Some(limits) = self.limits.clone() else {
             return;
         };
         let mut matching = Matching::default();
@@ -627,17 +605,10 @@ impl StoreResponses {
                 continue;
             };
             let candidates = self.open.iter().filter(|(_, invocation)| {
-                let Call::Change {
-                    tests,
-                    then,
-                    otherwise,
-                } = &invocation.request
-                else {
+                let Call::Change(transaction) = &invocation.request else {
                     return false;
                 };
-                let success = tests.iter().all(|test| holds(before, test));
-                let steps = if success { then } else { otherwise };
-                let done = apply(before, steps, *revision, &bounds);
+                let done = apply(before, transaction, *revision, &limits);
                 invocation.at <= *at && without_before(&done.changes) == without_before(changes)
             });
             if matching.add(candidates.map(|(call, _)| call.as_str()).collect()) {
@@ -666,7 +637,7 @@ impl StoreResponses {
             })
         };
         let open = self.open.iter().filter(|(_, invocation)| {
-            matches!(&invocation.request, Call::Change { then, otherwise, .. } if then.iter().chain(otherwise).any(writes))
+            matches!(&invocation.request, Call::Change(change) if change.steps().any(writes))
         });
         let open = open.map(|(call, invocation)| format!("{call} ({})", invocation.request));
         let has_key = |earlier: &Change| changes.iter().any(|change| change.key() == earlier.key());
@@ -732,32 +703,19 @@ impl Checker for StoreResponses {
             return;
         };
         match note {
-            Note::Bounds(bounds) => self.bounds = Some(bounds),
+            Note::Limits(limits) => self.limits = Some(limits),
             Note::Invoked { call, request } => self.on_invoke(call, request, now),
             Note::Returned { call, response } => {
                 self.on_response(call, response, now, findings);
             }
-            Note::Watched {
-                keys,
-                from,
-                revision,
-                changes,
-            } => {
-                let event = WatchEvent {
-                    keys,
-                    from,
-                    revision,
-                    changes,
-                };
-                self.on_watch_event(event, now, findings);
-            }
+            Note::Watched(event) => self.on_watch_event(event, now, findings),
             Note::Resynced { revision, rows } if revision > self.known => {
                 let rows = rows.into_iter().map(|row| (row.key.clone(), row));
                 self.rows.insert(revision, rows.collect());
                 let mut calls = self.invoked_at.iter().rev();
                 let earlier = calls.find(|(created, _)| **created <= self.known);
                 self.gaps
-                    .push((revision + 1, earlier.map_or(0, |it| *it.1)));
+                    .push((revision + 1, earlier.map_or(0, |(_, at)| *at)));
                 self.known = revision;
                 self.advance(now, findings);
             }

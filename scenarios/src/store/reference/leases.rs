@@ -6,8 +6,9 @@
 )]
 
 use steadfast::__private::collections::{SortedMap, SortedSet};
+use steadfast::store::Limits;
 
-use super::call::{Bounds, Rejection, Response};
+use super::call::{Rejection, Response};
 use crate::common;
 
 /// The fraction of a lease's TTL that is guaranteed to elapse before it expires, given the
@@ -96,25 +97,25 @@ impl Leases {
         response: &Response,
         (invoked_at, now): (u64, u64),
         uncertain: usize,
-        bounds: &Bounds,
+        limits: &Limits,
     ) -> Mismatch {
+        let new = |ttl_ms, is_uncertain| Lease {
+            ttl_ms,
+            granted: now,
+            renewed: invoked_at,
+            gone: None,
+            is_uncertain,
+            others: SortedSet::new(),
+        };
         match response {
             Response::Granted {
                 lease, ttl_ms: ttl, ..
             } => {
                 let is_alive = self.is_alive(*lease, now);
                 let living = self.living(now);
-                let known = Lease {
-                    ttl_ms: *ttl,
-                    granted: now,
-                    renewed: invoked_at,
-                    gone: None,
-                    is_uncertain: false,
-                    others: SortedSet::new(),
-                };
-                self.known.insert(*lease, known);
+                self.known.insert(*lease, new(*ttl, false));
                 let is_other_id = wanted.is_some_and(|wanted| wanted != *lease);
-                let expected_ttl = ttl_ms.max(bounds.ttl_min_ms);
+                let expected_ttl = ttl_ms.max(limits.lease_ttl_min.as_millis() as u64);
                 if is_other_id || *ttl != expected_ttl {
                     return Some(format!(
                         "lease {lease} was granted for {ttl} ms, expected {expected_ttl} ms"
@@ -125,22 +126,14 @@ impl Leases {
                         "lease {lease} was granted although it already exists"
                     ));
                 }
-                (living >= bounds.leases).then(|| {
+                (living >= limits.leases_max).then(|| {
                     format!(
                         "lease {lease} was granted over the limit, with {living} other live leases"
                     )
                 })
             }
             Response::KeptAlive(lease) => {
-                let known = Lease {
-                    ttl_ms,
-                    granted: now,
-                    renewed: invoked_at,
-                    gone: None,
-                    is_uncertain: true,
-                    others: SortedSet::new(),
-                };
-                self.known.insert(*lease, known);
+                self.known.insert(*lease, new(ttl_ms, true));
                 None
             }
             Response::Rejected(Rejection::LeaseExists(lease)) => (wanted != Some(*lease)
@@ -152,7 +145,7 @@ impl Leases {
                     .values()
                     .filter(|lease| lease.gone.is_none_or(|gone| gone >= invoked_at));
                 let possible = possible.count() + uncertain;
-                (*max != bounds.leases || possible < *max).then(|| {
+                (*max != limits.leases_max || possible < *max).then(|| {
                     format!(
                         "a grant was rejected at a limit of {max} leases, but at \
                         most {possible} exist"

@@ -12,8 +12,8 @@ mod tests;
 mod wording;
 
 pub(crate) use call::{
-    Bounds, Call, Change, Condition, Done, Found, Keys, Note, Operator, Property, ReadRequest,
-    Rejection, Response, Row, SortBy, Step,
+    Call, Change, Condition, Done, Found, KEPT, Keys, Note, Operator, Property, ReadRequest,
+    Rejection, Response, Row, SortBy, Step, Transaction, WatchEvent,
 };
 pub(crate) use checker::{RESTARTS, StoreResponses};
 pub(crate) use wording::verdict;

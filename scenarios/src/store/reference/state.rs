@@ -3,10 +3,11 @@
 use std::cmp::{Ordering, Reverse};
 
 use steadfast::__private::collections::{CompactSort, SortedMap, SortedSet};
+use steadfast::store::Limits;
 
 use super::call::{
-    Bounds, Call, Change, Condition, Done, Found, Keys, Operator, Property, ReadRequest, Row,
-    SortBy, Step,
+    Call, Change, Condition, Done, Found, Keys, Operator, Property, ReadRequest, Row, SortBy, Step,
+    Transaction,
 };
 
 /// The full state at one revision.
@@ -17,7 +18,7 @@ fn in_range<'a>(rows: &'a Rows, keys: &'a Keys) -> impl Iterator<Item = &'a Row>
 }
 
 /// Returns the result of a read.
-pub(crate) fn find(rows: &Rows, search: &ReadRequest, revision: u64, bounds: &Bounds) -> Found {
+pub(crate) fn find(rows: &Rows, search: &ReadRequest, revision: u64, limits: &Limits) -> Found {
     let count = in_range(rows, &search.keys).count();
     let until = search.created_until.unwrap_or(u64::MAX);
     let mut found: Vec<Row> = in_range(rows, &search.keys)
@@ -33,7 +34,7 @@ pub(crate) fn find(rows: &Rows, search: &ReadRequest, revision: u64, bounds: &Bo
         (SortBy::Changed, false) => found.compact_sort_by_key(|row| row.changed),
         (SortBy::Changed, true) => found.compact_sort_by_key(|row| Reverse(row.changed)),
     }
-    let limit = search.limit.unwrap_or(usize::MAX).min(bounds.rows);
+    let limit = search.limit.unwrap_or(usize::MAX).min(limits.read_len_max);
     let more = found.len() > limit;
     found.truncate(limit);
     Found {
@@ -46,7 +47,7 @@ pub(crate) fn find(rows: &Rows, search: &ReadRequest, revision: u64, bounds: &Bo
 
 /// Returns whether a condition holds for every key in its range, or for a missing key if
 /// the range is empty.
-pub(crate) fn holds(rows: &Rows, test: &Condition) -> bool {
+fn holds(rows: &Rows, test: &Condition) -> bool {
     let mut found = in_range(rows, &test.keys).peekable();
     if found.peek().is_none() {
         return holds_for(None, test);
@@ -71,14 +72,26 @@ fn holds_for(row: Option<&Row>, test: &Condition) -> bool {
     }
 }
 
-/// The results and changes of the steps of one transaction.
+/// The results and changes of one transaction.
 pub(crate) struct Changed {
+    pub(crate) succeeded: bool,
     pub(crate) done: Vec<Done>,
     pub(crate) changes: Vec<Change>,
 }
 
-/// Applies the steps of a transaction. `revision` is the store's revision afterwards.
-pub(crate) fn apply(before: &Rows, steps: &[Step], revision: u64, bounds: &Bounds) -> Changed {
+/// Applies a transaction. `revision` is the store's revision afterwards.
+pub(crate) fn apply(
+    before: &Rows,
+    transaction: &Transaction,
+    revision: u64,
+    limits: &Limits,
+) -> Changed {
+    let succeeded = transaction.tests.iter().all(|test| holds(before, test));
+    let steps = if succeeded {
+        &transaction.then
+    } else {
+        &transaction.otherwise
+    };
     let mut rows = before.clone();
     let mut done = Vec::new();
     let mut changes = Vec::new();
@@ -109,67 +122,51 @@ pub(crate) fn apply(before: &Rows, steps: &[Step], revision: u64, bounds: &Bound
                 }
                 Done::Deleted(gone.len())
             }
-            Step::Read(search) => Done::Read(find(&rows, search, revision, bounds)),
+            Step::Read(search) => Done::Read(find(&rows, search, revision, limits)),
         });
     }
-    Changed { done, changes }
+    Changed {
+        succeeded,
+        done,
+        changes,
+    }
 }
 
 /// Returns the size of the rows in bytes.
 pub(super) fn bytes(rows: &Rows) -> usize {
-    let of = |row: &Row| row.key.chars().count() + row.value.chars().count();
-    rows.values().map(of).sum()
-}
-
-/// Returns the size that the store would have if only the puts were applied, or `None` if
-/// there are no puts.
-pub(super) fn bytes_with_puts(rows: &Rows, steps: &[Step]) -> Option<usize> {
-    let mut rows = rows.clone();
-    let mut any = false;
-    for step in steps {
-        if let Step::Put { key, value, .. } = step {
-            any = true;
-            let row = Row {
-                key: key.clone(),
-                value: value.clone(),
-                created: 0,
-                changed: 0,
-                version: 0,
-                lease: None,
-            };
-            rows.insert(key.clone(), row);
-        }
-    }
-    any.then(|| bytes(&rows))
+    rows.values()
+        .map(|row| len(&row.key) + len(&row.value))
+        .sum()
 }
 
 /// Returns whether a call is valid, or `None` if it is too close to a limit for the model
 /// to decide.
-pub(super) fn is_valid_call(call: &Call, bounds: &Bounds) -> Option<bool> {
+pub(super) fn is_valid_call(call: &Call, limits: &Limits) -> Option<bool> {
     match call {
-        Call::Read(search) => Some(is_valid_range(&search.keys, bounds)),
-        Call::Watch(keys, _) => Some(is_valid_range(keys, bounds)),
+        Call::Read(search) => Some(is_valid_range(&search.keys, limits)),
+        Call::Watch(keys, _) => Some(is_valid_range(keys, limits)),
         Call::Grant { lease, ttl_ms } => Some(
             lease.is_none_or(|lease| lease > 0 && lease <= i64::MAX as u64)
-                && (1..=bounds.ttl_max_ms).contains(ttl_ms),
+                && (1..=limits.lease_ttl_max.as_millis() as u64).contains(ttl_ms),
         ),
-        Call::Change {
-            tests,
-            then,
-            otherwise,
-        } => {
+        Call::Change(transaction) => {
+            let Transaction {
+                tests,
+                then,
+                otherwise,
+            } = transaction;
             let lists = [tests.len(), then.len(), otherwise.len()];
-            let sound = lists.iter().all(|len| *len <= bounds.steps)
-                && tests.iter().all(|test| is_valid_range(&test.keys, bounds))
+            let sound = lists.iter().all(|len| *len <= limits.transaction_len_max)
+                && tests.iter().all(|test| is_valid_range(&test.keys, limits))
                 && [then, otherwise].iter().all(|steps| {
-                    steps.iter().all(|step| is_valid_step(step, bounds))
+                    steps.iter().all(|step| is_valid_step(step, limits))
                         && writes_are_disjoint(steps)
                 });
-            let (min, max) = size(tests, then, otherwise);
-            if !sound || min > bounds.transaction_bytes {
+            let (min, max) = size(transaction);
+            if !sound || min > limits.transaction_bytes_max {
                 return Some(false);
             }
-            (max <= bounds.transaction_bytes).then_some(true)
+            (max <= limits.transaction_bytes_max).then_some(true)
         }
         Call::Renew(_) | Call::Revoke(_) | Call::Lease(_) | Call::Leases | Call::Compact(_) => {
             Some(true)
@@ -181,21 +178,21 @@ fn len(text: &str) -> usize {
     text.chars().count()
 }
 
-fn is_valid_range(keys: &Keys, bounds: &Bounds) -> bool {
+fn is_valid_range(keys: &Keys, limits: &Limits) -> bool {
     match keys {
-        Keys::One(key) => !key.is_empty() && len(key) <= bounds.key_len,
-        Keys::Prefix(key) | Keys::Since(key) => len(key) <= bounds.key_len,
-        Keys::Between(first, end) => len(first).max(len(end)) <= bounds.key_len,
+        Keys::One(key) => !key.is_empty() && len(key) <= limits.key_len_max,
+        Keys::Prefix(key) | Keys::Since(key) => len(key) <= limits.key_len_max,
+        Keys::Between(first, end) => len(first).max(len(end)) <= limits.key_len_max,
     }
 }
 
-fn is_valid_step(step: &Step, bounds: &Bounds) -> bool {
+fn is_valid_step(step: &Step, limits: &Limits) -> bool {
     match step {
         Step::Put { key, value, .. } => {
-            is_valid_range(&Keys::One(key.clone()), bounds) && len(value) <= bounds.value_len
+            is_valid_range(&Keys::One(key.clone()), limits) && len(value) <= limits.value_len_max
         }
-        Step::Delete(keys) => is_valid_range(keys, bounds),
-        Step::Read(search) => is_valid_range(&search.keys, bounds) && search.at.is_none(),
+        Step::Delete(keys) => is_valid_range(keys, limits),
+        Step::Read(search) => is_valid_range(&search.keys, limits) && search.at.is_none(),
     }
 }
 
@@ -214,13 +211,13 @@ pub(crate) fn writes_are_disjoint(steps: &[Step]) -> bool {
 
 /// Returns lower and upper bounds on a transaction's size. A prefix may count once or
 /// twice.
-fn size(tests: &[Condition], then: &[Step], otherwise: &[Step]) -> (usize, usize) {
+fn size(transaction: &Transaction) -> (usize, usize) {
     let of_keys = |keys: &Keys| match keys {
         Keys::One(key) | Keys::Since(key) => (len(key), len(key)),
         Keys::Prefix(key) => (len(key), 2 * len(key)),
         Keys::Between(first, end) => (len(first) + len(end), len(first) + len(end)),
     };
-    let of_tests = tests.iter().map(|test| {
+    let of_tests = transaction.tests.iter().map(|test| {
         let (min, max) = of_keys(&test.keys);
         match &test.property {
             Property::Value(value) => (min + len(value), max + len(value)),
@@ -230,7 +227,7 @@ fn size(tests: &[Condition], then: &[Step], otherwise: &[Step]) -> (usize, usize
             | Property::Lease(_) => (min, max),
         }
     });
-    let of_steps = then.iter().chain(otherwise).map(|step| match step {
+    let of_steps = transaction.steps().map(|step| match step {
         Step::Put { key, value, .. } => (len(key) + len(value), len(key) + len(value)),
         Step::Delete(keys) => of_keys(keys),
         Step::Read(search) => of_keys(&search.keys),

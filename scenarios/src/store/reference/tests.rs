@@ -1,26 +1,15 @@
 //! Tests of the store model: correct responses pass, and injected wrong ones are detected.
 
+use std::time::Duration;
+
+use steadfast::store::Limits;
 use steadfast_sim::check::{Checker as _, Findings};
 use steadfast_sim::trace::Record;
 
-use super::call::{Bounds, Call, Change, Done, Found, Keys, Note, Rejection, Response, Row, Step};
-use super::checker::StoreResponses;
-
-const BOUNDS: Bounds = Bounds {
-    key_len: 16,
-    value_len: 16,
-    steps: 4,
-    transaction_bytes: 100,
-    rows: 10,
-    bytes: 1_000,
-    history: 2,
-    history_bytes: usize::MAX,
-    leases: 2,
-    ttl_min_ms: 100,
-    ttl_max_ms: 5_000,
-    watches: 3,
-    forgets: false,
+use super::call::{
+    Call, Change, Done, Found, Keys, Note, Rejection, Response, Row, Step, WatchEvent,
 };
+use super::checker::StoreResponses;
 
 fn row(value: &str, changed: u64, version: u64, lease: Option<u64>) -> Row {
     Row {
@@ -45,12 +34,12 @@ fn returned(call: &str, response: Response) -> Note {
 
 /// Returns the note of a change that a watch of all keys has received.
 fn watched(revision: u64, change: Change) -> Note {
-    Note::Watched {
+    Note::Watched(WatchEvent {
         keys: Keys::Prefix(String::new()),
         from: revision,
         revision,
         changes: vec![change],
-    }
+    })
 }
 
 fn granted(lease: u64, ttl_ms: u64) -> Response {
@@ -73,7 +62,11 @@ struct History(Vec<(u64, Note)>, u64);
 
 impl History {
     fn new() -> Self {
-        Self::default().note(Note::Bounds(BOUNDS))
+        let mut limits = Limits::default().history_len_max(2).leases_max(2);
+        limits.history_bytes_max = usize::MAX;
+        limits.lease_ttl_min = Duration::from_millis(100);
+        limits.lease_ttl_max = Duration::from_secs(5);
+        Self::default().note(Note::Limits(limits))
     }
 
     fn note(mut self, note: Note) -> Self {

@@ -76,19 +76,11 @@ impl Display for Call {
                 Some(revision) => write!(f, "get {} at r{revision}", read.keys),
                 None => write!(f, "get {}", read.keys),
             },
-            Self::Change { tests, then, .. } if tests.is_empty() => f.write_str(&listed(then)),
-            Self::Change {
-                tests,
-                then,
-                otherwise,
-            } => {
-                let keys = listed(tests.iter().map(|test| &test.keys));
-                write!(
-                    f,
-                    "{} on a condition of {keys}, else {}",
-                    listed(then),
-                    listed(otherwise)
-                )
+            Self::Change(change) if change.tests.is_empty() => f.write_str(&listed(&change.then)),
+            Self::Change(change) => {
+                let keys = listed(change.tests.iter().map(|test| &test.keys));
+                let [then, otherwise] = [&change.then, &change.otherwise].map(listed);
+                write!(f, "{then} on a condition of {keys}, else {otherwise}")
             }
             Self::Grant { ttl_ms, .. } => write!(f, "grant a lease for {ttl_ms} ms"),
             Self::Renew(lease) => write!(f, "renew lease {lease}"),

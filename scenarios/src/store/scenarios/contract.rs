@@ -6,18 +6,18 @@ use std::time::Duration;
 use steadfast::process::{ExitReason, Node};
 use steadfast::runtime::{NodeId, Port};
 use steadfast::store::contract::{Harness, cases, quota_cases};
-use steadfast::store::etcd::{EtcdOptions, EtcdStore};
+use steadfast::store::etcd::EtcdOptions;
 use steadfast::store::{Limits, LocalOptions, LocalStore, RaftOptions, RaftStore, Store};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
-use steadfast_sim::etcd::{Member, MemberWire};
+use steadfast_sim::etcd::Member;
 use steadfast_sim::{Scenario, SimRuntime, TestError, World};
 
 use crate::common::panics;
+use crate::store::workload::{MEMBER, connect_etcd};
 
 const NODE: NodeId = NodeId(1);
 
-/// The port of the etcd member, and the port on which its responses arrive.
-const MEMBER: Port = Port(2_379);
+/// The port on which the responses of the etcd member arrive.
 const RESPONSES: Port = Port(2_378);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,12 +59,8 @@ impl StoreHarness {
             .child(child);
         if engine == Engine::Etcd {
             spec = spec.child(Member::child_spec(runtime, "etcd", store, MEMBER));
-            let wire = Arc::new(MemberWire::open(runtime, [NODE], MEMBER, RESPONSES)?);
-            store = EtcdStore::over(
-                runtime.clone(),
-                wire,
-                EtcdOptions::default().limits(limits()),
-            );
+            let options = EtcdOptions::default().limits(limits());
+            store = connect_etcd(runtime, &[NODE], RESPONSES, options)?;
         }
         let supervisor = Supervisor::start(&node, "stores", spec).await?;
         Ok(Self {

@@ -16,9 +16,9 @@ use crate::common::{
     Accepts as _, Checks as _, Handles, Rng, await_safety_end, cues, fault_profiles, on_event,
     panics, retry_start,
 };
-use crate::store::reference::{RESTARTS, StoreResponses};
+use crate::store::reference::{Note, RESTARTS, StoreResponses};
 use crate::store::workload::{
-    Recoverable, SmallLimits, lease_lifecycle_works, run_api_client, watch_all_keys,
+    Recoverable, lease_lifecycle_works, run_api_client, small_limits, watch_all_keys,
 };
 
 /// Number of replicas. Single-node runs use the in-memory store.
@@ -76,10 +76,9 @@ fn plan(plan: &mut Plan) {
 }
 
 fn store(node: &Node<SimRuntime>, plan: &Plan) -> (ChildSpec<SimRuntime>, Store) {
-    let small = SmallLimits::generate(plan.seed);
+    let limits = small_limits(plan.seed);
     let mut rng = Rng::new(plan.seed, "options");
-    small.record(node.runtime(), WATCHES);
-    let limits = small.0;
+    node.runtime().fact(Note::Limits(limits.clone()));
     if plan.topology.nodes == 1 {
         let options = LocalOptions::default().limits(limits).watches_max(WATCHES);
         return LocalStore::child_spec(node.runtime(), "store", options);

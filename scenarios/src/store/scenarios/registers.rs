@@ -18,7 +18,8 @@ use crate::common::{
     Handles, await_safety_end, fault_profiles, generate_latency, panics, retry_start,
 };
 use crate::store::workload::{
-    ClientBehavior, Followers, HISTORY, Recoverable, follow, register_client, with_short_history,
+    ClientBehavior, Followers, HISTORY, MEMBER, Recoverable, follow, register_client,
+    with_short_history,
 };
 
 /// Number of voters, unless the plan has more nodes.
@@ -35,8 +36,7 @@ async fn accepts_writes(node: NodeId, store: Store) -> bool {
     store.put("settled", node.to_string()).await.is_ok() && store.get("settled").await.is_ok()
 }
 
-/// The port of the etcd members, and the port on which their responses arrive.
-const MEMBER: Port = Port(2_379);
+/// The port on which the responses of the etcd members arrive.
 const RESPONSES: Port = Port(2_378);
 
 /// Adds a planted bug to the etcd transport.

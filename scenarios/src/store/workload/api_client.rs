@@ -1,20 +1,21 @@
 //! Workload that exercises the whole store API and records each request and response.
 
+use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::Poll;
 use std::time::Duration;
 
+use futures_util::future::{Either, select};
 use steadfast::__private::collections::SortedMap;
 use steadfast::process::Context;
 use steadfast::runtime::{Clock as _, Entropy as _, EntropyStream, Identity as _, timeout};
-use steadfast::store::{KeepAlive, LeaseEnd, Limits, Read, Revision, Store, WatchError};
+use steadfast::store::{Changes, KeepAlive, LeaseEnd, Limits, Read, Revision, Store, WatchError};
 use steadfast_sim::SimRuntime;
 
 use super::execute::{self, perform};
 use crate::common::{Rng, WITHIN_TIMEOUT, ensure, fail, invariants};
 use crate::store::reference::{
-    Bounds, Call, Condition, Keys, Note, Operator, Property, ReadRequest, Response, Row, SortBy,
-    Step,
+    Call, Condition, KEPT, Keys, Note, Operator, Property, ReadRequest, Response, Row, SortBy,
+    Step, Transaction, WatchEvent,
 };
 
 invariants! {
@@ -125,8 +126,7 @@ impl Client<'_> {
     /// while in flight.
     async fn perform(&mut self, request: Call) -> Option<Response> {
         let call = self.invoke(request.clone());
-        let is_cancelled =
-            matches!(request, Call::Change { .. } | Call::Read(_)) && self.one_in(20);
+        let is_cancelled = matches!(request, Call::Change(_) | Call::Read(_)) && self.one_in(20);
         let cancel_after = if is_cancelled {
             Duration::from_micros(self.below(4_000))
         } else {
@@ -273,16 +273,11 @@ impl Client<'_> {
     fn next_call(&mut self) -> Call {
         match self.below(30) {
             0..=7 => Call::Read(self.read_request(false)),
-            8..=19 => {
-                let tests = (0..self.below(3)).map(|_| self.condition()).collect();
-                let then = self.steps('t');
-                let otherwise = self.steps('o');
-                Call::Change {
-                    tests,
-                    then,
-                    otherwise,
-                }
-            }
+            8..=19 => Call::Change(Transaction {
+                tests: (0..self.below(3)).map(|_| self.condition()).collect(),
+                then: self.steps('t'),
+                otherwise: self.steps('o'),
+            }),
             20..=22 => {
                 let lease = match self.below(6) {
                     0 | 1 => Some(1_000 + self.below(NAMED_LEASES)),
@@ -356,12 +351,7 @@ impl Client<'_> {
             let Ok(Ok(delivered)) = timeout(self.runtime, cancel_after, watch.next()).await else {
                 return;
             };
-            self.runtime.fact(Note::Watched {
-                keys: keys.clone(),
-                from,
-                revision: delivered.revision.0,
-                changes: execute::changes(&delivered),
-            });
+            record_changes(self.runtime, &keys, from, &delivered);
             from = delivered.revision.0 + 1;
         }
     }
@@ -391,13 +381,14 @@ impl Client<'_> {
             lease: Some(lease),
         };
         let time = Duration::from_millis(self.below(2_500));
-        let mut run = std::pin::pin!(keep.run());
-        let ended = timeout(
-            self.runtime,
-            time,
-            self.perform_while_renewing(put, run.as_mut()),
-        );
-        if let Ok(end) = ended.await {
+        let (runtime, mut run) = (self.runtime, pin!(keep.run()));
+        let put_and_renew = async {
+            match select(run.as_mut(), pin!(self.perform(Call::write(vec![put])))).await {
+                Either::Left((end, _)) => end,
+                Either::Right((_, renewals)) => renewals.await,
+            }
+        };
+        if let Ok(end) = timeout(runtime, time, put_and_renew).await {
             let agrees = !handle.is_valid_at(self.runtime.now()) && handle.ended().await == end;
             ensure!(self.runtime, agrees, LEASE_END:
                 "lease {lease} ended with {end:?}, but its handle disagrees");
@@ -415,24 +406,6 @@ impl Client<'_> {
         let end = run.await;
         ensure!(self.runtime, [wanted, LeaseEnd::Lapsed, LeaseEnd::Gone].contains(&end), LEASE_END:
             "lease {lease} ended with {end:?}, expected {wanted:?}");
-    }
-
-    /// Executes a step while a lease is kept alive. Returns how the keep-alive ended.
-    async fn perform_while_renewing(
-        &mut self,
-        step: Step,
-        mut renewals: std::pin::Pin<&mut impl Future<Output = LeaseEnd>>,
-    ) -> LeaseEnd {
-        let step = Call::write(vec![step]);
-        let mut pending = std::pin::pin!(self.perform(step));
-        let early = std::future::poll_fn(|task| match renewals.as_mut().poll(task) {
-            Poll::Ready(end) => Poll::Ready(Some(end)),
-            Poll::Pending => pending.as_mut().poll(task).map(|_| None),
-        });
-        match early.await {
-            Some(end) => end,
-            None => renewals.await,
-        }
     }
 
     /// Checks that a key is not attached to a closed lease.
@@ -497,6 +470,16 @@ pub(crate) async fn lease_lifecycle_works(runtime: SimRuntime, store: Store) -> 
 #[derive(Default)]
 struct Attempts(AtomicU64);
 
+/// Records the changes that a watch has delivered from the position `from`.
+fn record_changes(runtime: &SimRuntime, keys: &Keys, from: u64, delivered: &Changes) {
+    runtime.fact(Note::Watched(WatchEvent {
+        keys: keys.clone(),
+        from,
+        revision: delivered.revision.0,
+        changes: execute::changes(delivered),
+    }));
+}
+
 /// Watches all keys forever and records every change.
 pub(crate) async fn watch_all_keys(context: Context<SimRuntime>, store: Store) {
     let runtime = context.runtime();
@@ -511,15 +494,8 @@ pub(crate) async fn watch_all_keys(context: Context<SimRuntime>, store: Store) {
                 match watch.next().await {
                     Err(error) => break error,
                     Ok(delivered) => {
-                        let revision = delivered.revision.0;
-                        let note = Note::Watched {
-                            keys: keys.clone(),
-                            from,
-                            revision,
-                            changes: execute::changes(&delivered),
-                        };
-                        runtime.fact(note);
-                        progress.reach(revision);
+                        record_changes(runtime, &keys, from, &delivered);
+                        progress.reach(delivered.revision.0);
                     }
                 }
             },
@@ -559,51 +535,21 @@ async fn resync(runtime: &SimRuntime, store: &Store, progress: &Progress) {
     }
 }
 
-/// A limit on sessions and responses that is high enough for none to be forgotten in a run.
-const KEPT: usize = 1_024;
-
-/// Store limits that are small enough to be reached.
-#[derive(Debug, Clone)]
-pub(crate) struct SmallLimits(pub(crate) Limits);
-
-impl SmallLimits {
-    /// Generates the limits for a seed.
-    pub(crate) fn generate(seed: u64) -> Self {
-        let mut rng = Rng::new(seed, "limits");
-        let mut limits = Limits::default()
-            .history_len_max(rng.one_of(&[30, 150, 100_000]))
-            .bytes_max(rng.one_of(&[900, 1 << 30]))
-            .leases_max(rng.one_of(&[4, 100_000]));
-        limits.key_len_max = 16;
-        limits.value_len_max = 100;
-        limits.transaction_len_max = 8;
-        limits.transaction_bytes_max = 400;
-        limits.read_len_max = rng.one_of(&[4, 10_000]);
-        limits.history_bytes_max = rng.one_of(&[1_500, usize::MAX, usize::MAX]);
-        limits.lease_ttl_max = Duration::from_secs(5);
-        limits.sessions_max = rng.one_of(&[3, KEPT]);
-        limits.session_answers_max = rng.one_of(&[2, KEPT]);
-        Self(limits)
-    }
-
-    /// Records the limits for the checker.
-    pub(crate) fn record(&self, runtime: &SimRuntime, watches: usize) {
-        let limits = &self.0;
-        let bounds = Bounds {
-            key_len: limits.key_len_max,
-            value_len: limits.value_len_max,
-            steps: limits.transaction_len_max,
-            transaction_bytes: limits.transaction_bytes_max,
-            rows: limits.read_len_max,
-            bytes: limits.bytes_max,
-            history: limits.history_len_max,
-            history_bytes: limits.history_bytes_max,
-            leases: limits.leases_max,
-            ttl_min_ms: limits.lease_ttl_min.as_millis() as u64,
-            ttl_max_ms: limits.lease_ttl_max.as_millis() as u64,
-            watches,
-            forgets: limits.sessions_max.min(limits.session_answers_max) < KEPT,
-        };
-        runtime.fact(Note::Bounds(bounds));
-    }
+/// Generates store limits that are small enough to be reached.
+pub(crate) fn small_limits(seed: u64) -> Limits {
+    let mut rng = Rng::new(seed, "limits");
+    let mut limits = Limits::default()
+        .history_len_max(rng.one_of(&[30, 150, 100_000]))
+        .bytes_max(rng.one_of(&[900, 1 << 30]))
+        .leases_max(rng.one_of(&[4, 100_000]));
+    limits.key_len_max = 16;
+    limits.value_len_max = 100;
+    limits.transaction_len_max = 8;
+    limits.transaction_bytes_max = 400;
+    limits.read_len_max = rng.one_of(&[4, 10_000]);
+    limits.history_bytes_max = rng.one_of(&[1_500, usize::MAX, usize::MAX]);
+    limits.lease_ttl_max = Duration::from_secs(5);
+    limits.sessions_max = rng.one_of(&[3, KEPT]);
+    limits.session_answers_max = rng.one_of(&[2, KEPT]);
+    limits
 }

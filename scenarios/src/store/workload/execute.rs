@@ -13,7 +13,7 @@ use steadfast::store::{
 };
 
 use crate::store::reference::{
-    Call, Change, Condition, Done, Found, Keys, Operator, Property, ReadRequest, Rejection,
+    self, Call, Change, Condition, Done, Found, Keys, Operator, Property, ReadRequest, Rejection,
     Response, Row, SortBy, Step,
 };
 
@@ -214,10 +214,10 @@ pub(super) fn watch_error(error: WatchError) -> Response {
     }
 }
 
-async fn change(store: &Store, tests: &[Condition], then: &[Step], otherwise: &[Step]) -> Response {
-    let transaction = Transaction::when(tests.iter().map(compare))
-        .then(then.iter().map(operation))
-        .otherwise(otherwise.iter().map(operation));
+async fn change(store: &Store, change: &reference::Transaction) -> Response {
+    let transaction = Transaction::when(change.tests.iter().map(compare))
+        .then(change.then.iter().map(operation))
+        .otherwise(change.otherwise.iter().map(operation));
     match store.transact(transaction).await {
         Ok(done) => Response::Changed {
             succeeded: done.succeeded,
@@ -243,11 +243,7 @@ pub(super) async fn perform(store: &Store, call: &Call) -> Response {
             Ok(reading) => Response::Found(found(&reading)),
             Err(error) => read_error(error),
         },
-        Call::Change {
-            tests,
-            then,
-            otherwise,
-        } => change(store, tests, then, otherwise).await,
+        Call::Change(transaction) => change(store, transaction).await,
         Call::Grant { lease, ttl_ms } => {
             let ttl = Duration::from_millis(*ttl_ms);
             let granted = match lease {

@@ -7,12 +7,14 @@
 //! - `replicas` and `writers` form a cluster whose driver starts faults step by step.
 //! - `availability` bounds the gaps between writes, and `quorum_progress` requires commits
 //!   whenever a quorum is connected.
+//! - `etcd` starts the members of a simulated etcd, and connects clients to them.
 //! - `recoverable` runs recovery on each `disk_image` that a power failure could leave.
 
 mod api_client;
 mod availability;
 mod cluster_admin;
 mod disk_image;
+mod etcd;
 mod execute;
 mod follower;
 mod quorum_progress;
@@ -22,9 +24,10 @@ mod replicas;
 mod sampled_requests;
 mod writers;
 
-pub(crate) use api_client::{SmallLimits, lease_lifecycle_works, run_api_client, watch_all_keys};
+pub(crate) use api_client::{lease_lifecycle_works, run_api_client, small_limits, watch_all_keys};
 pub(crate) use availability::{Availability, WRITES_COMPLETE, hold_session};
 pub(crate) use cluster_admin::{Change, ClusterAdmin, LeaderCalls};
+pub(crate) use etcd::{MEMBER, connect_etcd, start_member};
 pub(crate) use follower::{EVERY_CHANGE, Followers, follow};
 pub(crate) use quorum_progress::{AdminCall, QuorumProgress};
 pub(crate) use recoverable::Recoverable;

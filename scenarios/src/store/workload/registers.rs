@@ -27,14 +27,6 @@ struct Registers {
     behavior: ClientBehavior,
 }
 
-/// The result of a write.
-enum Outcome {
-    Done,
-    Mismatch,
-    Failed,
-    Unknown,
-}
-
 impl Registers {
     /// Maps a random number to a register name.
     fn name(number: u64) -> String {
@@ -95,26 +87,17 @@ impl Registers {
     }
 
     async fn change(&self, change: Transaction, call: RecordedCall) {
-        let mut outcome = self.transact(change.clone()).await;
-        if matches!(outcome, Outcome::Unknown) && self.behavior == ClientBehavior::Retries {
-            outcome = self.transact(change).await;
+        use TransactError::Unknown;
+        let mut result = self.store.transact(change.clone()).await;
+        if matches!(result, Err(Unknown(_))) && self.behavior == ClientBehavior::Retries {
+            result = self.store.transact(change).await;
         }
-        match (outcome, self.behavior) {
-            (Outcome::Done, _) | (Outcome::Unknown, ClientBehavior::AssumesSuccess) => call.ok(()),
-            (Outcome::Mismatch, _) => call.ok(false),
-            (Outcome::Failed, _) | (Outcome::Unknown, ClientBehavior::AssumesFailure) => {
-                call.failed();
-            }
-            (Outcome::Unknown, _) => call.unknown(),
-        }
-    }
-
-    async fn transact(&self, change: Transaction) -> Outcome {
-        match self.store.transact(change).await {
-            Ok(done) if done.succeeded => Outcome::Done,
-            Ok(_) => Outcome::Mismatch,
-            Err(TransactError::Unknown(_)) => Outcome::Unknown,
-            Err(_) => Outcome::Failed,
+        match result {
+            Ok(done) if done.succeeded => call.ok(()),
+            Ok(_) => call.ok(false),
+            Err(Unknown(_)) if self.behavior == ClientBehavior::AssumesSuccess => call.ok(()),
+            Err(Unknown(_)) if self.behavior != ClientBehavior::AssumesFailure => call.unknown(),
+            Err(_) => call.failed(),
         }
     }
 }

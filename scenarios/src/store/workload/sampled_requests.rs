@@ -14,8 +14,8 @@ use crate::common::model::Checked;
 use crate::common::{Rng, difference, ensure, invariants, listed};
 use crate::store::reference::state::{self, Rows};
 use crate::store::reference::{
-    Bounds, Call, Change, Condition, Done, Found, Keys, Operator, Property, ReadRequest, Rejection,
-    Response, SortBy, Step, verdict,
+    Call, Change, Condition, Done, Found, Keys, Operator, Property, ReadRequest, Rejection,
+    Response, SortBy, Step, Transaction, verdict,
 };
 
 invariants! {
@@ -36,7 +36,6 @@ pub(crate) struct Sampler<'a> {
     runtime: &'a SimRuntime,
     store: &'a Store,
     rng: &'a mut Rng,
-    bounds: Bounds,
     /// The revisions that comparisons and reads refer to.
     revisions: Vec<u64>,
     /// The latest of them.
@@ -45,15 +44,7 @@ pub(crate) struct Sampler<'a> {
 }
 
 fn all_keys(at: Option<u64>) -> ReadRequest {
-    ReadRequest {
-        keys: Keys::Prefix(PREFIX.to_owned()),
-        at,
-        created_until: None,
-        limit: None,
-        by: SortBy::Key,
-        descending: false,
-        local: false,
-    }
+    ReadRequest::new(Keys::Prefix(PREFIX.to_owned()), at)
 }
 
 fn rows(found: &Found) -> Rows {
@@ -87,15 +78,10 @@ impl<'a> Sampler<'a> {
         store: &'a Store,
         rng: &'a mut Rng,
     ) -> Checked {
-        let bounds = Bounds {
-            rows: store.limits().read_len_max,
-            ..Bounds::default()
-        };
         let mut this = Self {
             runtime,
             store,
             rng,
-            bounds,
             revisions: Vec::new(),
             newest: 0,
             lease: None,
@@ -210,13 +196,12 @@ impl<'a> Sampler<'a> {
 
     /// Runs a transaction, and returns its changes.
     async fn transact(&mut self) -> Checked<Vec<Change>> {
-        let tests = Vec::from_iter((0..self.rng.between(0, 2)).map(|_| self.condition()));
-        let [then, otherwise] = [self.steps(), self.steps()];
-        let call = Call::Change {
-            tests: tests.clone(),
-            then: then.clone(),
-            otherwise: otherwise.clone(),
+        let transaction = Transaction {
+            tests: Vec::from_iter((0..self.rng.between(0, 2)).map(|_| self.condition())),
+            then: self.steps(),
+            otherwise: self.steps(),
         };
+        let call = Call::Change(transaction.clone());
         let (succeeded, revision, done) = match perform(self.store, &call).await {
             Response::Changed {
                 succeeded,
@@ -224,9 +209,8 @@ impl<'a> Sampler<'a> {
                 done,
             } => (succeeded, revision, done),
             Response::Rejected(Rejection::NoLease(lease)) => {
-                let mut steps = then.iter().chain(&otherwise);
-                let has_lease = steps.any(|it| matches!(it, Step::Put { lease: Some(_), .. }));
-                ensure!(self.runtime, has_lease, MATCHES_MODEL:
+                let has_lease = |step| matches!(step, &Step::Put { lease: Some(_), .. });
+                ensure!(self.runtime, transaction.steps().any(has_lease), MATCHES_MODEL:
                     "`{call}` was rejected for the missing lease {lease}, which it does not use");
                 self.lease = None;
                 return Ok(Vec::new());
@@ -237,16 +221,10 @@ impl<'a> Sampler<'a> {
             Some(Done::Read(found)) => rows(found),
             _ => Rows::new(),
         };
-        let holds = tests.iter().all(|test| state::holds(&before, test));
-        let expected = state::apply(
-            &before,
-            if holds { &then } else { &otherwise },
-            revision,
-            &self.bounds,
-        );
+        let expected = state::apply(&before, &transaction, revision, self.store.limits());
         let is_recent = revision >= self.newest + u64::from(!expected.changes.is_empty());
-        ensure!(self.runtime, succeeded == holds, MATCHES_MODEL:
-            "the condition of `{call}` was {succeeded} at r{revision}, expected {holds}");
+        ensure!(self.runtime, succeeded == expected.succeeded, MATCHES_MODEL:
+            "the condition of `{call}` was {succeeded} at r{revision}, expected {}", !succeeded);
         ensure!(self.runtime, done == expected.done, MATCHES_MODEL:
             "`{call}` at r{revision} returned {}", difference(&done, &expected.done));
         ensure!(self.runtime, is_recent, MATCHES_MODEL:
@@ -290,7 +268,7 @@ impl<'a> Sampler<'a> {
             other => return self.read_failed(&other),
         };
         if let Some(rows) = self.rows_at(request.at.unwrap_or(found.revision)).await? {
-            let expected = state::find(&rows, &request, found.revision, &self.bounds);
+            let expected = state::find(&rows, &request, found.revision, self.store.limits());
             let is_recent = request.local || found.revision >= self.newest;
             ensure!(self.runtime, found == expected && is_recent, MATCHES_MODEL:
                 "`{}` after r{} returned {found}, expected {expected}",

@@ -5,21 +5,20 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use steadfast::runtime::{NodeId, Port};
-use steadfast::store::etcd::{EtcdOptions, EtcdStore};
+use steadfast::store::etcd::EtcdOptions;
 use steadfast::store::{Limits, Store, Value};
 use steadfast::{Context, StoreSettings, System, SystemBuilder, SystemError};
 use steadfast_sim::World;
-use steadfast_sim::etcd::{Member, MemberWire, Restrictions};
+use steadfast_sim::etcd::Restrictions;
 
 use super::application::Remote;
 use super::settings::ids;
 use super::{Outcome, expect_duration, expect_no_process, stop_idle};
 use crate::common::Rng;
 use crate::common::model::{
-    Checked, Fault, FaultyStore, Host, LONG, expect_eq, expect_matches, kill, ms, supervise,
+    Checked, Fault, FaultyStore, Host, LONG, expect_eq, expect_matches, kill, ms,
 };
-
-const MEMBER: Port = Port(2_379);
+use crate::store::workload::{connect_etcd, start_member};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Outage {
@@ -45,18 +44,10 @@ impl Etcd {
         let [host, server] = [Host::new(world, NodeId(1))?, Host::new(world, NodeId(2))?];
         let data = FaultyStore::with_limits(world, &server.node, Limits::default())?;
         let restrictions = Restrictions::default();
-        let member = Member::restricted(
-            server.node.runtime(),
-            "etcd",
-            Store::new(data.clone()),
-            MEMBER,
-            restrictions.clone(),
-        );
-        supervise(&server.node, member).await?;
+        start_member(&server, Store::new(data.clone()), restrictions.clone()).await?;
         let runtime = host.node.runtime();
         let responses = Port(10_000 + rng.between(0, 50_000) as u16);
-        let wire = Arc::new(MemberWire::open(runtime, [server.id], MEMBER, responses)?);
-        let store = EtcdStore::over(runtime.clone(), wire, EtcdOptions::default());
+        let store = connect_etcd(runtime, &[server.id], responses, EtcdOptions::default())?;
         Ok(Self {
             host,
             server,
