@@ -1,8 +1,10 @@
 //! Model-based scenarios of actors, cluster children and remote requests.
 //!
-//! `puppet` is an actor that follows scripts, and `sample` generates states and messages.
+//! `puppet` is an actor that follows scripts, `cell` is a cluster child that holds a number, and
+//! `sample` generates states and messages.
 
 pub(crate) mod actors;
+mod cell;
 pub(crate) mod children;
 pub(crate) mod handovers;
 pub(crate) mod local_actors;

@@ -4,13 +4,12 @@
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use serde::{Deserialize, Serialize};
 use steadfast::System;
-use steadfast::cluster::{Child, ChildType, Message};
-use steadfast::process::{Context, ExitReason, Reply};
+use steadfast::cluster::ChildType;
 use steadfast::runtime::NodeId;
 use steadfast_sim::World;
 
+use super::cell::{Command, cell, mix};
 use crate::common::Rng;
 use crate::common::model::{Checked, Host, expect_emitted, expect_eq, ms};
 
@@ -27,17 +26,6 @@ const CLOSED: Duration = ms(500);
 const CAST_WAIT: Duration = ms(15_000);
 const MARGIN: Duration = ms(400);
 
-#[derive(Serialize, Deserialize)]
-enum Command {
-    Push(u8),
-    Read(Reply<Vec<u8>>),
-    Close(Reply<()>),
-}
-
-impl Message for Command {
-    const NAME: &str = "sink";
-}
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Outcome {
     /// A successor starts just before the casts expire.
@@ -47,25 +35,10 @@ enum Outcome {
     Stopped,
 }
 
-async fn sink(context: Context, mut child: Child<Command, Vec<u8>>) -> Result<Vec<u8>, ExitReason> {
-    while let Some(command) = child.mailbox.receive().await {
-        match command {
-            Command::Push(number) => child.state.push(number),
-            Command::Read(reply) => reply.answer(child.state.clone()),
-            Command::Close(reply) => {
-                child.mailbox.close();
-                reply.answer(());
-                context.sleep(CLOSED).await;
-            }
-        }
-    }
-    Ok(child.state)
-}
-
 async fn start_voter(world: &World, id: NodeId) -> Checked<System> {
     let builder = System::builder().configure(|config| config.stop_limit = ms(2_000));
     let builder = builder.id(id.0).nodes(1..=2).store();
-    let builder = builder.child_type(ChildType::new(TYPE, sink).rebalance(0));
+    let builder = builder.child_type(ChildType::new(TYPE, cell).rebalance(0));
     Ok(builder.start_on(&Host::new(world, id)?.node).await?)
 }
 
@@ -80,14 +53,18 @@ pub(super) async fn check(world: &World, rng: &mut Rng) -> Checked {
     let systems = try_join_all(VOTERS.map(|id| start_voter(world, id))).await?;
     world.sleep(SETTLED).await;
     let cluster = systems[sender].cluster()?;
-    let start = || cluster.start_child(TYPE, NAME, LIMIT, Vec::<u8>::new());
+    let start = || cluster.start_child(TYPE, NAME, LIMIT, 0_u64);
     start().await?;
     cluster.move_child(TYPE, NAME, to, LIMIT).await?;
     let address = cluster.address(TYPE, NAME);
-    address.call(LIMIT, Command::Close).await?;
+    address
+        .call(LIMIT, |reply| Command::Close(CLOSED, reply))
+        .await?;
     let exits_at = world.time() + CLOSED;
-    for number in 0..count {
-        address.cast(LIMIT, Command::Push(number)).await?;
+    for number in 1..=count {
+        address
+            .cast(LIMIT, Command::Mix(number, Vec::new()))
+            .await?;
     }
     let wait = if outcome == Stopped {
         MARGIN
@@ -103,7 +80,7 @@ pub(super) async fn check(world: &World, rng: &mut Rng) -> Checked {
     }
     if outcome != Stopped {
         start().await?;
-        let expected = Vec::from_iter((0..count).filter(|_| outcome == Delivered));
+        let expected = (1..=count).filter(|_| outcome == Delivered).fold(0, mix);
         let received = address.call(LIMIT, Command::Read).await?;
         expect_eq!("queued casts arrive unless they expire", received, expected)?;
     }

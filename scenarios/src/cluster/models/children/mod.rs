@@ -1,6 +1,5 @@
 //! Checks cluster children against a model: their nodes, states, restarts and messages.
 
-mod cell;
 mod herd;
 mod model;
 
@@ -16,8 +15,8 @@ use steadfast::store::{LocalOptions, LocalStore, Store};
 use steadfast::{System, SystemConfig};
 use steadfast_sim::{Scenario, World};
 
-use self::cell::{Command, SCOPE, Starts, cell, mix};
 use self::model::{CELLS, Model, SINGLETON, child_type, place};
+use super::cell::{Command, SCOPE, Starts, cell, mix};
 use crate::common::model::{
     Checked, Host, NODES, Workload, builder, checkers_without_membership, expect_emitted,
     expect_eq, expect_matches, ms, promptly,
@@ -78,15 +77,13 @@ struct Client {
 
 impl Client {
     async fn start_node(&mut self, id: NodeId) -> Checked {
-        let starts = self.starts.clone();
-        let body = move |context, child| cell(starts.clone(), context, child);
         let rate = if self.model.rebalances { 500 } else { 0 };
-        let cells = ChildType::new(CELLS, body.clone()).rebalance(rate);
+        let cells = ChildType::new(CELLS, cell).rebalance(rate);
         let mut config = SystemConfig::default();
         config.session_ttl = ms(1_000);
         let store = self.store.clone();
         let mut builder = System::from_config(config).store_from(move |_| store.clone());
-        for child_type in [cells, ChildType::singleton(SINGLETON, body)] {
+        for child_type in [cells, ChildType::singleton(SINGLETON, cell)] {
             let child_type = child_type.placement(place).intensity(3, PERIOD);
             builder = builder.child_type(child_type.backoff(ms(BACKOFFS[0]), ms(BACKOFFS[2])));
         }
@@ -385,7 +382,7 @@ async fn run(world: World, context: Context) -> Checked {
     let mut client = Client {
         store: LocalStore::start(context.node(), "store", LocalOptions::default())?,
         nodes: SortedMap::new(),
-        starts: Arc::default(),
+        starts: world.shared_state(),
         has_names: Rng::new(world.plan().seed, "names").chance(0.3),
         model: Model {
             rebalances: rng.chance(0.7),

@@ -3,7 +3,7 @@
 use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::runtime::NodeId;
 
-use super::cell::{Start, Starts};
+use super::super::cell::{Start, Starts};
 
 pub(super) const CELLS: &str = "cells";
 pub(super) const SINGLETON: &str = "singleton";

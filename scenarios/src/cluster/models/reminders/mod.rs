@@ -25,7 +25,9 @@ use steadfast_sim::{Operation, Plan, Scenario, World};
 use self::planner::{Journal, Message, NAME, Planner, Script, Step, Trouble};
 use crate::common::model::database::{Connection, Database, SaveFault};
 use crate::common::model::{Checked, LONG, Link, Workload, builder, expect_matches, ms, node};
-use crate::common::{Handles, Mutex, PlanAction as _, Rng, actions, on_note, retry_start};
+use crate::common::{
+    Handles, Mutex, PlanAction as _, Rng, actions, on_note, retry_start, simulator,
+};
 
 actions! {
     enum Action {
@@ -45,7 +47,6 @@ actions! {
 
 const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(6).with_own_faults();
 
-const CLIENT: NodeId = NodeId(1);
 const HOSTS: [NodeId; 2] = [NodeId(2), NodeId(3)];
 const KEYS: [&str; 3] = ["a", "a/b", "c"];
 const SESSION_TTL: Duration = ms(3_000);
@@ -472,11 +473,7 @@ async fn run(world: World, context: Context) -> Checked {
     let client = Client {
         link: Link {
             index: 0,
-            runtime: world
-                .node(CLIENT)
-                .ok_or("the client is down")?
-                .runtime()
-                .clone(),
+            runtime: simulator(&context).clone(),
             store: LocalStore::start(context.node(), "store", LocalOptions::default())?,
             conditions: Arc::default(),
         },

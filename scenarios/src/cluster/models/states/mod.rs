@@ -17,7 +17,7 @@ use steadfast::process::Context;
 use steadfast::registry::RegistryKey as Key;
 use steadfast::runtime::NodeId;
 use steadfast::store::{KeyRange, LocalOptions, LocalStore, Read, Store};
-use steadfast_sim::{Scenario, SimRuntime, World};
+use steadfast_sim::{Scenario, World};
 
 use self::model::{Adoption, Model, Place};
 use self::releases::{Busy, Command, NAME, Release};
@@ -26,7 +26,7 @@ use crate::common::model::database::{Connection, Database, SaveFault};
 use crate::common::model::{
     Checked, Host, Link, Workload, builder, expect_emitted, expect_eq, expect_matches, ms, promptly,
 };
-use crate::common::{Rng, actions};
+use crate::common::{Rng, actions, simulator};
 
 actions! {
     enum Action {
@@ -528,12 +528,11 @@ fn expect_failed(reply: &Result<Sample, ActorError>) -> Checked {
 }
 
 async fn run(world: World, context: Context) -> Checked {
-    let runtime: &SimRuntime = context.runtime().downcast_ref().ok_or("not simulated")?;
     let mut rng = Rng::new(world.plan().seed, "states");
     let mut client = Client {
         link: Link {
             index: 0,
-            runtime: runtime.clone(),
+            runtime: simulator(&context).clone(),
             store: LocalStore::start(context.node(), "store", LocalOptions::default())?,
             conditions: Arc::default(),
         },

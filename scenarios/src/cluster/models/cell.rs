@@ -1,12 +1,13 @@
 //! A cluster child that holds a number, and records its starts.
 
-use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use steadfast::__private::collections::SortedMap;
 use steadfast::cluster::{Child, Message};
 use steadfast::process::{Context, ExitReason, Reply};
 use steadfast::runtime::{Identity as _, NodeId};
+use steadfast_sim::SimRuntime;
 
 use crate::common::Mutex;
 
@@ -21,6 +22,8 @@ pub(super) enum Command {
     Fail(Reply<u64>),
     Return(Reply<u64>),
     Set(u64),
+    /// Closes the mailbox, and returns after this time.
+    Close(Duration, Reply<u64>),
 }
 
 impl Message for Command {
@@ -44,7 +47,6 @@ pub(super) struct Start {
 pub(super) type Starts = SortedMap<String, Vec<Start>>;
 
 pub(super) async fn cell(
-    starts: Arc<Mutex<Starts>>,
     context: Context,
     mut child: Child<Command, u64>,
 ) -> Result<u64, ExitReason> {
@@ -54,6 +56,8 @@ pub(super) async fn cell(
         was_interrupted: child.was_interrupted,
     };
     let name = child.name.to_string();
+    let simulator = SimRuntime::current().expect("a child runs on a node");
+    let starts = simulator.shared_state::<Mutex<Starts>>();
     starts.lock().entry(name).or_default().push(start);
     if context.system()?.registry().is_ok() {
         // The previous instance may still hold the name in this node's view.
@@ -67,6 +71,11 @@ pub(super) async fn cell(
             Command::Fail(reply) => {
                 reply.answer(child.state);
                 return Err(ExitReason::failed("injected failure in the cell"));
+            }
+            Command::Close(delay, reply) => {
+                child.mailbox.close();
+                reply.answer(child.state);
+                context.sleep(delay).await;
             }
             Command::Return(reply) => {
                 reply.answer(child.state);
