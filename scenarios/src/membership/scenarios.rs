@@ -17,7 +17,7 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{kill_child, one_for_one};
 use crate::common::{
-    Accepts as _, Mutex, PlanAction, Rng, actions, cues, difference, fault_profiles,
+    Accepts as _, Handles, Mutex, PlanAction, Rng, actions, cues, difference, fault_profiles,
     generate_latency, listed, panics,
 };
 
@@ -135,12 +135,9 @@ impl View {
     }
 }
 
-/// The membership of each node's latest incarnation.
-#[derive(Default)]
-struct Views(Mutex<SortedMap<NodeId, View>>);
-
+/// Returns the view of a node's latest incarnation.
 fn view_of(world: &World, node: NodeId) -> Option<View> {
-    world.shared_state::<Views>().0.lock().get(&node).cloned()
+    world.shared_state::<Handles<View>>().latest(node)
 }
 
 /// Builds the scenario.
@@ -206,8 +203,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
         supervisor,
         subscribers,
     };
-    let views = node.runtime().shared_state::<Views>();
-    views.0.lock().insert(node.runtime().node(), view);
+    Handles::publish(node.runtime(), view);
     Ok(())
 }
 
