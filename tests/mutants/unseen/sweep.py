@@ -50,7 +50,7 @@ def culprit(bugs, fails):
 
 OUT.mkdir(parents=True, exist_ok=True)
 COMMAND = sys.argv[1] if len(sys.argv) > 1 else build()
-bugs = [f"{area}_{number}" for area in AREAS for number in range(1, 5)]
+bugs = [f"{area}_{number}" for area in AREAS for number in range(1, 7)]
 left = list(bugs)
 for length in SWEEPS:
     before = sum(os.times()[2:4])
