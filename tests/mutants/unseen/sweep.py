@@ -1,10 +1,7 @@
 #!/usr/bin/env python3
-"""Counts the bugs of bugs.patch that a timed sweep catches, and prints only their IDs.
+"""Counts the bugs of bugs.patch that a timed sweep catches, and prints only their IDs."""
 
-Without an argument, it first builds a patched copy of the library. An argument names a command that
-was built with the patch.
-"""
-
+import argparse
 import json
 import os
 import subprocess
@@ -32,9 +29,9 @@ def build():
 
 
 def run(bugs, *arguments):
-    options = "--no-config --shrink 0 --jobs 1 --watchdog 20 --format json".split()
+    fixed = "--no-config --shrink 0 --jobs 1 --watchdog 20 --format json".split()
     return subprocess.run(
-        [COMMAND, "run", *options, "--out", OUT / "capsules", *arguments],
+        [COMMAND, "run", *fixed, "--out", OUT / "capsules", *arguments],
         env={**os.environ, "STEADFAST_PLANTED": ",".join(bugs)},
         capture_output=True,
     )
@@ -49,8 +46,12 @@ def culprit(bugs, fails):
 
 
 OUT.mkdir(parents=True, exist_ok=True)
-COMMAND = sys.argv[1] if len(sys.argv) > 1 else build()
-bugs = [f"{area}_{number}" for area in AREAS for number in range(1, 7)]
+parser = argparse.ArgumentParser(description=__doc__)
+parser.add_argument("command", nargs="?", help="a build with the patch; by default, one is made")
+parser.add_argument("--numbers", default="123456", help="the bugs of each area, such as 56")
+options = parser.parse_args()
+COMMAND = options.command or build()
+bugs = [f"{area}_{number}" for area in AREAS for number in options.numbers]
 left = list(bugs)
 for length in SWEEPS:
     before = sum(os.times()[2:4])
