@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use super::builder::{APPLICATION, SystemBuilder};
 use super::components::SYSTEM;
+#[cfg(feature = "raft")]
+use super::departure::EarlyDeparture;
 use super::error::SystemError;
 use super::handle::System;
 use crate::cluster::Limits;
@@ -84,7 +86,7 @@ pub(super) struct Parts {
     pub(super) components: Option<SupervisorRef>,
     #[cfg(feature = "raft")]
     pub(super) raft: Option<crate::store::RaftStore>,
-    /// The limits of a cluster supervisor that has yet to start.
+    /// `None` if the node has no messaging.
     pub(super) cluster_limits: Option<Limits>,
     system: Option<System>,
     /// The start of the application, until it returns. It outlives an interrupted
@@ -121,7 +123,6 @@ impl Parts {
         let (messaging, tree) = builder.into_application(&system);
         if let Some(spec) = messaging {
             system.start_cluster(spec).await?;
-            self.cluster_limits = None;
         }
         let own = node.clone();
         let starting = Box::pin(async move { Supervisor::start(&own, APPLICATION, tree).await });
@@ -164,18 +165,14 @@ impl Parts {
     }
 
     async fn stop(&mut self, extent: Extent, limit: Duration) -> Ending {
+        // A system has a hook of its own, and a directory that departs.
         #[cfg(feature = "raft")]
-        if let (Some(raft), Some(limits)) = (&self.raft, self.cluster_limits) {
-            let options = crate::coordination::CoordinatorOptions::default();
-            let unstarted = crate::coordination::Coordinator::new(
-                &self.node,
-                "coordination",
-                raft.store(),
-                options,
-            );
-            let directory = crate::cluster::Directory::new(unstarted, Default::default(), limits);
-            Box::pin(crate::cluster::depart_early(&directory, raft)).await;
-        }
+        let _departure = match (&self.system, &self.raft, self.cluster_limits) {
+            (None, Some(raft), Some(limits)) => {
+                Some(EarlyDeparture::install(&self.node, raft, limits))
+            }
+            _ => None,
+        };
         let starting = self.application.take();
         let start = pin!(async {
             let error = own_failure(self.system.as_ref()?, starting?.await.err()?)?;

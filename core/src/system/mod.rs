@@ -35,6 +35,8 @@ mod builder;
 mod components;
 mod config;
 mod credentials;
+#[cfg(feature = "raft")]
+mod departure;
 mod error;
 mod etcd;
 mod handle;

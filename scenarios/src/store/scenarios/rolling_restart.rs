@@ -19,8 +19,8 @@ use crate::coordination::workload::{
     FINAL_TIMEOUT, NODES, Primitive, close_and_probe, probe_in_session, start_node,
 };
 use crate::store::workload::{
-    Availability, CRASH, ClientBehavior, HISTORY, LeaderCalls, Recoverable,
-    hold_session, register_client,
+    Availability, CRASH, ClientBehavior, HISTORY, LeaderCalls, Recoverable, hold_session,
+    register_client,
 };
 
 /// Maximum duration of the workload.

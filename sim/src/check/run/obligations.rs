@@ -30,8 +30,9 @@ const LIMIT_MAX: Duration = Duration::from_secs(24 * 3_600);
 /// where the request is made, and call `fulfill` with the same text where it happens, on any node.
 /// The text must identify one request, because the calls may come in any order and be repeated.
 ///
-/// If an obligation is open after the workload and `settle`, the run gets an *idle phase*: all faults
-/// heal, and the nodes keep running. The run fails unless the obligation is fulfilled within
+/// If an obligation is open after the workload and `settle`, the run gets an *idle phase*: the faults
+/// heal, and the nodes keep running. Crashed ones start again, unless all open obligations have a limit.
+/// The run fails unless the obligation is fulfilled within
 /// [`Limits::liveness`](crate::Limits::liveness). That includes those that the nodes record in the
 /// first such period. Later ones are checked only if they have a [limit](Self::within) that passes.
 ///
@@ -229,15 +230,15 @@ impl Ledger {
     }
 
     /// Starts the time of the obligations without a limit. Returns `true` if there are any, so that
-    /// the faults must heal.
+    /// the nodes that are down must start again.
     pub(crate) fn begin_idle(&mut self, now: u64, limit: Duration) -> bool {
         self.idle = Some(Idle { since: now, limit });
-        let mut needs_healing = false;
+        let mut needs_all_nodes = false;
         for (id, open) in &self.open {
             self.deadlines.set(open.since, id.clone());
-            needs_healing |= open.obligation.limit.is_none();
+            needs_all_nodes |= open.obligation.limit.is_none();
         }
-        needs_healing
+        needs_all_nodes
     }
 
     /// Returns `true` if the idle phase must continue. Nodes may record obligations forever, so it

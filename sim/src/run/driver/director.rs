@@ -332,11 +332,13 @@ impl<'a> Director<'a> {
     /// leaves the trace as it is.
     async fn idle(&self) -> Result<(), Aborted> {
         let (began_at, limit) = (self.shared.now(), self.shared.plan.limits.liveness);
-        let needs_healing = (self.shared.lock().journal.ledger).begin_idle(began_at, limit);
-        if needs_healing {
-            self.end_calls();
-            self.apply(heal_all);
+        let needs_all_nodes = (self.shared.lock().journal.ledger).begin_idle(began_at, limit);
+        if !self.shared.lock().journal.ledger.is_awaited() {
+            return Ok(());
         }
+        // A pause would extend a limit forever.
+        self.end_calls();
+        self.apply(if needs_all_nodes { heal_all } else { heal_rest });
         while self.shared.lock().journal.ledger.is_awaited() {
             let waited = Duration::from_nanos(self.shared.now() - began_at);
             self.sleep(RECOVERY_POLL_INTERVAL.max(waited / 64)).await?;

@@ -44,9 +44,12 @@ fn run_waits_for_an_open_obligation_and_fails_once_it_is_overdue() {
     let job = || Obligation::new("the job is done");
     let timed = || job().within(SECOND * 2).unless_node_ends(N2);
     let crash = |from: u32, to| Some(on_node(CRASH, 2, SECOND * from / 2..SECOND * to));
-    let forever = Episode {
-        duration: None,
-        ..Episode::during(CRASH, Target::All, SECOND / 2..SECOND)
+    let forever = |fault| {
+        let episode = Episode::during(fault, Target::All, SECOND / 2..SECOND);
+        Some(Episode {
+            duration: None,
+            ..episode
+        })
     };
     let pause = Some(on_node(Fault::Pause, 2, SECOND / 2..SECOND * 4));
     let late = "owed since +1.0";
@@ -54,11 +57,18 @@ fn run_waits_for_an_open_obligation_and_fails_once_it_is_overdue() {
         ("fulfilled first", job(), 0, None, None),
         ("in the idle phase", job(), 20, None, None),
         ("after it", job(), 40, None, Some("30s without faults")),
-        ("after healing", job(), 20, Some(forever), None),
+        ("after healing", job(), 20, forever(CRASH), None),
         ("no crash cancels it", job(), 40, crash(3, 2), Some(late)),
         ("within the limit", timed(), 3, None, None),
         ("after the limit", timed(), 4, None, Some("in 2s: the job")),
         ("a pause extends it", timed(), 4, pause, None),
+        (
+            "a pause ends",
+            timed(),
+            40,
+            forever(Fault::Pause),
+            Some(late),
+        ),
         ("its node crashes", timed(), 40, crash(3, 2), None),
         ("its node is down", timed(), 40, crash(1, 2), None),
     ] {

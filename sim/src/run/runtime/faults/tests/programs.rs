@@ -160,3 +160,28 @@ fn store_errors_are_those_that_an_engine_may_return() {
     }
     assert_eq!(seen.len(), 7, "{seen:?}");
 }
+
+#[test]
+fn low_limits_refuse_requests_only_during_their_episode() {
+    let workload = async |world: World| {
+        let node = world.node(NodeId(1)).unwrap();
+        let store = LocalStore::start(&node, "store", LocalOptions::default())?;
+        let mut results = Vec::new();
+        for time in [100, 300, 700] {
+            world.sleep_until(ms(time)).await;
+            let mut watches = Vec::new();
+            for _ in 0..5 {
+                watches.extend(store.watch(KeyRange::all()).await.ok());
+            }
+            results.push((watches.len(), store.put("key", "").await.is_ok()));
+        }
+        assert_eq!([results[0], results[2]], [(5, true); 2]);
+        Ok(results[1])
+    };
+    let low = || episode(ExtendedFault::LowLimits.into(), node(1), 200, 600);
+    let seen = (0..60).map(|seed| run_workload(&seeded(seed, [low()]), workload).1);
+    let expected = [1, 3, 5]
+        .into_iter()
+        .flat_map(|len| [(len, false), (len, true)]);
+    assert_eq!(SortedSet::from_iter(seen), SortedSet::from_iter(expected));
+}
