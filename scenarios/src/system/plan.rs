@@ -163,7 +163,8 @@ fn add_accidents(plan: &mut Plan, count: u64, rng: &mut Rng) {
     }
     gather_operations(plan, rng);
     fault_profiles::limit_drift(&mut plan.episodes);
-    if rng.chance(0.2) {
+    // Only a revocation lets a database see two instances of an actor.
+    if rng.chance(0.3) || Settings::generate(plan).has_database {
         add_revocation(plan, rng);
     }
     // Calls continue at a lower rate until the system has recovered.

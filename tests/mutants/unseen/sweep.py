@@ -11,8 +11,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[3]
 OUT = ROOT / "target/unseen"
 AREAS = ["supervision", "registry", "coordination", "store", "actors", "stopping"]
-# The short sweep removes the bugs that fail or block most runs, which would hide the others.
-SWEEPS = ["30s", "10m"]
+# The short sweeps remove the bugs that fail or block most runs, which would hide the others.
+SWEEPS = ["30s", "90s", "8m"]
 # The number of seeds of one failure in which further bugs are searched for.
 SEEDS_MAX = 12
 
@@ -52,7 +52,7 @@ parser.add_argument("--numbers", default="123456", help="the bugs of each area, 
 options = parser.parse_args()
 COMMAND = options.command or build()
 bugs = [f"{area}_{number}" for area in AREAS for number in options.numbers]
-left = list(bugs)
+left, alarms = list(bugs), []
 for length in SWEEPS:
     before = sum(os.times()[2:4])
     sweep = json.loads(run(left, "--for", length).stdout)
@@ -67,10 +67,13 @@ for length in SWEEPS:
 
             while fails(left):
                 if fails([]):
-                    sys.exit(f"error: seed {seed} of {failure['scenario']} fails without a bug")
+                    alarms.append(f"seed {seed} of {failure['scenario']}")
+                    break
                 bug = culprit(left, fails)
                 if bug is None:
                     break
                 left.remove(bug)
                 print("caught:", bug, flush=True)
 print(f"{len(bugs) - len(left)} of {len(bugs)} caught; survivors:", *left)
+if alarms:
+    sys.exit(f"error: these fail without a bug: {', '.join(alarms)}")

@@ -36,7 +36,7 @@ impl<M: Machine<()>> Bench<M> {
     fn feed(&mut self, input: Input<M::Call>) -> Vec<String> {
         let mut fx = Vec::new();
         let env = Env {
-            capacity: &|| super::CAPACITY,
+            capacity: &|| CAPACITY,
             now: self.now,
             random: &|_, _| 0.0,
             has_outage: &|| false,

@@ -21,7 +21,7 @@ use crate::common::{Rng, cues};
 const INTERRUPTION: &str = "@interruption";
 
 /// The timeout of each step of a stop after a disturbance.
-pub(super) const STOP_LIMIT: Duration = Duration::from_secs(5);
+const STOP_LIMIT: Duration = Duration::from_secs(5);
 
 /// Returns a time within which some models end, and others have hardly begun.
 fn span(rng: &mut Rng) -> Duration {
@@ -65,11 +65,11 @@ pub(super) async fn interruption(world: &World) -> bool {
 /// Stops the hosts, the client and the nodes. A script that has ended early may have left processes that
 /// ignore a stop on purpose, so a kill is no failure.
 pub(super) async fn stop_everything(world: &World, client: ProcessId) -> Checked {
-    Host::stop_or_kill_all(world).await;
+    Host::stop_or_kill_all(world, STOP_LIMIT).await;
     node(world, client.node)?.kill(client);
     node(world, client.node)?.exited(client).await;
     // The client may have started further hosts meanwhile.
-    Host::stop_or_kill_all(world).await;
+    Host::stop_or_kill_all(world, STOP_LIMIT).await;
     for id in world.plan().topology.ids() {
         // The standard checkers would reject a stop of a simulated node that reaches its timeout.
         let node = node(world, id)?;

@@ -2,6 +2,7 @@
 
 use std::ops::Deref;
 use std::sync::MutexGuard;
+use std::time::Duration;
 
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::{Node, ProcessId};
@@ -24,8 +25,7 @@ const INCARNATION_BASE: u32 = 100;
 /// The hosts of a run.
 #[derive(Default)]
 struct Hosts {
-    created: u32,
-    running: Vec<Node>,
+    all: Vec<Node>,
 }
 
 fn with_hosts<T>(world: &World, change: impl FnOnce(&mut Hosts) -> T) -> T {
@@ -46,30 +46,32 @@ impl Host {
     pub(crate) fn new(world: &World, id: NodeId) -> Checked<Self> {
         let inner = node(world, id)?.runtime().clone();
         with_hosts(world, |hosts| {
-            hosts.created += 1;
-            let runtime = FaultyRuntime::new(inner, Incarnation(INCARNATION_BASE + hosts.created));
+            let number = hosts.all.len() as u32 + 1;
+            let runtime = FaultyRuntime::new(inner, Incarnation(INCARNATION_BASE + number));
             let node = Node::new(runtime.clone()).erased();
-            hosts.running.push(node.clone());
+            hosts.all.push(node.clone());
             Ok(Self { id, node, runtime })
         })
     }
 
     /// Stops all hosts of the run in reverse start order.
     pub(crate) async fn stop_all(world: &World) -> Checked {
-        while let Some(node) = with_hosts(world, |hosts| hosts.running.pop()) {
-            // A model has checked the result of a stop that it has made itself.
-            if node.process_count() > 0 {
-                expect_eq!("a node stops in time", node.stop(LONG).await, true)?;
-            }
-        }
-        Ok(())
+        expect_eq!(
+            "a node stops in time",
+            Self::stop_or_kill_all(world, LONG).await,
+            true
+        )
     }
 
-    /// Like [`stop_all`](Self::stop_all), but kills the processes that do not stop soon.
-    pub(super) async fn stop_or_kill_all(world: &World) {
-        while let Some(node) = with_hosts(world, |hosts| hosts.running.pop()) {
-            node.stop(super::disturbance::STOP_LIMIT).await;
+    /// Like [`stop_all`](Self::stop_all), but returns whether the stops have ended within `limit`.
+    pub(super) async fn stop_or_kill_all(world: &World, limit: Duration) -> bool {
+        let mut is_in_time = true;
+        // Each stays in the list, because the caller may be killed during its stop.
+        for node in with_hosts(world, |hosts| hosts.all.clone()).iter().rev() {
+            // A model has checked the result of a stop that it has made itself.
+            is_in_time &= node.process_count() == 0 || node.stop(limit).await;
         }
+        is_in_time
     }
 
     pub(crate) fn faults(&self) -> MutexGuard<'_, Faults> {

@@ -96,7 +96,7 @@ impl Program {
                 self.check_ended("delete_child", before.filter(|_| is_done));
             }
             9 => {
-                group.check_change(&SupervisorRef::upgrade(tree, specs::tree(group, rng, 0)).await)
+                group.check_change(&SupervisorRef::upgrade(tree, specs::tree(group, rng, 0)).await);
             }
             10 => group.check_change(
                 &SupervisorRef::reconfigure(tree, specs::tree(group, rng, 0).flags()).await,

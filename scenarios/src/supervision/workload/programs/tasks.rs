@@ -234,29 +234,26 @@ impl Program {
                     }
                     result
                 }
-                _ => {
-                    let policy = specs::shutdown(&mut self.rng);
-                    // This request replaces the policy of the spec, even if the call is cancelled.
-                    self.owned.retain(|(other, _)| *other != id);
-                    self.group.owe_exit(id, policy);
-                    let due = exit_limit(policy).filter(|_| !self.has_exited(id));
-                    let due = due.or(self.has_exited(id).then_some(Duration::ZERO));
-                    let result = match due {
-                        Some(due) => {
-                            self.group
-                                .in_time("shutdown", due, task.shutdown(policy))
-                                .await
-                        }
-                        None => Task::shutdown(task, policy).await,
-                    };
-                    let has_timed_out = matches!(result, Err(TaskError::TimedOut { .. }));
-                    ensure!(self, !has_timed_out, EXPECTED_RESULT:
-                        "`shutdown` of {id} timed out");
-                    result
-                }
+                _ => self.shut_down(task).await,
             };
             self.check_result(id, result);
         }
+    }
+
+    async fn shut_down(&mut self, task: Handle) -> Result<Option<Guard>, TaskError> {
+        let (id, policy) = (task.id(), specs::shutdown(&mut self.rng));
+        // This request replaces the policy of the spec, even if the call is cancelled.
+        self.owned.retain(|(other, _)| *other != id);
+        self.group.owe_exit(id, policy);
+        let due = self.has_exited(id).then_some(Duration::ZERO);
+        let call = Task::shutdown(task, policy);
+        let result = match due.or(exit_limit(policy)) {
+            Some(due) => self.group.in_time("shutdown", due, call).await,
+            None => call.await,
+        };
+        let has_timed_out = matches!(result, Err(TaskError::TimedOut { .. }));
+        ensure!(self, !has_timed_out, EXPECTED_RESULT: "`shutdown` of {id} timed out");
+        result
     }
 
     pub(super) async fn wait_for_many(&mut self) {
