@@ -7,7 +7,7 @@ use super::context::{ActorContext, Save};
 use super::definition::ClusterActor;
 use super::evidence::Step;
 use super::format;
-use super::reminders::{Reminder, ReminderError};
+use super::reminders::{LEN_MAX, Reminder, ReminderError};
 use crate::cluster::{DueTime, Timer, wire};
 use crate::collections::SortedMap;
 use crate::failure::Severity;
@@ -143,8 +143,7 @@ impl<A: ClusterActor> ActorContext<A> {
             due,
             message: encoded.into(),
         };
-        let len_max =
-            (self.runtime()).tuned("steadfast.limit.reminders", super::reminders::LEN_MAX, 128);
+        let len_max = (self.runtime()).tuned("steadfast.limit.reminders", LEN_MAX, 128);
         let is_set = self
             .storage()
             .reminders

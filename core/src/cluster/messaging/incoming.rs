@@ -12,7 +12,7 @@ use super::frame::{Envelope, Frame, Lane, Malformed, Mode, Response, VARIANTS};
 use super::hub::Hub;
 use super::link::ACK_DELAY;
 use super::open_calls::OpenCalls;
-use crate::cluster::error::{ReceiverError, Rejection};
+use crate::cluster::error::{ReceiverError, Rejection, WAITS_MAX};
 use crate::cluster::jobs::Jobs;
 use crate::cluster::message::{self, truncated};
 use crate::cluster::remote_reply::EncodedReply;
@@ -187,9 +187,7 @@ impl Incoming {
         if let Some(reply) = reply {
             self.respond(id, reply);
             let queued = || delivery.receiver.inlet.status().len;
-            let limit = hub
-                .runtime()
-                .budget("steadfast.limit.waits", crate::cluster::error::WAITS_MAX);
+            let limit = hub.runtime().budget("steadfast.limit.waits", WAITS_MAX);
             for excess in self.open_calls.open(id, delivery.lane, limit, queued) {
                 self.end_excess_call(hub, excess, &delivery.receiver.key);
             }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::key_lock::KeyGuard;
+use super::key_lock::{KeyGuard, KeyLocks};
 use super::shared::Shared;
 use super::subscription::RegistrySubscription;
 use crate::registry::data::{Key, Query, RegistryChange, RegistryEntry, RegistryError};
@@ -63,10 +63,8 @@ pub(super) fn locked(
             .backend
             .read(|backend| backend.count(&key.scope, &query))?;
         let refuse = |error| shared.node.refuse("waiters for a name lock", error);
-        let waiters_max = (shared.node.runtime()).budget(
-            "steadfast.limit.name_lock_waiters",
-            super::key_lock::KeyLocks::WAITERS_MAX,
-        );
+        let waiters_max = (shared.node.runtime())
+            .budget("steadfast.limit.name_lock_waiters", KeyLocks::WAITERS_MAX);
         let claim = shared.locks.claim(key, waiters_max).map_err(refuse)?;
         match timeout(shared.clock(), limit, claim.granted()).await {
             Ok(()) => Ok(KeyGuard(claim)),
