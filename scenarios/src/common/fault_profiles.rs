@@ -67,6 +67,9 @@ pub(crate) fn set_length_and_faults(plan: &mut Plan, profile: fn(&Plan) -> Vec<E
     }
 }
 
+/// The longest episode of low limits, and its latest start.
+const LOW_LIMITS_MAX: Duration = Duration::from_secs(10);
+
 /// Enables the fault points throughout the safety phase of one plan in three, and lowers the limits
 /// during a part of it in one in five.
 pub(crate) fn with_points(mut episodes: Vec<Episode>, plan: &Plan) -> Vec<Episode> {
@@ -77,8 +80,10 @@ pub(crate) fn with_points(mut episodes: Vec<Episode>, plan: &Plan) -> Vec<Episod
     }
     let mut rng = Rng::new(plan.seed, "low limits");
     if rng.chance(0.2) {
-        let start = rng.time(Duration::ZERO, plan.limits.safety / 2);
-        let time = start..start + plan.limits.safety / 2;
+        // A scripted run ends long before its limit, and some of its steps must outlast the episode.
+        let longest = (plan.limits.safety / 2).min(LOW_LIMITS_MAX);
+        let start = rng.time(Duration::ZERO, longest);
+        let time = start..start + longest;
         episodes.push(Episode::during(
             ExtendedFault::LowLimits.into(),
             Target::All,

@@ -4,13 +4,16 @@
 //! `Signals`, which predicts every signal and exit reason.
 
 use futures_util::FutureExt as _;
-use steadfast::process::{Context, ExitReason, FullPolicy, Next, ProcessId, ProcessSpec, Signal};
+use steadfast::process::{
+    Context, ExitReason, FullPolicy, Next, ProcessId, ProcessSpec, Signal, SpawnError,
+};
 use steadfast::runtime::timeout;
 use steadfast_sim::__private::notes::SignalNote;
 
 use super::outcomes::Act;
 use super::process::{Program, run};
 use super::timing::limit;
+use crate::common::fault_profiles::has_low_limits;
 use crate::common::{CONFIRMED_HOLDS, EXPECTED_ERRORS, ensure, fail, invariants};
 
 invariants! {
@@ -72,6 +75,9 @@ impl Program {
         let child = self.context.spawn_child(spec, |child| run(child, group));
         let process = match child {
             Ok(process) => process,
+            Err(SpawnError::TooManyProcesses { .. }) if has_low_limits(&self.group.runtime) => {
+                return;
+            }
             Err(error) => {
                 let detail = format!("`spawn_child` failed in {}: {error}", self.context.id());
                 return fail(&self.group.runtime, EXPECTED_ERRORS, detail);
