@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::{join, join_all, try_join_all};
 use steadfast::System;
 use steadfast::actor::ClusterActor as _;
 use steadfast::runtime::NodeId;
@@ -14,7 +14,7 @@ use super::cluster::{Settings, builder, cue, outage, systems, time_near};
 use super::relay::{Hooks, Hop, MAILBOX_CAPACITY, Relay};
 use crate::common::model::{Checked, LONG, ms};
 use crate::common::{Accepts as _, Mutex, PlanAction as _, Rng, actions};
-use crate::store::workload::CRASH;
+use crate::store::workload::{CRASH, Cue};
 
 const STATE_LEN_MAX: usize = 128 << 10;
 /// More than the encoding adds to the padding of a state.
@@ -61,6 +61,7 @@ fn plan(plan: &mut Plan, rng: &mut Rng) {
     // Races between the voters matter most if elections are slow, and such runs have few heartbeats.
     let Settings {
         election,
+        session_ttl,
         stop_limit,
         ..
     } = Settings::of(plan);
@@ -70,6 +71,17 @@ fn plan(plan: &mut Plan, rng: &mut Rng) {
     plan.operations[races as usize].action = rng.one_of(&loads).name().into();
     let restart = |operation| cue(plan, operation).starts_on(CRASH, Target::All, DOWNTIME);
     plan.episodes = plan.operations.iter().map(restart).collect();
+    if nodes > 2 && rng.chance(0.3) {
+        let host = plan.operations[races as usize].node;
+        let downtime = rng.one_of(&[DOWNTIME, session_ttl * 2]);
+        plan.episodes
+            .push(drain_cue(plan).starts(CRASH, host, downtime));
+    }
+}
+
+/// Returns the step of a drain at which its node crashes.
+fn drain_cue(plan: &Plan) -> Cue {
+    Cue::new(plan, "a drain is ready for a fault")
 }
 
 /// Returns the time that a conversation spends in the network and in activations even without a stop.
@@ -115,7 +127,7 @@ impl Load {
             }
             Self::Endless => (hop.work, hop.remaining, hop.actors) = (stop_limit / 5, 1 << 20, 2),
             Self::Backlog => {
-                hop.work /= 3;
+                hop.work /= rng.one_of(&[1, 3]);
                 // The first copy leaves the mailbox at once.
                 copies = MAILBOX_CAPACITY + rng.one_of(&[0, 1, 2]);
             }
@@ -140,27 +152,54 @@ fn stop_max(plan: &Plan, hop: Hop, copies: u32, hooks: Hooks) -> Duration {
     hop.work * copies + starts + per_node * plan.topology.nodes
 }
 
-/// Returns `true` if all stops are clean.
-async fn stop_all(world: &World, all: &[System], first: Option<NodeId>, rng: &mut Rng) -> bool {
+/// Returns `true` if all stops are clean. `last` keeps running until the others have stopped.
+async fn stop_all(
+    world: &World,
+    all: &[System],
+    [first, last]: [Option<NodeId>; 2],
+    rng: &mut Rng,
+) -> bool {
     // The voters' probes race with each other and with the leader's transfer within a few round trips.
     let round_trip = Settings::of(world.plan()).round_trip;
     let spread = match first {
         Some(_) => round_trip * 2,
         None => rng.one_of(&[round_trip, round_trip * 4, ms(500), ms(5_000)]),
     };
-    let stops = all.iter().map(|system| {
-        let percent = if Some(system.config().id) == first {
-            0
-        } else {
-            rng.between(0, 100)
-        };
-        let delay = spread * percent as u32 / 100;
-        async move {
-            world.sleep(delay).await;
-            system.stop().await
-        }
-    });
-    !join_all(stops).await.contains(&false)
+    let (late, early): (Vec<_>, _) = all.iter().partition(|it| Some(it.config().id) == last);
+    let mut is_clean = true;
+    for systems in [early, late] {
+        let stops = systems.into_iter().map(|system| {
+            let is_first = Some(system.config().id) == first;
+            let delay = spread * rng.between(0, 100) as u32 / 100 * u32::from(!is_first);
+            async move {
+                world.sleep(delay).await;
+                system.stop().await
+            }
+        });
+        is_clean &= !join_all(stops).await.contains(&false);
+    }
+    is_clean
+}
+
+/// Drains `host`, which crashes within `work`, and returns whether the drain has succeeded.
+async fn drain_with_crash(
+    world: &World,
+    host: NodeId,
+    work: Duration,
+    rng: &mut Rng,
+) -> Checked<bool> {
+    let all = systems(world).await?;
+    let operator = all.iter().find(|it| it.config().id != host);
+    let cluster = operator.ok_or("the plan has only one node")?.cluster()?;
+    // The drain answers only for the messages that have arrived.
+    world.sleep(Settings::of(world.plan()).round_trip * 2).await;
+    let crash = async {
+        world.sleep(rng.time(ms(0), work)).await;
+        drain_cue(world.plan()).fire(world);
+        world.sleep(DOWNTIME).await;
+    };
+    let (drained, ()) = join(cluster.drain(host, LONG), crash).await;
+    Ok(drained.is_ok())
 }
 
 async fn drive(world: World) -> Checked {
@@ -185,11 +224,17 @@ async fn round(world: &World, operation: &Operation, counts: &mut Vec<u32>) -> C
     let all = systems(world).await?;
     let leader = all[0].raft()?.status().and_then(|it| it.leader);
     let first = leader.filter(|_| load == Load::Race && all.len() > 1);
+    let drain_start = drain_cue(plan).start();
+    let has_crash = plan.episodes.iter().any(|it| it.start == drain_start);
+    let drained = (has_crash && load != Load::Race && hop.actors == 1).then_some(operation.node);
     let others = Vec::from_iter(all.iter().filter(|it| Some(it.config().id) != first));
     let sender = rng.one_of(&others);
+    let mut hosts = Vec::new();
     let mut sends = Vec::new();
     for last in 0..copies.min(hop.actors) {
-        let (hop, host) = (Hop { last, ..hop }, rng.one_of(&others).config().id);
+        let hop = Hop { last, ..hop };
+        let host = drained.unwrap_or(rng.one_of(&others).config().id);
+        hosts.push(host);
         sends.push((Relay::place(sender, &hop.receiver(), host).await?, hop));
     }
     *world.shared_state::<Mutex<Hooks>>().lock() = hooks;
@@ -207,13 +252,19 @@ async fn round(world: &World, operation: &Operation, counts: &mut Vec<u32>) -> C
             .sleep(rng.time(ms(0), hooks.duration * hooks.failures))
             .await;
     }
+    let is_drained = match drained {
+        Some(host) => drain_with_crash(world, host, hop.work * copies, &mut rng).await?,
+        None => true,
+    };
+    let all = systems(world).await?;
+    let last = (first.is_none() && rng.chance(0.4)).then(|| rng.one_of(&hosts));
     let case = format!("{copies} of {hop:?} with {hooks:?} and {settings:?}");
     world.note(format!("all nodes stop during {case}"));
     let (hops, stop_limit) = (hop.remaining + 1, settings.stop_limit);
     let case = format!("{copies} messages of {hops} hops, with a stop limit of {stop_limit:?}");
     let limit = stop_max(plan, hop, copies, hooks);
     let stopped = world
-        .within(limit, stop_all(world, &all, first, &mut rng))
+        .within(limit, stop_all(world, &all, [first, last], &mut rng))
         .await;
     let is_clean = stopped.ok_or_else(|| format!("a stop exceeds its limits: {case}"))?;
 
@@ -235,8 +286,8 @@ async fn round(world: &World, operation: &Operation, counts: &mut Vec<u32>) -> C
         && hop.padding + OVERHEAD_MAX <= STATE_LEN_MAX;
     let problem = if stored > sent {
         "a stop repeats a message"
-    } else if is_clean && stored < sent {
-        "a clean stop loses work"
+    } else if is_clean && is_drained && stored < sent {
+        "a clean stop or drain loses work"
     } else if !is_clean && is_within_limits {
         "a stop within the limits is unclean"
     } else {
