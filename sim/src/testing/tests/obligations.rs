@@ -13,8 +13,8 @@ use crate::trace::fixture::{CRASH, on_node};
 
 const N2: NodeId = NodeId(2);
 
-/// Returns the report of a test that records `obligation` after a second and then ends. n2 fulfills
-/// it once a process that starts with that node has slept for `delay`.
+/// Returns the report of a test that records `obligation` in the middle of its two seconds. n2
+/// fulfills it once a process that starts with that node has slept for `delay`.
 fn report(obligation: Obligation, delay: Duration, fault: Option<Episode>) -> Option<String> {
     let worker = async move |context: Context<SimRuntime>| {
         context.sleep(delay).await;
@@ -33,6 +33,7 @@ fn report(obligation: Obligation, delay: Duration, fault: Option<Episode>) -> Op
             async move {
                 world.sleep(SECOND).await;
                 world.owe(obligation);
+                world.sleep(SECOND).await;
                 Ok(())
             }
         });

@@ -349,10 +349,10 @@ impl Swarm {
 
     /// Removes the kinds that [`ExtendedFaultKind::ALL`] has gained since users stored snapshots.
     pub(crate) fn for_snapshots(mut self) -> Self {
-        use ExtendedFaultKind::{FailedSync, FailedWrite, Reset};
+        use ExtendedFaultKind::{FailedSync, FailedWrite, LowLimits, Reset};
         if self.extended_kinds == ExtendedFaultKind::ALL {
             self.extended_kinds
-                .retain(|kind| ![Reset, FailedWrite, FailedSync].contains(kind));
+                .retain(|kind| ![Reset, FailedWrite, FailedSync, LowLimits].contains(kind));
         }
         self
     }

@@ -171,7 +171,7 @@ fn extended_faults_are_valid_and_leave_the_other_episodes_unchanged() {
             crashes += 1;
         }
     }
-    assert_eq!(faults.len(), 14, "{faults:?}");
+    assert_eq!(faults.len(), 15, "{faults:?}");
     assert!(crashes > 0);
 }
 
