@@ -33,6 +33,9 @@ const FAULTS_MAX: u64 = 6;
 /// A timeout that outlasts the orphaned sessions of a round.
 const AMPLE: Duration = Duration::from_secs(40);
 
+/// The shortest cut of a link.
+const CUT_MIN: Duration = Duration::from_millis(300);
+
 /// More than the requests of a round.
 const REQUESTS_MAX: usize = 48;
 
@@ -124,6 +127,10 @@ impl Round {
             if has_history && client.rng.chance(0.2) {
                 client.limit = ms(client.rng.one_of(&[0, 5, 15, 40]));
             }
+            if self.cut == Some(site.link.index) && client.rng.chance(0.5) {
+                // The call gives up while it recovers, and its session may outlast the cut.
+                client.limit = CUT_MIN / 2;
+            }
             let Err(error) = client.call(call).await else {
                 continue;
             };
@@ -144,10 +151,13 @@ impl Round {
         conditions.faults = rng.one_of(&[0, FAULTS_MAX, FAULTS_MAX, FAULTS_MAX]);
         conditions.fault_rate = rng.one_of(&[0.05, 0.15, 0.3]);
         conditions.late_rate = rng.one_of(&[0.02, 0.1, 0.5]);
-        let cut = rng.chance(0.1).then(|| rng.one_of(&[0, 1]));
+        let cut = rng.chance(0.25).then(|| rng.one_of(&[0, 1]));
         let start = link.runtime.now() + rng.time(ms(0), ms(80));
-        let end = start + rng.one_of(&[STORE_LIMIT + ms(50), TTL, TTL * 3 / 2]);
-        conditions.cut = cut.map(|link| (link, start..end));
+        let duration = rng.one_of(&[CUT_MIN, CUT_MIN, STORE_LIMIT + ms(50), TTL, TTL * 3 / 2]);
+        let in_recovery = rng.chance(0.6);
+        conditions.rejects = rng.chance(0.6);
+        conditions.cut_in_recovery = cut.filter(|_| in_recovery).map(|link| (link, duration));
+        conditions.cut = (cut.filter(|_| !in_recovery)).map(|link| (link, start..start + duration));
         Self {
             number,
             call,

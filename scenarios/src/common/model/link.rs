@@ -39,6 +39,10 @@ pub(crate) struct Conditions {
     pub(crate) late_rate: f64,
     /// The link that delivers nothing, and the time during which it is cut.
     pub(crate) cut: Option<(usize, std::ops::Range<Timestamp>)>,
+    /// Whether a cut link rejects requests, as a store without a leader does, or delays them.
+    pub(crate) rejects: bool,
+    /// The link that is cut soon after its next unknown outcome, and the duration of that cut.
+    pub(crate) cut_in_recovery: Option<(usize, Duration)>,
     /// The transactions in flight whose callers have stopped waiting.
     pub(crate) late: Vec<Transaction>,
 }
@@ -52,6 +56,8 @@ impl Default for Conditions {
             fault_rate: 0.0,
             late_rate: 0.0,
             cut: None,
+            rejects: false,
+            cut_in_recovery: None,
             late: Vec::new(),
         }
     }
@@ -75,9 +81,18 @@ impl Drop for InFlight<'_> {
 }
 
 impl Link {
+    /// Returns the remaining time for which this link is cut.
+    fn cut(&self, conditions: &Conditions) -> Option<Duration> {
+        let ((link, time), now) = (conditions.cut.as_ref()?, self.runtime.now());
+        (*link == self.index && time.contains(&now)).then(|| time.end.since(now))
+    }
+
     fn fault(&self) -> Option<Fault> {
         use Fault::{Compaction, Late, LostResponse, Rejected, SlowRequest, SlowResponse};
         let conditions = &mut *self.conditions.lock();
+        if conditions.rejects && self.cut(conditions).is_some() {
+            return Some(Rejected);
+        }
         if conditions.faults == 0 || !conditions.rng.chance(conditions.fault_rate) {
             return None;
         }
@@ -94,15 +109,21 @@ impl Link {
         ];
         let fault = conditions.rng.one_of(&faults);
         self.runtime.note(format!("link {}: {fault:?}", self.index));
+        let is_due =
+            |(link, _): &mut _| *link == self.index && matches!(fault, Late | LostResponse);
+        if let Some((link, duration)) = conditions.cut_in_recovery.take_if(is_due) {
+            // Some requests of the recovery may still pass.
+            let start = self.runtime.now() + ms(conditions.rng.one_of(&[0, 4, 8, 12, 16, 24]));
+            conditions.cut = Some((link, start..start + duration));
+        }
         Some(fault)
     }
 
     /// Returns the travel time of a message.
     fn latency(&self, is_slow: bool) -> Duration {
         let conditions = &mut *self.conditions.lock();
-        let now = self.runtime.now();
-        match &conditions.cut {
-            Some((link, time)) if *link == self.index && time.contains(&now) => time.end.since(now),
+        match self.cut(conditions) {
+            Some(remaining) if !conditions.rejects => remaining,
             _ if is_slow => ms(conditions.rng.one_of(&[15, 40, 100])),
             _ => ms(conditions.rng.one_of(&[0, 1, 1, 2, 5])),
         }
