@@ -69,12 +69,17 @@ pub(crate) struct Group {
     steps: Vec<Step>,
     /// Whether the destructors of its tasks' values may panic.
     has_bad_values: bool,
+    /// Whether most of its children take time to restart and to stop, so that the procedures of
+    /// their supervisors overlap.
+    is_sluggish: bool,
     state: Mutex<State>,
 }
 
 struct State {
     rng: Rng,
     root: Option<SupervisorRef>,
+    /// Whether the root's children have started for the first time.
+    has_started: bool,
     /// The number of programs that may still start. Later processes are idle, which ends restarts.
     budget: u64,
     members: Vec<ProcessId>,
@@ -112,9 +117,11 @@ impl Group {
             task_policy,
             steps: Step::select(rng, focus),
             has_bad_values: rng.chance(0.2),
+            is_sluggish: rng.chance(0.4),
             state: Mutex::new(State {
                 rng: fork(rng),
                 root: None,
+                has_started: false,
                 budget: rng.one_of(&[6, 12, 24]),
                 members: Vec::new(),
                 programs: Vec::new(),
@@ -141,13 +148,14 @@ impl Group {
     pub(crate) async fn run(self: &Arc<Self>, root: &SupervisorRef, rng: &mut Rng) {
         self.state.lock().root = Some(root.clone());
         let mut children = vec![specs::worker(self, "first"), specs::worker(self, "second")];
-        if self.steps.contains(&Step::CallTree) {
+        if self.steps.contains(&Step::CallTree) || self.is_sluggish && !self.focus.is_signals() {
             children.insert(0, ChildSpec::supervisor(TREE, specs::tree(self, rng, 1)));
         }
         let root = root.clone().with_limit(LONG);
         for child in children {
             self.check_start(root.start_child(child).await);
         }
+        self.state.lock().has_started = true;
         self.linger(rng).await;
     }
 

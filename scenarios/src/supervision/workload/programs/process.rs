@@ -2,13 +2,15 @@
 
 use std::future::pending;
 use std::sync::Arc;
+use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, MonitorRef, ProcessId};
-use steadfast::runtime::BoxFuture;
+use steadfast::runtime::{BoxFuture, Clock as _};
 use steadfast::supervision::ShutdownPolicy;
 
 use super::outcomes::{Act, Fact};
 use super::tasks::Handle;
+use super::timing::LONG;
 use super::{Focus, Group, fork};
 use crate::common::{CONFIRMED_HOLDS, Checks, Rng, Verdict, actions, ensure};
 
@@ -212,9 +214,11 @@ impl Program {
         } else {
             &[0, 2, 4, 8]
         });
+        let is_late = group.is_sluggish && group.state.lock().has_started && rng.chance(0.7);
+        let readiness = if is_late { 0.05 } else { 0.8 };
         for remaining in (0..=steps).rev() {
             group.pause(rng).await;
-            if rng.chance(0.8) {
+            if rng.chance(readiness) {
                 self.context.ready();
             }
             if remaining > 0 {
@@ -228,6 +232,17 @@ impl Program {
             // Only a process that keeps receiving can reveal a lost signal.
             0 | 4 | 5 if group.focus.is_signals() => self.await_request().await,
             0 => pending().await,
+            4..=6 if is_late => {
+                group
+                    .runtime
+                    .sleep(rng.time(Duration::ZERO, LONG * 2))
+                    .await
+            }
+            4..=6 if group.is_sluggish => {
+                self.await_request().await;
+                group.wake();
+                group.linger(rng).await;
+            }
             1 | 2 => {
                 self.await_request().await;
                 group.wake();

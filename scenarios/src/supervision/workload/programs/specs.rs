@@ -60,6 +60,7 @@ pub(super) fn child(group: &Arc<Group>, rng: &mut Rng, id: &str, depth: u32) -> 
     let mut spec = match rng.between(0, 9) {
         0 if depth > 0 => ChildSpec::supervisor(id, tree(group, rng, depth - 1)),
         1 if depth > 0 => initialized(group.clone(), id),
+        2..=8 if group.is_sluggish => worker(group, id).acknowledged(LONG),
         2..=4 => worker(group, id).acknowledged(limit(rng)),
         _ => worker(group, id),
     };
