@@ -58,10 +58,6 @@ impl<K: Ord + Clone + Display> Order<K> {
     pub(crate) fn last(&self, stream: &K) -> Option<u64> {
         self.0.get(stream).copied()
     }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

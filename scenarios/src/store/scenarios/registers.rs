@@ -19,7 +19,7 @@ use crate::common::{
 };
 use crate::store::workload::{
     ClientBehavior, Followers, HISTORY, MEMBER, Recoverable, follow, register_client,
-    with_short_history,
+    with_short_history, with_single_changes,
 };
 
 /// Number of voters, unless the plan has more nodes.
@@ -115,6 +115,7 @@ async fn start(
             .child(member)
             .child(ChildSpec::worker("follower", follower));
     }
+    spec = with_single_changes(spec, &store);
     for name in ["a", "b"] {
         spec = spec.child(register_client(name, &store, behavior));
     }

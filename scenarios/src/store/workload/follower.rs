@@ -1,23 +1,23 @@
-//! Followers: clients that watch the registers and record every change that they receive.
+//! Followers: clients that watch keys, and the checks of what they receive.
 
+use std::collections::VecDeque;
 use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::process::Context;
-use steadfast::runtime::Clock as _;
+use steadfast::process::{Context, ProcessId};
+use steadfast::runtime::{Clock as _, Entropy as _};
 use steadfast::store::{Change, KeyRange, Store};
-use steadfast_sim::__private::HistoryEvent;
+use steadfast::supervision::{ChildSpec, SupervisorSpec};
 use steadfast_sim::SimRuntime;
-use steadfast_sim::check::{Checker, Findings};
+use steadfast_sim::check::{Checker, Findings, Obligation};
 use steadfast_sim::trace::Record;
 
 use super::registers::PREFIX;
-use crate::common::{Order, checker_metadata, invariants};
+use crate::common::{Mutex, Order, checker_metadata, invariants};
 
 invariants! {
     pub(crate) EVERY_CHANGE = "every_change": "a watch delivers every change, in order";
-    DELIVERS_CHANGES = "told": "watches deliver changes while writes succeed";
 }
 
 /// The name of a watch and a register, and the version that the watch has reported.
@@ -32,10 +32,6 @@ impl fmt::Display for Followed {
 
 /// Delay before a watch is reopened.
 const PAUSE: Duration = Duration::from_millis(50);
-
-/// The number of successful operations from which some change must have reached a follower. The
-/// first few can complete before any watch has opened.
-const SUCCESSES_MIN: u32 = 50;
 
 /// Watches all registers forever, opening a new watch whenever the store terminates one.
 pub(crate) async fn follow(context: Context<SimRuntime>, store: Store) {
@@ -55,18 +51,69 @@ pub(crate) async fn follow(context: Context<SimRuntime>, store: Store) {
     }
 }
 
-/// Checks the changes that followers receive.
-///
-/// | invariant | violated when |
-/// |---|---|
-/// | `every_change` | a watch reports a change that is not the next version of its key |
-/// | `told` | no watch reports any change, although many client operations succeeded |
+/// The open watches whose keys have not been written yet, and their numbers.
+#[derive(Default)]
+struct Unwritten(Mutex<VecDeque<(ProcessId, u64)>>);
+
+fn watched_key(watcher: ProcessId) -> String {
+    format!("watched/{}", watcher.node)
+}
+
+fn report_of(watcher: ProcessId, number: u64) -> String {
+    format!("watch {number} of {watcher} reports a change or an error")
+}
+
+/// Adds watches whose keys are written only once, so that no later change makes up for a lost
+/// wake-up. Neither may the timers of the writer, which is therefore a process of its own.
+pub(crate) fn with_single_changes(
+    spec: SupervisorSpec<SimRuntime>,
+    store: &Store,
+) -> SupervisorSpec<SimRuntime> {
+    let (watched, written) = (store.clone(), store.clone());
+    let watcher = move |context| await_changes(context, watched.clone());
+    let changer = move |context| change_watched(context, written.clone());
+    spec.child(ChildSpec::worker("watcher", watcher))
+        .child(ChildSpec::worker("changer", changer))
+}
+
+async fn await_changes(context: Context<SimRuntime>, store: Store) {
+    let (runtime, id) = (context.runtime(), context.id());
+    let unwritten = runtime.shared_state::<Unwritten>();
+    for number in 0_u64.. {
+        if let Ok(mut watch) = store.watch(KeyRange::key(watched_key(id))).await {
+            unwritten.0.lock().push_back((id, number));
+            // Discarded: an error also tells the client to read again.
+            drop(watch.next().await);
+            unwritten.0.lock().retain(|(watcher, _)| *watcher != id);
+            runtime.fulfill(report_of(id, number));
+        }
+        runtime.sleep(PAUSE).await;
+    }
+}
+
+/// Writes the keys that the watchers of all nodes wait for.
+async fn change_watched(context: Context<SimRuntime>, store: Store) {
+    let runtime = context.runtime();
+    let unwritten = runtime.shared_state::<Unwritten>();
+    let mut rng = runtime.stream("watched keys");
+    loop {
+        runtime.sleep(PAUSE * (1 + rng.below(40) as u32)).await;
+        let Some((watcher, number)) = unwritten.0.lock().pop_front() else {
+            continue;
+        };
+        if store.put(watched_key(watcher), "").await.is_ok() {
+            runtime.owe(Obligation::new(report_of(watcher, number)).unless_process_exits(watcher));
+        } else {
+            unwritten.0.lock().push_back((watcher, number));
+        }
+    }
+}
+
+/// Checks that each change that a follower receives is the next version of its key.
 #[derive(Default)]
 pub(crate) struct Followers {
     /// The last reported version, by watch and register.
     versions: Order<String>,
-    /// The number of client operations that succeeded. Faults can prevent all of them.
-    successes: u32,
 }
 
 impl Followers {
@@ -78,18 +125,10 @@ impl Checker for Followers {
     checker_metadata!(name: Self::NAME, reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        let event = findings.fact::<HistoryEvent>(record);
-        self.successes += u32::from(event.is_some_and(|event| event.is_ok()));
         if let Some(Followed(key, version)) = findings.fact(record)
             && let Err(violation) = self.versions.increments(EVERY_CHANGE, &key, version)
         {
             findings.violated(violation.invariant, violation.detail);
-        }
-    }
-
-    fn finish(&mut self, findings: &mut Findings) {
-        if self.successes >= SUCCESSES_MIN && self.versions.is_empty() {
-            findings.violated(DELIVERS_CHANGES, "no follower received any change");
         }
     }
 }
