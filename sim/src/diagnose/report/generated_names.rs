@@ -82,7 +82,6 @@ pub(super) const HIGHER_LAYERS: &[Names] = &[
     ]]),
     Names::new("followers", "store watches", &[&[
         ("every_change", "a watch delivers every change, in order"),
-        ("told", "watches deliver changes while writes succeed"),
     ]]),
     Names::new("raft_progress", "Raft progress", &[&[
         ("quorum_commits", "a connected quorum keeps committing"),
@@ -129,8 +128,6 @@ pub(super) const HIGHER_LAYERS: &[Names] = &[
         ("a_removed_node_hands_over_its_children", "a removed node hands over its children"),
         ("children_can_call_each_other_while_they_move", "children can call each other while they migrate"),
         ("a_store_is_bootstrapped_once", "a bootstrap succeeds on an empty disk, and returns the cluster's ID as an error on any other"),
-        ("a_returned_error_is_the_exit_reason", "a returned error becomes the exit reason"),
-        ("a_panic_of_a_task_is_seen", "a task's panic is read by a caller or reported"),
         ("a_clean_stop_loses_nothing", "a stop that reports success has lost nothing"),
         ("an_unclean_stop_has_a_cause", "a stop reports a loss only after a fault or a misbehaving program"),
         ("views_agree_at_each_revision", "views agree at each revision"),
