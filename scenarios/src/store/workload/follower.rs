@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::fmt;
+use std::future::pending;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -9,6 +10,7 @@ use steadfast::process::{Context, ProcessId};
 use steadfast::runtime::{Clock as _, Entropy as _};
 use steadfast::store::{Change, KeyRange, Store};
 use steadfast::supervision::{ChildSpec, SupervisorSpec};
+use steadfast_sim::__private::host;
 use steadfast_sim::SimRuntime;
 use steadfast_sim::check::{Checker, Findings, Obligation};
 use steadfast_sim::trace::Record;
@@ -96,7 +98,9 @@ async fn change_watched(context: Context<SimRuntime>, store: Store) {
     let runtime = context.runtime();
     let unwritten = runtime.shared_state::<Unwritten>();
     let mut rng = runtime.stream("watched keys");
-    loop {
+    let world = host::world(runtime);
+    // Later changes would prolong the idle phase.
+    while world.time() < world.plan().limits.safety {
         runtime.sleep(PAUSE * (1 + rng.below(40) as u32)).await;
         let Some((watcher, number)) = unwritten.0.lock().pop_front() else {
             continue;
@@ -107,6 +111,7 @@ async fn change_watched(context: Context<SimRuntime>, store: Store) {
             unwritten.0.lock().push_back((watcher, number));
         }
     }
+    pending().await
 }
 
 /// Checks that each change that a follower receives is the next version of its key.

@@ -24,17 +24,26 @@ pub(super) const NAME: &str = "obligations";
 /// The longest time limit, because the run waits for it.
 const LIMIT_MAX: Duration = Duration::from_secs(24 * 3_600);
 
+/// The time without a change of the ledger after which no request is assumed to be on its way.
+const QUIET: Duration = Duration::from_secs(2);
+
 /// Something that must happen in a run, such as the delivery of an acknowledged message.
 ///
 /// Record it with [`SimRuntime::owe`](crate::SimRuntime::owe) or [`World::owe`](crate::World::owe)
 /// where the request is made, and call `fulfill` with the same text where it happens, on any node.
-/// The text must identify one request, because the calls may come in any order and be repeated.
+/// The text must identify one request. A `fulfill` settles all open obligations with its text, or
+/// else the next one. A request that is recorded again after that must be fulfilled again.
 ///
-/// If an obligation is open after the workload and `settle`, the run gets an *idle phase*: the faults
-/// heal, and the nodes keep running. Crashed ones start again, unless all open obligations have a limit.
-/// The run fails unless the obligation is fulfilled within
-/// [`Limits::liveness`](crate::Limits::liveness). That includes those that the nodes record in the
-/// first such period. Later ones are checked only if they have a [limit](Self::within) that passes.
+/// After the workload and `settle`, the run gets an *idle phase* until no obligation is open, and none
+/// has been recorded or fulfilled for two seconds. The faults heal, and the nodes keep running. Crashed
+/// ones start again if an open obligation has no limit. The run fails unless each obligation is
+/// fulfilled within its [limit](Self::within), or else within
+/// [`Limits::liveness`](crate::Limits::liveness).
+///
+/// If the nodes keep recording obligations, the phase waits only for those of its first `liveness`
+/// period. Otherwise a test warns about one that is recorded too late to be checked. The closure of an
+/// [`endless`](crate::Test::endless) test is dropped before the phase, so it must not be the one to
+/// fulfill an obligation.
 ///
 /// # Examples
 ///
@@ -160,7 +169,10 @@ struct Idle {
 
 pub(crate) struct Ledger {
     open: SortedMap<Id, Open>,
-    fulfilled: SortedSet<Label>,
+    /// The texts that were fulfilled while no obligation had them.
+    fulfilled_early: SortedSet<Label>,
+    /// The time of the last entry.
+    changed_at: Option<u64>,
     /// The earliest times at which obligations can be overdue.
     deadlines: Deadlines<Id>,
     clocks: ClockTolerance,
@@ -175,7 +187,8 @@ impl Ledger {
     pub(crate) const fn new() -> Self {
         Self {
             open: SortedMap::new(),
-            fulfilled: SortedSet::new(),
+            fulfilled_early: SortedSet::new(),
+            changed_at: None,
             deadlines: Deadlines::new(),
             clocks: ClockTolerance::new(),
             idle: None,
@@ -209,9 +222,12 @@ impl Ledger {
     }
 
     fn enter(&mut self, entry: LedgerEntry, record: &Record) {
+        self.changed_at = Some(record.time);
         match entry {
-            LedgerEntry::Owed(obligation) if self.fulfilled.contains(&obligation.what) => {}
             LedgerEntry::Owed(obligation) => {
+                if self.fulfilled_early.remove(&obligation.what) {
+                    return;
+                }
                 let id = (obligation.what.clone(), record.index);
                 let open = Open {
                     clock: obligation.debtor.map(Debtor::node).or(record.node),
@@ -223,32 +239,45 @@ impl Ledger {
             }
             LedgerEntry::Fulfilled(what) => {
                 let all = (what.clone(), 0)..=(what.clone(), u64::MAX);
-                self.open.extract_if(all, |_, _| true).for_each(drop);
-                self.fulfilled.insert(what);
+                if self.open.extract_if(all, |_, _| true).count() == 0 {
+                    self.fulfilled_early.insert(what);
+                }
             }
         }
     }
 
-    /// Starts the time of the obligations without a limit. Returns `true` if there are any, so that
-    /// the nodes that are down must start again.
-    pub(crate) fn begin_idle(&mut self, now: u64, limit: Duration) -> bool {
+    /// Starts the time of the obligations without a limit.
+    pub(crate) fn begin_idle(&mut self, now: u64, limit: Duration) {
         self.idle = Some(Idle { since: now, limit });
-        let mut needs_all_nodes = false;
         for (id, open) in &self.open {
             self.deadlines.set(open.since, id.clone());
-            needs_all_nodes |= open.obligation.limit.is_none();
         }
-        needs_all_nodes
     }
 
-    /// Returns `true` if the idle phase must continue. Nodes may record obligations forever, so it
-    /// does not wait for all of them.
-    pub(crate) fn is_awaited(&self) -> bool {
-        let Some(idle) = self.idle else { return false };
-        self.open.values().any(|open| match open.obligation.limit {
-            Some(_) => open.since <= idle.since,
-            None => open.since <= after(idle.since, idle.limit),
-        })
+    /// Returns `true` if an obligation has no limit, so that the nodes that are down must start again.
+    pub(crate) fn needs_all_nodes(&self) -> bool {
+        (self.open.values()).any(|open| open.obligation.limit.is_none())
+    }
+
+    /// Returns the time after which the idle phase ignores new entries, which may never end.
+    fn horizon(&self) -> Option<u64> {
+        self.idle.map(|idle| after(idle.since, idle.limit))
+    }
+
+    /// Returns `true` if the idle phase must continue.
+    pub(crate) fn is_awaited(&self, now: u64) -> bool {
+        let (Some(horizon), Some(changed_at)) = (self.horizon(), self.changed_at) else {
+            return false;
+        };
+        now < after(changed_at, QUIET).min(horizon)
+            || self.open.values().any(|open| open.since <= horizon)
+    }
+
+    /// Returns an obligation that was recorded after a quiet idle phase had ended, and is still open.
+    pub(crate) fn unchecked(&self) -> Option<Label> {
+        let horizon = self.horizon()?;
+        let open = self.open.values().find(|open| open.since <= horizon)?;
+        Some(open.obligation.what.clone())
     }
 
     /// Reports the obligations that are overdue at the record with this index and time.
@@ -273,17 +302,20 @@ impl Ledger {
             }
             findings.about(NAME, None);
             findings.move_to(index, now);
-            open.report(limit, findings);
+            open.report(limit, self.open.len() - 1, findings);
         }
     }
 }
 
 impl Open {
-    fn report(&self, limit: Duration, findings: &mut Findings) {
+    fn report(&self, limit: Duration, others: usize, findings: &mut Findings) {
         let (what, since) = (&self.obligation.what, Duration::from_nanos(self.since));
         let phase = (self.obligation.limit).map_or(" without faults", |_| "");
-        let detail =
+        let mut detail =
             format!("owed since +{since:?}, and not fulfilled in {limit:?}{phase}: {what}");
+        if others > 0 {
+            detail = format!("{detail} ({others} more open)");
+        }
         match self.obligation.debtor {
             Some(Debtor::Process(process)) => {
                 findings.violated_by(FULFILLED, detail, [Subject::Process(process)]);

@@ -20,7 +20,7 @@ use crate::record::{Origin, StallBound};
 use crate::run::invariants;
 use crate::run::panic::catch;
 use crate::run::runtime::calls::is_crashed_by_call;
-use crate::run::runtime::ownership::{describe_waits, inspect};
+use crate::run::runtime::ownership::{Observation, describe_waits, inspect, observe};
 use crate::run::runtime::{
     NodeCommand, NodeInstance, QueuedEvent, RECOVERY_MAX, Shared, SimRuntime, State, Wakeups,
     arm_episodes, begin_stop, crash, describe_outage, dispatch_due, end_detached, failed, heal_all,
@@ -166,7 +166,12 @@ impl<'a> Director<'a> {
         if self.query(|it, _| it.census_run.is_some()) {
             return self.take_census().await;
         }
-        self.stop_test(policy).await
+        self.stop_test(policy).await?;
+        let unchecked = self.shared.lock().journal.ledger.unchecked();
+        if let Some(what) = unchecked {
+            observe(&self.shared, Observation::LateObligation(what.to_string()));
+        }
+        Ok(())
     }
 
     /// In the replay of a stalled run, records what its tasks are waiting for.
@@ -328,18 +333,27 @@ impl<'a> Director<'a> {
         }
     }
 
-    /// Lets the nodes run until they have fulfilled their obligations. Without any that are open, it
+    /// Lets the nodes run until they have fulfilled their obligations. Without any recent ones, it
     /// leaves the trace as it is.
     async fn idle(&self) -> Result<(), Aborted> {
         let (began_at, limit) = (self.shared.now(), self.shared.plan.limits.liveness);
-        let needs_all_nodes = (self.shared.lock().journal.ledger).begin_idle(began_at, limit);
-        if !self.shared.lock().journal.ledger.is_awaited() {
+        (self.shared.lock().journal.ledger).begin_idle(began_at, limit);
+        let is_awaited = || {
+            let now = self.shared.now();
+            self.shared.lock().journal.ledger.is_awaited(now)
+        };
+        if !is_awaited() {
             return Ok(());
         }
         // A pause would extend a limit forever.
         self.end_calls();
-        self.apply(if needs_all_nodes { heal_all } else { heal_rest });
-        while self.shared.lock().journal.ledger.is_awaited() {
+        self.apply(heal_rest);
+        let mut has_all_nodes = false;
+        while is_awaited() {
+            if !has_all_nodes && self.shared.lock().journal.ledger.needs_all_nodes() {
+                self.apply(heal_all);
+                has_all_nodes = true;
+            }
             let waited = Duration::from_nanos(self.shared.now() - began_at);
             self.sleep(RECOVERY_POLL_INTERVAL.max(waited / 64)).await?;
             let now = self.shared.now();

@@ -273,6 +273,7 @@ impl Examiner<'_> {
                 | Observation::LiveTasks(_)
                 | Observation::Suspects(..)
                 | Observation::CountsReset(_)
+                | Observation::LateObligation(_)
                 | Observation::CensusPassed(_)
                 | Observation::CensusEnded { .. } => {}
             }

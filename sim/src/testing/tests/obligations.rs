@@ -5,7 +5,7 @@ use std::time::Duration;
 use steadfast::process::{Context, ProcessSpec};
 use steadfast::runtime::NodeId;
 
-use super::{SECOND, assert_contains, failure_if_any, quick};
+use super::{SECOND, assert_contains, failure_if_any, output_of, quick};
 use crate::check::Obligation;
 use crate::fault::{Episode, Fault, Target};
 use crate::run::runtime::SimRuntime;
@@ -96,4 +96,43 @@ fn strictest_limit_on_the_exit_of_a_process_applies() {
         });
         assert_eq!(found.is_some(), fails, "{limits:?}: {found:?}");
     }
+}
+
+#[test]
+fn obligation_that_follows_a_fulfilled_one_is_checked() {
+    // The same request again, and a second stage.
+    for next in ["first", "second"] {
+        let worker = async move |context: Context<SimRuntime>| {
+            let runtime = context.runtime();
+            runtime.owe(Obligation::new("first"));
+            context.sleep(SECOND * 5).await;
+            runtime.fulfill("first");
+            context.sleep(SECOND).await;
+            runtime.owe(Obligation::new(next).within(SECOND));
+        };
+        let test = quick().nodes(1).end_early().boot(move |node| async move {
+            Ok(node.start(ProcessSpec::new("worker"), worker).map(drop)?)
+        });
+        let report = test.failure(async |_| Ok(()));
+        assert_contains(&report, &[&format!("not fulfilled in 1s: {next}")]);
+    }
+}
+
+#[test]
+fn obligation_of_the_final_stop_does_not_fail_a_test() {
+    let worker = async |context: Context<SimRuntime>| {
+        context.trap_exit(true);
+        context.exit_requested().await;
+        context.runtime().owe(Obligation::new("the last flush"));
+    };
+    let test = quick().nodes(1).boot(move |node| async move {
+        Ok(node.start(ProcessSpec::new("worker"), worker).map(drop)?)
+    });
+    test.run(async |_| Ok(()));
+}
+
+#[test]
+fn obligation_that_is_too_late_to_be_checked_gets_a_warning() {
+    let output = output_of("obligation_of_the_final_stop_does_not_fail_a_test");
+    assert_contains(&output, &["was not checked: the last flush"]);
 }

@@ -30,6 +30,8 @@ pub(crate) enum Observation {
     },
     /// The run ended with this number of suspects. Equal runs probably have the same findings.
     Suspects(Site, Suspicion, u64),
+    /// The obligation with this text was recorded too late to be checked.
+    LateObligation(String),
     /// A process of this host may leak on the path of a disk error.
     DiskError(NodeId),
     /// A call has crashed this host in the repetitions of a census run, which has reset its counts.
