@@ -58,7 +58,7 @@ pub(crate) struct Reminder {
 }
 
 impl Reminder {
-    fn size(&self) -> usize {
+    pub(super) fn size(&self) -> usize {
         OVERHEAD + self.name.len() + self.message.len()
     }
 }

@@ -143,7 +143,9 @@ impl<A: ClusterActor> ActorContext<A> {
             due,
             message: encoded.into(),
         };
-        let len_max = (self.runtime()).tuned("steadfast.limit.reminders", LEN_MAX, 128);
+        // Only other reminders can exhaust a lowered budget, as in an overload.
+        let lowered = reminder.size().clamp(128, LEN_MAX);
+        let len_max = (self.runtime()).tuned("steadfast.limit.reminders", LEN_MAX, lowered);
         let is_set = self
             .storage()
             .reminders

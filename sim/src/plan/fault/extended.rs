@@ -103,7 +103,10 @@ pub enum ExtendedFault {
     /// limits to a tenth or less. An ordinary workload then gets the errors of an overload, such as
     /// `TooManyInFlight`, whose messages may still name the usual bound.
     ///
-    /// The subset is the same on all nodes of the target. Timeouts that the program sets are unchanged.
+    /// The budgets are those of processes, calls to supervisors, timers, reminders, waiters for a
+    /// name, the store's requests, watches and quota, sessions, lock requests and remote waits. The
+    /// subset is the same on all nodes of the target. Mailboxes and the timeouts that the program sets
+    /// are unchanged. The fault is effective once a lowered limit is applied, even without a refusal.
     LowLimits,
 }
 
