@@ -6,6 +6,7 @@
 use std::future::pending;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use steadfast::process::{ProcessId, ProcessSpec};
 use steadfast::runtime::NodeId;
 use steadfast_sim::__private::RARE_STEP;
@@ -62,14 +63,25 @@ pub(super) async fn interruption(world: &World) -> bool {
     rng.chance(0.5)
 }
 
+/// Stops the hosts at intervals. The stops may overlap, because a voter can wait for a host whose own
+/// stop was dropped with the client.
+async fn stop_hosts(world: &World) {
+    let stops = Host::running(world).into_iter().zip(0..);
+    join_all(stops.map(async |(node, turn)| {
+        world.sleep(STOP_LIMIT * turn).await;
+        node.stop(STOP_LIMIT).await
+    }))
+    .await;
+}
+
 /// Stops the hosts, the client and the nodes. A script that has ended early may have left processes that
 /// ignore a stop on purpose, so a kill is no failure.
 pub(super) async fn stop_everything(world: &World, client: ProcessId) -> Checked {
-    Host::stop_or_kill_all(world, STOP_LIMIT).await;
+    stop_hosts(world).await;
     node(world, client.node)?.kill(client);
     node(world, client.node)?.exited(client).await;
     // The client may have started further hosts meanwhile.
-    Host::stop_or_kill_all(world, STOP_LIMIT).await;
+    stop_hosts(world).await;
     for id in world.plan().topology.ids() {
         // The standard checkers would reject a stop of a simulated node that reaches its timeout.
         let node = node(world, id)?;

@@ -2,7 +2,6 @@
 
 use std::ops::Deref;
 use std::sync::MutexGuard;
-use std::time::Duration;
 
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::{Node, ProcessId};
@@ -54,24 +53,20 @@ impl Host {
         })
     }
 
-    /// Stops all hosts of the run in reverse start order.
-    pub(crate) async fn stop_all(world: &World) -> Checked {
-        expect_eq!(
-            "a node stops in time",
-            Self::stop_or_kill_all(world, LONG).await,
-            true
-        )
+    /// Returns the hosts that have not stopped, newest first. A model has checked the result of a
+    /// stop that it has made itself.
+    pub(super) fn running(world: &World) -> Vec<Node> {
+        let all = with_hosts(world, |hosts| hosts.all.clone());
+        let running = all.into_iter().filter(|node| node.process_count() > 0);
+        running.rev().collect()
     }
 
-    /// Like [`stop_all`](Self::stop_all), but returns whether the stops have ended within `limit`.
-    pub(super) async fn stop_or_kill_all(world: &World, limit: Duration) -> bool {
-        let mut is_in_time = true;
-        // Each stays in the list, because the caller may be killed during its stop.
-        for node in with_hosts(world, |hosts| hosts.all.clone()).iter().rev() {
-            // A model has checked the result of a stop that it has made itself.
-            is_in_time &= node.process_count() == 0 || node.stop(limit).await;
+    /// Stops all hosts of the run in reverse start order.
+    pub(crate) async fn stop_all(world: &World) -> Checked {
+        for node in Self::running(world) {
+            expect_eq!("a node stops in time", node.stop(LONG).await, true)?;
         }
-        is_in_time
+        Ok(())
     }
 
     pub(crate) fn faults(&self) -> MutexGuard<'_, Faults> {
