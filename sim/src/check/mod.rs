@@ -99,7 +99,7 @@ pub use crate::record::Subject;
 pub use coordination::Use;
 pub(crate) use framework::{ANY_CHECKER, EncodedFact, REAL_TIME, invariants};
 pub use framework::{Checker, Findings};
-pub(crate) use run::{CONVERGENCE_CHECK, Debtor, Ledger, LedgerEntry};
+pub(crate) use run::{CONVERGENCE_CHECK, Debtor, Ledger, LedgerEntry, ObligationCounts};
 pub use run::{NoteChecker, Obligation};
 pub use standard::standard;
 

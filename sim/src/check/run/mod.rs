@@ -10,7 +10,7 @@ pub(crate) use liveness::CONVERGENCE_CHECK;
 pub use liveness::Liveness;
 pub use notes::{Claims, NoteChecker};
 pub use obligations::Obligation;
-pub(crate) use obligations::{Debtor, Ledger, LedgerEntry};
+pub(crate) use obligations::{Debtor, Ledger, LedgerEntry, ObligationCounts};
 
 use crate::check::framework::Names;
 

@@ -167,14 +167,23 @@ struct Idle {
     limit: Duration,
 }
 
+/// The numbers of obligations in a run.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct ObligationCounts {
+    pub(crate) recorded: usize,
+    /// Those whose debtor has ended.
+    pub(crate) cancelled: usize,
+}
+
 pub(crate) struct Ledger {
     open: SortedMap<Id, Open>,
     /// The texts that were fulfilled while no obligation had them.
     fulfilled_early: SortedSet<Label>,
     /// The time of the last entry.
     changed_at: Option<u64>,
-    /// The earliest times at which obligations can be overdue.
-    deadlines: Deadlines<Id>,
+    /// The earliest times at which obligations can be overdue. Of equal ones, the oldest is first.
+    deadlines: Deadlines<(u64, Label)>,
+    counts: ObligationCounts,
     clocks: ClockTolerance,
     idle: Option<Idle>,
 }
@@ -190,6 +199,10 @@ impl Ledger {
             fulfilled_early: SortedSet::new(),
             changed_at: None,
             deadlines: Deadlines::new(),
+            counts: ObligationCounts {
+                recorded: 0,
+                cancelled: 0,
+            },
             clocks: ClockTolerance::new(),
             idle: None,
         }
@@ -218,13 +231,16 @@ impl Ledger {
     }
 
     fn cancel(&mut self, has_ended: impl Fn(Debtor) -> bool) {
+        let before = self.open.len();
         (self.open).retain(|_, open| !open.obligation.debtor.is_some_and(&has_ended));
+        self.counts.cancelled += before - self.open.len();
     }
 
     fn enter(&mut self, entry: LedgerEntry, record: &Record) {
         self.changed_at = Some(record.time);
         match entry {
             LedgerEntry::Owed(obligation) => {
+                self.counts.recorded += 1;
                 if self.fulfilled_early.remove(&obligation.what) {
                     return;
                 }
@@ -234,7 +250,7 @@ impl Ledger {
                     since: record.time,
                     obligation,
                 };
-                self.deadlines.set(record.time, id.clone());
+                self.deadlines.set(record.time, (id.1, id.0.clone()));
                 self.open.insert(id, open);
             }
             LedgerEntry::Fulfilled(what) => {
@@ -249,8 +265,8 @@ impl Ledger {
     /// Starts the time of the obligations without a limit.
     pub(crate) fn begin_idle(&mut self, now: u64, limit: Duration) {
         self.idle = Some(Idle { since: now, limit });
-        for (id, open) in &self.open {
-            self.deadlines.set(open.since, id.clone());
+        for ((what, index), open) in &self.open {
+            self.deadlines.set(open.since, (*index, what.clone()));
         }
     }
 
@@ -273,17 +289,18 @@ impl Ledger {
             || self.open.values().any(|open| open.since <= horizon)
     }
 
-    /// Returns an obligation that was recorded after a quiet idle phase had ended, and is still open.
-    pub(crate) fn unchecked(&self) -> Option<Label> {
-        let horizon = self.horizon()?;
-        let open = self.open.values().find(|open| open.since <= horizon)?;
-        Some(open.obligation.what.clone())
+    /// Returns the counts, and an open obligation that was recorded after a quiet idle phase had
+    /// ended. Returns `None` if the ledger was never used.
+    pub(crate) fn conclusion(&self) -> Option<(ObligationCounts, Option<Label>)> {
+        let horizon = self.changed_at.and(self.horizon())?;
+        let late = self.open.values().find(|open| open.since <= horizon);
+        Some((self.counts, late.map(|open| open.obligation.what.clone())))
     }
 
     /// Reports the obligations that are overdue at the record with this index and time.
     pub(crate) fn check(&mut self, index: u64, now: u64, findings: &mut Findings) {
-        while let Some(id) = self.deadlines.pop_overdue(now) {
-            let Some(open) = self.open.get(&id) else {
+        while let Some((owed_at, what)) = self.deadlines.pop_overdue(now) {
+            let Some(open) = self.open.get(&(what.clone(), owed_at)) else {
                 continue;
             };
             let (due, limit) = match (open.obligation.limit, open.clock, self.idle) {
@@ -297,22 +314,23 @@ impl Ledger {
                 (None, _, None) => continue,
             };
             if now <= due {
-                self.deadlines.set(due, id);
+                self.deadlines.set(due, (owed_at, what));
                 continue;
             }
             findings.about(NAME, None);
             findings.move_to(index, now);
-            open.report(limit, self.open.len() - 1, findings);
+            open.report(owed_at, limit, self.open.len() - 1, findings);
         }
     }
 }
 
 impl Open {
-    fn report(&self, limit: Duration, others: usize, findings: &mut Findings) {
+    fn report(&self, index: u64, limit: Duration, others: usize, findings: &mut Findings) {
         let (what, since) = (&self.obligation.what, Duration::from_nanos(self.since));
         let phase = (self.obligation.limit).map_or(" without faults", |_| "");
-        let mut detail =
-            format!("owed since +{since:?}, and not fulfilled in {limit:?}{phase}: {what}");
+        let mut detail = format!(
+            "owed since record {index} at +{since:?}, and not fulfilled in {limit:?}{phase}: {what}"
+        );
         if others > 0 {
             detail = format!("{detail} ({others} more open)");
         }
@@ -320,7 +338,7 @@ impl Open {
             Some(Debtor::Process(process)) => {
                 findings.violated_by(FULFILLED, detail, [Subject::Process(process)]);
             }
-            // The report then selects events by the words of the text.
+            // The report then selects events by the words of the text, from that record on.
             Some(Debtor::Node(_)) | None => findings.violated(FULFILLED, detail),
         }
     }

@@ -167,9 +167,9 @@ impl<'a> Director<'a> {
             return self.take_census().await;
         }
         self.stop_test(policy).await?;
-        let unchecked = self.shared.lock().journal.ledger.unchecked();
-        if let Some(what) = unchecked {
-            observe(&self.shared, Observation::LateObligation(what.to_string()));
+        let conclusion = self.shared.lock().journal.ledger.conclusion();
+        if let Some((counts, late)) = conclusion {
+            observe(&self.shared, Observation::Obligations { counts, late });
         }
         Ok(())
     }

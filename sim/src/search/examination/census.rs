@@ -273,7 +273,7 @@ impl Examiner<'_> {
                 | Observation::LiveTasks(_)
                 | Observation::Suspects(..)
                 | Observation::CountsReset(_)
-                | Observation::LateObligation(_)
+                | Observation::Obligations { .. }
                 | Observation::CensusPassed(_)
                 | Observation::CensusEnded { .. } => {}
             }

@@ -188,16 +188,6 @@ pub(crate) fn warnings(policy: &Policy) -> Result<Vec<String>, String> {
     let is_implied = |it: Problem| it.is_orphan() || it == Problem::UnexaminedGrowth;
     findings.retain(|(_, it)| !(is_implied(it.problem) && leaking.contains(&it.site)));
     let mut warnings: Vec<String> = findings.into_iter().map(warning).collect();
-    let late = observations(policy)?.into_iter().find_map(|(seed, observation)| {
-        let Observation::LateObligation(what) = observation else {
-            return None;
-        };
-        Some(format!(
-            "seed {seed}: this obligation was recorded while the run ended, and was not checked: \
-             {what}\n  let the test wait until its requests have arrived"
-        ))
-    });
-    warnings.extend(late);
     if policy.observations.is_none() {
         warnings.push(
             "its warnings are lost, because the temporary directory is not writable".to_owned(),

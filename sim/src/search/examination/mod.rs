@@ -5,6 +5,8 @@
 mod census;
 mod findings;
 
+use std::collections::BTreeMap;
+
 use crate::plan::Plan;
 use crate::run::Scenario;
 use crate::run::isolation::Separation;
@@ -59,7 +61,37 @@ impl Examiner<'_> {
         let is_undecided = (findings.iter()).any(|it| it.1.problem == Problem::UnexaminedGrowth);
         result.is_inconclusive |= self.policy.denies_findings() && is_undecided;
         result.warnings.extend(warnings(self.policy)?);
+        self.describe_obligations(&mut result)?;
         Ok(result)
+    }
+
+    /// Adds what the ledger has checked, because a pass says nothing about the rest.
+    fn describe_obligations(&self, result: &mut Examination) -> Result<(), String> {
+        // A replay of a seed repeats its observation.
+        let (mut by_seed, mut first_late) = (BTreeMap::new(), None);
+        for (seed, observation) in observations(self.policy)? {
+            if let Observation::Obligations { counts, late } = observation {
+                by_seed.insert(seed, counts);
+                first_late = first_late.or(late.map(|what| (seed, what)));
+            }
+        }
+        let recorded: usize = by_seed.values().map(|counts| counts.recorded).sum();
+        let cancelled: usize = by_seed.values().map(|counts| counts.cancelled).sum();
+        if recorded > 0 {
+            let note =
+                format!("obligations of all runs: {recorded} recorded, {cancelled} cancelled");
+            result.notes.push(note);
+        } else if !by_seed.is_empty() {
+            let warning = "it calls `fulfill`, but no run has recorded an obligation with `owe`";
+            result.warnings.push(warning.to_owned());
+        }
+        result.warnings.extend(first_late.map(|(seed, what)| {
+            format!(
+                "seed {seed}: this obligation was recorded while the run ended, and was not \
+                 checked: {what}\n  let the test wait until its requests have arrived"
+            )
+        }));
+        Ok(())
     }
 
     fn run(&self, source: Source<'_>, watchdog: Watchdog) -> Result<PlannedRun, String> {

@@ -53,7 +53,7 @@ fn run_waits_for_an_open_obligation_and_fails_once_it_is_overdue() {
         })
     };
     let pause = Some(on_node(Fault::Pause, 2, SECOND / 2..SECOND * 4));
-    let late = "owed since +1.0";
+    let late = "at +1.0";
     for (case, obligation, seconds, fault, expected) in [
         ("fulfilled first", job(), 0, None, None),
         ("in the idle phase", job(), 20, None, None),
@@ -134,5 +134,8 @@ fn obligation_of_the_final_stop_does_not_fail_a_test() {
 #[test]
 fn obligation_that_is_too_late_to_be_checked_gets_a_warning() {
     let output = output_of("obligation_of_the_final_stop_does_not_fail_a_test");
-    assert_contains(&output, &["was not checked: the last flush"]);
+    assert_contains(
+        &output,
+        &["was not checked: the last flush", "1 recorded, 0 cancelled"],
+    );
 }

@@ -4,8 +4,10 @@ use std::any::Any;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::{Deserialize, Serialize};
+use steadfast::Label;
 use steadfast::runtime::NodeId;
 
+use crate::check::ObligationCounts;
 use crate::check::ownership::{Finding, Group, Problem, REPEATS_MIN, Site, Suspicion};
 use crate::plan::{Plan, SimulationModel};
 use crate::record::{Origin, Outcome, Syntax, Violation};
@@ -30,8 +32,11 @@ pub(crate) enum Observation {
     },
     /// The run ended with this number of suspects. Equal runs probably have the same findings.
     Suspects(Site, Suspicion, u64),
-    /// The obligation with this text was recorded too late to be checked.
-    LateObligation(String),
+    /// The run has passed with these obligations, of which one may have come too late to be checked.
+    Obligations {
+        counts: ObligationCounts,
+        late: Option<Label>,
+    },
     /// A process of this host may leak on the path of a disk error.
     DiskError(NodeId),
     /// A call has crashed this host in the repetitions of a census run, which has reset its counts.
