@@ -70,11 +70,12 @@ pub(super) fn is_full(engine: &dyn Engine, reserve: Option<Reserve>) -> bool {
         && (reserve.is_none() || fires(engine, "steadfast.limit.reserve"))
 }
 
-/// Returns an error for a transaction that may add data to such a store.
+/// Returns an error for a transaction with a put in either branch, as a full etcd does. The other
+/// engines accept some of these.
 pub(super) fn before_growth(engine: &dyn Engine, write: &Transaction) -> Result<(), TransactError> {
     let is_put = |operation: &Operation| matches!(operation, Operation::Put { .. });
     if engine.audited().is_some()
-        && write.success.iter().any(is_put)
+        && write.success.iter().chain(&write.failure).any(is_put)
         && is_full(engine, Reserve::of(write))
     {
         let bytes = engine.size_and_quota().map_or(0, |(size, _)| size) + 1;

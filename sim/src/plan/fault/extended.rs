@@ -107,6 +107,8 @@ pub enum ExtendedFault {
     /// name, the store's requests, watches and quota, sessions, lock requests and remote waits. The
     /// subset is the same on all nodes of the target. Mailboxes and the timeouts that the program sets
     /// are unchanged. The fault is effective once a lowered limit is applied, even without a refusal.
+    ///
+    /// A full store rejects each transaction that contains a put, as etcd does.
     LowLimits,
 }
 
