@@ -16,7 +16,7 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::{
     Checks as _, Deliveries, EXPECTED_ERRORS, Handles, ONCE_AND_IN_ORDER, Order, Verdict,
-    await_safety_end, ensure, fault_profiles, generate_latency, invariants, panics,
+    await_safety_end, ensure, fault_profiles, generate_latency, invariants, panics, simulator,
 };
 
 invariants! {
@@ -262,6 +262,11 @@ async fn client(context: Context, plan: Arc<Plan>) -> Result<(), TestError> {
         let name = ["waits", "waits", "rejects", "drops"][client.rng.below(4) as usize];
         let to = client.cluster.address(NAMES, format!("{name}-{node}"));
         if let Err(error) = client.act(NodeId(node), &to).await {
+            let is_overload = matches!(
+                error,
+                RemoteError::NotDelivered(Rejection::NotStarted(_))
+                    | RemoteError::Failed(ReceiverError::TooManyWaiters)
+            ) && fault_profiles::has_low_limits(simulator(&client.context));
             let is_expected = matches!(
                 error,
                 RemoteError::Unknown(_)
@@ -273,7 +278,7 @@ async fn client(context: Context, plan: Arc<Plan>) -> Result<(), TestError> {
                             | Rejection::Unreachable(_)
                     )
             );
-            ensure!(client.context, is_expected, EXPECTED_ERRORS: "{error}");
+            ensure!(client.context, is_expected || is_overload, EXPECTED_ERRORS: "{error}");
         }
         let pause = client.up_to(150);
         client.context.sleep(pause).await;

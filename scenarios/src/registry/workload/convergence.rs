@@ -29,6 +29,9 @@ invariants! {
 /// Polling interval, in simulated time.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The time in which a client executes the commands that it has received during a pause.
+const BACKLOG_MAX: Duration = Duration::from_secs(2);
+
 /// Timeout for the healed nodes to converge once every client holds its private name.
 const CONVERGED_WITHIN: Duration = Duration::from_secs(15);
 
@@ -49,8 +52,7 @@ pub(super) async fn settled(world: &World, clients: u64) -> Result<(), TestError
     {
         world.sleep(POLL_INTERVAL).await;
     }
-    // Let the clients execute their queued commands.
-    world.sleep(POLL_INTERVAL * 20).await;
+    world.sleep(BACKLOG_MAX).await;
     audit(world);
     Ok(())
 }
@@ -58,6 +60,8 @@ pub(super) async fn settled(world: &World, clients: u64) -> Result<(), TestError
 /// Like [`settled`], but for a shared registry: also waits, up to a timeout, until the
 /// nodes converge. The checkers decide whether they did.
 pub(super) async fn converged(world: &World, clients: u64) -> Result<(), TestError> {
+    // The final drain takes the names that a client expects after each command.
+    world.sleep(BACKLOG_MAX).await;
     await_private_names(world, clients).await?;
     for node in world.core() {
         start_sharing(world, node).await;
