@@ -1,10 +1,11 @@
 //! The ledger of what a workload is owed, and by when.
 
 use std::fmt;
+use std::mem::take;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::ProcessId;
@@ -31,8 +32,8 @@ const QUIET: Duration = Duration::from_secs(2);
 ///
 /// Record it with [`SimRuntime::owe`](crate::SimRuntime::owe) or [`World::owe`](crate::World::owe)
 /// where the request is made, and call `fulfill` with the same text where it happens, on any node.
-/// The text must identify one request. A `fulfill` settles all open obligations with its text, or
-/// else the next one. A request that is recorded again after that must be fulfilled again.
+/// The text must identify one request. A `fulfill` settles all open obligations with its text. The
+/// first may also precede the `owe`. A request that is recorded again later must be fulfilled again.
 ///
 /// After the workload and `settle`, the run gets an *idle phase* until no obligation is open, and none
 /// has been recorded or fulfilled for two seconds. The faults heal, and the nodes keep running. Crashed
@@ -173,12 +174,14 @@ pub(crate) struct ObligationCounts {
     pub(crate) recorded: usize,
     /// Those whose debtor has ended.
     pub(crate) cancelled: usize,
+    /// Those that were not recorded, because it had already ended.
+    pub(crate) void: usize,
 }
 
 pub(crate) struct Ledger {
     open: SortedMap<Id, Open>,
-    /// The texts that were fulfilled while no obligation had them.
-    fulfilled_early: SortedSet<Label>,
+    /// Each text that was fulfilled, and whether its first obligation has yet to be recorded.
+    fulfilled: SortedMap<Label, bool>,
     /// The time of the last entry.
     changed_at: Option<u64>,
     /// The earliest times at which obligations can be overdue. Of equal ones, the oldest is first.
@@ -196,12 +199,13 @@ impl Ledger {
     pub(crate) const fn new() -> Self {
         Self {
             open: SortedMap::new(),
-            fulfilled_early: SortedSet::new(),
+            fulfilled: SortedMap::new(),
             changed_at: None,
             deadlines: Deadlines::new(),
             counts: ObligationCounts {
                 recorded: 0,
                 cancelled: 0,
+                void: 0,
             },
             clocks: ClockTolerance::new(),
             idle: None,
@@ -230,6 +234,11 @@ impl Ledger {
         }
     }
 
+    /// Counts an obligation whose debtor had ended before it was recorded.
+    pub(crate) const fn count_void(&mut self) {
+        self.counts.void += 1;
+    }
+
     fn cancel(&mut self, has_ended: impl Fn(Debtor) -> bool) {
         let before = self.open.len();
         (self.open).retain(|_, open| !open.obligation.debtor.is_some_and(&has_ended));
@@ -241,7 +250,7 @@ impl Ledger {
         match entry {
             LedgerEntry::Owed(obligation) => {
                 self.counts.recorded += 1;
-                if self.fulfilled_early.remove(&obligation.what) {
+                if self.fulfilled.get_mut(&obligation.what).is_some_and(take) {
                     return;
                 }
                 let id = (obligation.what.clone(), record.index);
@@ -255,9 +264,8 @@ impl Ledger {
             }
             LedgerEntry::Fulfilled(what) => {
                 let all = (what.clone(), 0)..=(what.clone(), u64::MAX);
-                if self.open.extract_if(all, |_, _| true).count() == 0 {
-                    self.fulfilled_early.insert(what);
-                }
+                let is_early = self.open.extract_if(all, |_, _| true).count() == 0;
+                self.fulfilled.entry(what).or_insert(is_early);
             }
         }
     }
@@ -292,7 +300,8 @@ impl Ledger {
     /// Returns the counts, and an open obligation that was recorded after a quiet idle phase had
     /// ended. Returns `None` if the ledger was never used.
     pub(crate) fn conclusion(&self) -> Option<(ObligationCounts, Option<Label>)> {
-        let horizon = self.changed_at.and(self.horizon())?;
+        let is_used = self.changed_at.is_some() || self.counts.void > 0;
+        let horizon = self.horizon().filter(|_| is_used)?;
         let late = self.open.values().find(|open| open.since <= horizon);
         Some((self.counts, late.map(|open| open.obligation.what.clone())))
     }

@@ -108,7 +108,8 @@ pub enum ExtendedFault {
     /// subset is the same on all nodes of the target. Mailboxes and the timeouts that the program sets
     /// are unchanged. The fault is effective once a lowered limit is applied, even without a refusal.
     ///
-    /// A full store rejects each transaction that contains a put, as etcd does.
+    /// A full store rejects each transaction that contains a put, as etcd does. A worker that
+    /// panics on such an error is restarted, so the test needs an assertion or an obligation to fail.
     LowLimits,
 }
 

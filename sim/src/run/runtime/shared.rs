@@ -102,7 +102,9 @@ impl Shared {
                 host.is_some_and(|host| host.is_none_or(|host| !host.is_alive(process)))
             }
         };
-        if !(self.is_simulated() && obligation.debtor.is_some_and(has_ended)) {
+        if self.is_simulated() && obligation.debtor.is_some_and(has_ended) {
+            self.lock().journal.ledger.count_void();
+        } else {
             self.record_fact(node, LedgerEntry::Owed(obligation));
         }
     }

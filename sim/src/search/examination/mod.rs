@@ -82,7 +82,8 @@ impl Examiner<'_> {
                 format!("obligations of all runs: {recorded} recorded, {cancelled} cancelled");
             result.notes.push(note);
         } else if !by_seed.is_empty() {
-            let warning = "it calls `fulfill`, but no run has recorded an obligation with `owe`";
+            let warning = "no obligation was checked: `owe` is never called, or only with a node or \
+                process that has already ended";
             result.warnings.push(warning.to_owned());
         }
         result.warnings.extend(first_late.map(|(seed, what)| {

@@ -107,6 +107,7 @@ fn obligation_that_follows_a_fulfilled_one_is_checked() {
             runtime.owe(Obligation::new("first"));
             context.sleep(SECOND * 5).await;
             runtime.fulfill("first");
+            runtime.fulfill("first");
             context.sleep(SECOND).await;
             runtime.owe(Obligation::new(next).within(SECOND));
         };

@@ -15,6 +15,9 @@ use crate::plan::key::Key;
 /// The probability that a fault is followed by another within its recovery.
 const SECOND_FAULT: f64 = 0.35;
 
+/// The probability that a window includes the first boot, which a random start would miss.
+const AT_ONCE: f64 = 0.2;
+
 /// The weight of a fault that takes effect at once, relative to one that needs luck.
 const IMMEDIATE: u32 = 6;
 
@@ -59,7 +62,10 @@ pub(super) fn at_steps(generator: &Generator<'_>) -> Vec<Episode> {
     for index in extra_indexes(all, swarm.at_steps.unwrap_or_default()) {
         let key = all.with(index);
         // Early starts are favoured, because a workload may end long before the window.
-        let start = swarm.first + span.mul_f64(0.9 * key.with_text("start").unit().powf(1.5));
+        let mut start = swarm.first + span.mul_f64(0.9 * key.with_text("start").unit().powf(1.5));
+        if key.with_text("at once").chance(AT_ONCE) {
+            start = swarm.first;
+        }
         let choices = [(Choice::Any, 1), (Choice::Rare, 2)];
         let mut aim = Aim {
             node: Aim::ANY_NODE,
