@@ -336,3 +336,11 @@ fn default_faults_at_steps_stay_within_the_intensity_and_the_window() {
     }
     assert!(hangs > 0);
 }
+
+#[test]
+fn some_faults_at_steps_can_hit_the_first_boot() {
+    let swarm = Swarm::of(&[FaultKind::Crash]).on_steps(1.0);
+    let episodes = (0..40).flat_map(|seed| draw(&swarm, seed));
+    let mut aims = episodes.filter_map(|episode| Aim::of(&episode.start));
+    assert!(aims.any(|aim| aim.window.start.is_zero()));
+}
