@@ -321,7 +321,7 @@ impl<A: Actor> ActorContext<A> {
     pub(super) fn has_deferred_reply(&self) -> bool {
         self.replies
             .as_ref()
-            .is_some_and(|it| it.has_waiting_caller())
+            .is_some_and(|replies| replies.has_waiting_caller())
     }
 
     /// Sends the replies of the handler or hook that has succeeded.
@@ -345,7 +345,7 @@ impl<A: Actor> ActorContext<A> {
 
     fn now(&self) -> Timestamp {
         let process = self.process.as_ref();
-        process.map_or(Timestamp::ZERO, |it| it.context.runtime().now())
+        process.map_or(Timestamp::ZERO, |process| process.context.runtime().now())
     }
 
     pub(super) fn has_timers(&self) -> bool {

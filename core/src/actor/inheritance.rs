@@ -19,7 +19,8 @@ pub(super) fn packer<A: ClusterActor>() -> Packer {
     Packer {
         pack: |messages, len_max| {
             let envelopes = &messages.downcast_ref::<Inheritance<A>>()?.envelopes;
-            Mail::pack(envelopes.iter().filter(|it| it.must_be_kept()), len_max)
+            let sends = envelopes.iter().filter(|envelope| envelope.must_be_kept());
+            Mail::pack(sends, len_max)
         },
         forget: |mut messages, stored| {
             if let Some(inheritance) = messages.downcast_mut::<Inheritance<A>>() {
@@ -40,7 +41,7 @@ pub(super) fn inherit<A: ClusterActor>(
 ) -> usize {
     if let Some(mail) = &args.mail {
         let sends = mail.unpack().into_iter();
-        let queued = sends.filter_map(|it| mailbox.try_send(it).ok()).count();
+        let queued = sends.filter_map(|send| mailbox.try_send(send).ok()).count();
         let (node, path) = (context.node(), || context.path().clone());
         let lost = mail.count() - queued;
         reject::<A>(

@@ -178,9 +178,13 @@ impl Intake {
 
     /// Records which of the queued messages were rejected, in their order.
     pub(super) fn shed(&mut self, are_rejected: &[bool]) {
-        let numbered = are_rejected.iter().map(|it| (self.numbers.pop(), it));
-        let mut kept =
-            VecDeque::from_iter(numbered.filter(|(_, it)| !**it).map(|(number, _)| number));
+        let mut kept = VecDeque::new();
+        for is_rejected in are_rejected {
+            let number = self.numbers.pop();
+            if !is_rejected {
+                kept.push_back(number);
+            }
+        }
         // Otherwise, as many later messages would count as repeats of the last failure.
         self.repeats = self.repeats.saturating_sub(are_rejected.len() - kept.len());
         kept.append(&mut self.numbers.sparse);

@@ -164,7 +164,7 @@ impl Reminders {
     }
 
     pub(super) fn first_due(&self) -> DueTime {
-        self.pending.first().map_or(DueTime::NEVER, |it| it.due)
+        self.pending.first().map_or(DueTime::NEVER, |next| next.due)
     }
 
     /// Returns the reminders that are due at a wall-clock time.
@@ -179,7 +179,7 @@ impl Reminders {
         reminder: Reminder,
         len_max: usize,
     ) -> Result<bool, ReminderError> {
-        let replaced = self.pending.iter().find(|it| it.name == reminder.name);
+        let replaced = self.pending.iter().find(|old| old.name == reminder.name);
         let reserved = match &self.phase {
             Phase::Starting(own) if replaced.is_some() && !own.contains(&reminder.name) => {
                 return Ok(false);
@@ -220,7 +220,7 @@ impl Reminders {
     }
 
     fn insert(&mut self, reminder: Reminder) {
-        let position = self.pending.partition_point(|it| it.due <= reminder.due);
+        let position = self.pending.partition_point(|old| old.due <= reminder.due);
         self.pending.insert(position, reminder);
     }
 
@@ -235,9 +235,9 @@ impl Reminders {
         }
         // A `start` hook that replaces a failing reminder must not end its backoff.
         if !self.is_starting() {
-            self.retries.retain(|it| *it.name != *name);
+            self.retries.retain(|retry| *retry.name != *name);
         }
-        let position = self.pending.iter().position(|it| *it.name == *name)?;
+        let position = self.pending.iter().position(|old| *old.name == *name)?;
         Some(self.pending.remove(position))
     }
 
@@ -274,7 +274,7 @@ impl Reminders {
             ..
         } = &mut self.phase
         {
-            self.pending.retain(|it| it.name != *name);
+            self.pending.retain(|pending| pending.name != *name);
             if let Some(next) = next.take() {
                 self.insert(*next);
             }
@@ -284,7 +284,7 @@ impl Reminders {
     /// Ends a handler or hook that has succeeded, together with its checkpoint.
     pub(super) fn succeed(&mut self) {
         if let Phase::Firing { name, .. } = std::mem::replace(&mut self.phase, Phase::Running) {
-            self.retries.retain(|it| it.name != name);
+            self.retries.retain(|retry| retry.name != name);
         }
     }
 
@@ -295,9 +295,9 @@ impl Reminders {
         else {
             return false;
         };
-        let is_pending = |failed: &Label| self.pending.iter().any(|it| it.name == *failed);
+        let is_pending = |failed: &Label| self.pending.iter().any(|other| other.name == *failed);
         self.retries
-            .retain(|it| it.name != name && is_pending(&it.name));
+            .retain(|retry| retry.name != name && is_pending(&retry.name));
         let delay = (RETRY_DELAY * 2_u32.saturating_pow(failures)).min(RETRY_DELAY_MAX);
         self.retries.push(Retry {
             name,
@@ -332,7 +332,7 @@ impl Reminders {
             due,
         } in self.retries.clone()
         {
-            let is_early = |it: &Reminder| it.name == name && it.due < due;
+            let is_early = |other: &Reminder| other.name == name && other.due < due;
             if let Some(position) = self.pending.iter().position(is_early) {
                 let reminder = self.pending.remove(position);
                 self.insert(Reminder {

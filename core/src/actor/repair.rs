@@ -249,7 +249,7 @@ impl Actors {
     /// Returns the reminders in a stored value, each with its message as MessagePack if it has names.
     pub(crate) fn reminders(value: &[u8]) -> Vec<(Reminder, Option<Value>)> {
         let names = |body: &[u8]| Some(wire::split(body).ok()?.inflate().ok()??.to_vec().into());
-        let with_names = |it: &Reminder| (it.clone(), names(&it.message));
+        let with_names = |reminder: &Reminder| (reminder.clone(), names(&reminder.message));
         Reminders::split(value)
             .0
             .pending()

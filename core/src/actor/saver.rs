@@ -243,7 +243,7 @@ async fn write_to_store(runtime: &AnyRuntime, batch: Vec<(Put, ReplySender<Outco
     let len_max = (batch_len_max(&first.store) / 2).max(1);
     let outcomes = join_all(
         puts.chunks(len_max)
-            .map(|it| transact_or_split(runtime, it)),
+            .map(|batch| transact_or_split(runtime, batch)),
     )
     .await;
     for (instance, outcome) in instances.into_iter().zip(outcomes.into_iter().flatten()) {

@@ -239,7 +239,10 @@ impl Slot {
         let holds = self.fence.refresh(record.as_ref());
         runtime.sometimes("steadfast.actor.checkpoint_is_unchanged", holds);
         runtime.sometimes("steadfast.actor.confirmation_is_fenced", !holds);
-        holds.then_some(()).ok_or(SlotError::Fenced)
+        if !holds {
+            return Err(SlotError::Fenced);
+        }
+        Ok(())
     }
 
     /// Reads a key linearizably, and retries while the store is unavailable.

@@ -287,12 +287,12 @@ impl<M: Message> ClusterAddress<M> {
     where
         M: Clone,
     {
-        let registry = self.name.cluster.0.registry.as_ref();
         let key = &self.name.key;
         let invalid = |error| RemoteError::NotDelivered(invalid_name(error));
-        let members = registry
-            .ok_or_else(|| invalid(None))?
-            .members(&key.scope, &key.name);
+        let Some(registry) = &self.name.cluster.0.registry else {
+            return Err(invalid(None));
+        };
+        let members = registry.members(&key.scope, &key.name);
         let members = members.map_err(|error| invalid(Some(error)))?;
         let mut jobs = Jobs::new();
         let mut results = Vec::new();

@@ -154,7 +154,7 @@ impl Cluster {
         limits: supervisor::Limits,
     ) -> Self {
         let types = spec.child_types.iter();
-        let child_types = SortedMap::from_iter(types.map(|it| (it.name().clone(), it.clone())));
+        let child_types = SortedMap::from_iter(types.map(|ty| (ty.name().clone(), ty.clone())));
         let names = child_types.keys().cloned().collect();
         let directory = |coordinator| Directory::new(coordinator, names, limits);
         let hub = Hub::new(node.clone());

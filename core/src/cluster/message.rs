@@ -193,9 +193,10 @@ pub(super) fn encode_checked<T: Serialize + DeserializeOwned>(
 pub(super) fn check_replies(found: usize, expected: usize) -> Result<(), Rejection> {
     let problem = "a `Reply` reaches another node only as the one reply of a `call`, and a \
                    `ReplyTo` as that of an `ask`";
-    (found == expected)
-        .then_some(())
-        .ok_or_else(|| Rejection::Unencodable(problem.into()))
+    if found != expected {
+        return Err(Rejection::Unencodable(problem.into()));
+    }
+    Ok(())
 }
 
 pub(super) const fn check_len(len: usize) -> Result<(), Rejection> {

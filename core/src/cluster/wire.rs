@@ -83,7 +83,7 @@ pub(crate) fn encode_any_reply<T: Serialize>(
     let encoded = match encoding {
         Encoding::Positional => encode_with_variants(reply),
         Encoding::Named => draft(reply, 0)
-            .and_then(|it| join(it.encode_unchecked(reply, LEN_MAX)))
+            .and_then(|draft| join(draft.encode_unchecked(reply, LEN_MAX)))
             .map(Payload::from),
     };
     encoded.map_err(|cause| explain(cause, std::any::type_name::<T>(), encoding))

@@ -22,10 +22,10 @@ fn state(actors: &Actors, stored: Value) -> Response {
     let decoded = actors.names(&stored);
     let reminders = Actors::reminders(&stored)
         .into_iter()
-        .map(|(it, message)| Reminder {
-            name: it.name,
-            due_ms: it.due.0,
-            failures: it.failures,
+        .map(|(reminder, message)| Reminder {
+            name: reminder.name,
+            due_ms: reminder.due.0,
+            failures: reminder.failures,
             message,
         });
     Response::ActorState(ActorState {

@@ -81,7 +81,7 @@ impl<'a> Target<'a> {
             Self::Key(key) => key.starts_with(reserved),
             Self::Prefix(prefix) => prefix.starts_with(reserved) || reserved.starts_with(prefix),
         };
-        if let Some((reserved, risk)) = RESERVED.iter().find(|(it, _)| overlaps(it.as_bytes())) {
+        if let Some((reserved, risk)) = RESERVED.iter().find(|(key, _)| overlaps(key.as_bytes())) {
             return Err(FailureKind::Refused.because(format!(
                 "the keys that start with {reserved:?} belong to Steadfast, and changing them can {risk}"
             )));

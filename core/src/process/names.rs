@@ -43,7 +43,7 @@ impl Names {
             ExitReason::Panic(_) | ExitReason::Killed | ExitReason::NoProcess => return None,
         };
         // A process that has handled a refusal, and fails with another error, has crashed.
-        let refusal = self.refusal.filter(|it| error.to_string().contains(it));
+        let refusal = self.refusal.filter(|text| error.to_string().contains(text));
         let cause = lost.map(|_| LOST).or(refusal.map(|_| REFUSED))?;
         error.causes.push(cause.into());
         (error.causes.len() <= ErrorCause::DEPTH_MAX).then_some(ExitReason::Error(error))
@@ -65,11 +65,11 @@ impl ExitReason {
     /// exits with `Shutdown` and that child's reason.
     pub(crate) fn is_name_outage_at_start(&self) -> bool {
         self.is_name_outage()
-            || matches!(self, Self::Shutdown(Some(it)) if it.ends_with(LOST) || it.ends_with(REFUSED))
+            || matches!(self, Self::Shutdown(Some(reason)) if reason.ends_with(LOST) || reason.ends_with(REFUSED))
     }
 
     fn ends_with(&self, cause: &str) -> bool {
-        matches!(self, Self::Error(it) if it.causes.last().unwrap_or(&it.message).ends_with(cause))
+        matches!(self, Self::Error(error) if error.causes.last().unwrap_or(&error.message).ends_with(cause))
     }
 }
 

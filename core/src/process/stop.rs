@@ -229,7 +229,7 @@ impl Stop {
         // A watchdog can outlive a cancelled stop of some trees, and must not affect the next one.
         state.progress.has_timed_out |= state.stage.limit().is_some();
         // Overlapping callers time out together.
-        let overdue = overdue.filter(|new| state.overdue.iter().all(|it| it.path != new.path));
+        let overdue = overdue.filter(|new| state.overdue.iter().all(|old| old.path != new.path));
         state.overdue.extend(overdue);
     }
 }

@@ -56,7 +56,7 @@ pub(super) fn ready_with(sources: &Sources, store: &StoreHealth) -> ProbeResult 
         result.reasons.push(problem.to_string().into());
     }
     let health = sources.registry.get().map(Registry::health);
-    if let Some(health) = health.filter(|it| it.status == HealthStatus::Degraded) {
+    if let Some(health) = health.filter(|health| health.status == HealthStatus::Degraded) {
         result
             .reasons
             .push(format!("the registry is degraded: {}", health.detail).into());

@@ -191,8 +191,10 @@ fn readable(key: &[u8]) -> String {
 }
 
 pub(super) fn describe_reading(reading: &Reading) -> String {
-    let entry = |it: &Entry| format!("{} = {} of {}", it.key, quoted(&it.value), it.mod_revision);
-    let entries = list(&reading.entries, entry);
+    let entries = list(&reading.entries, |entry: &Entry| {
+        let value = quoted(&entry.value);
+        format!("{} = {value} of {}", entry.key, entry.mod_revision)
+    });
     match reading.count {
         0 => "nothing".to_owned(),
         count if reading.more => format!("{} of {count} keys: {entries}", reading.entries.len()),

@@ -259,11 +259,12 @@ impl<R: Runtime> ChildSpec<R> {
 
     /// Returns the validation error of a nested supervisor's spec, if any.
     pub(super) fn validate_nested(&self) -> Result<(), SpecError> {
-        self.nested.as_ref().map_or(Ok(()), |source| {
-            Err(SpecError::Nested {
-                child: self.policy.id.clone(),
-                source: Box::new(source.clone()),
-            })
+        let Some(source) = &self.nested else {
+            return Ok(());
+        };
+        Err(SpecError::Nested {
+            child: self.policy.id.clone(),
+            source: Box::new(source.clone()),
         })
     }
 

@@ -98,7 +98,8 @@ impl<A: Actor> ActorContext<A> {
         registry.register(registration).await?;
         // Each registration in a group adds a membership, and each removal takes the oldest.
         let members = registry.members(&scope, &name)?;
-        for _ in 1..members.iter().filter(|it| it.process == process).count() {
+        let own = members.iter().filter(|member| member.process == process);
+        for _ in 1..own.count() {
             registry
                 .unregister(Removal::new(&scope, &name).of(process))
                 .await?;

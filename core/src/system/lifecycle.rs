@@ -133,7 +133,10 @@ impl Parts {
                 // A worker has stopped the system before the last one had started.
                 match started {
                     Err(error) if node.stopping().limit().is_some() => {
-                        own_failure(&system, error).map_or(Ok(()), Err)
+                        match own_failure(&system, error) {
+                            Some(error) => Err(error),
+                            None => Ok(()),
+                        }
                     }
                     started => started.map(drop),
                 }
@@ -289,8 +292,10 @@ impl Ending {
 
     /// Returns the error that is closest to the cause: a failed start, a tree that has given up,
     /// lost work, or a process that has not finished stopping.
-    pub(super) fn result(mut self) -> Result<(), SystemError> {
-        self.start.take().map_or(Ok(()), Err)?;
+    pub(super) fn result(self) -> Result<(), SystemError> {
+        if let Some(error) = self.start {
+            return Err(error);
+        }
         for (tree, reason) in &self.trees {
             tree_result(tree, reason.clone())?;
         }

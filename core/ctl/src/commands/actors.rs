@@ -257,21 +257,21 @@ fn reminders(remote: &Remote<'_>, actor: &ChildName) -> Result<(), Failure> {
         return Err(FailureKind::Failed
             .because("this node cannot read the state's format: use one with a later release"));
     }
-    let message = |it: &Reminder| json!(it.message.as_deref().and_then(state::to_json));
-    let object = |it: &Reminder| {
+    let message = |reminder: &Reminder| json!(reminder.message.as_deref().and_then(state::to_json));
+    let object = |reminder: &Reminder| {
         json!({
-            "name": it.name,
-            "due_ms": it.due_ms,
-            "failures": it.failures,
-            "message": message(it),
+            "name": reminder.name,
+            "due_ms": reminder.due_ms,
+            "failures": reminder.failures,
+            "message": message(reminder),
         })
     };
-    let row = |it: &Reminder| {
+    let row = |reminder: &Reminder| {
         [
-            escape(&*it.name),
-            date(it.due_ms),
-            it.failures.to_string(),
-            sanitize_json(&message(it).to_string()),
+            escape(&*reminder.name),
+            date(reminder.due_ms),
+            reminder.failures.to_string(),
+            sanitize_json(&message(reminder).to_string()),
         ]
     };
     remote.output.print(

@@ -99,7 +99,8 @@ pub(super) fn message_of<A: ClusterActor>(reminder: &Reminder) -> Result<A::Mess
 pub(super) fn convert_messages<A: ClusterActor>(reminders: &mut Reminders) -> bool {
     let mut was_outdated = false;
     for stored in reminders.messages_mut() {
-        if let Ok((message, layout)) = wire::split(stored).and_then(|it| it.load::<A::Message>())
+        if let Ok((message, layout)) =
+            wire::split(stored).and_then(|parts| parts.load::<A::Message>())
             && layout != Layout::Current
             && let Ok(converted) = wire::encode_named(&message, 0)
         {
@@ -119,7 +120,8 @@ pub(super) fn inspect<A: ClusterActor>(value: &[u8], readers: Readers) -> Result
         message_of::<A>(reminder)?;
     }
     let has_names = |value: Value| {
-        StoredState::parse(&value).is_ok_and(|it| !matches!(it.encoded.body, Body::Positional(_)))
+        StoredState::parse(&value)
+            .is_ok_and(|state| !matches!(state.encoded.body, Body::Positional(_)))
     };
     let is_outdated = layout == Layout::Positional && encode(&actor, readers).is_ok_and(has_names)
         || layout != Layout::Legacy && convert_messages::<A>(&mut reminders);

@@ -412,7 +412,7 @@ fn field_that_is_not_compared_hides_no_other_difference() {
     let folder = Folder { used, files };
     let copy: Folder = reread(folder.clone()).unwrap();
     assert_eq!(copy.files, folder.files);
-    let stamps = BTreeMap::from_iter((0..300).map(|it| (it.to_string(), Stamped::default())));
+    let stamps = BTreeMap::from_iter((0..300).map(|key| (key.to_string(), Stamped::default())));
     let state = (stamps, quota.clone(), Some(None::<u8>));
     let copy: (BTreeMap<String, Stamped>, Quota, Option<Option<u8>>) = reread(state).unwrap();
     assert_eq!((copy.1, copy.2), (quota, Some(None)));

@@ -193,7 +193,7 @@ async fn load_reminders<A: ClusterActor>(
         && let Some(problem) = reminders
             .pending()
             .iter()
-            .find_map(|it| format::message_of::<A>(it).err())
+            .find_map(|reminder| format::message_of::<A>(reminder).err())
     {
         attest(context, ActorFact::UnreadableReminder(problem));
     }
@@ -551,7 +551,7 @@ impl<A: ClusterActor> Instance<A> {
         let typed = context
             .replies
             .iter()
-            .flat_map(|it| it.inspect(context.runtime(), type_name::<A>(), A::ENCODING));
+            .flat_map(|replies| replies.inspect(context.runtime(), type_name::<A>(), A::ENCODING));
         let mut steps = Vec::from_iter(typed);
         if let Some(reply) = result {
             check_encoding::<A, Envelope<A>, _>(context.runtime(), reply, 0);

@@ -134,7 +134,7 @@ impl<A: ClusterActor> Instance<A> {
     async fn save_if_changed(&mut self, urgency: Urgency) -> ActorResult {
         let draft = format::draft(&self.actor);
         let storage = self.storage();
-        if !storage.is_stored(draft.as_ref().ok().map(|it| storage.fingerprint(it))) {
+        if !storage.is_stored(draft.as_ref().ok().map(|draft| storage.fingerprint(draft))) {
             return self.save(Some(draft), urgency).await;
         }
         self.activity.report(Report::Saved);

@@ -226,10 +226,11 @@ pub(crate) fn check_fields<T: Serialize + DeserializeOwned>(
     }
     let decode = |bytes: &[u8]| for_comparison(|| from_named_quickly::<T>(bytes, form));
     let contents = Contents::of(value)?;
-    let is_equal = |other: &T| Contents::of(other).is_ok_and(|it| it.has_values_of(&contents));
+    let is_equal = |other: &T| Contents::of(other).is_ok_and(|copy| copy.has_values_of(&contents));
     let shape = |value: &T| Shape::of(value).map(|shape| shape.digest);
     // A default such as a random ID differs each time, and leaves only the shape to compare.
-    let is_repeatable = std::cell::LazyCell::new(|| decode(stored).is_ok_and(|it| is_equal(&it)));
+    let is_repeatable =
+        std::cell::LazyCell::new(|| decode(stored).is_ok_and(|copy| is_equal(&copy)));
     let decodes_alike = |bytes: &[u8]| {
         decode(bytes)
             .is_ok_and(|other| is_equal(&other) || !*is_repeatable && shape(&other) == shape(value))

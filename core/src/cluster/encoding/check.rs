@@ -160,7 +160,7 @@ pub(super) fn tolerated<T: Serialize>(
     let after = places(value, unread);
     let differs = |other: &Places, place: &u64| before.get(place) != other.get(place);
     let all = before.keys().chain(copied.keys());
-    let mut altered = Vec::from_iter(all.filter(|it| differs(&copied, it) && !differs(&after, it)));
+    let mut altered = Vec::from_iter(all.filter(|at| differs(&copied, at) && !differs(&after, at)));
     if altered.is_empty() || catch_errors(|| Ok::<_, Label>(is_equivalent(value, &copy)))? {
         return Ok(Some(bytes));
     }
@@ -168,7 +168,7 @@ pub(super) fn tolerated<T: Serialize>(
     let shuffled = |places: &Places, place| places.get(place).map(|scalars| scalars.shuffled);
     if altered
         .iter()
-        .all(|it| shuffled(&before, *it) == shuffled(&copied, *it))
+        .all(|place| shuffled(&before, *place) == shuffled(&copied, *place))
     {
         for _ in 0..COPIES_MAX {
             let other = places(&decode(&bytes)?, unread);

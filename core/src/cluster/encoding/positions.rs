@@ -48,7 +48,7 @@ fn verify<T: Serialize + DeserializeOwned>(
         // Such a field can make up for an omitted one. The elements between them may then merely
         // change their order, which is otherwise tolerated for hash sets.
         if !reads_all && sites.omitted.is_some() {
-            return Ok(copied.is_ok_and(|it| it.fingerprint() == contents.fingerprint()));
+            return Ok(copied.is_ok_and(|copy| copy.fingerprint() == contents.fingerprint()));
         }
         if !copied.is_ok_and(|copied| contents.has_values_of(&copied)) {
             let is_equivalent: IsEquivalent<T> = match reads_all {

@@ -92,10 +92,10 @@ impl<M: Message + From<I> + Into<I>, I: Send + 'static> Payload for Parcel<M, I>
     }
 
     fn encode(&self, replies: usize, encoding: Encoding) -> Result<Vec<u8>, Rejection> {
-        let message = self.message.as_ref();
-        message.map_or(Ok(Vec::new()), |message| {
-            wire::encode_message(message, replies, encoding)
-        })
+        let Some(message) = &self.message else {
+            return Ok(Vec::new());
+        };
+        wire::encode_message(message, replies, encoding)
     }
 
     fn poll_offer(&mut self, to: &Endpoint, task: &Waker) -> Poll<Result<(), Rejection>> {

@@ -387,7 +387,7 @@ mod tests {
     #[test]
     fn backlog_is_activated_in_a_window_that_stuck_actors_leave() {
         let mut alarms = alarms(6);
-        let active_until = |last| move |it: &Key| *it > key(last);
+        let active_until = |last| move |child: &Key| *child > key(last);
         assert_eq!(turn(&mut alarms, 0, |_| unreachable!()), []);
         assert_eq!(turn(&mut alarms, 9, active_until(0)), [key(1), key(2)]);
         assert_eq!(turn(&mut alarms, 9, active_until(2)), []);

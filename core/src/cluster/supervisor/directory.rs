@@ -193,7 +193,7 @@ impl Directory {
         }
         let is_pending = location
             .as_ref()
-            .map_or(creator.is_some(), |it| *it == ChildLocation::Pending);
+            .map_or(creator.is_some(), |at| *at == ChildLocation::Pending);
         let has_changed = view.ask(key) | (is_pending && view.want(key));
         // The view must stay locked, so that the request does not follow the creation of the record.
         let creator = creator.filter(|_| location.is_none());

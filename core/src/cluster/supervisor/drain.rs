@@ -24,7 +24,7 @@ impl Requests<'_> {
             .store
             .transact_with_reserve(Reserve::Records, mark)
             .await?;
-        let earlier = marked.readings().find_map(|it| it.entries.first());
+        let earlier = marked.readings().find_map(|read| read.entries.first());
         let drained_since = earlier.map_or(marked.revision, |mark| mark.create_revision);
         self.catch_up(marked.revision).await;
         let mut remaining = Vec::new();
@@ -44,8 +44,10 @@ impl Requests<'_> {
             self.directory.runtime().sleep(delay).await;
         }
         let mark = self.store.get(&lost).await?;
-        let child = mark.and_then(|mark| record::parse_child_key(&mark.value));
-        child.map_or(Ok(()), |child| Err(ChildError::HandoverFailed(child)))
+        if let Some(child) = mark.and_then(|mark| record::parse_child_key(&mark.value)) {
+            return Err(ChildError::HandoverFailed(child));
+        }
+        Ok(())
     }
 
     /// Returns one of `children` that was interrupted on a host that cannot record this, because it
@@ -100,8 +102,8 @@ impl Requests<'_> {
                 && hosts.able(&key.scope, &[]).next().is_none()
         };
         let mut children = view.records.watched.iter();
-        let found = children.find(|(key, it)| {
-            is_here(&it.record) || is_awaited(&it.record) && !is_retired(key, it)
+        let found = children.find(|(key, stored)| {
+            is_here(&stored.record) || is_awaited(&stored.record) && !is_retired(key, stored)
         });
         let Some((key, stored)) = found else {
             return Ok(true);

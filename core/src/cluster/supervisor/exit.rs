@@ -82,7 +82,7 @@ pub(super) struct Exit {
 impl Exit {
     pub(super) fn run(&self) -> Run {
         let handles =
-            |it| matches!(self.status.stage, Stage::Handling { origin, .. } if origin == it);
+            |other| matches!(self.status.stage, Stage::Handling { origin, .. } if origin == other);
         Run {
             has_served: self.status.has_served,
             has_taken: self.status.has_taken,

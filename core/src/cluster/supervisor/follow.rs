@@ -108,7 +108,7 @@ async fn read_all(directory: &Directory) -> Result<(Vec<Entry>, Revision), ReadE
         if page
             .entries
             .last()
-            .is_some_and(|it| it.key.starts_with(record::ALARMS.as_bytes()))
+            .is_some_and(|entry| entry.key.starts_with(record::ALARMS.as_bytes()))
         {
             let alarms = KeyRange::prefix(record::ALARMS);
             store.read_rest(&mut page, &alarms, page_len * 8).await?;

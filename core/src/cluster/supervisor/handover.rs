@@ -19,7 +19,7 @@ const REQUEST_MIN: Duration = Duration::from_secs(5);
 /// Returns `true` if a hung instance is killed sooner for the timeout `own` than for `recorded`.
 pub(super) fn is_more_urgent(own: Duration, recorded: Duration) -> bool {
     // A record has whole milliseconds.
-    let [own, recorded, least] = [own, recorded, REQUEST_MIN].map(|it| it.as_millis());
+    let [own, recorded, least] = [own, recorded, REQUEST_MIN].map(|limit| limit.as_millis());
     own > least && (recorded <= least || own < recorded)
 }
 

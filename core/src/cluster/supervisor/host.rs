@@ -132,7 +132,7 @@ impl<'a> Host<'a> {
                 lag.get_or_insert_with(watch_lag);
             }
             if lag
-                .take_if(|it| it.as_mut().poll(task).is_ready())
+                .take_if(|timer| timer.as_mut().poll(task).is_ready())
                 .is_some()
             {
                 self.leave(Cause::Lag, now);
@@ -397,7 +397,7 @@ impl<'a> Host<'a> {
             // A child of another live host concerns this one only if it has a slot here.
             let is_other = |owner| owner != self.session.id() && hosts.is_alive(owner);
             let watched = records.watched.iter();
-            let watched = watched.filter(|(_, it)| !it.record.owner.is_some_and(is_other));
+            let watched = watched.filter(|(_, stored)| !stored.record.owner.is_some_and(is_other));
             let keys = watched.map(|(key, _)| key).chain(records.ahead.keys());
             let slots = self.children.keys();
             self.children.due.extend(keys.cloned().chain(slots));

@@ -77,7 +77,7 @@ impl Mail {
             Encoding::Positional
         };
         let messages = self.messages.iter().filter(|_| self.version == M::VERSION);
-        let decoded = messages.filter_map(|it| wire::decode_message(it, encoding, false).ok());
+        let decoded = messages.filter_map(|body| wire::decode_message(body, encoding, false).ok());
         decoded.map(|(message, _)| message).collect()
     }
 

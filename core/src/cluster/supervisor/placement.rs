@@ -241,7 +241,7 @@ impl Hosts {
     pub(super) fn responsible_for_alarm(&self, actor: &Key) -> Option<NodeId> {
         let is_unable = |lease: &LeaseId| {
             self.record(*lease)
-                .is_some_and(|it| !it.extension.reads_reminders)
+                .is_some_and(|host| !host.extension.reads_reminders)
         };
         let unable = Vec::from_iter(self.leases().filter(is_unable));
         let nodes = self.preferred(&actor.scope, &unable, &[]);
@@ -256,7 +256,7 @@ impl Hosts {
                 .contains(node)
                 && self
                     .lease_of(*node)
-                    .is_some_and(|it| !extension.avoided.contains(&it))
+                    .is_some_and(|lease| !extension.avoided.contains(&lease))
         };
         match extension.pinned.filter(is_available) {
             Some(pinned) => vec![pinned],

@@ -127,8 +127,9 @@ pub(super) async fn scan_page(
         return Ok(None);
     };
     let owned = page.entries.iter().filter_map(|entry| {
-        let stored = Some(StoredRecord::read(entry)).filter(|it| it.record.owner == Some(owner));
-        record::parse_child_key(&entry.key).zip(stored)
+        let stored = StoredRecord::read(entry);
+        let key = record::parse_child_key(&entry.key)?;
+        (stored.record.owner == Some(owner)).then_some((key, stored))
     });
     let owned = Vec::from_iter(owned);
     let has_unseen = directory.change(|view| {

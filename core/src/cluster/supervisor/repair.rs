@@ -251,9 +251,9 @@ impl Directory {
             let with_mail: Vec<_> = {
                 let view = self.view.lock();
                 let records = view.records_of(actor_type, "");
-                let records = records.filter(|(_, it)| it.record.extension.mail.is_some());
+                let records = records.filter(|(_, stored)| stored.record.extension.mail.is_some());
                 records
-                    .map(|(key, it)| (key.clone(), it.record.clone()))
+                    .map(|(key, stored)| (key.clone(), stored.record.clone()))
                     .collect()
             };
             if keeps_states {

@@ -204,7 +204,7 @@ impl<'a> Requests<'a> {
                 self.directory.attest(key, stored.modified, false);
                 let found = &stored.record;
                 let is_actor =
-                    child_type.map_or(found.state.is_empty(), |it| it.kind().is_on_demand);
+                    child_type.map_or(found.state.is_empty(), |ty| ty.kind().is_on_demand);
                 let mut operations = vec![Operation::delete(record::child_key(key))];
                 if found.extension.mail.is_some() {
                     operations.push(Operation::delete(record::mail_key(key)));
@@ -246,7 +246,8 @@ impl<'a> Requests<'a> {
         let directory = self.directory;
         let is_known = |View { hosts, .. }: &View| {
             let host = hosts.lease_of(node).and_then(|lease| hosts.record(lease));
-            hosts.drained_at(node).is_some() || host.is_some_and(|it| !it.child_types.is_empty())
+            hosts.drained_at(node).is_some()
+                || host.is_some_and(|host| !host.child_types.is_empty())
         };
         let limit = directory.limits.failover.min(self.store.limit() / 2);
         timeout(directory.runtime(), limit, directory.until(is_known))

@@ -107,7 +107,7 @@ async fn await_revocation(directory: &Directory, voter: &dyn Voter) {
     // The stop of the session itself outlasts a fast election.
     let limit = directory.limits.failover.saturating_sub(FAILOVER_MIN);
     let is_revoked =
-        |view: &View| view.is_cut_off || view.own_lease.is_none_or(|it| !view.hosts.is_alive(it));
+        |view: &View| view.is_cut_off || view.own_lease.is_none_or(|own| !view.hosts.is_alive(own));
     let outage = async {
         while voter.probe(RENEWAL_INTERVAL).await != Quorum::Lost {
             runtime.sleep(RENEWAL_INTERVAL).await;
@@ -173,7 +173,8 @@ async fn depart(directory: &Directory, voter: &dyn Voter) {
     // A host that has crashed, or was never suspended, still owns its children.
     let view = directory.view.lock();
     let children = view.records.watched.iter();
-    let left = children.filter(|(_, it)| it.record.owner.is_some_and(|it| others.contains(&it)));
+    let is_other = |owner| others.contains(&owner);
+    let left = children.filter(|(_, stored)| stored.record.owner.is_some_and(is_other));
     lost.extend(left.map(|(key, _)| Some(key.clone())));
     drop(view);
     for child in &lost {

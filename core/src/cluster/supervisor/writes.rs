@@ -294,7 +294,7 @@ impl<'a> Writes<'a> {
         let revision = done.revision;
         let mut found = done
             .readings()
-            .map(|it| it.entries.first().map(StoredRecord::read));
+            .map(|reading| reading.entries.first().map(StoredRecord::read));
         self.directory.change(|view| {
             for (key, write) in batch {
                 let is_new = write.over == Revision::NONE;

@@ -103,7 +103,8 @@ impl Outlet {
             return revisions;
         };
         let additions = removals.split_off(
-            removals.partition_point(|it| matches!(it, RegistryChange::Unregistered { .. })),
+            removals
+                .partition_point(|change| matches!(change, RegistryChange::Unregistered { .. })),
         );
         for removal in &mut removals {
             if let RegistryChange::Unregistered { entry, cause } = removal {

@@ -86,12 +86,12 @@ pub(crate) struct Revisions {
 
 impl From<&BackendSnapshot> for Visible {
     fn from(snapshot: &BackendSnapshot) -> Self {
-        let entries = Vec::from_iter(snapshot.entries.iter().map(|it| it.entry.clone()));
+        let entries = Vec::from_iter(snapshot.entries.iter().map(|held| held.entry.clone()));
         Self {
             scopes: snapshot.scopes.iter().cloned().collect(),
             revision: entries
                 .iter()
-                .map(|it| it.revision)
+                .map(|entry| entry.revision)
                 .fold(snapshot.revision, u64::max),
             entries,
         }
@@ -119,14 +119,14 @@ impl Visible {
             let keys = next.scopes.get(&current.key.scope);
             let known = unmatched.get_mut(&(&current.key, keys, current.process, current.priority));
             let known = known.and_then(|known| {
-                let matches = |it: &&RegistryEntry| {
-                    keys == Some(&Keys::Unique) || it.metadata == current.metadata
+                let matches = |known: &&RegistryEntry| {
+                    keys == Some(&Keys::Unique) || known.metadata == current.metadata
                 };
                 Some(known.remove(known.iter().rposition(matches)?))
             });
-            let same = known.filter(|it| it.metadata == current.metadata);
+            let same = known.filter(|known| known.metadata == current.metadata);
             revisions.last += u64::from(same.is_none());
-            let revision = same.map_or(revisions.last, |it| it.revision);
+            let revision = same.map_or(revisions.last, |same| same.revision);
             let entry = RegistryEntry::from(EntryParts {
                 revision,
                 ..EntryParts::clone(current)

@@ -73,7 +73,7 @@ impl Backend for Consistent {
         let registry = self.shared.host.registry().clone();
         let scope = scope.clone();
         Answer::Now(self.shared.update(|state| {
-            match state.view.table.scope(&scope).map(|it| it.keys) {
+            match state.view.table.scope(&scope).map(|table| table.keys) {
                 Some(existing) if existing == keys => {}
                 Some(keys) => return Err(RegistryError::ScopeExists { scope, keys }),
                 None => {
@@ -97,7 +97,7 @@ impl Backend for Consistent {
         let scope = scope.clone();
         Answer::Now(self.shared.update(|state| {
             keys(&state.view.table, &scope)?;
-            let count = state.remove_all(|it| it.key.scope == scope, Release::ScopeClosed);
+            let count = state.remove_all(|row| row.key.scope == scope, Release::ScopeClosed);
             self.shared.readers.close(&mut state.view.table, &scope);
             state
                 .view
@@ -138,7 +138,7 @@ impl Backend for Consistent {
                 .view
                 .held_by(owner)
                 .filter(|_| state.host.is_local(owner));
-            let found = held.filter(|(_, it)| it.key.scope == *scope && query.matches(it));
+            let found = held.filter(|(_, row)| row.key.scope == *scope && query.matches(row));
             let mut found = Vec::from_iter(found.map(|(key, entry)| (key.clone(), entry.clone())));
             found.sort_by(|(_, one), (_, other)| {
                 (&one.key, one.revision).cmp(&(&other.key, other.revision))
@@ -177,7 +177,7 @@ impl Backend for Consistent {
             state.check_available()?;
             state.role = Role::Drained;
             Ok(state.remove_all(
-                |it| self.shared.host.is_local(it.process),
+                |row| self.shared.host.is_local(row.process),
                 Release::NodeGone,
             ))
         }))
@@ -258,7 +258,7 @@ impl Backend for Consistent {
         let own = view
             .entries
             .iter()
-            .filter(|(_, it)| host.is_local(it.process));
+            .filter(|(_, row)| host.is_local(row.process));
         if !own.map(|(key, _)| key).eq(state.writer.held().keys()) {
             problems.push("the local registrations differ from the keys held in the store".into());
         }
@@ -271,7 +271,7 @@ impl Backend for Consistent {
             .view
             .entries
             .values()
-            .filter(|it| state.host.is_local(it.process));
+            .filter(|row| state.host.is_local(row.process));
         let mut entries = Vec::from_iter(own.cloned().map(|entry| TransferEntry {
             entry,
             claimed: None,

@@ -162,7 +162,7 @@ impl Driver<'_> {
         // Other nodes receive the cause of a removal only with its deletion.
         let flushed = self
             .shared
-            .until(|it| it.role == Role::Retired || !it.writer.is_behind());
+            .until(|state| state.role == Role::Retired || !state.writer.is_behind());
         // Discarded: the end of the lease deletes the rest.
         let _flushed = timeout(
             self.context.runtime(),
@@ -201,7 +201,7 @@ impl Driver<'_> {
             .store
             .read_all(&range, self.store.limits().read_len_max)
             .await;
-        let (entries, revision) = loaded.map_err(|it| it.to_string())?;
+        let (entries, revision) = loaded.map_err(|error| error.to_string())?;
         if let Some(lost) = self.step(Input::Loaded(entries, revision)).ended {
             return Ok(Some(lost));
         }
@@ -218,7 +218,7 @@ impl Driver<'_> {
         match followed.await {
             // This is routine for a quiet range, and the store is available.
             Err(WatchError::Compacted { .. }) => Ok(None),
-            result => result.map_err(|it| it.to_string()),
+            result => result.map_err(|error| error.to_string()),
         }
     }
 
@@ -256,7 +256,7 @@ impl Driver<'_> {
                 || reading
                     .entries
                     .iter()
-                    .any(|it| it.mod_revision > mirror.watched)
+                    .any(|entry| entry.mod_revision > mirror.watched)
             {
                 break;
             }

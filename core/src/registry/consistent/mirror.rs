@@ -40,7 +40,7 @@ impl Mirror {
     pub(super) fn modified(&self, key: &Key) -> Revision {
         self.entries
             .get(key)
-            .map_or(Revision::NONE, |it| it.modified)
+            .map_or(Revision::NONE, |entry| entry.modified)
     }
 
     pub(super) fn lease(&self, key: &Key) -> Option<LeaseId> {

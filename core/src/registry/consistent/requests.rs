@@ -89,7 +89,7 @@ impl Plan {
         let Self::Register(claims) = self else {
             return 0;
         };
-        claims.iter().filter(|it| it.is_fresh).count()
+        claims.iter().filter(|claim| claim.is_fresh).count()
     }
 }
 
@@ -140,7 +140,7 @@ impl State {
             let why = format!("the queue is full with {places} changes {QUEUE_MAX}");
             admitted = Err((0, no_effect(why)));
         }
-        let admitted = admitted.and_then(|()| self.check_available().map_err(|it| (0, it)));
+        let admitted = admitted.and_then(|()| self.check_available().map_err(|error| (0, error)));
         if admitted.is_ok() {
             let id = self.requests.next_number();
             self.requests.queued.insert(id, job);
@@ -179,7 +179,7 @@ impl State {
             .requests
             .started
             .values()
-            .map(|it| it.plan.added())
+            .map(|started| started.plan.added())
             .sum();
         for (id, mut job) in std::mem::take(&mut self.requests.queued) {
             if !job.is_awaited() {
@@ -200,7 +200,7 @@ impl State {
                 || self.writer.is_in_flight()
                 || keys
                     .iter()
-                    .any(|it| self.writer.is_busy(it) || blocked.contains(it))
+                    .any(|key| self.writer.is_busy(key) || blocked.contains(key))
             {
                 blocked.extend(keys);
                 self.requests.queued.insert(id, job);
@@ -237,7 +237,7 @@ impl State {
     /// Returns the keys that a job needs for itself. No write has the name of a group as its key.
     fn keys_of(&self, job: &Job) -> Vec<store::Key> {
         match job {
-            Job::Register(rows, _) => rows.iter().map(|it| self.layout.name(&it.key)).collect(),
+            Job::Register(rows, _) => rows.iter().map(|row| self.layout.name(&row.key)).collect(),
             Job::Unregister(Removal { key, .. }, _) | Job::Update(Update { key, .. }, _) => {
                 vec![self.layout.name(key)]
             }
@@ -273,11 +273,11 @@ impl State {
             Job::Update(update, _) => self.plan_update(update),
             Job::Field(field, value, origin, _) => self.plan_field(field, value.as_ref(), *origin),
         };
-        let (plan, writes) = planned.map_err(|it| (0, it))?;
+        let (plan, writes) = planned.map_err(|error| (0, error))?;
         writes
             .iter()
-            .try_for_each(|it| check_size(it, limits))
-            .map_err(|it| (0, it))?;
+            .try_for_each(|write| check_size(write, limits))
+            .map_err(|error| (0, error))?;
         Ok((plan, writes))
     }
 
@@ -292,7 +292,7 @@ impl State {
             let key = &request.key;
             let checked = keys(table, &key.scope).and_then(|keys| {
                 self.rules()
-                    .check_register(request, |it| self.host.admits(it))?;
+                    .check_register(request, |process| self.host.admits(process))?;
                 self.check_available()?;
                 match batch.claim(request, keys, || table.holder(table.probe(key))) {
                     NameClaim::New => {}
@@ -337,7 +337,7 @@ impl State {
             },
         ) in rows.iter().enumerate()
         {
-            let keys = keys(&self.view.table, &key.scope).map_err(|it| (index, it))?;
+            let keys = keys(&self.view.table, &key.scope).map_err(|error| (index, error))?;
             let store_key = match keys {
                 Keys::Unique => self.layout.name(key),
                 Keys::Duplicate => {
@@ -350,11 +350,11 @@ impl State {
                 .view
                 .entries
                 .get(&store_key)
-                .filter(|it| it.process == *process);
+                .filter(|row| row.process == *process);
             let first = writes
                 .get(&store_key)
-                .map(|it| it.0)
-                .or(held.map(|it| it.priority));
+                .map(|write| write.0)
+                .or(held.map(|row| row.priority));
             let row = Row {
                 process: *process,
                 metadata: metadata.clone(),
@@ -364,7 +364,7 @@ impl State {
             if held.is_none() {
                 write.expected = Revision::NONE;
             }
-            check_size(&write, limits).map_err(|it| (index, it))?;
+            check_size(&write, limits).map_err(|error| (index, error))?;
             writes.insert(store_key.clone(), (row.priority, write));
             claims.push(Claim {
                 store_key,
@@ -430,9 +430,9 @@ impl State {
             return Ok((Plan::Field(before), vec![self.write(key, same)]));
         }
         let limit = MemoryOptions::META_MAX;
-        let is_new = |it: &&Started| {
+        let is_new = |started: &&Started| {
             matches!(
-                (&it.job, &it.plan),
+                (&started.job, &started.plan),
                 (Job::Field(_, Some(_), ..), Plan::Field(None))
             )
         };
@@ -570,7 +570,7 @@ impl State {
         match (job, plan) {
             (Job::Register(rows, reply), Plan::Register(claims)) => {
                 // The caller may have looked the names up since it stopped waiting.
-                let is_withdrawn = !reply.is_awaited() && claims.iter().all(|it| it.is_fresh);
+                let is_withdrawn = !reply.is_awaited() && claims.iter().all(|claim| claim.is_fresh);
                 let rows = rows.into_iter().zip(claims);
                 let registered = rows
                     .map(|(row, claim)| self.confirm_row(row, claim, is_withdrawn))

@@ -140,7 +140,8 @@ impl State {
                     Some(DecodedKey::Session(lease)) => {
                         let record = self.stored::<SessionRecord>(&key);
                         ended.extend(record.is_none().then_some(lease));
-                        let unstaged = self.stage(lease, record.and_then(|it| it.staged_after));
+                        let unstaged =
+                            self.stage(lease, record.and_then(|record| record.staged_after));
                         changed.extend(unstaged.into_iter().map(|key| (key, Some(lease))));
                     }
                     None => {}
@@ -150,7 +151,7 @@ impl State {
         for (key, lease) in changed {
             let cause = match releases.remove(&key) {
                 Some(release) => release.into(),
-                None if lease.is_some_and(|it| ended.contains(&it)) => Cause::NodeGone,
+                None if lease.is_some_and(|lease| ended.contains(&lease)) => Cause::NodeGone,
                 None => Cause::Unregistered,
             };
             self.refresh(&key, cause);
@@ -187,7 +188,7 @@ impl State {
                 Change::Put { entry, .. } => {
                     if let Some(DecodedKey::Session(_)) = self.layout.decode(&entry.key) {
                         releases = decoded(&entry.value)
-                            .map_or_else(Vec::new, |it: SessionRecord| it.releases);
+                            .map_or_else(Vec::new, |record: SessionRecord| record.releases);
                     }
                 }
             }
@@ -206,14 +207,15 @@ impl State {
             return Vec::new();
         };
         let entries = self.writer.mirror.entries.iter();
-        let staged = entries.filter(|(_, it)| it.lease == Some(lease) && it.modified > before);
+        let staged =
+            entries.filter(|(_, entry)| entry.lease == Some(lease) && entry.modified > before);
         staged.map(|(key, _)| key.clone()).collect()
     }
 
     /// Makes the view agree with the mirror about a key, unless a local process holds it.
     fn refresh(&mut self, store_key: &store::Key, cause: Cause) {
         let visible = self.view.entries.get(store_key);
-        if visible.is_some_and(|it| self.host.is_local(it.process)) {
+        if visible.is_some_and(|row| self.host.is_local(row.process)) {
             return;
         }
         let lease = self.writer.mirror.lease(store_key);
@@ -227,12 +229,12 @@ impl State {
         else {
             return self.view.hide(store_key, cause);
         };
-        match visible.filter(|it| (it.process, it.priority) == (row.process, row.priority)) {
+        match visible.filter(|seen| (seen.process, seen.priority) == (row.process, row.priority)) {
             Some(same) if same.metadata == row.metadata => return,
             Some(_) if keys == Keys::Unique => {}
             Some(_) | None => self.view.hide(store_key, cause),
         }
-        let staged_after = lease.and_then(|it| self.staging.get(&it));
+        let staged_after = lease.and_then(|lease| self.staging.get(&lease));
         if self.is_leftover(&row) {
             let may_delete = match self.author::<Row>(store_key) {
                 Author::Own => self.role != Role::Replacing || !self.host.is_local(row.process),
@@ -245,7 +247,7 @@ impl State {
                 self.release(store_key, Release::NodeGone);
             }
         } else if self.is_open(&key.scope, keys)
-            && staged_after.is_none_or(|it| self.writer.mirror.modified(store_key) <= *it)
+            && staged_after.is_none_or(|after| self.writer.mirror.modified(store_key) <= *after)
         {
             let entry = self.view.entry(store_key, key, row, None);
             self.view.show(store_key, entry);
@@ -261,14 +263,14 @@ impl State {
         self.view
             .table
             .scope(scope)
-            .is_some_and(|it| it.keys == keys)
+            .is_some_and(|table| table.keys == keys)
     }
 
     /// Reconsiders all hidden rows, after a change of the scopes or the role.
     pub(super) fn refresh_hidden(&mut self) {
         let keys = self.writer.mirror.entries.keys();
         for key in Vec::from_iter(
-            keys.filter(|it| !self.view.entries.contains_key(*it))
+            keys.filter(|key| !self.view.entries.contains_key(*key))
                 .cloned(),
         ) {
             self.refresh(&key, Cause::Unregistered);

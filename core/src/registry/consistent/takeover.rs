@@ -51,9 +51,9 @@ impl Consistent {
                 .view
                 .table
                 .scopes()
-                .filter(|it| !snapshot.scopes.contains(it)),
+                .filter(|scope| !snapshot.scopes.contains(scope)),
         ) {
-            state.remove_all(|it| it.key.scope == scope, Release::ScopeClosed);
+            state.remove_all(|row| row.key.scope == scope, Release::ScopeClosed);
             self.shared.readers.close(&mut state.view.table, &scope);
         }
         for (scope, keys) in &snapshot.scopes {
@@ -120,7 +120,7 @@ impl Consistent {
                     )));
                 }
             }
-            state.remove_all(|it| ended.contains(&it.revision), Release::Exited);
+            state.remove_all(|row| ended.contains(&row.revision), Release::Exited);
             state.role = Role::Serving;
             state.refresh_hidden();
             let is_missing = |field: &Label| {
@@ -133,7 +133,7 @@ impl Consistent {
             state.inherited = snapshot
                 .meta
                 .into_iter()
-                .filter(|it| is_missing(&it.0))
+                .filter(|meta| is_missing(&meta.0))
                 .collect();
             // The difference to `previous` replaces them.
             let notifications = std::mem::take(&mut state.view.out.notifications);

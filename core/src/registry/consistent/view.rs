@@ -73,7 +73,7 @@ impl View {
     pub(super) fn key_of(&self, entry: &RegistryEntry) -> Option<store::Key> {
         let found = self
             .held_by(entry.process)
-            .find(|(_, it)| it.revision == entry.revision);
+            .find(|(_, row)| row.revision == entry.revision);
         found.map(|(key, _)| key.clone())
     }
 

@@ -157,7 +157,7 @@ struct Request {
 
 impl Request {
     fn needs_space(&self) -> bool {
-        let is_put = |it: &Write| matches!(it.action, Action::Hold(_) | Action::Put(_));
+        let is_put = |write: &Write| matches!(write.action, Action::Hold(_) | Action::Put(_));
         self.writes.iter().any(is_put)
     }
 }
@@ -238,8 +238,8 @@ impl Writer {
             }
             Input::Closed => self.close(&mut out),
             Input::Submit(id, writes) => {
-                let changed = writes.iter().filter(|it| it.action.is_exclusive());
-                self.reserved.extend(changed.map(|it| it.key.clone()));
+                let changed = writes.iter().filter(|write| write.action.is_exclusive());
+                self.reserved.extend(changed.map(|write| write.key.clone()));
                 self.queue.push_back(Request {
                     id,
                     writes,
@@ -247,7 +247,7 @@ impl Writer {
                 });
             }
             Input::Cancel(id) => {
-                let index = self.queue.iter().position(|it| it.id == id);
+                let index = self.queue.iter().position(|request| request.id == id);
                 if let Some(request) = index.and_then(|index| self.queue.remove(index)) {
                     self.finish(request, Outcome::Dropped, &mut out);
                 }
@@ -280,7 +280,7 @@ impl Writer {
     }
 
     pub(super) fn lease(&self) -> Option<LeaseId> {
-        self.session.as_ref().map(|it| it.lease)
+        self.session.as_ref().map(|session| session.lease)
     }
 
     fn leases(&self) -> impl Iterator<Item = &Session> {
@@ -340,14 +340,15 @@ impl Writer {
 
     /// Returns `true` if a response reveals a removal that the watch has not delivered yet.
     pub(super) fn overtakes_watch(&self, done: &Transacted) -> bool {
-        let mut writes = self.flight.iter().flat_map(|it| &it.writes);
+        let mut writes = self.flight.iter().flat_map(|request| &request.writes);
         self.mirror.watched < done.revision
             && writes.any(|Write { key, expected, .. }| {
                 let known = self.mirror.lease(key);
                 *expected == Revision::NONE
                     && known.is_some()
-                    && !found(done)
-                        .any(|it| it.key == *key && it.mod_revision == self.mirror.modified(key))
+                    && !found(done).any(|entry| {
+                        entry.key == *key && entry.mod_revision == self.mirror.modified(key)
+                    })
             })
     }
 
@@ -360,7 +361,7 @@ impl Writer {
     fn observe(&mut self, states: States, revision: Revision, out: &mut Vec<Output>) {
         for (key, state) in states {
             let before = self.mirror.lease(&key);
-            let after = state.as_ref().map(|it| it.lease);
+            let after = state.as_ref().map(|state| state.lease);
             if self.mirror.observe(&key, state, revision) {
                 if self
                     .dirty
@@ -400,7 +401,8 @@ impl Writer {
         let records = BTreeMap::from_iter(leases.map(|own| (Some(own.lease), own.key)));
         out.push(Output::Ended(self.held.len()));
         out.extend(std::mem::take(&mut self.held).into_keys().map(Output::Lost));
-        for request in self.flight.take().into_iter().flat_map(|it| it.requests) {
+        let flight = self.flight.take();
+        for request in flight.into_iter().flat_map(|flight| flight.requests) {
             self.finish(request, Outcome::Unknown, out);
         }
         for request in std::mem::take(&mut self.queue) {
@@ -499,7 +501,7 @@ impl Writer {
         }
         // Every other number belongs to a fence.
         session.sequence += 2;
-        let is_staging = self.queue.front().is_some_and(|it| it.staged > 0);
+        let is_staging = self.queue.front().is_some_and(|next| next.staged > 0);
         let is_rolling_back = session.staged_after.is_some() && !is_staging;
         self.is_full &= !self.dirty.is_empty();
         self.has_repaired = !self.dirty.is_empty()
@@ -509,7 +511,8 @@ impl Writer {
         } else {
             self.next_requests(&session, room)?
         };
-        let mut transaction = transaction.then(flight.record.iter().map(|it| session.put(it)));
+        let mut transaction =
+            transaction.then(flight.record.iter().map(|record| session.put(record)));
         if let Some(record) = &flight.record {
             let unstaged = self
                 .spares
@@ -571,7 +574,8 @@ impl Writer {
     fn next_requests(&mut self, session: &Session, mut room: Room) -> Option<Flight> {
         let first = self.queue.pop_front()?;
         let rest = &first.writes[first.staged..];
-        let len = rest.iter().take_while(|it| room.take(it)).count().max(1);
+        let fitting = rest.iter().take_while(|write| room.take(write));
+        let len = fitting.count().max(1);
         let mut writes = rest[..len].to_vec();
         let staged_after = match (len < rest.len(), first.staged) {
             (false, _) => None,
@@ -580,7 +584,8 @@ impl Writer {
         };
         let is_shared = len == first.writes.len();
         let mut requests = vec![first];
-        let mut fits = |next: &mut Request| is_shared && next.writes.iter().all(|it| room.take(it));
+        let mut fits =
+            |next: &mut Request| is_shared && next.writes.iter().all(|write| room.take(write));
         while let Some(next) = self.queue.pop_front_if(&mut fits) {
             writes.extend_from_slice(&next.writes);
             requests.push(next);
@@ -605,7 +610,7 @@ impl Writer {
     fn on_error(&mut self, error: &TransactError, out: &mut Vec<Output>) {
         let is_gone = matches!(error, TransactError::LeaseNotFound { .. });
         // The error of a fence reveals nothing about the transaction before it.
-        if let Some(mut flight) = self.flight.take_if(|it| it.awaits == Awaited::Response) {
+        if let Some(mut flight) = self.flight.take_if(|sent| sent.awaits == Awaited::Response) {
             self.is_full |= error.is_full();
             let reason = error.full_reason();
             if let TransactError::Unknown(_) = error {
@@ -683,8 +688,8 @@ impl Writer {
         }
         let mut seen = States::new();
         if !done.succeeded {
-            let record = found(done).find(|it| it.key == session.key);
-            let modified = record.map_or(Revision::NONE, |it| it.mod_revision);
+            let record = found(done).find(|entry| entry.key == session.key);
+            let modified = record.map_or(Revision::NONE, |entry| entry.mod_revision);
             if modified < session.written {
                 self.flight = Some(flight);
                 return self.close(out);
@@ -716,7 +721,7 @@ impl Writer {
         let (failed, retried): (Vec<_>, Vec<_>) = flight
             .requests
             .into_iter()
-            .partition(|it| it.writes.iter().any(conflicts));
+            .partition(|request| request.writes.iter().any(conflicts));
         self.observe(seen, done.revision, out);
         for request in failed {
             self.finish(request, Outcome::Conflict, out);
@@ -772,10 +777,10 @@ impl Writer {
         for mut request in flight.requests {
             request.staged = request.writes.len().min(request.staged + len);
             // The watch may be ahead of the response.
-            let is_lost = |it: &Write| {
-                matches!(it.action, Action::Hold(_))
-                    && it.expected == Revision::NONE
-                    && !self.is_leased(&it.key)
+            let is_lost = |write: &Write| {
+                matches!(write.action, Action::Hold(_))
+                    && write.expected == Revision::NONE
+                    && !self.is_leased(&write.key)
             };
             if request.staged < request.writes.len() {
                 self.queue.push_front(request);
@@ -852,7 +857,7 @@ fn states<'a>(
     states.extend(
         found
             .into_iter()
-            .map(|it| (it.key.clone(), Some(it.into()))),
+            .map(|entry| (entry.key.clone(), Some(entry.into()))),
     );
     states
 }

@@ -176,7 +176,7 @@ impl Metrics {
     pub(super) fn short_timeouts(&self) -> u64 {
         let counters = self.0.iter();
         counters
-            .map(|it| it.short_timeouts.load(Ordering::Relaxed))
+            .map(|counters| counters.short_timeouts.load(Ordering::Relaxed))
             .sum()
     }
 

@@ -73,7 +73,7 @@ pub(super) async fn run(context: Context, registry: Registry, monitor: MonitorCo
 /// Returns the backend's health. A panic in the backend is caught and returned as an error.
 fn check_health(registry: &Registry) -> Result<BackendHealth, Label> {
     let checked = catch_unwind(AssertUnwindSafe(|| {
-        registry.shared.backend.read(|it| it.health())
+        registry.shared.backend.read(|backend| backend.health())
     }));
     checked.map_err(|panic| format!("the check panicked: {}", panic_text(&*panic)).into())
 }
@@ -107,7 +107,7 @@ async fn try_fail_over(context: &Context, registry: &Registry, fail_over: &FailO
         .shared
         .peers
         .get()
-        .is_some_and(|it| it.replicated.is_some())
+        .is_some_and(|peers| peers.replicated.is_some())
     {
         // The store, in which the nodes compare their backends, may be unreachable.
         let split = format!(

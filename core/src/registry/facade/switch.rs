@@ -283,7 +283,8 @@ impl Switch {
             let split = || {
                 format!("this node uses the backend {kind}, but its cluster uses replicated").into()
             };
-            shared.report_split((!shared.backend.read(|it| it.sees_other_nodes())).then(split));
+            let is_alone = !shared.backend.read(|backend| backend.sees_other_nodes());
+            shared.report_split(is_alone.then(split));
         }
         switched.inspect_err(|why| self.report_failure(to, why))
     }
@@ -461,7 +462,7 @@ impl Switch {
         let entries = snapshot.entries.len();
         let scopes = snapshot.scopes.iter();
         let scopes: Vec<_> = scopes.map(|(scope, _)| scope.clone()).collect();
-        let holders = Vec::from_iter(snapshot.entries.iter().map(|it| it.entry.process));
+        let holders = Vec::from_iter(snapshot.entries.iter().map(|held| held.entry.process));
         new.import(snapshot).map_err(SwitchError::Import)?;
         let counts = scopes.iter();
         let counts = counts.map(|scope| new.count(scope, &Query::all()).unwrap_or(0));

@@ -238,7 +238,7 @@ impl Standby for Replicated {
     fn has_reached(&self, node: NodeId, Position { life, sequence }: Position) -> bool {
         let state = self.shared.lock();
         let peer = state.replica.peers.get(&node);
-        peer.is_some_and(|it| it.life == Some(life) && it.applied() >= Some(sequence))
+        peer.is_some_and(|peer| peer.life == Some(life) && peer.applied() >= Some(sequence))
     }
 
     fn values(&self) -> BTreeMap<Label, Value> {

@@ -117,8 +117,8 @@ impl View {
         let contenders = self
             .scopes
             .values_mut()
-            .flat_map(|it| it.names.values_mut().flatten());
-        for revision in contenders.filter_map(|it| it.revision.as_mut()) {
+            .flat_map(|scope| scope.names.values_mut().flatten());
+        for revision in contenders.filter_map(|contender| contender.revision.as_mut()) {
             *revision = revisions.entries[&*revision].revision;
         }
         self.revision = revisions.last;

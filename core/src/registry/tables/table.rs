@@ -256,7 +256,8 @@ impl Table {
 
     /// Returns all scopes and registrations, with the backend's highest revision.
     pub(crate) fn visible(&self, revision: u64) -> Visible {
-        let mut entries = Vec::from_iter(self.scopes.keys().flat_map(|it| self.entries_of(it)));
+        let mut entries =
+            Vec::from_iter(self.scopes.keys().flat_map(|scope| self.entries_of(scope)));
         entries.sort_by_key(|entry| entry.revision);
         Visible {
             scopes: self.scopes().collect(),

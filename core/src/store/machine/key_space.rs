@@ -327,7 +327,7 @@ impl KeySpace {
     /// Searches for a key. Returns its place, and its newest version if it has one.
     fn newest(&self, key: &Key) -> (Place, Option<&Version>) {
         let place = self.versions.find(key);
-        (place, place.and_then(|it| self.versions.at(it).last()))
+        (place, place.and_then(|at| self.versions.at(at).last()))
     }
 
     /// Adds the newest version of a key.

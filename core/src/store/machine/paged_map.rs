@@ -50,7 +50,7 @@ fn tag(key: &impl Hash) -> u8 {
 impl<K: Ord + Hash + Clone, V: Clone> Page<K, V> {
     /// Creates a page of at least one entry.
     fn new(entries: Vec<(K, V)>) -> Self {
-        let tags = std::array::from_fn(|offset| entries.get(offset).map_or(0, |it| tag(&it.0)));
+        let tags = std::array::from_fn(|offset| entries.get(offset).map_or(0, |pair| tag(&pair.0)));
         let last = entries[entries.len() - 1].0.clone();
         let body = Arc::new(Body { entries, tags });
         Self { last, body }

@@ -163,12 +163,13 @@ pub(crate) fn peers(
     is_sibling: impl Fn(&Label) -> bool,
 ) -> Result<(), SpecError> {
     let unknown = |peer: &&Label| **peer == policy.id || !is_sibling(peer);
-    policy.peers.iter().find(unknown).map_or(Ok(()), |peer| {
-        Err(SpecError::UnknownPeer {
+    if let Some(peer) = policy.peers.iter().find(unknown) {
+        return Err(SpecError::UnknownPeer {
             child: policy.id.clone(),
             peer: peer.clone(),
-        })
-    })
+        });
+    }
+    Ok(())
 }
 
 /// Checks that a child's dependencies are earlier siblings.
@@ -176,14 +177,15 @@ pub(crate) fn dependencies(
     policy: &ChildPolicy,
     is_earlier: impl Fn(&Label) -> bool,
 ) -> Result<(), SpecError> {
-    let mut dependencies = policy.dependencies.iter();
-    let unknown = dependencies.find(|dependency| !is_earlier(dependency));
-    unknown.map_or(Ok(()), |dependency| {
-        Err(SpecError::UnknownDependency {
-            child: policy.id.clone(),
-            dependency: dependency.clone(),
-        })
-    })
+    for dependency in &policy.dependencies {
+        if !is_earlier(dependency) {
+            return Err(SpecError::UnknownDependency {
+                child: policy.id.clone(),
+                dependency: dependency.clone(),
+            });
+        }
+    }
+    Ok(())
 }
 
 /// Validates a child of a dynamic supervisor.

@@ -75,7 +75,7 @@ impl Enum {
         let (skip, fields) = &self.variants[index];
         let fields = fields
             .iter()
-            .map(|(skip, it)| (*skip, data(*skip, &it.of).unwrap_or_default()));
+            .map(|(skip, field)| (*skip, data(*skip, &field.of).unwrap_or_default()));
         Variant {
             name: self.name,
             index,
@@ -129,14 +129,16 @@ impl<'de> Visitor<'de> for &Enum {
 
     fn visit_enum<A: EnumAccess<'de>>(self, input: A) -> Result<Variant, A::Error> {
         let (identifier, input) = input.variant()?;
-        let mut readable = (0..self.variants.len()).filter(|it| self.variants[*it].0.is_read());
+        let mut readable =
+            (0..self.variants.len()).filter(|index| self.variants[*index].0.is_read());
         let index = match identifier {
             Identifier::Index(index) => readable.nth(index),
-            Identifier::Name(name) => readable.find(|it| NAMES[*it] == name),
+            Identifier::Name(name) => readable.find(|index| NAMES[*index] == name),
         };
         let index = index.ok_or_else(|| Error::custom("unknown variant"))?;
-        let fields = self.variants[index].1.iter().filter(|it| it.0.is_read());
-        let fields = Vec::from_iter(fields.map(|it| it.1.clone()));
+        let (_, fields) = &self.variants[index];
+        let fields = fields.iter().filter(|(skip, _)| skip.is_read());
+        let fields = Vec::from_iter(fields.map(|field| field.1.clone()));
         let mut values = input.struct_variant(NAMES, Fields(&fields))?;
         Ok(self.variant(index, |skip, _| {
             // Serde cannot observe a field that is never written, so it is not compared.
@@ -161,7 +163,7 @@ fn check(data: &Data) -> &'static str {
     if copy.as_ref() != Ok(data) {
         assert!(encode_loadable(data).is_err(), "{data:?}");
         let stored = encode(&State(data.clone()), Readers::Legacy);
-        assert!(!stored.is_ok_and(|it| it[0] == FORMAT_V1), "{data:?}");
+        assert!(!stored.is_ok_and(|bytes| bytes[0] == FORMAT_V1), "{data:?}");
     }
     if copy.as_ref().is_ok_and(|copy| copy != data) {
         assert!(sent.is_err(), "{data:?} arrives as {copy:?}");

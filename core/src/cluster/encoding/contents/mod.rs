@@ -347,8 +347,9 @@ impl<'a> Serializer for Walker<'a> {
     #[inline]
     fn serialize_str(self, text: &str) -> Walked {
         // Decimal types write the sign of a zero, but do not read it, and compare both as equal.
-        let is_zero =
-            |digits: &&str| digits.starts_with('0') && digits.bytes().all(|it| b"0.".contains(&it));
+        let is_zero = |digits: &&str| {
+            digits.starts_with('0') && digits.bytes().all(|byte| b"0.".contains(&byte))
+        };
         let text = text.strip_prefix('-').filter(is_zero).unwrap_or(text);
         // As the key of a map, it may be the name of a flattened field.
         self.bytes(text.as_bytes(), name_digest(text))

@@ -55,9 +55,10 @@ impl Slot {
         let refused = env.stored.map(|stored| &stored.record.extension.refused);
         let is_wanted = |round| {
             self.instance()
-                .map_or(env.has_sender, |it| it.round == round)
+                .map_or(env.has_sender, |instance| instance.round == round)
         };
-        env.mode.round().is_some_and(is_wanted) && refused.is_none_or(|it| !it.contains(&env.own))
+        env.mode.round().is_some_and(is_wanted)
+            && refused.is_none_or(|hosts| !hosts.contains(&env.own))
     }
 
     /// Takes the next step towards the record, and returns the time of the following one.
@@ -168,7 +169,7 @@ impl Slot {
             has_run: env.has_started(),
             ..Run::default()
         };
-        let has_lasted = |it: &Instance| env.now >= it.started_at + env.policy.period;
+        let has_lasted = |instance: &Instance| env.now >= instance.started_at + env.policy.period;
         Conditions {
             own: env.own,
             node: env.node,
@@ -281,7 +282,7 @@ impl Slot {
             Some((Termination::Interrupted, _) | (Termination::Failed(_), true)) => true,
             Some((Termination::Failed(_) | Termination::Undecodable(_), _)) | None => {
                 // A host deletes the record of another one only if that has lost its lease.
-                record.extension.was_interrupted || record.owner.is_some_and(|it| it != env.own)
+                record.extension.was_interrupted || record.owner.is_some_and(|host| host != env.own)
             }
         };
         (is_interrupted && is_deletion && env.kind.is_on_demand).then_some(Interruption::Mark)

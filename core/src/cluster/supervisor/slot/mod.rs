@@ -209,7 +209,8 @@ impl Env<'_> {
 
     /// Returns the record if it names this host.
     fn owned(&self) -> Option<&StoredRecord> {
-        self.stored.filter(|it| it.record.owner == Some(self.own))
+        self.stored
+            .filter(|stored| stored.record.owner == Some(self.own))
     }
 
     fn mail_len(&self) -> usize {
@@ -261,7 +262,7 @@ impl Env<'_> {
 
     fn reason(&self) -> Reason {
         let record = self.stored.map(|stored| &stored.record);
-        let request = record.filter(|it| it.is_requested());
+        let request = record.filter(|record| record.is_requested());
         match (self.mode.cause(), request) {
             (Some(Cause::Exit | Cause::Round { .. } | Cause::Suspension), _) => Reason::Stop,
             (_, Some(record)) => record.timeout().map_or(Reason::Other, Reason::Request),
@@ -362,7 +363,7 @@ impl Inherited {
             start: (created, starts + 1),
             has_sends,
             loses_sends: packed.as_ref().map_or(has_sends, |it| !it.is_complete),
-            mail: packed.map(|it| it.mail),
+            mail: packed.map(|packed| packed.mail),
             stored: 0,
         }
     }
@@ -385,7 +386,7 @@ impl Lost {
         Self {
             start,
             fails_drain: is_drain
-                || earlier.is_some_and(|it| it.fails_drain)
+                || earlier.is_some_and(|earlier| earlier.fails_drain)
                 || !env.is_last_resort(),
         }
     }
@@ -427,7 +428,8 @@ impl Slot {
     /// Returns `true` if the slot has an instance, an exit to record or messages, other than an
     /// instance of this round.
     pub(super) fn has_work_before(&self, round: Option<u32>) -> bool {
-        self.inherited.is_some() || self.instance().is_some_and(|it| Some(it.round) != round)
+        let is_earlier = |instance: &Instance| Some(instance.round) != round;
+        self.inherited.is_some() || self.instance().is_some_and(is_earlier)
     }
 
     /// Returns `true` if the state that an instance has returned exists only here.
@@ -583,13 +585,13 @@ impl Slot {
     fn follow_record(&mut self, env: &Env<'_>, fx: &mut Vec<Effect>) {
         let owned = env.owned();
         let start = owned.map(StoredRecord::start);
-        self.has_taken_mail &= owned.is_some_and(|it| it.record.extension.mail.is_some());
+        self.has_taken_mail &= owned.is_some_and(|stored| stored.record.extension.mail.is_some());
         // A write compares the revision, so none can take effect after another.
         self.write.take_if(|write| {
             write.over != env.revision() || env.now >= write.retry_at && !write.is_in_doubt
         });
         self.lost.take_if(|lost| {
-            owned.is_none_or(|it| it.record.extension.lost_start >= Some(lost.start))
+            owned.is_none_or(|stored| stored.record.extension.lost_start >= Some(lost.start))
         });
         if self.instance().is_some_and(|it| Some(it.start) != start) {
             self.kill(None, fx);

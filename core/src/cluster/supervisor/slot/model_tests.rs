@@ -235,7 +235,7 @@ impl World {
     /// Gives the child to a host for a new start, or releases it.
     fn assign(&mut self, owner: Option<LeaseId>) {
         let stored = self.store.record.clone();
-        let mut record = stored.map_or_else(|| Record::new(Vec::new().into()), |it| it.record);
+        let mut record = stored.map_or_else(|| Record::new(Vec::new().into()), |old| old.record);
         record.starts += u64::from(owner.is_some());
         record.owner = owner;
         self.b_runs = owner.is_some_and(|owner| owner != A);
@@ -243,7 +243,7 @@ impl World {
             self.is_misdelivered |=
                 record.extension.mail.take().is_some() != std::mem::take(&mut self.has_sends);
         } else if self.has_sends {
-            record.extension.mail = failed_start().packed.map(|it| it.mail);
+            record.extension.mail = failed_start().packed.map(|packed| packed.mail);
         }
         self.put(Some(record));
     }
@@ -273,7 +273,7 @@ impl World {
         let is_live = a.process.is_some_and(|process| process != Process::Killed);
         let has_closed = matches!(a.mode.cause(), Some(Cause::Exit | Cause::Suspension));
         let stored = self.store.record.as_ref();
-        let has_mail = stored.is_some_and(|it| it.record.extension.mail.is_some());
+        let has_mail = stored.is_some_and(|stored| stored.record.extension.mail.is_some());
         let has_lost_send = self.has_sends && !has_mail && !a.has_messages;
         let is_killed = a.process == Some(Process::Killed);
         let has_ended = matches!(a.mode, Mode::Ended(_));
@@ -352,7 +352,7 @@ impl Model {
         let mut effects = Vec::new();
         a.is_due = a.slot.step(input, &env, &mut effects) <= NOW;
         // A host that gives up cannot know whether its release has passed the mail on.
-        let reports_mail = |it: &Effect| matches!(it, Effect::Report(Problem::MailLost(_)));
+        let reports_mail = |effect: &Effect| matches!(effect, Effect::Report(Problem::MailLost(_)));
         world.has_lost |= is_writing && a.mode.is_over() && effects.iter().any(reports_mail);
         let has_turn = effects.iter().any(|it| matches!(it, Effect::QueueMove));
         self.perform(world, effects);
@@ -445,48 +445,48 @@ impl Model {
         let Keys { record, offers, .. } = &world.store;
         let b = offers.b;
         match record {
-            None if offers.a_accepts => add("a sender assigns it to A", Turn::Event, &|it| {
-                it.world.assign(Some(A));
+            None if offers.a_accepts => add("a sender assigns it to A", Turn::Event, &|node| {
+                node.world.assign(Some(A));
             }),
             None => {}
-            Some(stored) => add("an operator edits the record", Turn::Event, &|it| {
-                it.world.put(Some(stored.record.clone()));
+            Some(stored) => add("an operator edits the record", Turn::Event, &|node| {
+                node.world.put(Some(stored.record.clone()));
             }),
         }
         if b.is_some() && world.owner().is_none() {
             let kind = Turn::fair_if(record.is_some() || world.a.has_cast);
-            add("B takes and starts it", kind, &|it| it.world.assign(b));
+            add("B takes and starts it", kind, &|node| node.world.assign(b));
         }
         if world.b_runs {
-            add("B hands over", Turn::Event, &|it| it.world.assign(None));
-            add("B fails to start it", Turn::Event, &|it| {
-                it.world.has_sends = true;
-                it.world.assign(None);
+            add("B hands over", Turn::Event, &|node| node.world.assign(None));
+            add("B fails to start it", Turn::Event, &|node| {
+                node.world.has_sends = true;
+                node.world.assign(None);
             });
         } else if b == Some(LeaseId(2)) {
-            add("B restarts", Turn::Event, &|it| {
-                it.world.commit(|keys| keys.offers.b = Some(LeaseId(3)));
+            add("B restarts", Turn::Event, &|node| {
+                node.world.commit(|keys| keys.offers.b = Some(LeaseId(3)));
             });
             // Only then does it change a decision of A, and it enlarges the search.
             if world.is_drained {
-                add("B stops", Turn::Event, &|it| {
-                    it.world.commit(|keys| keys.offers.b = None);
+                add("B stops", Turn::Event, &|node| {
+                    node.world.commit(|keys| keys.offers.b = None);
                 });
             }
         }
-        add("A is drained or undrained", Turn::Event, &|it| {
-            it.world.is_drained ^= true;
-            it.world.a.is_due = true;
+        add("A is drained or undrained", Turn::Event, &|node| {
+            node.world.is_drained ^= true;
+            node.world.a.is_due = true;
         });
         if !world.a.has_sender {
-            add("a process on A sends to it", Turn::Event, &|it| {
-                (it.world.a.has_sender, it.world.a.is_due) = (true, true);
-                it.world.a.has_cast = it.world.a.mode.round().is_some();
+            add("a process on A sends to it", Turn::Event, &|node| {
+                (node.world.a.has_sender, node.world.a.is_due) = (true, true);
+                node.world.a.has_cast = node.world.a.mode.round().is_some();
             });
         }
         if world.a.has_cast && (world.b_runs || world.a.process == Some(Process::Runs)) {
-            add("it accepts the message", Turn::Fair, &|it| {
-                (it.world.a.has_sender, it.world.a.has_cast) = (false, false);
+            add("it accepts the message", Turn::Fair, &|node| {
+                (node.world.a.has_sender, node.world.a.has_cast) = (false, false);
             });
         }
         if world.watch.is_some() {
@@ -497,21 +497,21 @@ impl Model {
     fn store_actions(&self, from: &Node, add: &mut Add<'_>) {
         let world = &from.world;
         if let Some(keys) = world.watch.as_ref().and_then(VecDeque::front) {
-            add("A's watch advances", Turn::Fair, &|it| {
-                it.world.watch.as_mut().and_then(VecDeque::pop_front);
-                it.world.a.offers[0] = (keys.revision, keys.offers);
-                it.world.a.is_due = true;
-                it.records.advance(keys.revision);
-                it.records.apply(&self.key, keys.record.clone());
+            add("A's watch advances", Turn::Fair, &|node| {
+                node.world.watch.as_mut().and_then(VecDeque::pop_front);
+                node.world.a.offers[0] = (keys.revision, keys.offers);
+                node.world.a.is_due = true;
+                node.records.advance(keys.revision);
+                node.records.apply(&self.key, keys.record.clone());
                 if self.ignores(Without::Newest) {
-                    it.records.ahead.clear();
+                    node.records.ahead.clear();
                 }
             });
         }
         for index in 0..world.late.len() {
-            add("the late write arrives", Turn::Free, &|it| {
-                let write = it.world.late.remove(index);
-                it.world.apply(&write);
+            add("the late write arrives", Turn::Free, &|node| {
+                let write = node.world.late.remove(index);
+                node.world.apply(&write);
             });
         }
         for (index, write) in world.a.in_flight.iter().enumerate() {
@@ -520,19 +520,19 @@ impl Model {
                 outcome,
                 retry_at: NOW,
             };
-            add("the write returns", Turn::Fair, &|it| {
-                it.world.a.in_flight.remove(index);
-                it.world.apply(write);
-                self.learn(it);
-                self.step(it, written(WriteOutcome::Known));
+            add("the write returns", Turn::Fair, &|node| {
+                node.world.a.in_flight.remove(index);
+                node.world.apply(write);
+                self.learn(node);
+                self.step(node, written(WriteOutcome::Known));
             });
-            add("the write times out", Turn::Event, &|it| {
-                it.world.late.push(it.world.a.in_flight.remove(index));
+            add("the write times out", Turn::Event, &|node| {
+                node.world.late.push(node.world.a.in_flight.remove(index));
                 let outcome = match self.ignores(Without::Doubt) {
                     true => WriteOutcome::Known,
                     false => WriteOutcome::InDoubt,
                 };
-                self.step(it, written(outcome));
+                self.step(node, written(outcome));
             });
             let stored = world.store.record.as_ref();
             if write.adds_mail && stored.is_some_and(|stored| stored.modified == write.over) {
@@ -549,10 +549,10 @@ impl Model {
             && !self.ignores(Without::Fetch);
         if world.watch.is_none() && (is_asked || world.a.newest_offers().0 < from.records.expected)
         {
-            add("A fetches", Turn::Fair, &|it| {
-                Self::fetch_hosts(it);
+            add("A fetches", Turn::Fair, &|node| {
+                Self::fetch_hosts(node);
                 if is_asked {
-                    self.learn(it);
+                    self.learn(node);
                 }
             });
         }
@@ -564,15 +564,15 @@ impl Model {
         };
         let is_exempt = process == Process::Runs && world.is_last_resort();
         let mut ends = |text, kind, has_lost, exit: Exit| {
-            add(text, kind, &|it| {
-                it.world.has_lost |= has_lost;
-                it.world.needs_mark |= has_lost && !is_exempt;
-                it.world.a.has_messages = exit.remains.has_messages;
-                it.world.has_sends = exit.packed.is_some();
-                it.world.a.process = None;
+            add(text, kind, &|node| {
+                node.world.has_lost |= has_lost;
+                node.world.needs_mark |= has_lost && !is_exempt;
+                node.world.a.has_messages = exit.remains.has_messages;
+                node.world.has_sends = exit.packed.is_some();
+                node.world.a.process = None;
                 let mut exit = exit.clone();
                 exit.is_handed_over = process != Process::Runs;
-                self.step(it, Input::Exited(exit));
+                self.step(node, Input::Exited(exit));
             });
         };
         let handles = Report::Handles(Origin::Mailbox);
@@ -603,39 +603,39 @@ impl Model {
     fn host_actions(&self, from: &Node, add: &mut Add<'_>) {
         let a = &from.world.a;
         if a.is_due {
-            add("A steps the slot", Turn::Fair, &|it| {
-                self.step(it, Input::Review);
+            add("A steps the slot", Turn::Fair, &|node| {
+                self.step(node, Input::Review);
             });
         }
-        add("A's lease ends, or it gives up", Turn::Free, &|it| {
-            it.world.a.mode.abandon();
-            self.step(it, Input::Review);
+        add("A's lease ends, or it gives up", Turn::Free, &|node| {
+            node.world.a.mode.abandon();
+            self.step(node, Input::Review);
         });
         if let None | Some(Cause::Lag) = a.mode.cause() {
-            add("A's node stops or is suspended", Turn::Free, &|it| {
-                it.world.a.closing.begin(NOW);
-                it.world.a.take_round();
+            add("A's node stops or is suspended", Turn::Free, &|node| {
+                node.world.a.closing.begin(NOW);
+                node.world.a.take_round();
             });
         }
         match a.mode.cause() {
             // The counterexamples of the other rules need no lag, which enlarges their searches.
             None if self.without.is_some_and(|rule| rule != Without::FreshScan) => return,
             None if from.world.store.offers.a_accepts => {
-                return add("A's view lags", Turn::Event, &|it| {
-                    it.world.a.leave(Cause::Lag);
+                return add("A's view lags", Turn::Event, &|node| {
+                    node.world.a.leave(Cause::Lag);
                 });
             }
             None => {
-                return add("A offers its child types again", Turn::Fair, &|it| {
-                    it.world.commit(|keys| keys.offers.a_accepts = true);
-                    it.records.expect(it.world.store.revision);
+                return add("A offers its child types again", Turn::Fair, &|node| {
+                    node.world.commit(|keys| keys.offers.a_accepts = true);
+                    node.records.expect(node.world.store.revision);
                 });
             }
             Some(Cause::Round {
                 is_complete: true, ..
             }) => self.closing_actions(a, add),
-            Some(Cause::Suspension) => add("A's suspended node stops", Turn::Free, &|it| {
-                it.world.a.leave(Cause::Exit);
+            Some(Cause::Suspension) => add("A's suspended node stops", Turn::Free, &|node| {
+                node.world.a.leave(Cause::Exit);
             }),
             Some(_) => {}
         }
@@ -650,13 +650,13 @@ impl Model {
         let limits = Limits::new(Duration::ZERO, Duration::ZERO);
         let pause = a.closing.clone().pause(NOW, casts, limits, u32::MAX);
         if pause.is_none() {
-            add("A receives its exit signal", Turn::Fair, &|it| {
-                it.world.a.leave(Cause::Exit);
+            add("A receives its exit signal", Turn::Fair, &|node| {
+                node.world.a.leave(Cause::Exit);
             });
             // The counterexamples of the rules need no suspension, which enlarges their searches.
             if self.without.is_none() {
-                add("A's suspended host leaves", Turn::Fair, &|it| {
-                    it.world.a.leave(Cause::Suspension);
+                add("A's suspended host leaves", Turn::Fair, &|node| {
+                    node.world.a.leave(Cause::Suspension);
                 });
             }
             return;
@@ -665,8 +665,8 @@ impl Model {
         next.closing.next_round();
         next.take_round();
         if next.mode != a.mode {
-            add("another round begins", Turn::Fair, &|it| {
-                it.world.a = next.clone();
+            add("another round begins", Turn::Fair, &|node| {
+                node.world.a = next.clone();
             });
         }
     }
@@ -674,10 +674,10 @@ impl Model {
     fn leaving_actions(&self, from: &Node, add: &mut Add<'_>) {
         let a = &from.world.a;
         if a.withdrawn_at.is_none() {
-            add("A withdraws", Turn::Fair, &|it| {
-                it.world.commit(|keys| keys.offers.a_accepts = false);
-                it.world.a.withdrawn_at = Some(it.world.store.revision);
-                it.records.expect(it.world.store.revision);
+            add("A withdraws", Turn::Fair, &|node| {
+                node.world.commit(|keys| keys.offers.a_accepts = false);
+                node.world.a.withdrawn_at = Some(node.world.store.revision);
+                node.records.expect(node.world.store.revision);
             });
         }
         let known_at = match a.has_scanned || self.ignores(Without::Completeness) {
@@ -685,16 +685,16 @@ impl Model {
             false => from.records.watched_at(),
         };
         if a.mode.needs_scan(known_at) {
-            add("A scans", Turn::Fair, &|it| {
-                it.world.a.has_scanned = true;
-                Self::fetch_hosts(it);
-                if it.world.owner() == Some(A) {
-                    self.learn(it);
+            add("A scans", Turn::Fair, &|node| {
+                node.world.a.has_scanned = true;
+                Self::fetch_hosts(node);
+                if node.world.owner() == Some(A) {
+                    self.learn(node);
                 }
             });
             if self.ignores(Without::Rescan) {
-                add("the scan fails", Turn::Event, &|it| {
-                    it.world.a.has_scanned = true;
+                add("the scan fails", Turn::Event, &|node| {
+                    node.world.a.has_scanned = true;
                 });
             }
         }
@@ -713,8 +713,8 @@ impl Model {
         let mut mode = a.mode.clone();
         mode.step(&facts);
         if mode != a.mode {
-            add("A steps its mode", Turn::Fair, &|it| {
-                let a = &mut it.world.a;
+            add("A steps its mode", Turn::Fair, &|node| {
+                let a = &mut node.world.a;
                 a.mode = mode.clone();
                 if let Some(round) = mode.completed_round() {
                     a.closing.complete(round);

@@ -129,7 +129,7 @@ impl World {
                 Output::Lost(key) => self.end(key),
                 Output::Done(id, outcome) => {
                     let (kind, result) = &mut self.requests[id as usize];
-                    for key in REQUESTS[*kind].iter().map(|it| Key::from(*it)) {
+                    for key in REQUESTS[*kind].iter().map(|name| Key::from(*name)) {
                         if outcome == Outcome::Committed && !self.ended.contains(&key) {
                             self.confirmed.insert(key, value(id as usize));
                         }
@@ -150,7 +150,7 @@ impl World {
     fn submit(&mut self, kind: usize) -> Option<()> {
         let (id, mut writes) = (self.requests.len(), Vec::new());
         self.writer.lease()?;
-        for key in REQUESTS[kind].iter().map(|it| Key::from(*it)) {
+        for key in REQUESTS[kind].iter().map(|name| Key::from(*name)) {
             (!self.writer.is_busy(&key)).then_some(())?;
             self.ended.remove(&key);
             let held = self.confirmed.get(&key);
@@ -192,7 +192,7 @@ impl World {
                 self.step(Input::Release(key, Release::Exited));
             }
             Move::Cancel => {
-                let id = self.requests.iter().position(|it| it.1.is_none())?;
+                let id = self.requests.iter().position(|entry| entry.1.is_none())?;
                 self.step(Input::Cancel(id as u64));
                 self.requests[id].1.as_ref()?;
             }
@@ -200,7 +200,7 @@ impl World {
                 let transaction = self.send()?;
                 let response = self.transact(transaction.clone());
                 if matches!(action, Move::Repeat) {
-                    response.as_ref().ok().filter(|it| it.succeeded)?;
+                    response.as_ref().ok().filter(|done| done.succeeded)?;
                     self.late.push(transaction);
                 }
                 self.response = Some(response);
@@ -317,7 +317,7 @@ impl World {
 
     fn fingerprint(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
-        let response = self.response.as_ref().map(|it| it.as_ref().ok());
+        let response = self.response.as_ref().map(|result| result.as_ref().ok());
         encoded(&(&self.store, &self.late, response)).hash(&mut hasher);
         for (kind, outcome) in &self.requests {
             (kind, outcome.as_ref().map(std::mem::discriminant)).hash(&mut hasher);

@@ -107,7 +107,7 @@ impl Agent {
         let backend = self.registry.shared.backend.read(|backend| {
             if backend
                 .standby()
-                .is_none_or(|it| it.is_shared_with(&self.peers.store))
+                .is_none_or(|standby| standby.is_shared_with(&self.peers.store))
             {
                 backend.kind().into()
             } else {
@@ -123,7 +123,7 @@ impl Agent {
     fn is_published(&self, records: &Records) -> bool {
         let lease = self.known.lock().lease;
         let own = records.nodes.get(&self.node);
-        own.is_some_and(|it| Some(it.lease) == lease && it.record == self.record())
+        own.is_some_and(|own| Some(own.lease) == lease && own.record == self.record())
     }
 
     /// Keeps this node's record current. The store reports its own outages, and only a switch
@@ -164,15 +164,15 @@ impl Agent {
     async fn synchronize(&self, lease: LeaseId, has_published: &mut bool) -> Result<(), Label> {
         let records = self.read().await?;
         let (own, record) = (records.nodes.get(&self.node), self.record());
-        *has_published |= own.is_some_and(|it| it.lease == lease);
-        if *has_published && own.is_some_and(|it| it.lease != lease) {
+        *has_published |= own.is_some_and(|own| own.lease == lease);
+        if *has_published && own.is_some_and(|own| own.lease != lease) {
             self.registry
                 .shared
                 .report_split(Some(duplicate_id(self.node)));
         } else if !self.is_published(&records) {
             let key = self.peers.node_key(self.node);
             let unchanged =
-                Compare::mod_revision(&key, own.map_or(Revision::NONE, |it| it.modified));
+                Compare::mod_revision(&key, own.map_or(Revision::NONE, |own| own.modified));
             let put = Operation::put_leased(key, encoded(&(self.node, record)), lease);
             return self.peers.write(unchanged, put).await.map(drop);
         } else if let Some(choice) = records.decide() {
@@ -201,7 +201,7 @@ impl Agent {
             watch.await?.next().await.map(drop)
         };
         let local = self.until(|_| (self.record() != record).then_some(Ok(())));
-        Ok(first(local, remote).await.map_err(|it| it.to_string())?)
+        Ok(first(local, remote).await.map_err(|why| why.to_string())?)
     }
 
     fn wanted(&self, records: &Records) -> Option<ClusterBackend> {
@@ -242,7 +242,7 @@ impl Agent {
             shared.selection.lock().by != Requester::Caller && !shared.backend.is_drained();
         let wanted = self
             .wanted(records)
-            .filter(|it| may_follow && it.kind() != self.registry.backend_kind());
+            .filter(|to| may_follow && to.kind() != self.registry.backend_kind());
         wanted.map(Task::Follow)
     }
 

@@ -67,7 +67,7 @@ pub(super) async fn take_part(agent: &Agent, switch: &Switch) {
     let decided = agent.until(|records| records.outcome(switch.number));
     let voted = async {
         let Err(why) = this.prepare().await;
-        this.publish(|it| it.failure = Some(why.to_string().into()));
+        this.publish(|progress| progress.failure = Some(why.to_string().into()));
         if this.stage() == Stage::Ready {
             shared.selection.lock().is_in_doubt = true;
         } else {
@@ -128,16 +128,16 @@ impl Participant<'_> {
     /// holds for that node's progress and the kind of its old backend.
     async fn reach(&mut self, stage: Stage, has_arrived: impl Fn(NodeId, &Progress, &str) -> bool) {
         let (agent, switch) = (self.agent, self.switch);
-        self.publish(|it| it.stage = stage);
+        self.publish(|progress| progress.stage = stage);
         agent
             .until(|records| {
                 let is_late = |node: &&NodeId| {
                     let progress = records
                         .progress(switch, **node)
-                        .filter(|it| it.stage >= stage);
+                        .filter(|progress| progress.stage >= stage);
                     **node != agent.node
-                        && !progress.is_some_and(|it| {
-                            has_arrived(**node, it, &records.nodes[*node].record.backend)
+                        && !progress.is_some_and(|progress| {
+                            has_arrived(**node, progress, &records.nodes[*node].record.backend)
                         })
                 };
                 let late = switch.nodes.keys().find(is_late);
@@ -205,9 +205,9 @@ impl Participant<'_> {
         }
         let new = self.new.clone();
         let position = standby(&new).position().unwrap_or_default();
-        self.publish(|it| it.new = position);
-        self.reach(Stage::Started, |node, it, _| {
-            standby(&new).has_reached(node, it.new)
+        self.publish(|own| own.new = position);
+        self.reach(Stage::Started, |node, peer, _| {
+            standby(&new).has_reached(node, peer.new)
         })
         .await;
         self.reach(Stage::Connected, |_, _, _| true).await;
@@ -234,9 +234,9 @@ impl Participant<'_> {
             hash
         };
         values();
-        self.publish(|it| it.old = position);
-        self.reach(Stage::Paused, |node, it, kind| {
-            kind != backends[0].kind() || it.values == values() && old.has_reached(node, it.old)
+        self.publish(|own| own.old = position);
+        self.reach(Stage::Paused, |node, peer, kind| {
+            kind != backends[0].kind() || peer.values == values() && old.has_reached(node, peer.old)
         })
         .await;
         self.holders = holders(&*self.old);
@@ -247,7 +247,7 @@ impl Participant<'_> {
             **node != agent.node
                 && records
                     .progress(self.switch, **node)
-                    .is_some_and(|it| it.values != values())
+                    .is_some_and(|peer| peer.values != values())
         };
         if let Some(node) = self.switch.nodes.keys().find(differs) {
             return Err(format!("the registry-wide values differ from those of {node}: make them equal with `put_meta` and `delete_meta`").into());
@@ -257,7 +257,7 @@ impl Participant<'_> {
             let is_unused = records
                 .nodes
                 .values()
-                .all(|it| &*it.record.backend == self.old.kind());
+                .all(|node| &*node.record.backend == self.old.kind());
             if is_unused
                 && self.switch.nodes.keys().next() == Some(&agent.node)
                 && let Err(error) = self.set_values(old.values()).await
@@ -268,7 +268,7 @@ impl Participant<'_> {
             }
         }
         let position = agent.until(|_| new.position()).await;
-        self.publish(|it| it.new = position);
+        self.publish(|own| own.new = position);
         self.reach(Stage::Claimed, |node, it, _| new.has_reached(node, it.new))
             .await;
         agent
@@ -307,7 +307,7 @@ impl Participant<'_> {
             if let Some(claimant) = self.new.claimant() {
                 return Ok(Some(claimant.claim(snapshot)));
             }
-            for key in snapshot.entries.iter().map(|it| &it.entry.key) {
+            for key in snapshot.entries.iter().map(|held| &held.entry.key) {
                 if let Ok(Some(holder)) = self.new.whereis(&key.scope, &key.name) {
                     return Err(taken(key.clone(), holder));
                 }
@@ -316,10 +316,10 @@ impl Participant<'_> {
             Ok::<_, Failure>(None)
         })?;
         let Some(claims) = claims else { return Ok(()) };
-        claims
-            .await?
-            .pop()
-            .map_or(Ok(()), |it| Err(taken(it.key, it.holder)))
+        if let Some(lost) = claims.await?.pop() {
+            return Err(taken(lost.key, lost.holder));
+        }
+        Ok(())
     }
 
     /// Replaces the registry-wide values in the new backend, which may be left from an earlier use.
@@ -369,7 +369,7 @@ impl Participant<'_> {
             let own = previous
                 .entries
                 .iter()
-                .filter(|it| shared.host.is_local(it.process));
+                .filter(|entry| shared.host.is_local(entry.process));
             shared.host.announce(RegistryEvent::BackendSwitched {
                 registry: shared.name().clone(),
                 from: old.kind().into(),

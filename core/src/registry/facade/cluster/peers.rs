@@ -75,7 +75,7 @@ impl Peers {
         let read = store
             .read_all(&self.range(), store.limits().read_len_max)
             .await;
-        read.map_err(|it| it.to_string().into())
+        read.map_err(|error| error.to_string().into())
     }
 
     pub(super) fn decode(&self, entries: Vec<Entry>, revision: Revision) -> Result<Records, Label> {
@@ -111,7 +111,7 @@ impl Peers {
         let done = store
             .transact_with_reserve(Reserve::Records, transaction)
             .await;
-        Ok(done.map_err(|it| it.to_string())?.succeeded)
+        Ok(done.map_err(|error| error.to_string())?.succeeded)
     }
 
     /// Writes unless a key in `range` was written since `records`.
@@ -187,7 +187,7 @@ impl Peers {
     /// Creates the node's record, which its agent then takes over.
     async fn reserve_id(&self, node: NodeId) -> Result<(), Label> {
         let granted = self.store.within(REQUEST_LIMIT).grant(TTL).await;
-        let lease = granted.map_err(|it| it.to_string())?.lease;
+        let lease = granted.map_err(|error| error.to_string())?.lease;
         let (key, backend) = (self.node_key(node), self.configured.kind().into());
         let put = Operation::put_leased(
             &key,
@@ -201,7 +201,10 @@ impl Peers {
             lease,
         );
         let is_free = self.write(Compare::missing(key), put).await?;
-        is_free.then_some(()).ok_or_else(|| duplicate_id(node))
+        if !is_free {
+            return Err(duplicate_id(node));
+        }
+        Ok(())
     }
 
     /// See [`Registry::switch_cluster`].
@@ -249,7 +252,7 @@ impl Peers {
     ) -> Result<Option<Result<(), SwitchError>>, Label> {
         let records = self.read().await?;
         let last = records.choice.switch.as_ref();
-        if let Some(switch) = last.filter(|it| Some(it.number) == *proposed && it.to == to) {
+        if let Some(switch) = last.filter(|last| Some(last.number) == *proposed && last.to == to) {
             return Ok(match switch.outcome.clone() {
                 Some(Err(why)) => Some(Err(SwitchError::Undone { why })),
                 Some(Ok(())) => records.all_use(to).then_some(Ok(())),
@@ -266,7 +269,7 @@ impl Peers {
                 .backend
                 .read(all_entries)
                 .iter()
-                .map(|it| it.process.node),
+                .map(|entry| entry.process.node),
         );
         let nodes = records.absent(members);
         if !nodes.is_empty() {
@@ -276,7 +279,7 @@ impl Peers {
         // The nodes give up first, so that the caller receives their reason, and so that the
         // changes that wait do not time out.
         let switch = Switch {
-            number: *proposed.insert(last.map_or(1, |it| it.number + 1)),
+            number: *proposed.insert(last.map_or(1, |last| last.number + 1)),
             to,
             nodes: records.leases(),
             start_limit: remaining / 2,

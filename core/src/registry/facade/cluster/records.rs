@@ -34,7 +34,7 @@ impl ClusterBackend {
     pub(super) fn of_kind(kind: &str) -> Option<Self> {
         [Self::Replicated, Self::Consistent]
             .into_iter()
-            .find(|it| it.kind() == kind)
+            .find(|backend| backend.kind() == kind)
     }
 }
 
@@ -125,7 +125,7 @@ impl Records {
         self.choice
             .switch
             .as_ref()
-            .filter(|it| it.outcome.is_none())
+            .filter(|switch| switch.outcome.is_none())
     }
 
     /// Returns the outcome of a switch. A node that has missed it treats it as undone, and then
@@ -139,32 +139,33 @@ impl Records {
 
     /// Returns `true` if no node takes part in a switch.
     pub(super) fn is_idle(&self) -> bool {
-        self.undecided().is_none() && self.nodes.values().all(|it| it.record.progress.is_none())
+        let mut nodes = self.nodes.values();
+        self.undecided().is_none() && nodes.all(|node| node.record.progress.is_none())
     }
 
     pub(super) fn all_use(&self, backend: ClusterBackend) -> bool {
         self.nodes
             .values()
-            .all(|it| &*it.record.backend == backend.kind())
+            .all(|node| &*node.record.backend == backend.kind())
     }
 
     pub(super) fn absent(&self, members: BTreeSet<NodeId>) -> Vec<NodeId> {
         members
             .into_iter()
-            .filter(|it| !self.nodes.contains_key(it))
+            .filter(|node| !self.nodes.contains_key(node))
             .collect()
     }
 
     pub(super) fn leases(&self) -> BTreeMap<NodeId, LeaseId> {
         self.nodes
             .iter()
-            .map(|(node, it)| (*node, it.lease))
+            .map(|(node, present)| (*node, present.lease))
             .collect()
     }
 
     pub(super) fn progress(&self, switch: &Switch, node: NodeId) -> Option<&Progress> {
         let progress = self.nodes.get(&node)?.record.progress.as_ref();
-        progress.filter(|it| it.number == switch.number)
+        progress.filter(|progress| progress.number == switch.number)
     }
 
     /// Returns the record that ends the current switch, if its outcome follows from the nodes'.
@@ -179,10 +180,10 @@ impl Records {
                 return self.end(Err(why.into()));
             }
             let progress = self.progress(switch, *node);
-            if let Some(why) = progress.and_then(|it| it.failure.as_ref()) {
+            if let Some(why) = progress.and_then(|progress| progress.failure.as_ref()) {
                 return self.end(Err(format!("on {node}, {why}").into()));
             }
-            is_ready &= progress.is_some_and(|it| it.stage == Stage::Ready);
+            is_ready &= progress.is_some_and(|progress| progress.stage == Stage::Ready);
         }
         self.end(Ok(())).filter(|_| is_ready)
     }
@@ -205,12 +206,12 @@ impl Records {
 
     /// Returns `true` if more nodes use the other cluster backend than that of node `me`.
     pub(super) fn is_outnumbered(&self, me: NodeId) -> bool {
-        let backend = |it: &Present| ClusterBackend::of_kind(&it.record.backend);
+        let backend = |node: &Present| ClusterBackend::of_kind(&node.record.backend);
         let Some(own) = self.nodes.get(&me).and_then(backend) else {
             return false;
         };
         let all = || self.nodes.values().filter_map(backend);
-        2 * all().filter(|it| *it == own).count() < all().count()
+        2 * all().filter(|kind| *kind == own).count() < all().count()
     }
 
     /// Returns a node that should share the names of node `me`, but uses another backend.
@@ -218,12 +219,12 @@ impl Records {
         let own = &self.nodes.get(&me)?.record;
         let differs = |other: &NodeRecord| {
             other.backend != own.backend
-                && [own, other].iter().all(|it| it.progress.is_none())
+                && [own, other].iter().all(|record| record.progress.is_none())
                 && [own, other]
                     .iter()
-                    .any(|it| ClusterBackend::of_kind(&it.backend).is_some())
+                    .any(|record| ClusterBackend::of_kind(&record.backend).is_some())
         };
-        let found = self.nodes.iter().find(|(_, it)| differs(&it.record));
-        found.map(|(node, it)| (*node, &it.record.backend))
+        let found = self.nodes.iter().find(|(_, other)| differs(&other.record));
+        found.map(|(node, present)| (*node, &present.record.backend))
     }
 }

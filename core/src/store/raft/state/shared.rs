@@ -77,8 +77,10 @@ impl ReplicaState {
 
     /// Fails if this node has stopped serving because its state is wrong.
     pub(crate) fn check_halted(&self) -> Result<(), Unavailable> {
-        let reason = self.halted.as_ref().map(ToString::to_string);
-        reason.map_or(Ok(()), |reason| Err(Unavailable::Failed { reason }))
+        if let Some(reason) = self.halted.as_ref().map(ToString::to_string) {
+            return Err(Unavailable::Failed { reason });
+        }
+        Ok(())
     }
 
     /// Stops serving. Returns the tasks to wake.

@@ -144,7 +144,7 @@ impl LogStore {
 
     /// Returns the files of this log with their lengths, which are unknown after a failed write.
     pub(crate) fn files(&self) -> Result<SortedMap<FileName, usize>, StorageError> {
-        self.broken.clone().map_or(Ok(()), Err)?;
+        self.check_intact()?;
         if self.is_blank {
             return Ok(SortedMap::new());
         }
@@ -162,6 +162,15 @@ impl LogStore {
         self.context.events.opened(vote, snapshot, entries);
     }
 
+    /// Fails with the error of an earlier write. That write may have left a torn record, which
+    /// recovery can discard only at the end of the log, so no later write may follow it.
+    fn check_intact(&self) -> Result<(), StorageError> {
+        if let Some(error) = &self.broken {
+            return Err(error.clone());
+        }
+        Ok(())
+    }
+
     /// Records the outcome of a write.
     fn track_outcome(&mut self, written: Result<(), StorageError>) -> Result<(), StorageError> {
         self.broken = written.as_ref().err().cloned();
@@ -174,7 +183,7 @@ impl LogStore {
         if self.is_blank {
             return self.begin_segment(SegmentKind::Complete).await;
         }
-        self.broken.clone().map_or(Ok(()), Err)?;
+        self.check_intact()?;
         let mut bytes = std::mem::take(&mut self.unwritten);
         let (writes, end) = {
             let mut content = self.content.lock();
@@ -196,7 +205,7 @@ impl LogStore {
 
     /// Starts and marks a segment; see [`LogContent::begin_segment`]. No purge may be pending.
     async fn begin_segment(&mut self, kind: SegmentKind) -> Result<u64, StorageError> {
-        self.broken.clone().map_or(Ok(()), Err)?;
+        self.check_intact()?;
         // The new segment includes them.
         self.unwritten.clear();
         let (bytes, writes, vote, end) = {
