@@ -27,7 +27,7 @@ pub(crate) fn directories(bin: &Path) -> Vec<PathBuf> {
     let python = bin.join("python").canonicalize().unwrap_or_default();
     let bins = [bin]
         .into_iter()
-        .chain(python.parent().filter(|it| it.ends_with("bin")));
+        .chain(python.parent().filter(|folder| folder.ends_with("bin")));
     bins.filter_map(prefix).map(Path::to_owned).collect()
 }
 

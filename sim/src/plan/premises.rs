@@ -45,13 +45,13 @@ impl Premises {
                     episodes
                         .iter()
                         .filter(is_due)
-                        .filter(|it| is_alike(it, episode))
+                        .filter(|planned| is_alike(planned, episode))
                         .count()
                 };
                 if !self.has(episode)
                     && others
                         .iter()
-                        .all(|it| count(&it.episodes) > count(&self.episodes))
+                        .all(|other| count(&other.episodes) > count(&self.episodes))
                 {
                     self.episodes.push(episode.clone());
                 }
@@ -67,26 +67,26 @@ impl Premises {
 
     /// Returns `true` if `plan` has all scheduled faults.
     pub(crate) fn hold_in(&self, plan: &Plan) -> bool {
-        let is_planned = |premise| plan.episodes.iter().any(|it| is_same(premise, it));
+        let is_planned = |premise| plan.episodes.iter().any(|other| is_same(premise, other));
         self.episodes.iter().all(is_planned)
     }
 
     /// Puts back the premises that were deleted from `whole` to make `part`.
     pub(crate) fn restore(&self, whole: &Plan, part: &mut Plan) {
-        part.episodes = merge(&whole.episodes, &part.episodes, |it| self.has(it));
-        part.operations = merge(&whole.operations, &part.operations, |it| {
-            self.operations.contains(it)
+        part.episodes = merge(&whole.episodes, &part.episodes, |episode| self.has(episode));
+        part.operations = merge(&whole.operations, &part.operations, |operation| {
+            self.operations.contains(operation)
         });
     }
 }
 
 fn is_same(premise: &Episode, episode: &Episode) -> bool {
     // A run replaces an aim with the moment that it has hit.
-    let window = |it: &Episode| Aim::of(&it.start).map(|aim| aim.window);
+    let window = |episode: &Episode| Aim::of(&episode.start).map(|aim| aim.window);
     (premise.fault, &premise.target, premise.duration)
         == (episode.fault, &episode.target, episode.duration)
         && (premise.start == episode.start
-            || window(premise).is_some_and(|it| Some(it) == window(episode)))
+            || window(premise).is_some_and(|own| Some(own) == window(episode)))
 }
 
 /// Returns the items of `whole` that are in its subsequence `part`, or are premises.

@@ -39,7 +39,7 @@ pub(super) struct Budget {
 
 impl Work {
     pub(super) fn new(premises: Option<&Premises>) -> Self {
-        let has_processes = premises.is_some_and(|it| it.has_processes);
+        let has_processes = premises.is_some_and(|premises| premises.has_processes);
         let start = if has_processes {
             START_OF_PROCESSES
         } else {

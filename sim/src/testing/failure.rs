@@ -122,7 +122,7 @@ fn write_files(
             .and_then(StoredRun::original)
             .unwrap_or(&failure.planned.plan);
         let mut origin = CapsuleOrigin::of_run(failure.scenario, original.clone(), traced);
-        if let Some(earlier) = failure.stored.and_then(|it| it.origin.as_ref()) {
+        if let Some(earlier) = failure.stored.and_then(|stored| stored.origin.as_ref()) {
             origin.nearby = earlier.nearby.or(origin.nearby);
             origin.shrunk = earlier.shrunk;
         }

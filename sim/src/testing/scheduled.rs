@@ -83,7 +83,7 @@ impl Test {
             value,
         };
         let operations = &mut self.settings.by_workload.operations;
-        operations.insert(operations.partition_point(|it| it.at <= at), operation);
+        operations.insert(operations.partition_point(|op| op.at <= at), operation);
         self
     }
 }

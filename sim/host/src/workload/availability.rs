@@ -86,7 +86,7 @@ impl Availability {
                     if let Some(service) = self.services.get_mut(&subject) {
                         let earlier = service.outage.as_ref();
                         service.outage = Some(Outage {
-                            served_before: earlier.map_or(*served, |it| it.served_before),
+                            served_before: earlier.map_or(*served, |outage| outage.served_before),
                             served_until: *served,
                             invoked: completion.invoked,
                             members: completion.members.clone(),

@@ -83,8 +83,8 @@ async fn run_here(
 /// Runs a client on its own machine whenever it is due, until that machine stops.
 pub(super) async fn serve(runtime: &SimRuntime, name: &'static str, process: &Arc<Process>) {
     loop {
-        until(runtime, |it| {
-            !matches!(it.turns.get(name), Some(Turn::Ended(_)))
+        until(runtime, |progress| {
+            !matches!(progress.turns.get(name), Some(Turn::Ended(_)))
         })
         .await;
         poll_fn(|context| {

@@ -113,7 +113,7 @@ impl Classifier {
             Ok(()) if kind(pending, judgement) == Kind::Receive && event.value().is_null() => {
                 if self
                     .waiting_since(&pending.key)
-                    .any(|it| it <= pending.invoked)
+                    .any(|since| since <= pending.invoked)
                 {
                     Evidence::Denied("no message, although one is waiting".to_owned())
                 } else {
@@ -260,7 +260,7 @@ pub(super) fn members(pending: &Pending, judgement: Judgement) -> Vec<Member> {
 fn returned(pending: &Pending, result: &Value, judgement: Judgement) -> Vec<Member> {
     let listed = |key: String, list: &Value| -> Vec<Member> {
         let values = list.as_array().into_iter().flatten();
-        values.map(|it| (key.clone(), it.to_string())).collect()
+        values.map(|item| (key.clone(), item.to_string())).collect()
     };
     match judgement {
         Judgement::Transactions { .. } => steps(result)

@@ -44,7 +44,7 @@ impl Export {
         if let Some(mut invocation) = client.invocation.take() {
             for (field, value) in INHERITED
                 .iter()
-                .filter_map(|it| invocation.remove_entry(*it))
+                .filter_map(|field| invocation.remove_entry(*field))
             {
                 event.entry(field).or_insert(value);
             }

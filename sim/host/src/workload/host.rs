@@ -110,7 +110,7 @@ pub(super) fn first_blocked(hosts: &[Host]) -> Option<&'static str> {
     let is_late = |name: &str| {
         hosts
             .iter()
-            .any(|it| it.name == name && it.start_at.is_some())
+            .any(|host| host.name == name && host.start_at.is_some())
     };
     loop {
         let mut waiting = hosts.iter().filter(|host| !started.contains(host.name));

@@ -249,7 +249,7 @@ impl Reader {
             return;
         };
         let prefix = format!("{name}/");
-        for process in Progress::with(runtime, |it| it.history.pending_processes()) {
+        for process in Progress::with(runtime, |progress| progress.history.pending_processes()) {
             let own = process.strip_prefix(&prefix);
             if let Some(own) = own.or((process == name).then_some(name)) {
                 let error = "a fault ended the client";

@@ -109,7 +109,7 @@ pub(super) async fn run_host(service: Arc<Service>) -> Result<(), String> {
         (result, false)
             if service.expects(&result)
                 && !host::has_failed_disk(&runtime)
-                && Progress::with(&runtime, |it| it.has_setup_started) =>
+                && Progress::with(&runtime, |progress| progress.has_setup_started) =>
         {
             runtime.note(format!("{name} has exited as expected, and stays down"));
             host::sometimes(&runtime, EXITED, true);

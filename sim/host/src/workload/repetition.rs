@@ -80,7 +80,7 @@ impl Repetition {
 
     /// Counts the operations that were invoked before `time` and have no completion.
     fn abandon_before(&mut self, time: Duration) {
-        for pending in self.pending.values().filter(|it| it.invoked <= time) {
+        for pending in self.pending.values().filter(|call| call.invoked <= time) {
             (self.probes).add(&self.classifier.abandon(pending, self.judgement));
         }
     }
@@ -96,12 +96,12 @@ pub(super) fn with<T>(
 
 /// Returns whether a client has sent a value again that the system has already.
 pub(super) fn has_resent(runtime: &SimRuntime) -> bool {
-    with(runtime, |it| it.has_resent) == Some(true)
+    with(runtime, |repetition| repetition.has_resent) == Some(true)
 }
 
 /// Ends the repetition, because a host has not survived a value that was sent again.
 pub(super) fn lose_host(runtime: &SimRuntime) {
-    with(runtime, |it| it.has_lost_host = true);
+    with(runtime, |repetition| repetition.has_lost_host = true);
 }
 
 /// Runs a client once more, whatever its result.
@@ -176,7 +176,7 @@ pub(super) async fn await_service(
 async fn repeat(runtime: &SimRuntime, schedule: &Schedule) -> Verdict {
     runtime.note("the clients run again, to see if the system still serves");
     let world = host::world(runtime);
-    let decided = pin!(until(runtime, |it| it
+    let decided = pin!(until(runtime, |progress| progress
         .repetition
         .as_ref()
         .is_some_and(Repetition::is_decided)));
@@ -200,14 +200,14 @@ async fn repeat(runtime: &SimRuntime, schedule: &Schedule) -> Verdict {
 
 /// Runs all clients once. They start together, as they did in the history.
 async fn run_round(runtime: &SimRuntime, schedule: &Schedule) {
-    let has_machine = |name| Progress::with(runtime, |it| it.nodes.contains_key(name));
+    let has_machine = |name| Progress::with(runtime, |progress| progress.nodes.contains_key(name));
     let (own, shared): (Vec<_>, Vec<_>) =
         (schedule.repeatable.iter()).partition(|(name, _)| has_machine(name));
-    with(runtime, |it| {
-        it.due.extend(own.iter().map(|(name, _)| *name));
+    with(runtime, |repetition| {
+        repetition.due.extend(own.iter().map(|(name, _)| *name));
     });
     let shared = (shared.iter()).map(|(name, process)| run_again(runtime, name, process));
-    let is_over = |it: &Repetition| it.due.is_empty();
+    let is_over = |repetition: &Repetition| repetition.due.is_empty();
     let own = until(runtime, |it| it.repetition.as_ref().is_some_and(is_over));
     join(join_all(shared), own).await;
     with(runtime, Repetition::end_round);

@@ -143,7 +143,7 @@ fn report<V: Vocabulary>(
         input: file.format.word(),
         operations: operations.len(),
         failed,
-        unknown: operations.iter().filter(|it| !is_ok(it)).count() - failed,
+        unknown: operations.iter().filter(|op| !is_ok(op)).count() - failed,
         findings,
     }
 }

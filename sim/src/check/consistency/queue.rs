@@ -119,7 +119,7 @@ impl Message<'_> {
                 let is_later = |enqueue: &QueueOperation| {
                     enqueue.process == delivery.process && precedes(delivery, enqueue)
                 };
-                (self.enqueues.iter()).all(|it| it.outcome == Outcome::Failed || is_later(it))
+                (self.enqueues.iter()).all(|call| call.outcome == Outcome::Failed || is_later(call))
             })
     }
 
@@ -150,8 +150,8 @@ pub(super) fn check(
     // its other dequeues.
     let acknowledgers: BTreeSet<_> = operations
         .iter()
-        .filter(|it| matches!(&it.call, Call::Dequeue(message) if !message.is_null()))
-        .map(|it| (&it.key, program(it)))
+        .filter(|operation| matches!(&operation.call, Call::Dequeue(message) if !message.is_null()))
+        .map(|operation| (&operation.key, program(operation)))
         .collect();
     for operation in operations {
         let queue = queues.entry(&operation.key).or_default();
@@ -184,7 +184,7 @@ fn program(operation: &QueueOperation) -> &str {
 
 /// Returns the reason why a history could not show a loss, if there is one.
 pub(super) fn weakness(operations: &[QueueOperation]) -> Option<&'static str> {
-    let is_acknowledged = |it: &QueueOperation| matches!(it.call, Call::Enqueue(_)) && is_ok(it);
+    let is_acknowledged = |op: &QueueOperation| matches!(op.call, Call::Enqueue(_)) && is_ok(op);
     (!operations.iter().any(is_acknowledged)).then_some("no enqueue was acknowledged")
 }
 
@@ -217,13 +217,13 @@ impl<'a> Contents<'a> {
     fn anomalies(&self, delivery: Delivery) -> Vec<Anomaly> {
         let text = "values were enqueued twice, which would hide a loss; use a new one for each \
                     `enqueue`, also after `fail`";
-        if let Some(reused) = self.find(REUSED_VALUE, text, |it| it.enqueues.len() > 1) {
+        if let Some(reused) = self.find(REUSED_VALUE, text, |message| message.enqueues.len() > 1) {
             return vec![reused];
         }
         let text = "unexpected messages, which were not enqueued or whose enqueue failed";
         let unexpected = self.find(UNEXPECTED_MESSAGE, text, Message::is_unexpected);
         let is_duplicated =
-            |it: &Message<'_>| delivery == Delivery::ExactlyOnce && it.deliveries.len() > 1;
+            |entry: &Message<'_>| delivery == Delivery::ExactlyOnce && entry.deliveries.len() > 1;
         let duplicated = self.find(DUPLICATE_MESSAGE, "duplicated messages", is_duplicated);
         let found = [unexpected, duplicated, self.loss()];
         found.into_iter().flatten().collect()
@@ -231,7 +231,7 @@ impl<'a> Contents<'a> {
 
     fn loss(&self) -> Option<Anomaly> {
         let is_undrained = |message: &Message<'_>| {
-            let is_drained = |drain| message.enqueues.iter().all(|it| precedes(it, drain));
+            let is_drained = |drain| message.enqueues.iter().all(|call| precedes(call, drain));
             message.is_acknowledged() && !self.drain.is_some_and(is_drained)
         };
         let text = "no final `drain` succeeded after these messages, so a loss would go unnoticed";
@@ -242,7 +242,7 @@ impl<'a> Contents<'a> {
         let removals = &self.blind_removals;
         // An indeterminate dequeue explains at most one missing message, and a drain any number.
         let is_certain =
-            missing > removals.len() && removals.iter().all(|it| it.call != Call::Drain);
+            missing > removals.len() && removals.iter().all(|removal| removal.call != Call::Drain);
         let (invariant, text) = match (is_certain, removals.len()) {
             (true, 0) => (LOST_MESSAGE, "lost messages".to_owned()),
             (true, count) => (
@@ -269,7 +269,7 @@ impl<'a> Contents<'a> {
         is_selected: impl Fn(&Message<'a>) -> bool,
     ) -> Option<Anomaly> {
         let messages = self.messages.iter();
-        let selected: Vec<_> = messages.filter(|(_, it)| is_selected(it)).collect();
+        let selected: Vec<_> = messages.filter(|(_, entry)| is_selected(entry)).collect();
         let (_, first) = selected.first()?;
         let listed = selected.iter().take(MESSAGES_MAX);
         let mut words: Vec<String> = listed.map(|(value, _)| value.to_string()).collect();

@@ -18,7 +18,7 @@ fn check(model: FileModel, operations: &str) -> FileReport {
 }
 
 fn first(report: &FileReport) -> (FileVerdict, &'static str) {
-    let invariant = report.findings.first().map(|it| it.invariant);
+    let invariant = report.findings.first().map(|finding| finding.invariant);
     (report.verdict, invariant.unwrap_or_default())
 }
 

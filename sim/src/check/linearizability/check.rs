@@ -247,7 +247,7 @@ pub(crate) fn check_key<'a, M: Model>(
     // The fast search rejects two indeterminate operations in a row. That is common, and the search
     // for a contradiction that does not exist can take all its steps.
     let mut short = (result.found == SearchResult::Illegal).then(short_search);
-    if let Some(mut found) = short.take_if(|it| it.found == SearchResult::Linearizable) {
+    if let Some(mut found) = short.take_if(|short| short.found == SearchResult::Linearizable) {
         found.steps += result.steps;
         return found;
     }

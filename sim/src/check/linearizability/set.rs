@@ -140,7 +140,7 @@ enum Finality<'a> {
 impl<'a> Finality<'a> {
     fn infer(operations: &'a [SetOperation]) -> Self {
         let end = end_of_additions(operations.iter());
-        let is_early = |it: &&SetOperation| it.call == Call::Read && Some(it.invoked) < end;
+        let is_early = |op: &&SetOperation| op.call == Call::Read && Some(op.invoked) < end;
         let early = operations.iter().filter(is_early);
         Self::Inferred {
             early_readers: early.map(|read| &read.process).collect(),
@@ -150,7 +150,7 @@ impl<'a> Finality<'a> {
     /// Returns the invocations of the final reads among the operations of one set.
     fn select(&self, operations: &[&SetOperation]) -> BTreeSet<Moment> {
         let mut reads = operations.to_vec();
-        reads.retain(|it| it.call == Call::Read && matches!(it.outcome, Outcome::Ok(_)));
+        reads.retain(|op| op.call == Call::Read && matches!(op.outcome, Outcome::Ok(_)));
         match self {
             Self::Reader(reader) => reads.retain(|read| read.is_by(reader)),
             Self::Inferred { early_readers } => {
@@ -174,9 +174,9 @@ impl<'a> Finality<'a> {
 
 /// Returns the last moment at which an addition was invoked or acknowledged.
 fn end_of_additions<'a>(operations: impl Iterator<Item = &'a SetOperation>) -> Option<Moment> {
-    let ends = operations.filter_map(|it| match (&it.call, &it.outcome) {
-        (Call::Add(_), Outcome::Ok(_)) => it.completed,
-        (Call::Add(_), _) => Some(it.invoked),
+    let ends = operations.filter_map(|operation| match (&operation.call, &operation.outcome) {
+        (Call::Add(_), Outcome::Ok(_)) => operation.completed,
+        (Call::Add(_), _) => Some(operation.invoked),
         (Call::Read, _) => None,
     });
     ends.max()

@@ -53,7 +53,7 @@ pub(crate) fn actor_site(actor: &'static str) -> Site {
 impl Actors {
     pub(super) fn add_helpers(&self, group: &Group, population: &mut Population) {
         let helpers = self.helpers.range((group.host, 0)..=(group.host, u64::MAX));
-        for (_, helper) in helpers.filter(|(_, it)| actor_site(it.actor) == group.site) {
+        for (_, helper) in helpers.filter(|(_, helper)| actor_site(helper.actor) == group.site) {
             population.spawns.extend(helper.counted_since);
             if !helper.is_referenced && !self.named.contains(helper.actor) {
                 population.unowned.extend(helper.counted_since);
@@ -63,7 +63,7 @@ impl Actors {
 
     /// Returns the spawned actors whose spawner and address are both gone.
     pub(super) fn orphans(&self) -> Vec<(Source, Site)> {
-        let helpers = self.helpers.values().filter(|it| !it.is_referenced);
+        let helpers = self.helpers.values().filter(|helper| !helper.is_referenced);
         let orphan =
             |it: &Helper| Some((self.spawners[&it.spawner].clone()?, actor_site(it.actor)));
         helpers.filter_map(orphan).collect()
@@ -108,7 +108,7 @@ impl Ownership {
                 actors.helpers.insert((node, *number), helper);
                 actors.spawners.insert(*by, None);
                 let group = Kind::Actors.of(node, actor_site(actor));
-                (self.counts).change(now, group, |it| it + usize::from(is_counted));
+                (self.counts).change(now, group, |count| count + usize::from(is_counted));
             }
             ActorEvidence::Unreferenced(number) => {
                 if let Some(helper) = actors.helpers.get_mut(&(node, *number)) {
@@ -117,7 +117,7 @@ impl Ownership {
             }
             ActorEvidence::Stopped(number) => {
                 let helper = actors.helpers.remove(&(node, *number));
-                if let Some(helper) = helper.filter(|it| it.counted_since.is_some()) {
+                if let Some(helper) = helper.filter(|helper| helper.counted_since.is_some()) {
                     let group = Kind::Actors.of(node, actor_site(helper.actor));
                     self.counts.change(now, group, |count| count - 1);
                 }

@@ -124,7 +124,7 @@ impl Counts {
     }
 
     pub(crate) fn change(&mut self, now: u64, group: Group, change: impl FnOnce(usize) -> usize) {
-        let annotated = self.changes.as_mut().map(|it| (it, group.clone()));
+        let annotated = self.changes.as_mut().map(|log| (log, group.clone()));
         let rises = self.rises.entry(group).or_default();
         rises.resize(change(rises.len()), now);
         if let Some((changes, group)) = annotated {
@@ -136,7 +136,7 @@ impl Counts {
     pub(crate) fn set_inventory(&mut self, since: u64, mut inventory: Vec<Holding>) {
         // Of the processes with one name, that with the most new members counts.
         let new = |it: &Holding| it.members.iter().filter(|it| it.created_at > since).count();
-        inventory.compact_sort_by_key(|it| (new(it), it.members.len()));
+        inventory.compact_sort_by_key(|holding| (new(holding), holding.members.len()));
         for holding in self.holdings.values_mut() {
             holding.members.clear();
         }
@@ -158,7 +158,7 @@ impl Counts {
             rises.truncate(members.len());
             let last = rises.last().copied().unwrap_or(0);
             let new = members[rises.len()..].iter();
-            rises.extend(new.map(|it| it.created_at.max(last)));
+            rises.extend(new.map(|member| member.created_at.max(last)));
         }
     }
 

@@ -117,18 +117,18 @@ impl Ownership {
                 population.spawns.compact_sort();
             }
             Kind::Resource(_) => {
-                let members = sample.holding.iter().flat_map(|it| &it.members);
+                let members = sample.holding.iter().flat_map(|holding| &holding.members);
                 // A parent that reaps too few children reaps the oldest, so survivors show nothing.
                 population.spawns = population.rises.clone();
                 let examined = run.clients_started_at..run.last_start();
-                let members = members.filter(|it| examined.contains(&it.created_at));
+                let members = members.filter(|member| examined.contains(&member.created_at));
                 let (unused, used): (Vec<&Member>, _) =
-                    members.partition(|it| it.used_at < it.created_at + FIRST_USE);
+                    members.partition(|member| member.used_at < member.created_at + FIRST_USE);
                 // The repetitions may end before each member of a large pool has had its next turn.
                 if 2 * used.len() < unused.len() {
-                    population.unowned = unused.iter().map(|it| it.created_at).collect();
+                    population.unowned = unused.iter().map(|member| member.created_at).collect();
                 }
-                population.limit = sample.holding.and_then(|it| it.limit);
+                population.limit = sample.holding.and_then(|holding| holding.limit);
                 population.repeated = Repeated::Unknown;
             }
         }
@@ -165,19 +165,19 @@ impl Ownership {
         // The end of a task's own round may overlap with the next one.
         population.is_in_use = tasks
             .windows(3)
-            .any(|it| it[0].served_at > it[2].spawned_at);
+            .any(|trio| trio[0].served_at > trio[2].spawned_at);
         let mut purposes = tasks.iter().map(|task| &task.purpose);
-        let is_for_requests =
-            (purposes.clone()).all(|it| it.origin.is_some_and(|it| it.is_accepted));
+        let is_for_requests = (purposes.clone())
+            .all(|purpose| purpose.origin.is_some_and(|origin| origin.is_accepted));
         // The tasks of a client or of requests need no pause to differ from the start of a pool.
         if sample.is_client || is_for_requests && run.failure.is_some() {
             population.pause_min = 1;
         }
         let ran_at = self.ran_at(group, |code| *code == Code::Site(group.site.clone()));
         let is_dormant = ran_at <= run.start()
-            && purposes.all(|it| {
-                it.origin.is_some_and(|origin| origin.is_with_client)
-                    && it
+            && purposes.all(|purpose| {
+                purpose.origin.is_some_and(|origin| origin.is_with_client)
+                    && purpose
                         .link
                         .is_none_or(|link| !surroundings.connection(link.end).is_connected)
             });
@@ -200,20 +200,20 @@ impl Ownership {
 
 impl Survey<'_> {
     fn any(&self, holds: impl Fn(&Population) -> bool) -> bool {
-        self.samples.iter().any(|it| holds(&it.population))
+        self.samples.iter().any(|sample| holds(&sample.population))
     }
 
     /// Returns the count of each group.
     pub(crate) fn counts(&self) -> SortedMap<Group, usize> {
-        let count = |it: &Sample<'_>| (it.group.clone(), it.population.rises.len());
+        let count = |sample: &Sample<'_>| (sample.group.clone(), sample.population.rises.len());
         self.samples.iter().map(count).collect()
     }
 
     /// Returns `true` if a count that repetitions may still raise has risen after `since`.
     pub(crate) fn has_risen(&self, since: u64) -> bool {
-        self.any(|it| {
-            it.rises.last().is_some_and(|time| *time > since)
-                && (self.run.late.is_empty() || it.has_kept_growth(self.run))
+        self.any(|population| {
+            population.rises.last().is_some_and(|time| *time > since)
+                && (self.run.late.is_empty() || population.has_kept_growth(self.run))
         })
     }
 
@@ -240,12 +240,12 @@ impl Survey<'_> {
 
     /// Returns `true` if the early repetitions have left members behind.
     pub(crate) fn has_kept_growth(&self) -> bool {
-        self.any(|it| it.has_kept_growth(self.run))
+        self.any(|population| population.has_kept_growth(self.run))
     }
 
     /// Returns `true` if another repetition could exceed a limit of the simulator.
     pub(crate) fn is_near_limit(&self) -> bool {
-        self.any(|it| it.is_near_limit(self.run))
+        self.any(|population| population.is_near_limit(self.run))
     }
 
     /// Returns `true` if a longer wait could exceed such a limit.
@@ -258,7 +258,7 @@ impl Survey<'_> {
 
     /// Returns `true` if a group leaks, unless its members end.
     pub(crate) fn has_leak(&self) -> bool {
-        self.any(|it| it.growth(self.run, self.now).is_some())
+        self.any(|population| population.growth(self.run, self.now).is_some())
     }
 
     fn is_suspect(&self, population: &Population) -> bool {
@@ -286,7 +286,7 @@ impl Survey<'_> {
         let samples = (self.samples.iter()).filter(|sample| self.is_suspect(&sample.population));
         let tasks = samples.flat_map(|sample| self.representatives(sample));
         tasks
-            .filter_map(|it| Some(it.spawn.source.task.as_ref()?.0))
+            .filter_map(|task| Some(task.spawn.source.task.as_ref()?.0))
             .collect()
     }
 
@@ -320,10 +320,10 @@ impl Survey<'_> {
             return None;
         }
         // After a shorter wait, the timer may be that of a loop. Its task may also hold resources.
-        let is_timed = self.samples.iter().any(|it| {
-            let may_hold = it.group.host == group.host && sample.holding.is_some();
-            (it.group == *group || may_hold && it.population.has_kept_growth(self.run))
-                && self.awaits_timer(it)
+        let is_timed = self.samples.iter().any(|other| {
+            let may_hold = other.group.host == group.host && sample.holding.is_some();
+            (other.group == *group || may_hold && other.population.has_kept_growth(self.run))
+                && self.awaits_timer(other)
         });
         let growth = population.growth(self.run, self.now);
         let (problem, growth) = match growth.filter(|_| is_complete) {
@@ -347,7 +347,7 @@ impl Survey<'_> {
         } else if self.run.has_faults && population.repeated == Repeated::Unknown {
             detail += "; each run had the faults of this seed";
         }
-        let first = sample.tasks.first().map(|it| it.spawn.source.clone());
+        let first = sample.tasks.first().map(|task| task.spawn.source.clone());
         let source = first.unwrap_or_else(|| self.surroundings.source(group.host));
         let mut finding = Finding::new(problem, group.site.clone(), source, &detail);
         finding.count = population.spawns.len() as u64;
@@ -358,7 +358,7 @@ impl Survey<'_> {
     /// Returns `true` if the inspected tasks, or most threads, wait for a timer that outlasts the run.
     fn awaits_timer(&self, sample: &Sample<'_>) -> bool {
         if let Some(Holding { members, .. }) = sample.holding {
-            let is_idle = |it: &&Member| it.used_at < it.created_at + FIRST_USE;
+            let is_idle = |member: &&Member| member.used_at < member.created_at + FIRST_USE;
             // The youngest have not yet had the time for the next iteration of a loop.
             let end = if sample.population.is_growing {
                 self.run.last_end()
@@ -388,7 +388,7 @@ impl Survey<'_> {
             .population
             .rises
             .iter()
-            .filter(|it| **it > self.run.start());
+            .filter(|time| **time > self.run.start());
         let is_explained = self.run.has_faults && expiring > 0 && 2 * expiring >= added.count();
         is_explained
             && sample.population.repeated == Repeated::Unknown
@@ -398,12 +398,12 @@ impl Survey<'_> {
     /// Describes the members of a group, and the connections that they hold open.
     fn describe(&self, sample: &Sample<'_>) -> String {
         let waited = self.waited();
-        let waits = sample.tasks.iter().filter_map(|it| it.wait.as_ref());
-        let members = sample.holding.iter().flat_map(|it| &it.members);
-        let members = members.filter(|it| it.created_at >= self.run.clients_started_at);
+        let waits = sample.tasks.iter().filter_map(|task| task.wait.as_ref());
+        let members = sample.holding.iter().flat_map(|holding| &holding.members);
+        let members = members.filter(|member| member.created_at >= self.run.clients_started_at);
         let texts = waits
-            .map(|it| &it.description)
-            .chain(members.map(|it| &it.description));
+            .map(|wait| &wait.description)
+            .chain(members.map(|member| &member.description));
         // The oldest task may be the one for which all the others are waiting.
         let state = match (sample.group.kind, most_frequent(texts.collect())) {
             (Kind::Tasks, Some(wait)) => &format!("still wait for {wait}"),
@@ -425,12 +425,12 @@ impl Survey<'_> {
             duration_text(waited)
         );
         let purposes = sample.tasks.iter().map(|task| &task.purpose);
-        let ends = purposes.filter_map(|it| Some(it.link.or(it.origin)?.end));
+        let ends = purposes.filter_map(|purpose| Some(purpose.link.or(purpose.origin)?.end));
         let ends =
             SortedSet::from_iter(ends.filter(|end| self.surroundings.connection(*end).is_held));
         // A single connection is more likely one that the spawner holds.
         if let count @ 2.. = ends.len()
-            && let Some(peer) = ends.first().and_then(|it| self.surroundings.peer(*it))
+            && let Some(peer) = ends.first().and_then(|end| self.surroundings.peer(*end))
         {
             text += &format!("; {count} of their connections are open, the first with {peer}");
         }
@@ -494,7 +494,7 @@ fn unowned(surroundings: &dyn Surroundings, tasks: &[&Task], has_faults: bool) -
         })
     };
     let tasks = tasks.iter().filter(|task| {
-        !served(task).iter().flatten().any(|it| counts[it] == 1)
+        !served(task).iter().flatten().any(|end| counts[end] == 1)
             && (!has_faults || has_lost_connection(task))
     });
     let mut times = Vec::from_iter(tasks.filter_map(|task| task.handle.dropped_at()));

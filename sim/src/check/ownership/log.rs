@@ -53,7 +53,7 @@ pub(crate) struct LogLine {
 /// Removes the differences between the `Display` and `Debug` forms of most errors.
 fn letters(text: &str) -> String {
     text.to_lowercase()
-        .replace(|it: char| !it.is_alphanumeric(), "")
+        .replace(|c: char| !c.is_alphanumeric(), "")
 }
 
 impl LogLine {
@@ -66,14 +66,14 @@ impl LogLine {
 
     /// Returns `None` if the line's level is below that of a warning. In a file, it must have one.
     pub(crate) fn written(text: &str, sink: Sink) -> Option<Self> {
-        let mut words = text.split(|it: char| !it.is_ascii_uppercase());
+        let mut words = text.split(|c: char| !c.is_ascii_uppercase());
         if let Some(level) = words.find(|it| LOW_LEVELS.contains(it) || HIGH_LEVELS.contains(it)) {
             return HIGH_LEVELS.contains(&level).then(|| Self::warning(text));
         }
         let letters = (sink != Sink::File).then(|| letters(text))?;
         let evidence = match (
             sink == Sink::Errors,
-            WARNING_WORDS.iter().any(|it| letters.contains(it)),
+            WARNING_WORDS.iter().any(|word| letters.contains(word)),
         ) {
             (true, true) => Evidence::SinkAndWord,
             (true, false) | (false, true) => Evidence::SinkOrWord,
@@ -95,7 +95,7 @@ impl LogLine {
         let mut parts = message
             .rsplit(": ")
             .map(letters)
-            .filter(|it| !it.is_empty());
+            .filter(|part| !part.is_empty());
         let depth = parts.position(|part| self.letters.contains(&part));
         let may_match = is_opaque || depth.is_some() && is_final;
         match self.evidence {

@@ -149,7 +149,7 @@ impl Suspect<'_> {
             matches!(task.handle, Handle::Abandoned(_)).then_some(Cause::Abandoned),
             (purpose.is_replaced && purpose.origin.is_some()).then_some(Cause::Replaced),
             is_half_open.then_some(Cause::PeerVanished),
-            request.and_then(|it| (!it.is_connected).then_some(Cause::ConnectionEnded)),
+            request.and_then(|status| (!status.is_connected).then_some(Cause::ConnectionEnded)),
             (is_detached && is_forsaken).then_some(Cause::SpawnerFailed),
             (is_detached && purpose.has_timed_out).then_some(Cause::SpawnerTimedOut),
             (is_detached && is_late || may_be_job).then_some(Cause::Straggler),
@@ -166,10 +166,10 @@ impl Suspect<'_> {
         has_deadline: bool,
     ) -> Option<Cause> {
         use Operation::{Handoff, Listen, Queue, Shutdown, Socket, Unknown};
-        let awaits = |any: &[Operation]| operations.iter().any(|it| any.contains(it));
+        let awaits = |any: &[Operation]| operations.iter().any(|operation| any.contains(operation));
         let is_singleton = self.siblings.spawned == 1;
         let awaits_reply = self.upstream.is_some_and(|status| status.awaits_reply);
-        let is_owed = |it: &Operation| *it == Handoff || *it == Socket && awaits_reply;
+        let is_owed = |op: &Operation| *op == Handoff || *op == Socket && awaits_reply;
         let is_stuck = is_idle && operations.iter().all(is_owed);
         // Its siblings were stopped, but the error path of its own spawner skipped that.
         let was_forgotten =
@@ -257,7 +257,7 @@ impl Ownership {
     pub(crate) fn suspected_tasks(&self, surroundings: &dyn Surroundings) -> Vec<u64> {
         self.suspects(surroundings)
             .iter()
-            .map(|it| it.number)
+            .map(|suspect| suspect.number)
             .collect()
     }
 
@@ -309,7 +309,7 @@ impl Ownership {
         // The task that reaches its deadline may end the others of its connection.
         let timed = self.tasks.running.values().filter(|it| has_deadline(it));
         let timed: SortedSet<_> = timed
-            .filter_map(|it| Some(it.purpose.origin?.end))
+            .filter_map(|task| Some(task.purpose.origin?.end))
             .collect();
         let judge = |suspect: Suspect<'_>| {
             let Suspect { number, task, .. } = suspect;
@@ -370,12 +370,12 @@ impl Ownership {
 
     /// Describes each distinct wait of the inspected tasks of a site, except for listening.
     pub(crate) fn waits(&self) -> Vec<(Source, String)> {
-        let is_listening = |it: &Operation| matches!(it, Operation::Listen | Operation::Shutdown);
+        let is_listening = |op: &Operation| matches!(op, Operation::Listen | Operation::Shutdown);
         let mut waits = SortedMap::<_, Vec<&Source>>::new();
         for (number, Task { spawn, wait, .. }) in &self.tasks.running {
             if let Some(wait) = wait
                 .as_ref()
-                .filter(|it| !it.observed.iter().any(is_listening))
+                .filter(|wait| !wait.observed.iter().any(is_listening))
             {
                 // Programs have no site, and each has its own name.
                 let key = (

@@ -302,7 +302,7 @@ impl Tasks {
 
     /// Returns the connection on whose behalf the spawner is running.
     fn inherited_link(&self, spawn: &Spawn, is_open: impl Fn(&Link) -> bool) -> Option<Link> {
-        let Some(parent) = spawn.parent.and_then(|it| self.running.get(&it)) else {
+        let Some(parent) = spawn.parent.and_then(|parent| self.running.get(&parent)) else {
             return self.library_links.get(&spawn.host).copied().filter(is_open);
         };
         let links = [parent.purpose.link.filter(is_open), parent.purpose.origin];
@@ -350,7 +350,7 @@ impl Tasks {
     /// of its site from time to time.
     pub(super) fn awaits_join(&self, unread: &Unread) -> bool {
         let history = self.sites.get(&unread.group);
-        !unread.was_seen_finished && history.is_some_and(|it| it.checks > 1 && it.spawned > 1)
+        !unread.was_seen_finished && history.is_some_and(|site| site.checks > 1 && site.spawned > 1)
     }
 
     pub(super) fn remove_host(&mut self, host: NodeId) {
@@ -376,9 +376,9 @@ impl Ownership {
         let tasks = &mut self.tasks;
         tasks.last_number += 1;
         let number = tasks.last_number;
-        spawn.source.task = spawn.site.as_ref().map(|it| (number, it.place.clone()));
+        spawn.source.task = spawn.site.as_ref().map(|site| (number, site.place.clone()));
         let origin = tasks.inherited_link(&spawn, |link| status(link.end).is_held);
-        let spawner = (spawn.parent).and_then(|it| Some(tasks.running.get(&it)?.code(it)));
+        let spawner = (spawn.parent).and_then(|id| Some(tasks.running.get(&id)?.code(id)));
         let task = Task {
             spawn,
             spawned_at: now,
@@ -397,7 +397,7 @@ impl Ownership {
         if let Some(group) = task.group(Kind::Tasks) {
             let history = tasks.sites.entry(group.clone()).or_default();
             history.spawned += 1;
-            (tasks.children).extend(task.spawn.parent.map(|it| (it, now, number)));
+            (tasks.children).extend(task.spawn.parent.map(|parent| (parent, now, number)));
             // A task for a new connection to an address replaces the task for one that has ended.
             if let Some(link) = origin.filter(|link| !link.is_accepted)
                 && let Some(previous) = history.latest.insert(link.remote, number)
@@ -420,7 +420,7 @@ impl Ownership {
             TaskEvent::Logged(line) => tasks.running.get_mut(&number)?.log.add(now, line),
             TaskEvent::TimedOut { since } => {
                 tasks.joins.period += 1;
-                tasks.update_children(number, since, |it| it.has_timed_out = true);
+                tasks.update_children(number, since, |child| child.has_timed_out = true);
             }
             TaskEvent::Ended(end) => self.ended(now, number, end)?,
             TaskEvent::Collected => tasks.running.get_mut(&number)?.handle = Handle::Collected,
@@ -531,7 +531,7 @@ impl Ownership {
     /// Returns `true` if a running task may have logged this error.
     pub(crate) fn may_have_logged(&self, now: u64, number: u64, message: &str) -> bool {
         (self.tasks.running.get(&number))
-            .is_some_and(|it| it.log.covers(now, message) != Logged::No)
+            .is_some_and(|task| task.log.covers(now, message) != Logged::No)
     }
 
     /// Records that a task's error was written to a log just after its end.
@@ -539,7 +539,7 @@ impl Ownership {
         if let Some(unread) = self.tasks.unread.get_mut(&number) {
             unread.problem = Problem::LoggedError;
         } else {
-            self.tasks.swallowed.retain(|it| it.number != number);
+            self.tasks.swallowed.retain(|error| error.number != number);
         }
     }
 
@@ -582,9 +582,9 @@ impl Ownership {
     /// Adds the swallowed errors to the findings, except the `kept` latest.
     pub(super) fn flush_swallowed(&mut self, kept: usize) {
         while self.tasks.swallowed.len() > kept
-            && let Some(it) = self.tasks.swallowed.pop_front()
+            && let Some(lost) = self.tasks.swallowed.pop_front()
         {
-            self.report(it.problem, &it.group.site, it.source, &it.message);
+            self.report(lost.problem, &lost.group.site, lost.source, &lost.message);
         }
     }
 }

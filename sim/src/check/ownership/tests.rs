@@ -56,7 +56,7 @@ fn spawn(checker: &mut Ownership, now: u64, events: &[TaskEvent]) -> u64 {
 }
 
 fn problems(findings: impl IntoIterator<Item = Finding>) -> Vec<Problem> {
-    findings.into_iter().map(|it| it.problem).collect()
+    findings.into_iter().map(|found| found.problem).collect()
 }
 
 #[test]
@@ -140,14 +140,14 @@ fn census(early: u64, late: u64, mut run: impl FnMut(&mut Ownership, u64, u64)) 
     const LENGTH: u64 = 10 * SECOND;
     const WAIT_END: u64 = 1_000 * SECOND;
     let mut checker = checker();
-    let starts = (0..early).map(|it| it * LENGTH);
-    let starts = starts.chain((0..late).map(|it| WAIT_END + it * LENGTH));
+    let starts = (0..early).map(|index| index * LENGTH);
+    let starts = starts.chain((0..late).map(|index| WAIT_END + index * LENGTH));
     for (index, start) in (0..).zip(starts) {
         run(&mut checker, index, start + 1);
     }
     checker.census_run = Some(CensusRun {
-        early: (1..=early).map(|it| it * LENGTH).collect(),
-        late: (0..=late).map(|it| WAIT_END + it * LENGTH).collect(),
+        early: (1..=early).map(|index| index * LENGTH).collect(),
+        late: (0..=late).map(|index| WAIT_END + index * LENGTH).collect(),
         ..CensusRun::default()
     });
     problems(
@@ -212,7 +212,7 @@ fn threads_leak_unless_they_level_off_and_are_used_again() {
     let with_timeout = |early, late, added: u64, bound, used_at, has_timeout| {
         let mut members = Vec::new();
         census(early, late, |checker, _, start| {
-            let times = (0..added).map(|it| start + it * 9 * SECOND / added);
+            let times = (0..added).map(|index| start + index * 9 * SECOND / added);
             members.extend(times.map(|created_at| Member {
                 created_at,
                 used_at,

@@ -57,7 +57,7 @@ impl NoDeadHolders {
         let mut current = None;
         if let TraceEvent::Core(Event::Registry(event)) = &record.event {
             // Several registries may report the same exit, with other events in between.
-            let Some(process) = unregistered_on_exit(event).filter(|it| it.node == node) else {
+            let Some(process) = unregistered_on_exit(event).filter(|id| id.node == node) else {
                 return;
             };
             previous = self.exiting.insert(node, process);

@@ -252,7 +252,7 @@ impl View {
         let held = self.held(key);
         let find = |revision| {
             held.iter()
-                .position(|it| (it.process, it.revision) == (process, revision))
+                .position(|entry| (entry.process, entry.revision) == (process, revision))
         };
         let exact = find(Some(revision)).or_else(|| find(None));
         let index = exact.or_else(|| held.iter().position(|held| held.process == process));

@@ -40,8 +40,7 @@ pub(super) fn user_message(outcome: &Outcome) -> Option<&str> {
 /// Returns the application's records before the stop phase. Returns none if a checker has named its
 /// subjects, or has failed a run without a `System`, where the library itself is under test.
 pub(super) fn steps<'a>(timeline: &Timeline<'a>, outcome: &Outcome) -> Vec<Step<'a>> {
-    let has_subjects =
-        matches!(outcome, Outcome::Violated(it) if Subject::of_detail(&it.detail).is_some());
+    let has_subjects = matches!(outcome, Outcome::Violated(violation) if Subject::of_detail(&violation.detail).is_some());
     if has_subjects || matches!(outcome, Outcome::Passed | Outcome::Diverged { .. }) {
         return Vec::new();
     }

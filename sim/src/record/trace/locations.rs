@@ -14,7 +14,7 @@ pub(super) fn may_have_location(text: &[u8]) -> bool {
         && text.contains(&b':')
         && text
             .windows(SEPARATOR.len())
-            .any(|it| it == SEPARATOR.as_bytes())
+            .any(|window| window == SEPARATOR.as_bytes())
 }
 
 /// Removes each `FILE.rs:LINE` and `FILE.rs:LINE:COLUMN` from a text.

@@ -61,7 +61,7 @@ impl Director<'_> {
                         .collect(),
                 });
             }
-            let count = ownership.counts.until(u64::MAX).map(|(_, it)| it).sum();
+            let count = ownership.counts.until(u64::MAX).map(|(_, n)| n).sum();
             // A program may spawn its first task later.
             let may_leak = count > 0 || has_programs;
             (may_leak && ownership.census_run.is_none()).then_some(Observation::LiveTasks(count))
@@ -89,7 +89,7 @@ impl Director<'_> {
         }
         let now = self.shared.now();
         if observed.is_ok() {
-            let tasks = self.survey(|it| it.reported_tasks());
+            let tasks = self.survey(|survey| survey.reported_tasks());
             inspect(&self.shared, tasks, INSPECTED_MAX);
         }
         let is_complete = observed.is_ok() && self.sleep(INSPECTION_TIME).await.is_ok();
@@ -104,7 +104,7 @@ impl Director<'_> {
         }
         report_growth(&mut self.shared.lock(), now, is_complete);
         let (failure, omission) = self.update(|run| (run.failure.clone(), run.omission.clone()));
-        let omission = omission.or_else(|| self.survey(|it| it.omission()));
+        let omission = omission.or_else(|| self.survey(|survey| survey.omission()));
         observe(&self.shared, Observation::CensusEnded { failure, omission });
         observed
     }
@@ -130,16 +130,16 @@ impl Director<'_> {
             .await?;
         let mut baseline = self.shared.now();
         self.update(|run| run.late.push(baseline));
-        let counts = self.survey(|it| it.counts());
+        let counts = self.survey(|survey| survey.counts());
         if self.test_for_bound(&peaks, long).await? {
             // The members that have ended may have hidden a leak, which the pauses then show.
             baseline = self.shared.now();
         }
-        let is_open = self.survey(|it| !it.has_leak() && !it.is_near_limit());
+        let is_open = self.survey(|survey| !survey.has_leak() && !survey.is_near_limit());
         if is_open && !counts.is_empty() && !self.repeats_faults() {
             self.update(|run| run.pauses.push(baseline));
             self.repeat_after_pauses(counts, short).await?;
-            self.wait_while(|events| events < long && self.survey(|it| it.has_leak()))
+            self.wait_while(|events| events < long && self.survey(|survey| survey.has_leak()))
                 .await?;
         }
         Ok(())
@@ -209,7 +209,7 @@ impl Director<'_> {
         let failure = self.update(|run| run.failure.clone());
         for _ in 0..PAUSES_MAX {
             let has_grown = || {
-                let present = self.survey(|it| it.counts());
+                let present = self.survey(|survey| survey.counts());
                 (counts.iter()).any(|(group, count)| present.get(group) > Some(count))
             };
             self.run_workload_again().await?;
@@ -217,15 +217,15 @@ impl Director<'_> {
                 .await?;
             let now = self.shared.now();
             self.update(|run| run.pauses.push(now));
-            if !has_grown() || self.survey(|it| it.is_near_limit()) {
+            if !has_grown() || self.survey(|survey| survey.is_near_limit()) {
                 break;
             }
-            counts = self.survey(|it| it.counts());
+            counts = self.survey(|survey| survey.counts());
         }
         // Correct clients may fail after days, for example because a session has expired.
         self.update(|run| {
             let late = std::mem::replace(&mut run.failure, failure);
-            run.omission = late.map(|it| format!("they failed after a long pause: {it}"));
+            run.omission = late.map(|why| format!("they failed after a long pause: {why}"));
         });
         Ok(())
     }
@@ -242,7 +242,7 @@ impl Director<'_> {
         let events_max = self.events().saturating_add(events);
         let mut ends = vec![self.shared.now()];
         for runs in 1..=runs_max {
-            if self.survey(|it| it.is_near_limit()) {
+            if self.survey(|survey| survey.is_near_limit()) {
                 break;
             }
             self.run_workload_again().await?;
@@ -355,7 +355,7 @@ impl Director<'_> {
     }
 
     fn has_processes(&self) -> bool {
-        (self.shared.policy.as_ref()).is_some_and(|it| it.has_processes)
+        (self.shared.policy.as_ref()).is_some_and(|policy| policy.has_processes)
     }
 
     /// Nothing shows the purpose of a process's resources, so a leak that needs faults must grow too.
@@ -384,7 +384,7 @@ impl Director<'_> {
 
     fn survey<T: Default>(&self, query: impl FnOnce(Survey<'_>) -> T) -> T {
         let now = self.shared.now();
-        self.query(|it, state| it.survey(state, now).map(query).unwrap_or_default())
+        self.query(|checker, state| checker.survey(state, now).map(query).unwrap_or_default())
     }
 
     fn update<T: Default>(&self, change: impl FnOnce(&mut CensusRun) -> T) -> T {

@@ -114,7 +114,7 @@ fn simulate(
 ) {
     let mut journal = Journal::new(capture, records_max(plan), scenario.checkers());
     let policy = scenario.policy();
-    journal.ownership.allowed = policy.as_ref().map(|it| it.allowed.clone());
+    journal.ownership.allowed = policy.as_ref().map(|policy| policy.allowed.clone());
     journal.ownership.census_run = is_census(plan).then(|| CensusRun {
         has_faults: !plan.episodes.is_empty(),
         ..CensusRun::default()

@@ -19,7 +19,7 @@ impl Director<'_> {
     pub(super) async fn stop_test(&self, policy: &Policy) -> Result<(), Aborted> {
         self.shared.lock().journal.ownership.tasks.end_workload();
         if !policy.lingers() {
-            for ((site, reason), count) in self.query(|it, state| it.suspicions(state)) {
+            for ((site, reason), count) in self.query(|checker, state| checker.suspicions(state)) {
                 observe(&self.shared, Observation::Suspects(site, reason, count));
             }
             return self.stop().await;
@@ -37,7 +37,7 @@ impl Director<'_> {
         let records_max = records().midpoint(self.shared.plan.limits.records_max);
         let mut waited = Duration::ZERO;
         while waited < LINGER && records() < records_max {
-            if self.query(|it, state| it.suspicions(state).is_empty()) {
+            if self.query(|checker, state| checker.suspicions(state).is_empty()) {
                 return Ok(());
             }
             // Back off, so that a long wait takes few steps.
@@ -45,11 +45,11 @@ impl Director<'_> {
             self.sleep(step).await?;
             waited += step;
         }
-        let suspects = self.query(|it, state| it.suspected_tasks(state));
+        let suspects = self.query(|checker, state| checker.suspected_tasks(state));
         inspect(&self.shared, suspects, INSPECTED_MAX);
         self.sleep(INSPECTION_TIME).await?;
         let inspected_at = self.shared.now();
-        let orphans = self.query(|it, state| it.orphans(state, inspected_at, waited));
+        let orphans = self.query(|checker, state| checker.orphans(state, inspected_at, waited));
         // A run that can fail must be the same in every build, so no guess may prolong it.
         let awaited = (orphans.iter()).filter(|it| it.is_certain() || !policy.denies_findings());
         let may_finish = || self.query(|it, _| awaited.clone().any(|one| it.may_finish(one)));

@@ -504,7 +504,7 @@ impl Injector {
 
     /// Returns the last time at which an effective episode has ended.
     pub(crate) fn last_effective_end(&self) -> Option<Duration> {
-        let effective = (self.episodes.iter()).filter(|it| it.is_effective());
+        let effective = (self.episodes.iter()).filter(|episode| episode.is_effective());
         let ends = effective.filter_map(|state| state.stage.ended().or(state.stage.fired()));
         ends.max().map(Duration::from_nanos)
     }

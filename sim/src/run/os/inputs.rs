@@ -41,7 +41,7 @@ impl InputState {
     #[must_use]
     pub fn of(path: &Path) -> Self {
         let Ok(entries) = path.read_dir() else {
-            let is_executable = path.metadata().is_ok_and(|it| it.mode() & 0o111 != 0);
+            let is_executable = path.metadata().is_ok_and(|file| file.mode() & 0o111 != 0);
             return file_hash(path).map_or(
                 Self::Missing,
                 if is_executable {

@@ -167,7 +167,7 @@ impl ReleaseLog {
                 let previous = is_message
                     .then(|| self.handled.insert(actor.clone(), release))
                     .flatten();
-                let since = self.handlers.remove(actor).map_or(time, |it| it.since);
+                let since = self.handlers.remove(actor).map_or(time, |old| old.since);
                 let results = self.results_of(actor, release);
                 results.has_served |= previous == Some(release.other());
                 results.longest = results.longest.max(Duration::from_nanos(time - since));
@@ -214,7 +214,7 @@ impl ReleaseLog {
         error: Option<&Label>,
     ) {
         let other = self.reminders.get(&(actor.scope.clone(), release.other()));
-        let is_inherited = other.is_some_and(|it| it.has_served);
+        let is_inherited = other.is_some_and(|other| other.has_served);
         let results = self
             .reminders
             .entry((actor.scope.clone(), release))

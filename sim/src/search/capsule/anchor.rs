@@ -101,7 +101,7 @@ impl Anchor {
         // The times of a plan count from this record.
         let armed = trace
             .iter()
-            .find(|it| matches!(it.event, TraceEvent::Fault(FaultEvent::Armed { .. })))?;
+            .find(|record| matches!(record.event, TraceEvent::Fault(FaultEvent::Armed { .. })))?;
         Duration::from_nanos(time)
             .checked_add(self.delay)?
             .checked_sub(Duration::from_nanos(armed.time))
@@ -112,7 +112,7 @@ impl Anchor {
 fn events(trace: &[Record], node: Option<NodeId>) -> impl Iterator<Item = (String, u64)> {
     let records = trace
         .iter()
-        .filter(move |it| it.node.is_some() && (node.is_none() || it.node == node));
+        .filter(move |record| record.node.is_some() && (node.is_none() || record.node == node));
     records.map(|record| {
         let kind = EventKind::of(&record.event).name();
         let name = if let TraceEvent::Net(NetEvent::Sent { len, .. }) = &record.event {

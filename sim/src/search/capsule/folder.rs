@@ -95,7 +95,7 @@ impl CapsuleFolder {
         let origin = CapsuleOrigin::of_plan(scenario, capsule.plan.clone());
         self.write_as(
             capsule,
-            Some(&origin).filter(|it| it.scheduled.is_some()),
+            Some(&origin).filter(|origin| origin.scheduled.is_some()),
             "",
         )
     }

@@ -79,7 +79,7 @@ impl CapsuleOrigin {
     pub(super) fn of_plan(scenario: &dyn Scenario, plan: Plan) -> Self {
         let premises = scenario.premises(plan.seed);
         let nearby = premises.is_some().then(FailureRate::default);
-        let scheduled = premises.as_ref().map(|it| it.episodes.len());
+        let scheduled = premises.as_ref().map(|premises| premises.episodes.len());
         let hosts = premises.unwrap_or_default().hosts;
         Self {
             plan,
@@ -152,7 +152,7 @@ pub(crate) fn preconditions(
             let aim = plan
                 .episodes
                 .get(episode as usize)
-                .and_then(|it| Aim::of(&it.start));
+                .and_then(|episode| Aim::of(&episode.start));
             let episode = run.report.episodes.get(episode as usize);
             if let Some(fault) = episode
                 .filter(|episode| episode.effective)

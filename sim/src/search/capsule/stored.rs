@@ -120,7 +120,7 @@ impl StoredRun {
     pub(crate) fn failure(&self) -> Option<&Capsule> {
         self.capsule
             .as_ref()
-            .filter(|it| it.outcome != Outcome::Passed.key())
+            .filter(|capsule| capsule.outcome != Outcome::Passed.key())
     }
 
     /// Renumbers the nodes, so that each fault hits the host with the recorded name. The faults of
@@ -146,14 +146,14 @@ impl StoredRun {
                 return Some(node);
             }
             let index = position(node.0 as usize - 1, old, new)?;
-            Some(NodeId(index as u32 + 1)).filter(|it| it.0 <= nodes)
+            Some(NodeId(index as u32 + 1)).filter(|node| node.0 <= nodes)
         };
         for plan in [&mut self.plan, &mut origin.plan] {
             plan.topology.nodes = nodes;
             plan.episodes = plan
                 .episodes
                 .iter()
-                .filter_map(|it| it.renumbered(&renumber))
+                .filter_map(|episode| episode.renumbered(&renumber))
                 .collect();
             for operation in &mut plan.operations {
                 operation.node = renumber(operation.node).unwrap_or(NodeId(nodes));
@@ -171,13 +171,13 @@ fn position(index: usize, old: &[String], new: &[&str]) -> Option<usize> {
     let Some(name) = old.get(index) else {
         return Some(index - old.len() + new.len());
     };
-    new.iter().position(|it| it == name).or_else(|| {
+    new.iter().position(|host| host == name).or_else(|| {
         let rank = old[..index]
             .iter()
-            .filter(|it| !new.contains(&it.as_str()))
+            .filter(|host| !new.contains(&host.as_str()))
             .count();
         (0..new.len())
-            .filter(|it| old.iter().all(|name| name != new[*it]))
+            .filter(|index| old.iter().all(|name| name != new[*index]))
             .nth(rank)
     })
 }

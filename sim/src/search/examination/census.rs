@@ -54,10 +54,10 @@ enum Census {
 impl Census {
     /// Returns the result of a plan that has already passed, as in the replay of a fixed leak.
     fn recorded(plan: &Plan, observations: &[(u64, Observation)]) -> Option<Self> {
-        let mut latest = observations.iter().rev().map(|(_, it)| it);
-        latest.find(|it| matches!(it, Observation::CensusPassed(passed) if **passed == *plan))?;
-        latest.find_map(|it| {
-            let Observation::CensusEnded { failure, omission } = it else {
+        let mut latest = observations.iter().rev().map(|(_, seen)| seen);
+        latest.find(|observation| matches!(observation, Observation::CensusPassed(passed) if **passed == *plan))?;
+        latest.find_map(|observation| {
+            let Observation::CensusEnded { failure, omission } = observation else {
                 return None;
             };
             Some(Self::without_leak(plan, failure.clone(), omission.clone()))
@@ -67,9 +67,9 @@ impl Census {
     /// Classifies a run by the fields of its [`Observation::CensusEnded`].
     fn without_leak(plan: &Plan, failure: Option<String>, omission: Option<String>) -> Self {
         // A server may refuse all work from a failed write until its restart.
-        let has_failed_disk = plan.episodes.iter().any(|it| {
+        let has_failed_disk = plan.episodes.iter().any(|episode| {
             matches!(
-                it.fault.decode(),
+                episode.fault.decode(),
                 AnyFault::Extended(FailedWrite | FailedSync)
             )
         });
@@ -114,7 +114,7 @@ impl Examiner<'_> {
         // The runs of a test file may all be in its journal.
         let has_hosts = self.policy.syntax == Syntax::TestFile
             || (observations(self.policy)?.iter())
-                .any(|it| matches!(it.1, Observation::Held { .. }));
+                .any(|entry| matches!(entry.1, Observation::Held { .. }));
         let first = (busiest.first().copied()).or(has_hosts.then_some(first));
         let Some(mut calm) = first.map(plan).or(kept.first().cloned()) else {
             return Ok(result);
@@ -125,7 +125,7 @@ impl Examiner<'_> {
         let excess = excess.map(|(seed, host)| without_restarts(plan(seed), host));
         let plans = busiest.into_iter().map(plan).chain(excess).chain(kept);
         let others = plans
-            .filter(|it| *it != calm)
+            .filter(|other| *other != calm)
             .map(|plan| self.take_census(&plan));
         let mut gaps = SortedMap::new();
         for census in [first].into_iter().chain(others) {
@@ -211,7 +211,7 @@ impl Examiner<'_> {
         }
         let mut ending = None;
         for (_, observation) in observations(self.policy)?.into_iter().skip(earlier.len()) {
-            if matches!(&observation, Observation::Finding(it) if it.problem.is_leak()) {
+            if matches!(&observation, Observation::Finding(finding) if finding.problem.is_leak()) {
                 return Ok(Census::Leaks);
             } else if let Observation::CensusEnded { failure, omission } = observation {
                 ending = Some(Census::without_leak(&plan, failure, omission));
@@ -265,7 +265,7 @@ impl Examiner<'_> {
                     }
                 }
                 Observation::Held { counts, .. } => {
-                    faulty.extend(counts.into_iter().map(|it| (seed, it)));
+                    faulty.extend(counts.into_iter().map(|count| (seed, count)));
                 }
                 Observation::DiskError(host) => at_disk_errors.push((seed, host)),
                 Observation::Finding(_)
@@ -304,7 +304,7 @@ impl Examiner<'_> {
         let at_disk_error = at_disk_errors
             .into_iter()
             .min()
-            .filter(|it| !seeds.contains(it));
+            .filter(|seed| !seeds.contains(seed));
         seeds.extend(at_disk_error);
         Ok(seeds)
     }

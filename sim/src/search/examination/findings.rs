@@ -77,8 +77,8 @@ impl Examiner<'_> {
             // Unless the replay clears a site, its first finding stands.
             self.replay(seed)?;
             let findings = first_findings(self.policy, |other| other == seed)?.into_iter();
-            let swallowed = findings.filter(|(_, it)| it.problem == Problem::SwallowedError);
-            confirmed.extend(swallowed.map(|(_, it)| it.site));
+            let swallowed = findings.filter(|(_, found)| found.problem == Problem::SwallowedError);
+            confirmed.extend(swallowed.map(|(_, finding)| finding.site));
         }
         Ok(None)
     }
@@ -97,7 +97,7 @@ fn by_seed(policy: &Policy) -> Result<Vec<(u64, Observation)>, String> {
 }
 
 fn leaking_sites(findings: &[(u64, Finding)]) -> Vec<Site> {
-    let leaks = findings.iter().filter(|(_, it)| it.problem.is_leak());
+    let leaks = findings.iter().filter(|(_, found)| found.problem.is_leak());
     leaks.map(|(_, finding)| finding.site.clone()).collect()
 }
 
@@ -155,16 +155,16 @@ pub(crate) fn first_findings(
             unread.push((seed, finding));
         }
     }
-    let logged = found.extract_if(.., |(_, it)| it.problem == Problem::LoggedError);
-    let mut logged = SortedSet::from_iter(logged.map(|(_, it)| it.site));
+    let logged = found.extract_if(.., |(_, finding)| finding.problem == Problem::LoggedError);
+    let mut logged = SortedSet::from_iter(logged.map(|(_, finding)| finding.site));
     let possibly = found
         .iter()
-        .filter(|(_, it)| it.problem == Problem::PossiblyLoggedError);
-    logged.extend(possibly.map(|(_, it)| it.site.clone()));
+        .filter(|(_, finding)| finding.problem == Problem::PossiblyLoggedError);
+    logged.extend(possibly.map(|(_, finding)| finding.site.clone()));
     found.extend(unread.into_iter().filter(|it| !logged.contains(&it.1.site)));
     found.retain(|(seed, _)| is_selected(*seed));
-    found.compact_sort_by_key(|(seed, it)| (it.problem, it.site.clone(), *seed));
-    found.dedup_by_key(|(_, it)| (it.problem, it.site.clone()));
+    found.compact_sort_by_key(|(seed, finding)| (finding.problem, finding.site.clone(), *seed));
+    found.dedup_by_key(|(_, finding)| (finding.problem, finding.site.clone()));
     Ok(found)
 }
 
@@ -185,8 +185,8 @@ pub(crate) fn warnings(policy: &Policy) -> Result<Vec<String>, String> {
     let mut findings = first_findings(policy, |_| true)?;
     // The remedy for a single orphan, such as keepalive, would leave the leak of its site in place.
     let leaking = leaking_sites(&findings);
-    let is_implied = |it: Problem| it.is_orphan() || it == Problem::UnexaminedGrowth;
-    findings.retain(|(_, it)| !(is_implied(it.problem) && leaking.contains(&it.site)));
+    let is_implied = |problem: Problem| problem.is_orphan() || problem == Problem::UnexaminedGrowth;
+    findings.retain(|(_, found)| !(is_implied(found.problem) && leaking.contains(&found.site)));
     let mut warnings: Vec<String> = findings.into_iter().map(warning).collect();
     if policy.observations.is_none() {
         warnings.push(

@@ -25,8 +25,8 @@ pub(super) fn mutate(plan: &Plan, key: Key) -> Plan {
     for change in 0..1 + key.with_text("changes").below(CHANGES_MAX) {
         let key = key.with(change);
         match key.below(10) {
-            0 => remove_random(&mut mutated.episodes, key, |it| {
-                is_required(it, &plan.episodes)
+            0 => remove_random(&mut mutated.episodes, key, |episode| {
+                is_required(episode, &plan.episodes)
             }),
             1..=6 => change_episode(&mut mutated.episodes, &plan.episodes, key),
             7 => remove_random(&mut mutated.operations, key, |_| false),
@@ -77,7 +77,7 @@ fn is_required(episode: &Episode, original: &[Episode]) -> bool {
         let start = Start::On { event, count };
         original.iter().any(|other| other.start == start)
     };
-    note(episode).is_some_and(|it| it.event_spec().is_none())
+    note(episode).is_some_and(|note| note.event_spec().is_none())
         && Aim::of(&episode.start).is_none()
         && (1..*count).all(has_step)
 }
@@ -109,7 +109,7 @@ fn period(episode: &Episode) -> Range<Duration> {
 fn peak(episodes: &[Episode], is_selected: &dyn Fn(&Episode) -> bool) -> usize {
     let periods = Vec::from_iter(episodes.iter().filter(|it| is_selected(it)).map(period));
     let active_at = |time| {
-        let is_active = |it: &&Range<Duration>| (it.start..=it.end).contains(&time);
+        let is_active = |period: &&Range<Duration>| (period.start..=period.end).contains(&time);
         periods.iter().filter(is_active).count()
     };
     let counts = periods.iter().map(|period| active_at(period.start));

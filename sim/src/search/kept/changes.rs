@@ -45,11 +45,11 @@ pub(super) fn missing_premises(scenario: &dyn Scenario, stored: &StoredRun) -> O
     let plan = &stored.plan;
     let premises = scenario.premises(plan.seed)?;
     let nodes = plan_of_seed(scenario, plan.seed)?.topology.nodes;
-    let mut hosts = stored.origin.iter().flat_map(|it| &it.hosts);
-    let scheduled = stored.origin.as_ref().and_then(|it| it.scheduled);
+    let mut hosts = stored.origin.iter().flat_map(|origin| &origin.hosts);
+    let scheduled = stored.origin.as_ref().and_then(|origin| origin.scheduled);
     let missing = if nodes != plan.topology.nodes {
         "another number of nodes"
-    } else if hosts.any(|it| !premises.hosts.contains(&it.as_str())) {
+    } else if hosts.any(|host| !premises.hosts.contains(&host.as_str())) {
         "other hosts"
     } else if !premises.hold_in(plan) || scheduled > Some(premises.episodes.len()) {
         "other scheduled faults"
@@ -68,11 +68,11 @@ fn foreign_fault(scenario: &dyn Scenario, stored: &StoredRun) -> Option<String> 
     let known = Vec::from_iter(
         generated
             .iter()
-            .flat_map(|it| &it.episodes)
-            .map(|it| it.fault.word()),
+            .flat_map(|plan| &plan.episodes)
+            .map(|episode| episode.fault.word()),
     );
     let mut kinds = stored.plan.episodes.iter().map(|it| it.fault.word());
-    let kind = kinds.find(|it| !known.contains(it))?;
+    let kind = kinds.find(|kind| !known.contains(kind))?;
     Some(format!(
         "the capsule has the fault `{kind}`, which the test no longer generates"
     ))

@@ -49,22 +49,22 @@ pub(crate) fn plans_of(
 
 /// Returns the plans of the first seeds and of `seed`.
 pub(super) fn generated_plans(scenario: &dyn Scenario, seed: u64) -> Vec<Plan> {
-    let mut plans = plans_of(0..COMPARED_SEEDS, |it| scenario.plan(it));
+    let mut plans = plans_of(0..COMPARED_SEEDS, |seed| scenario.plan(seed));
     plans.extend(plan_of_seed(scenario, seed));
     plans
 }
 
 /// Returns `true` if each fault of `plan` starts between two of its kind in the `known` plans.
 pub(super) fn starts_within<'a>(plan: &Plan, known: impl Iterator<Item = &'a Plan>) -> bool {
-    let known = Vec::from_iter(known.flat_map(|it| &it.episodes));
+    let known = Vec::from_iter(known.flat_map(|plan| &plan.episodes));
     // A seed can aim at any moment.
     let mut episodes = plan
         .episodes
         .iter()
-        .filter(|it| Aim::of(&it.start).is_none());
+        .filter(|episode| Aim::of(&episode.start).is_none());
     episodes.all(|episode| {
-        known.iter().any(|it| is_no_later(it, episode))
-            && known.iter().any(|it| is_no_later(episode, it))
+        known.iter().any(|other| is_no_later(other, episode))
+            && known.iter().any(|other| is_no_later(episode, other))
     })
 }
 

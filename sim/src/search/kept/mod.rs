@@ -76,7 +76,7 @@ pub fn replay_stored(
         (first, held) = run_reaching(scenario, &plan, watchdog)?;
     }
     let failed = |planned: PlannedRun, variant: Option<String>| {
-        let remark = variant.map(|it| format!("the stored plan passes, but {it} fails"));
+        let remark = variant.map(|variant| format!("the stored plan passes, but {variant} fails"));
         Ok(Replayed::Failed {
             planned: Box::new(repeat_failure(
                 scenario,
@@ -94,7 +94,7 @@ pub fn replay_stored(
         return failed(first, None);
     }
     let name = format!("{} seed {}", plan.scenario, plan.seed);
-    if let Some(assertion) = stored.reaches.iter().find(|it| !held.contains(it)) {
+    if let Some(assertion) = stored.reaches.iter().find(|name| !held.contains(name)) {
         return Ok(Replayed::Unreached(format!(
             "the stored run of {name} no longer tests its fix, because the assertion {assertion:?} did \
              not hold: record it again, or replace it with a directed test"
@@ -102,7 +102,7 @@ pub fn replay_stored(
     }
     let reports = vec![first.run.report];
     // A census run already repeats its workload, and with processes also its faults.
-    let has_processes = scenario.policy().is_some_and(|it| it.has_processes);
+    let has_processes = scenario.policy().is_some_and(|policy| policy.has_processes);
     let is_repeated = is_census(&plan) && (plan.episodes.is_empty() || has_processes);
     let Some(capsule) = stored.failure().filter(|_| !is_repeated) else {
         return Ok(Replayed::Passed {
@@ -118,7 +118,7 @@ pub fn replay_stored(
     {
         plan.limits.safety = now.limits.safety;
     }
-    let anchors = origin.map_or(&[][..], |it| &it.anchors);
+    let anchors = origin.map_or(&[][..], |origin| &origin.anchors);
     let mut search = Search {
         scenario,
         stored,
@@ -140,7 +140,7 @@ pub fn replay_stored(
 /// has, even without `check_tasks`.
 pub fn check_as_recorded(scenario: &dyn Scenario, stored: &StoredRun) {
     if let Some(policy) = scenario.policy() {
-        policy.set_kept(stored.failure().map(|it| &*it.outcome));
+        policy.set_kept(stored.failure().map(|capsule| &*capsule.outcome));
     }
 }
 
@@ -189,7 +189,7 @@ impl Search<'_> {
 
     fn find_failure(&mut self) -> Result<Option<(PlannedRun, String)>, IsolationError> {
         let original = self.stored.original().unwrap_or(&self.stored.plan);
-        let current = plan_of_seed(self.scenario, original.seed).filter(|it| it != original);
+        let current = plan_of_seed(self.scenario, original.seed).filter(|plan| plan != original);
         // The test may have lost an operation that shrinking had found irrelevant.
         let mut runnable = original.clone();
         let is_known = |operation: &Operation| self.scenario.knows_action(&operation.action);
@@ -198,7 +198,7 @@ impl Search<'_> {
         plans.extend(current.map(|plan| (plan, "the plan of its seed".to_owned())));
         plans.retain(|(plan, _)| *plan != self.stored.plan);
         // Without a signature, a failure of these runs cannot be compared with the recorded one.
-        let delayed = DELAYS.map(|it| self.near.delayed(it)).into_iter();
+        let delayed = DELAYS.map(|delay| self.near.delayed(delay)).into_iter();
         let (moved, unmoved): (Vec<_>, Vec<_>) = delayed.partition(|(plan, _)| {
             self.signature().is_some() && plan.episodes != self.stored.plan.episodes
         });
@@ -216,7 +216,7 @@ impl Search<'_> {
         let before = self.reports.len();
         for number in 0..self
             .rate()
-            .filter(|it| it.runs > 0)
+            .filter(|rate| rate.runs > 0)
             .map_or(SAMPLES_DEFAULT, FailureRate::samples)
         {
             if self.near.work.exceeds(BUDGET) {
@@ -278,9 +278,9 @@ impl Search<'_> {
             let met = self
                 .near
                 .traced(plan)?
-                .map(|it| preconditions(&it, |_| true));
+                .map(|trace| preconditions(&trace, |_| true));
             self.missing
-                .retain(|it| met.as_ref().is_some_and(|met| !met.contains(it)));
+                .retain(|event| met.as_ref().is_some_and(|met| !met.contains(event)));
         }
         Ok(())
     }
@@ -291,10 +291,10 @@ impl Search<'_> {
             .stored
             .origin
             .as_ref()
-            .is_some_and(|it| it.failure.is_some() || !it.depends_on.is_empty());
-        if !has_preconditions && episodes.clone().all(|it| !it.effective) {
+            .is_some_and(|origin| origin.failure.is_some() || !origin.depends_on.is_empty());
+        if !has_preconditions && episodes.clone().all(|episode| !episode.effective) {
             self.missing
-                .extend(episodes.map(|it| format!("an effective {}", it.fault)));
+                .extend(episodes.map(|episode| format!("an effective {}", episode.fault)));
         }
         let mut doubts = Vec::from_iter(self.doubt.take());
         if self.near.lacks_trace {
@@ -314,7 +314,7 @@ impl Search<'_> {
         );
         let warnings = doubts
             .iter()
-            .map(|it| format!("the kept failure of {name} passed, but {it}"));
+            .map(|doubt| format!("the kept failure of {name} passed, but {doubt}"));
         Replayed::Passed {
             warnings: warnings.collect(),
             note: Some(note),

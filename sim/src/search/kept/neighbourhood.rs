@@ -110,7 +110,7 @@ impl<'a> Neighbourhood<'a> {
                 &SKIPS
             };
             for neighbour in self.following(self.plan, anchors, skips)? {
-                if neighbour.0 != *self.plan && neighbours.iter().all(|it| it.0 != neighbour.0) {
+                if neighbour.0 != *self.plan && neighbours.iter().all(|old| old.0 != neighbour.0) {
                     neighbours.push(neighbour);
                 }
             }
@@ -130,7 +130,7 @@ impl<'a> Neighbourhood<'a> {
             && self
                 .premises
                 .as_ref()
-                .is_some_and(|it| it.hold_in(self.plan) && !it.hold_in(plan))
+                .is_some_and(|premises| premises.hold_in(self.plan) && !premises.hold_in(plan))
     }
 
     fn is_premise(&self, episode: &Episode) -> bool {
@@ -142,13 +142,13 @@ impl<'a> Neighbourhood<'a> {
         self.plan
             .episodes
             .iter()
-            .any(|it| it.start == start && self.is_premise(it))
+            .any(|episode| episode.start == start && self.is_premise(episode))
     }
 
     /// Starts the selected faults that wait for an event at another of its occurrences.
     fn recounted(&self, plan: &Plan, by: i32, selects: impl Fn(&Episode) -> bool) -> Plan {
         let mut plan = plan.clone();
-        for episode in plan.episodes.iter_mut().filter(|it| selects(it)) {
+        for episode in plan.episodes.iter_mut().filter(|episode| selects(episode)) {
             // The moment may have left its window.
             if let Some(mut aim) = Aim::of(&episode.start) {
                 aim.window.end = aim.window.end.max(plan.limits.safety);
@@ -176,7 +176,7 @@ impl<'a> Neighbourhood<'a> {
                     seed: self.plan.seed,
                     ..plan.clone()
                 };
-                let plan = plans_of([plan.seed], |it| self.scenario.plan(it)).pop();
+                let plan = plans_of([plan.seed], |seed| self.scenario.plan(seed)).pop();
                 return Ok((plan.unwrap_or(own), "a nearby run".to_owned()));
             }
         }
@@ -193,7 +193,7 @@ impl<'a> Neighbourhood<'a> {
                 .pop();
         }
         let delay = Duration::from_millis(DELAYS[DELAYS.len() - 1]).mul_f64(key.unit());
-        let plan = anchored.map_or_else(|| self.moved(&plan, None, delay), |it| it.0);
+        let plan = anchored.map_or_else(|| self.moved(&plan, None, delay), |found| found.0);
         let name = "a nearby run (with other random decisions)";
         Ok((plan, name.to_owned()))
     }
@@ -221,9 +221,9 @@ impl<'a> Neighbourhood<'a> {
         let mut neighbours = Vec::new();
         for skip in skips {
             for anchor in anchors {
-                if let Some(to) = anchor.start_in(&probe.run.trace, *skip).filter(|it| {
-                    *it < plan.limits.safety
-                        && (plan != self.plan || it.abs_diff(anchor.fault_at) >= MOVE_MIN)
+                if let Some(to) = anchor.start_in(&probe.run.trace, *skip).filter(|to| {
+                    *to < plan.limits.safety
+                        && (plan != self.plan || to.abs_diff(anchor.fault_at) >= MOVE_MIN)
                 }) {
                     let name = format!(
                         "a nearby schedule (a fault moved to {to:?}, after `{}`)",
@@ -239,8 +239,8 @@ impl<'a> Neighbourhood<'a> {
     /// Moves the fault of an anchor to `to`, and the later ones with it. Without an anchor, `to` is the
     /// delay of all. Scheduled faults move only with an anchor of their own.
     fn moved(&self, plan: &Plan, anchor: Option<&Anchor>, to: Duration) -> Plan {
-        let from = anchor.map_or(Duration::ZERO, |it| it.fault_at);
-        let moves_all = anchor.is_some_and(|it| self.is_scheduled(it));
+        let from = anchor.map_or(Duration::ZERO, |anchor| anchor.fault_at);
+        let moves_all = anchor.is_some_and(|anchor| self.is_scheduled(anchor));
         let mut plan = plan.clone();
         for episode in &mut plan.episodes {
             if (moves_all || !self.is_premise(episode))

@@ -61,7 +61,7 @@ impl CapsuleOrigin {
             // An error only lowers the rate, which makes a replay more cautious.
             let run = sample.and_then(|(plan, _)| near.run(&plan, Keep::Report));
             rate.runs += 1;
-            rate.failed += u32::from(run.is_ok_and(|it| is_same_failure(&it, failed)));
+            rate.failed += u32::from(run.is_ok_and(|run| is_same_failure(&run, failed)));
         }
         self.nearby = Some(rate);
         self.shrunk = true;

@@ -155,7 +155,7 @@ impl<'a> Runner<'a> {
     /// Returns the timeout of the next run. A hung run must not use up the whole time
     /// budget.
     fn timeout(&self) -> Duration {
-        let Some(time) = self.limits.time.filter(|it| *it < Duration::MAX) else {
+        let Some(time) = self.limits.time.filter(|time| *time < Duration::MAX) else {
             // The result must not depend on the speed of the machine.
             return self.watchdog.limit;
         };

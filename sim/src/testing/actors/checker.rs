@@ -142,7 +142,7 @@ pub(super) fn check_actor(
 ) -> (Verdict, String) {
     let full = Bounds::default();
     let brief = Bounds { steps, ..full };
-    let calls = operations.iter().map(|it| (it.call.digest, &it.outcome));
+    let calls = operations.iter().map(|op| (op.call.digest, &op.outcome));
     let Some(order) = handled.and_then(|handled| HandlingOrder::new(handled, calls)) else {
         let result = check_key(model, operations, full);
         return (result.verdict(model, key, operations, full), String::new());

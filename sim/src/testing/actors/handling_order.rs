@@ -39,13 +39,13 @@ impl HandlingOrder {
         }
         let mut instances = Vec::from_iter(handled.values().cloned());
         for messages in &mut instances {
-            messages.retain(|it| expected.contains_key(it));
+            messages.retain(|message| expected.contains_key(message));
         }
         let count = |message| {
             instances
                 .iter()
                 .flatten()
-                .filter(|it| *it == message)
+                .filter(|handled| *handled == message)
                 .count()
         };
         let corresponds = expected

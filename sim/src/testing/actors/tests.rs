@@ -63,7 +63,7 @@ fn check(
         process: format!("c{digit}").into(),
         key: name.clone(),
         call: call(digit),
-        outcome: reply.map_or(Outcome::Unknown, |it| Outcome::Ok(it.to_string())),
+        outcome: reply.map_or(Outcome::Unknown, |reply| Outcome::Ok(reply.to_string())),
         invoked: Moment::at(digit.unsigned_abs()),
         completed: Some(Moment::at(100 + digit.unsigned_abs())),
     }));

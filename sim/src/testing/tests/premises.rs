@@ -24,7 +24,7 @@ fn shrunk(test: Test) -> Plan {
 fn kinds(test: Test) -> Vec<&'static str> {
     let scenario = test.into_program_scenario();
     let episodes = (0..10).flat_map(|seed| scenario.plan(seed).episodes);
-    episodes.map(|it| it.fault.word()).collect()
+    episodes.map(|episode| episode.fault.word()).collect()
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn shrinking_keeps_a_generated_fault_inside_its_swarm() {
 
 #[test]
 fn second_swarm_adds_to_the_first() {
-    let [crashes, pauses] = [FaultKind::Crash, FaultKind::Pause].map(|it| Swarm::of(&[it]));
+    let [crashes, pauses] = [FaultKind::Crash, FaultKind::Pause].map(|kind| Swarm::of(&[kind]));
     let kinds = kinds(test("swarms").swarm(crashes).swarm(pauses));
     assert!(kinds.contains(&"crash") && kinds.contains(&"pause"));
 }

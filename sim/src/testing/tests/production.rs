@@ -276,7 +276,7 @@ fn doubtful_tests_pass() {
                     world.sleep_until(at * SECOND).await;
                     let till = world.system(NodeId(1)).await.actor::<Till>("a")?;
                     let reply = world.within(SECOND, till.call(Request::Add)).await;
-                    assert_eq!(reply.is_some_and(|it| it.is_ok()), at != 8);
+                    assert_eq!(reply.is_some_and(|reply| reply.is_ok()), at != 8);
                 }
                 Ok(())
             });

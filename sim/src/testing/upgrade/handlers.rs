@@ -200,7 +200,7 @@ mod tests {
 
     #[test]
     fn failures_count_if_neither_a_fault_the_other_release_nor_chance_explains_them() {
-        let failing = |count| results(50, (0..count).map(|it| format!("{it} is too large")));
+        let failing = |count| results(50, (0..count).map(|n| format!("{n} is too large")));
         let verdict = |own: &Results, other: &Results, release, has_fault| match compare(
             own,
             other,

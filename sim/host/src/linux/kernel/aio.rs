@@ -164,7 +164,7 @@ async fn submit_one(call: Call<'_>, id: u64, pointer: u64) -> Outcome<()> {
     if kernel.aio.with(id, |it| it.events.len() >= it.capacity)? {
         return fail(Errno::EAGAIN);
     }
-    let counter = match notified.as_ref().map(|it| &it.object) {
+    let counter = match notified.as_ref().map(|handle| &handle.object) {
         None => None,
         Some(Object::Counter(counter)) => Some(counter),
         Some(_) => return fail(Errno::EINVAL),
@@ -235,9 +235,9 @@ pub(super) async fn get_events(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
     let waited = call
         .wait_for_files(deadline, |_| is_ready().then_some(()))
         .await;
-    let events: Vec<Event> = contexts.with(id, |it| {
-        let count = it.events.len().min(most as usize);
-        it.events.drain(..count).collect()
+    let events: Vec<Event> = contexts.with(id, |context| {
+        let count = context.events.len().min(most as usize);
+        context.events.drain(..count).collect()
     })?;
     // A signal fails the call only if there is no event to return.
     if events.is_empty() {

@@ -96,7 +96,7 @@ impl Calibration {
             let numbers = sample
                 .iter()
                 .enumerate()
-                .filter(|(_, it)| NUMBERS.contains(it));
+                .filter(|(_, word)| NUMBERS.contains(word));
             self.candidates
                 .extend(numbers.map(|(index, &value)| Candidate {
                     index,

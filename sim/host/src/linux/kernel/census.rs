@@ -121,7 +121,7 @@ pub(super) fn on_error(kernel: &Kernel, error: Errno) {
     if matches!(error, Errno::EIO | Errno::ENOSPC) {
         let count = kernel.descriptors.borrow().usage().count() + kernel.threads.borrow().len();
         let previous = kernel.record.at_disk_error.replace(Some(count));
-        if previous.is_none_or(|it| it < count) {
+        if previous.is_none_or(|earlier| earlier < count) {
             on_disk_error(&kernel.runtime, previous.is_some());
         }
     }
@@ -170,7 +170,7 @@ pub(super) fn receive_report(
     let mut tasks = kernel.record.tasks.borrow_mut();
     let tasks = tasks.get_or_insert_with(|| ProcessTasks::new(&kernel.runtime));
     let bytes = memory.read(address, (len as usize).min(REPORT_MAX)).ok();
-    let result = bytes.and_then(|it| tasks.receive(thread.id, &it));
+    let result = bytes.and_then(|bytes| tasks.receive(thread.id, &bytes));
     (thread.tracee).set_result(result.unwrap_or(-i64::from(libc::ENOSYS)));
 }
 
@@ -205,7 +205,7 @@ fn on_write(call: Call<'_>, [descriptor, address, len, ..]: [u64; 6]) {
     if call.kernel.record.tasks.borrow().is_some()
         && call
             .handle(descriptor as i32)
-            .is_ok_and(|it| it.on_disk().is_some())
+            .is_ok_and(|handle| handle.on_disk().is_some())
         && let Ok(bytes) = call.memory.read(address, (len as usize).min(LOG_WRITE_MAX))
     {
         pass_lines(call, Sink::File, &bytes);
@@ -294,13 +294,13 @@ pub(super) fn inventory() -> Vec<Holding> {
             });
         };
         let mut descendants = BTreeMap::<_, Vec<_>>::new();
-        for kernel in machine.select(|it| !it.has_ended()) {
+        for kernel in machine.select(|kernel| !kernel.has_ended()) {
             for (resource, members) in resources(&kernel) {
                 let limit = kernel.descriptor_limit.get().soft as usize;
-                let lowered = Some(limit).filter(|it| *it < DESCRIPTORS_MAX as usize);
+                let lowered = Some(limit).filter(|limit| *limit < DESCRIPTORS_MAX as usize);
                 // All kinds of descriptor share the limit.
                 let all = kernel.descriptors.borrow().usage().count().max(1);
-                let share = lowered.map(|it| (it * members.len()).div_ceil(all).max(SHARE_MIN));
+                let share = lowered.map(|max| (max * members.len()).div_ceil(all).max(SHARE_MIN));
                 add(name(&kernel), resource, members, share);
             }
             let Record { creator, usage, .. } = &kernel.record;
@@ -358,9 +358,9 @@ fn report_survivor(kernel: &Kernel) {
         report(ProcessProblem::FailedThread, &detail);
     }
     let has_workers =
-        (kernel.threads.borrow().values()).any(|it| it.name.get().starts_with(b"tokio-"));
-    let has_epoll =
-        (kernel.descriptors.borrow().usage()).any(|(it, _)| matches!(it.object, Object::Epoll(_)));
+        (kernel.threads.borrow().values()).any(|thread| thread.name.get().starts_with(b"tokio-"));
+    let has_epoll = (kernel.descriptors.borrow().usage())
+        .any(|(handle, _)| matches!(handle.object, Object::Epoll(_)));
     let has_runtime = has_workers || has_epoll && kernel.executable.borrow().is_linked;
     if has_runtime && kernel.record.tasks.borrow().is_none() {
         let remedy = "a process reports its tasks only if it uses `steadfast-tokio` in place of \
@@ -372,10 +372,10 @@ fn report_survivor(kernel: &Kernel) {
 /// Returns the threads, descriptors and library tasks that a process has created.
 fn resources(kernel: &Kernel) -> BTreeMap<Resource, Vec<Member>> {
     let threads = kernel.threads.borrow();
-    let threads = threads.values().filter(|it| it.id != kernel.id);
-    let threads = threads.map(|it| Member {
-        has_timeout: has_timeout(it),
-        ..it.usage.member(describe_thread(it))
+    let threads = threads.values().filter(|thread| thread.id != kernel.id);
+    let threads = threads.map(|thread| Member {
+        has_timeout: has_timeout(thread),
+        ..thread.usage.member(describe_thread(thread))
     });
     let mut resources = BTreeMap::from([
         (Resource::Threads, Vec::from_iter(threads)),
@@ -419,10 +419,10 @@ fn unjoined(kernel: &Kernel) -> Vec<Member> {
     let memory = Memory::new(process);
     let mut ended = kernel.record.ended.borrow_mut();
     // The ABI makes a thread's block point to itself. A join or a reuse overwrites the exit word.
-    ended.retain(|pointer, it| {
-        memory.words(*pointer) == Ok([*pointer]) && memory.int(it.exit_word) == Ok(0)
+    ended.retain(|pointer, thread| {
+        memory.words(*pointer) == Ok([*pointer]) && memory.int(thread.exit_word) == Ok(0)
     });
-    ended.values().map(|it| it.member.clone()).collect()
+    ended.values().map(|thread| thread.member.clone()).collect()
 }
 
 /// Returns whether the call in which a thread waits ends by itself.

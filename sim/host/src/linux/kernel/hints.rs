@@ -89,7 +89,7 @@ fn keep<T: PartialEq>(list: &RefCell<VecDeque<T>>, item: T) {
 
 fn is_within(path: &Path, directories: &[&str]) -> bool {
     let path = plain::plain(path);
-    directories.iter().any(|it| plain::is_within(&path, it))
+    directories.iter().any(|dir| plain::is_within(&path, dir))
 }
 
 impl Hints {

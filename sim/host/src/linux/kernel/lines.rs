@@ -139,7 +139,7 @@ impl Lines {
             let (mut own, others) = self.partition(writer);
             match Objects::split(&own.bytes) {
                 Some(it) if is_all_evidence(&it, is_evidence) => own.take_line(is_evidence, lines),
-                Some(it) if !it.unfinished.is_empty() && ender != Some(writer) => {
+                Some(objects) if !objects.unfinished.is_empty() && ender != Some(writer) => {
                     unfinished.push((writer, own.bytes));
                 }
                 Some(_) | None => continue,
@@ -190,7 +190,7 @@ impl Lines {
         let mixed = &self.bytes[offset(first)..offset(end)];
         let (own, _) = self.partition(writer);
         // Bytes that add no value have changed one.
-        Objects::split(&own.bytes).is_some_and(|it| is_all_evidence(&it, is_evidence))
+        Objects::split(&own.bytes).is_some_and(|objects| is_all_evidence(&objects, is_evidence))
             && count_values(&own.bytes) == count_values(mixed)
     }
 
@@ -224,7 +224,7 @@ impl Lines {
         let is_simple = !is_rest && self.runs.len() == 1 && !has_adjacent_objects(&bytes);
         if !is_simple && let Some(objects) = Objects::split(&bytes) {
             let all = objects.complete.into_iter().chain([objects.unfinished]);
-            lines.extend(all.filter(|it| !it.is_empty()).map(|object| Line {
+            lines.extend(all.filter(|object| !object.is_empty()).map(|object| Line {
                 bytes: object.to_vec(),
                 is_rest: is_rest && !is_evidence(object),
             }));

@@ -331,7 +331,7 @@ impl Tcp {
 
     /// Returns its kind and origin, for a census.
     pub(super) fn describe(&self) -> (Resource, String) {
-        let port = self.local().map_or(0, |it| it.port());
+        let port = self.local().map_or(0, |address| address.port());
         match self.target.get() {
             Some(to) => (Resource::Sockets, format!("one from `connect` to {to}")),
             None if self.is_accepted => (

@@ -120,7 +120,7 @@ fn graph<'a>(dependencies: &'a Dependencies<'a>, layer: Layer) -> Graph<'a> {
             graph.add_edge(time(rank - 1), time(rank), None);
         }
     }
-    for dependency in all.iter().filter(|it| Layer::of(it.cause) <= layer) {
+    for dependency in all.iter().filter(|edge| Layer::of(edge.cause) <= layer) {
         let is_missed = matches!(dependency.cause, Cause::Missed { .. });
         let source = match dependency.source {
             Source::One(id) if is_missed => snapshot(id),
@@ -200,7 +200,7 @@ impl<'a> Search<'a, '_> {
             }
             let mut candidates = std::iter::from_fn(|| queue.pop_front());
             let edge;
-            (edge, length) = candidates.find(|(it, _)| !arrivals.contains_key(&it.target()))?;
+            (edge, length) = candidates.find(|(edge, _)| !arrivals.contains_key(&edge.target()))?;
             node = edge.target();
             arrivals.insert(node, edge);
         }

@@ -17,7 +17,7 @@ const TRANSACTIONS_MAX: usize = 20;
 /// are shown.
 pub(super) fn transaction(index: usize, transaction: &Transaction, keys: &[&Value]) -> String {
     let count = steps(transaction).count();
-    let shown = steps(transaction).filter(|it| count <= STEPS_MAX || keys.contains(&it.key()));
+    let shown = steps(transaction).filter(|step| count <= STEPS_MAX || keys.contains(&step.key()));
     let describe = |step| match step {
         Step::Append { key, value } => format!("append {value} to {key}"),
         Step::Read { key, list } if is_ok(transaction) => {
@@ -40,7 +40,7 @@ pub(super) fn cycle(history: &[Transaction], cycle: &Cycle<'_>) -> Anomaly {
     entering.rotate_left(first.unwrap_or_default());
     let count = entering.len();
     let is_missed = |cause| matches!(cause, Cause::Missed { .. });
-    let missed = entering.iter().filter(|it| is_missed(it.cause)).count();
+    let missed = entering.iter().filter(|edge| is_missed(edge.cause)).count();
     let (invariant, name) = match cycle.layer {
         Layer::Appends => (WRITE_CYCLE, "write cycle (G0)"),
         Layer::Information => (CIRCULAR_FLOW, "circular information flow (G1c)"),

@@ -90,7 +90,7 @@ pub(super) fn weakness(history: &[Transaction]) -> Option<&'static str> {
             Step::Read { key, list } => list.iter().any(|value| !own.contains(&(key, value))),
         })
     };
-    let mut committed = history.iter().filter(|it| is_ok(it)).peekable();
+    let mut committed = history.iter().filter(|txn| is_ok(txn)).peekable();
     if committed.peek().is_none() {
         return Some("no transaction committed");
     }

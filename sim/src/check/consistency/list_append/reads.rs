@@ -52,10 +52,10 @@ pub(super) fn lost_append(list: &List<'_>, reader: &str) -> Option<Anomaly> {
     final_reads(list, reader).find_map(|read| {
         let is_before = |id: usize| precedes(&history[id], &history[read.reader]);
         let mut lost = list.appends.iter().filter_map(|append| {
-            if append.seen.is_some_and(|it| it.position < read.list.len()) {
+            if append.seen.is_some_and(|seen| seen.position < read.list.len()) {
                 return None;
             }
-            let mut witnesses = [append.writer].into_iter().chain(append.seen.map(|it| it.reader));
+            let mut witnesses = [append.writer].into_iter().chain(append.seen.map(|seen| seen.reader));
             Some((append.value, witnesses.find(|id| is_before(*id))?))
         });
         let (value, witness) = lost.next()?;
@@ -74,7 +74,7 @@ pub(super) fn partial_commit(lists: &[List<'_>], reader: &str) -> Option<Anomaly
     let mut sightings = BTreeMap::<Id, Vec<_>>::new();
     for list in lists {
         let indeterminate = list.ordered().filter(|it| !is_ok(&list.history[it.writer]));
-        for (append, seen) in indeterminate.filter_map(|it| Some((it, it.seen?))) {
+        for (append, seen) in indeterminate.filter_map(|append| Some((append, append.seen?))) {
             let sighting = (list.key, append.value, seen.reader);
             sightings.entry(append.writer).or_default().push(sighting);
         }
@@ -88,7 +88,7 @@ pub(super) fn partial_commit(lists: &[List<'_>], reader: &str) -> Option<Anomaly
                 .filter(|step| step.key() == key)
                 .any(|step| matches!(step, Step::Read { list, .. } if list.contains(value)))
         };
-        let mut unseen = list.appends.iter().filter(|it| it.seen.is_none());
+        let mut unseen = list.appends.iter().filter(|append| append.seen.is_none());
         unseen.find_map(|lost| {
             let (key, value, _) =
                 sightings

@@ -127,7 +127,7 @@ impl<'a> List<'a> {
             Step::Read { list, .. } if is_ok(&self.history[id]) => self.reads.push(Read {
                 reader: id,
                 list,
-                own: self.appends.partition_point(|it| it.writer < id)..next,
+                own: self.appends.partition_point(|append| append.writer < id)..next,
             }),
             Step::Read { .. } => {}
         }

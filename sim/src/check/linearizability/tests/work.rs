@@ -53,9 +53,9 @@ impl Model for Counted {
 
 #[test]
 fn two_indeterminate_additions_in_a_row_take_few_steps() {
-    let lines = (1..=30).map(|it| match it {
-        28 | 29 => format!("{it} :invoke :add {it}"),
-        _ => format!("0 :invoke :add {it}|0 :ok :add {}", it * (it + 1) / 2),
+    let lines = (1..=30).map(|n| match n {
+        28 | 29 => format!("{n} :invoke :add {n}"),
+        _ => format!("0 :invoke :add {n}|0 :ok :add {}", n * (n + 1) / 2),
     });
     let model = Counted(Cell::new(0));
     let found = verdict(&model, &Vec::from_iter(lines).join("|"));

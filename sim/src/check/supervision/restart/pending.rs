@@ -108,7 +108,7 @@ impl PendingRestarts {
             for (child, restart) in &mut supervisor.pending {
                 if path
                     .strip_suffix(&**child)
-                    .is_some_and(|it| it.ends_with('/'))
+                    .is_some_and(|parent| parent.ends_with('/'))
                 {
                     restart.process = Some(*process);
                 }
@@ -243,7 +243,7 @@ impl Supervisor {
             .after
             .as_ref()
             .is_some_and(|failed| self.pending.contains_key(failed));
-        let is_starting = restart.process.is_some_and(|it| self.busy.contains(&it));
+        let is_starting = restart.process.is_some_and(|id| self.busy.contains(&id));
         // The timeout does not run while the restart is blocked, or before its delay has elapsed.
         let from = if waits || is_starting || (!self.dynamic && !self.busy.is_empty()) {
             now

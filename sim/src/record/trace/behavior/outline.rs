@@ -210,7 +210,7 @@ impl Section {
     /// Opens the oldest such request for the session's next event.
     pub(super) fn open_unqueued(&mut self, session: LeaseId, kind: LockKind) {
         let mut requests = self.unqueued.iter();
-        if let Some(index) = requests.position(|it| (it.0, it.1) == (session, kind)) {
+        if let Some(index) = requests.position(|entry| (entry.0, entry.1) == (session, kind)) {
             let (.., position) = self.unqueued.remove(index);
             self.open.insert(EntryKey::Request(session, None), position);
         }

@@ -187,11 +187,11 @@ impl<'a> Describer<'a> {
         let is = |process, path| {
             self.paths
                 .get(&process)
-                .is_some_and(|it| it.as_str() == path)
+                .is_some_and(|known| known.as_str() == path)
         };
         if let TraceEvent::Core(Event::Supervision(event)) = &record.event {
             let (supervisor, child) = subject(event);
-            is(supervisor, "system/names") && child.is_some_and(|it| it.as_str() == "backend")
+            is(supervisor, "system/names") && child.is_some_and(|child| child.as_str() == "backend")
         } else if let TraceEvent::Core(Event::Process(event)) = &record.event {
             let (ProcessEvent::Spawned { process, .. }
             | ProcessEvent::Exited { process, .. }

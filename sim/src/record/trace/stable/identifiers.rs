@@ -155,7 +155,7 @@ fn parse_identifier(text: &str) -> Option<(Id, &str)> {
         let (number, rest) = parse_number(text, prefix)?;
         // A revision is never the start of a longer name, such as `r5.large`.
         let suffix = rest.strip_prefix(['.', '-', '_']);
-        if *prefix == "r" && suffix.is_some_and(|it| it.starts_with(char::is_alphanumeric)) {
+        if *prefix == "r" && suffix.is_some_and(|tail| tail.starts_with(char::is_alphanumeric)) {
             return None;
         }
         Some((

@@ -59,8 +59,8 @@ impl FileTree {
         }
         let unsynced = crash.unsynced_files.iter().filter(|_| torn.is_some());
         let survived = unsynced.filter(|(path, old)| {
-            let left = self.names.get(*path).filter(|it| !it.is_folder());
-            left.is_some_and(|it| it.with_bytes(|left| left == old.as_slice()))
+            let left = self.names.get(*path).filter(|entry| !entry.is_folder());
+            left.is_some_and(|entry| entry.with_bytes(|left| left == old.as_slice()))
         });
         self.survivors = survived
             .map(|(path, old)| (path.display().to_string(), old.len() as u64))

@@ -228,12 +228,12 @@ impl FileTree {
     /// Catches up with the closes, their writeback and the periodic commit since the last access. A
     /// destructor cannot lock the disk, so a close counts as part of the access before it.
     pub(super) fn advance_journal(&mut self, now: u64) {
-        let is_closed = |it: &mut Truncation| it.handle.strong_count() == 0;
+        let is_closed = |truncation: &mut Truncation| truncation.handle.strong_count() == 0;
         let closed: Vec<_> = self.journal.truncated.extract_if(.., is_closed).collect();
         for Truncation { entry, .. } in closed {
             self.order_data(&entry);
         }
-        while let Some(record) = self.journal.in_flight.pop_front_if(|it| it.time <= now) {
+        while let Some(record) = self.journal.in_flight.pop_front_if(|next| next.time <= now) {
             self.commit_if_due(record.time);
             // A sync of the file may have overtaken the writeback.
             if record.entry.content().is_ok_and(|it| it.has_changes()) {

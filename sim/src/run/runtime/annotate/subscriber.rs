@@ -64,8 +64,8 @@ struct Span {
 impl Spans {
     fn current(&self) -> Option<u64> {
         let program = current_program();
-        let entry = self.entered.iter().rfind(|it| it.program == program);
-        entry.map(|it| it.span)
+        let entry = self.entered.iter().rfind(|entry| entry.program == program);
+        entry.map(|entry| entry.span)
     }
 
     fn parent(&self, explicit: Option<&Id>, is_contextual: bool) -> Option<u64> {

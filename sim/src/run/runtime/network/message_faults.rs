@@ -129,11 +129,11 @@ pub(crate) fn decide(
 
 /// Returns the episode that resets the connection of an arriving segment with data, if any.
 pub(super) fn resetting(seed: u64, message: MessageId, faults: &[LinkFault]) -> Option<u32> {
-    let resets = |it: &&LinkFault| {
-        it.fault == AnyFault::Extended(ExtendedFault::Reset)
-            && key_of(seed, message, it).chance(RESET_PROBABILITY)
+    let resets = |fault: &&LinkFault| {
+        fault.fault == AnyFault::Extended(ExtendedFault::Reset)
+            && key_of(seed, message, fault).chance(RESET_PROBABILITY)
     };
-    faults.iter().find(resets).map(|it| it.episode)
+    faults.iter().find(resets).map(|fault| fault.episode)
 }
 
 fn key_of(seed: u64, message: MessageId, fault: &LinkFault) -> Key {

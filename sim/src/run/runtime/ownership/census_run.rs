@@ -46,7 +46,7 @@ pub(crate) fn without_restarts(mut plan: Plan, host: NodeId) -> Plan {
             plan.episodes.push(episode);
             continue;
         }
-        let others = (plan.topology.ids()).filter(|it| *it != host && episode.ends_program_of(*it));
+        let others = (plan.topology.ids()).filter(|id| *id != host && episode.ends_program_of(*id));
         for node in others.chain(episode.target.selector()) {
             plan.episodes.push(Episode {
                 target: Target::Node(node),
@@ -56,7 +56,7 @@ pub(crate) fn without_restarts(mut plan: Plan, host: NodeId) -> Plan {
     }
     // Only the run can determine whether a placeholder, such as the busiest node, is `host`.
     let has_restarts = plan.episodes.iter().any(|it| it.fault.ends_program());
-    if has_restarts && plan.topology.ids().any(|it| it == host) {
+    if has_restarts && plan.topology.ids().any(|id| id == host) {
         return with_protection(plan, host);
     }
     plan
@@ -76,14 +76,14 @@ pub(crate) fn protected_host(plan: &Plan) -> Option<NodeId> {
 /// Returns the plan that the test's code sees.
 pub(crate) fn without_census(mut plan: Plan) -> Plan {
     plan.operations
-        .retain(|it| it.action != ACTION && it.action != PROTECT);
+        .retain(|operation| operation.action != ACTION && operation.action != PROTECT);
     plan
 }
 
 /// Returns `true` for the plan of a census run.
 #[must_use]
 pub fn is_census(plan: &Plan) -> bool {
-    plan.operations.iter().any(|it| it.action == ACTION)
+    plan.operations.iter().any(|op| op.action == ACTION)
 }
 
 /// Returns the limit of a run's trace records.

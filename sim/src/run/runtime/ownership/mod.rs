@@ -95,7 +95,7 @@ fn new_task(state: &State, host: NodeId, site: Option<Site>) -> Spawn {
         source: source(state, host, parent),
         site,
         parent,
-        program: spawner.and_then(|it| it.program.clone()),
+        program: spawner.and_then(|task| task.program.clone()),
         is_in_process: false,
     }
 }
@@ -156,7 +156,7 @@ pub(super) fn count_library_tasks(state: &mut State, now: u64, host: NodeId, cou
 /// Reports the growth in a census run. `is_complete` is whether its members have had the time to end.
 pub(crate) fn report_growth(state: &mut State, now: u64, is_complete: bool) {
     let survey = state.journal.ownership.survey(state, now);
-    let findings = survey.map(|it| it.findings(is_complete));
+    let findings = survey.map(|survey| survey.findings(is_complete));
     state.journal.ownership.add(findings.unwrap_or_default());
 }
 

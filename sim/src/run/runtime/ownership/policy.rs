@@ -102,7 +102,7 @@ impl Policy {
 
     /// Returns `true` if a failed run must be repeated with its logs, which later runs then read.
     pub(crate) fn starts_reading_logs(&self, outcome: &Outcome) -> bool {
-        matches!(outcome, Outcome::Violated(it) if it.invariant == program::NO_SWALLOWED_ERROR)
+        matches!(outcome, Outcome::Violated(violation) if violation.invariant == program::NO_SWALLOWED_ERROR)
             && !self.reads_logs.swap(true, Ordering::Relaxed)
     }
 
@@ -145,7 +145,7 @@ pub(crate) const fn checked_invariant(problem: Problem) -> Option<&'static str> 
 
 /// Returns `true` if a run has failed because of a leak or an orphan.
 pub(crate) fn is_orphan(outcome: &Outcome) -> bool {
-    matches!(outcome, Outcome::Violated(it) if it.invariant == program::NO_ORPHANED_TASK)
+    matches!(outcome, Outcome::Violated(violation) if violation.invariant == program::NO_ORPHANED_TASK)
 }
 
 /// Passes an observation to the test. A warning that cannot be passed on fails the run.
@@ -168,7 +168,7 @@ pub(crate) fn observe_pass(shared: &Shared, plan: &Plan) {
         && state.behaviors.model == SimulationModel::default()
         && state.journal.ownership.is_repeating();
     drop(state);
-    if is_reusable && (shared.policy.as_ref()).is_some_and(|it| it.denies_findings()) {
+    if is_reusable && (shared.policy.as_ref()).is_some_and(|policy| policy.denies_findings()) {
         observe(shared, Observation::CensusPassed(Box::new(plan.clone())));
     }
 }

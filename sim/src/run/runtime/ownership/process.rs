@@ -36,7 +36,7 @@ thread_local! {
 /// Enables the simulator to attribute the output of the calling thread to its tasks.
 pub(super) fn announce_thread() {
     if !IS_ANNOUNCED.replace(true) {
-        let address = CURRENT.with(|it| it.as_ptr().expose_provenance());
+        let address = CURRENT.with(|current| current.as_ptr().expose_provenance());
         send(&Message::Thread(address as u64));
     }
 }
@@ -135,7 +135,7 @@ impl<T> Unmatched<T> {
 
     fn take(&mut self, now: u64, matches: impl Fn(&T) -> bool) -> Option<T> {
         self.0.retain(|(time, _)| now < time + LOGGING_TIME);
-        let position = self.0.iter().position(|(_, it)| matches(it))?;
+        let position = self.0.iter().position(|(_, item)| matches(item))?;
         Some(self.0.remove(position)?.1)
     }
 }
@@ -214,7 +214,7 @@ impl ProcessTasks {
         {
             return;
         }
-        match self.lines.take(now, |it| it.accounts_for(message)) {
+        match self.lines.take(now, |line| line.accounts_for(message)) {
             Some(line) => on_task(state, now, number, TaskEvent::Logged(line)),
             None => self.errors.add(
                 now,
@@ -238,7 +238,7 @@ impl ProcessTasks {
             match message {
                 Message::Spawned { task, site, parent } => {
                     let mut spawn = new_task(state, instance.node, Some(site));
-                    spawn.parent = parent.and_then(|it| self.running.get(&it).copied());
+                    spawn.parent = parent.and_then(|parent| self.running.get(&parent).copied());
                     spawn.is_in_process = true;
                     let number = on_spawn(state, now, spawn);
                     self.running.insert(task, number);
@@ -250,7 +250,7 @@ impl ProcessTasks {
             }
             let others = self.alive.saturating_sub(self.running.len());
             self.libraries.resize(others.min(TASKS_MAX), now);
-            let lingers = (instance.shared.policy.as_ref()).is_some_and(|it| it.lingers());
+            let lingers = (instance.shared.policy.as_ref()).is_some_and(|policy| policy.lingers());
             i64::from(lingers || state.journal.ownership.census_run.is_some())
         })
     }
@@ -280,7 +280,7 @@ impl ProcessTasks {
         ) {
             self.handles.remove(&task);
             if matches!(event, TaskEvent::Joined) {
-                self.errors.take(now, |it| it.number == number);
+                self.errors.take(now, |error| error.number == number);
             }
         }
         on_task(state, now, number, event);

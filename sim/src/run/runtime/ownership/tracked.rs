@@ -67,7 +67,7 @@ pub(crate) fn on_warning(runtime: &SimRuntime, text: &str) {
 /// Returns the number of the tracked task that is being polled.
 #[inline]
 pub(crate) fn current_task() -> Option<u64> {
-    Some(CURRENT.get()).filter(|it| *it != NO_TASK)
+    Some(CURRENT.get()).filter(|task| *task != NO_TASK)
 }
 
 /// Returns `true` if the current task's last use of a connection was also of `end`. That is the usual
@@ -394,8 +394,8 @@ pub fn track<Code, F>(
         running.inner_error = inner_error;
     }
     let owner = TaskOwner {
-        instance: AssertUnwindSafe(runtime.map(|it| Arc::downgrade(&it.0))),
-        number: running.as_ref().map(|it| it.number),
+        instance: AssertUnwindSafe(runtime.map(|runtime| Arc::downgrade(&runtime.0))),
+        number: running.as_ref().map(|task| task.number),
         was_awaited: false,
     };
     (Tracked { future, running }, owner)

@@ -97,7 +97,7 @@ pub(crate) fn inspect(shared: &Shared, mut numbers: Vec<u64>, per_site_max: usiz
                 .tasks
                 .values()
                 .take(THREADS_CHECKED_MAX);
-            *count <= per_site_max && (task.site.is_some() || !others.any(|it| it.is_thread))
+            *count <= per_site_max && (task.site.is_some() || !others.any(|other| other.is_thread))
         })
     });
     for number in numbers {
@@ -234,7 +234,7 @@ pub(super) fn poll_and_inspect(
         primitives.push(Primitive::TERMINATION_SIGNAL);
     }
     let mut observed = operations.clone();
-    observed.extend(primitives.iter().map(|it| it.operation));
+    observed.extend(primitives.iter().map(|primitive| primitive.operation));
     let mut place = None;
     for clone in probe.clones.get_mut() {
         let (paths, caller) = library_call(&clone.backtrace.to_string());

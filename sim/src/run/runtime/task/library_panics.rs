@@ -45,7 +45,7 @@ pub(super) fn check_panics(instance: &NodeInstance, metrics: &RuntimeMetrics, po
     observe_panics(on_panic, poll);
     for LibraryPanic {
         caught, backtrace, ..
-    } in POLL.take().into_iter().flat_map(|it| it.panics)
+    } in POLL.take().into_iter().flat_map(|poll| poll.panics)
     {
         // The lock also exempts the reading of debug information from the check for real I/O.
         let mut state = instance.shared.lock();
@@ -107,13 +107,13 @@ pub(super) fn on_wake() {
             && try_id().is_none()
         {
             poll.alive_at_panic = None;
-            let task = poll.panics.last().and_then(|it| it.task);
-            poll.panics.retain(|it| it.task != task);
+            let task = poll.panics.last().and_then(|panic| panic.task);
+            poll.panics.retain(|panic| panic.task != task);
         }
     });
 }
 
 /// Notes that the runtime is about to fire its timers, whose wake-ups are no joins.
 pub(super) fn on_park() {
-    POLL.with_borrow_mut(|poll| poll.iter_mut().for_each(|it| it.alive_at_panic = None));
+    POLL.with_borrow_mut(|poll| poll.iter_mut().for_each(|poll| poll.alive_at_panic = None));
 }

@@ -187,8 +187,8 @@ fn has_unknown_order(history: &[Sample]) -> bool {
     let seen: BTreeSet<&i64> = seen.collect();
     (0..KEYS).any(|key| {
         let is_unread = |step: &Step| matches!(step, Step::Append(own, value) if *own == key && !seen.contains(value));
-        let writers = history.iter().filter(|it| it.outcome != Outcome::Failed);
-        writers.filter(|it| it.steps.iter().any(is_unread)).count() > 1
+        let writers = history.iter().filter(|writer| writer.outcome != Outcome::Failed);
+        writers.filter(|writer| writer.steps.iter().any(is_unread)).count() > 1
     })
 }
 

@@ -38,5 +38,5 @@ fn committed(start: u64, end: u64, steps: Vec<Value>) -> Transaction {
 
 fn invariants(history: &[Transaction], isolation: Isolation) -> Vec<&'static str> {
     let anomalies = check(history, isolation, None);
-    anomalies.iter().map(|it| it.invariant).collect()
+    anomalies.iter().map(|anomaly| anomaly.invariant).collect()
 }

@@ -156,7 +156,7 @@ impl<'a> Round<'a> {
         let others = self
             .others(&group)
             .into_iter()
-            .filter(|it| self.order.contains(it));
+            .filter(|node| self.order.contains(node));
         let crashes = others.map(|node| end.episode(CRASH, Target::Node(node), 0.0));
         [self.split(group)].into_iter().chain(crashes).collect()
     }

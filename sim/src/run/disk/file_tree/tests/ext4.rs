@@ -141,7 +141,7 @@ struct Litmus(&'static str);
 impl Litmus {
     fn with(key: &str) -> Vec<Self> {
         let all = include_str!("litmus.txt").split("\n\n").map(Self);
-        let found: Vec<_> = all.filter(|it| it.field(key).is_some()).collect();
+        let found: Vec<_> = all.filter(|case| case.field(key).is_some()).collect();
         assert!(!found.is_empty());
         found
     }
