@@ -94,7 +94,7 @@ pub fn command_line(scenarios: Vec<Arc<dyn Scenario>>, specimens: Vec<Specimen>)
 /// Returns a scenario's weight in a timed sweep. The models catch the most planted bugs.
 fn weight_of(name: &str) -> u32 {
     static MODELS: LazyLock<Vec<&str>> =
-        LazyLock::new(|| models().iter().map(|it| it.name()).collect());
+        LazyLock::new(|| models().iter().map(|model| model.name()).collect());
     match name {
         FAVOURED => 16,
         _ if MODELS.contains(&name) => 3,
@@ -139,7 +139,7 @@ fn domain(name: &str) -> Option<&'static str> {
 
 fn is_in_catalogue(name: &str) -> bool {
     static NAMES: LazyLock<Vec<&str>> =
-        LazyLock::new(|| catalogue().iter().map(|it| it.name()).collect());
+        LazyLock::new(|| catalogue().iter().map(|scenario| scenario.name()).collect());
     NAMES.contains(&name)
 }
 
@@ -150,7 +150,7 @@ fn checks_guarantees(scenario: &dyn Scenario) -> bool {
         return false;
     }
     let checkers = scenario.checkers();
-    let has = |name| checkers.iter().any(|it| it.name() == name);
+    let has = |name| checkers.iter().any(|checker| checker.name() == name);
     has(Orphans::new().name()) && has(ErrorAccounting::new().name())
 }
 

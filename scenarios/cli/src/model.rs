@@ -126,7 +126,7 @@ impl ParameterError {
 
 fn choices<T: ValueEnum>() -> String {
     let values = T::value_variants().iter().filter_map(T::to_possible_value);
-    let names: Vec<String> = values.map(|it| it.get_name().to_owned()).collect();
+    let names: Vec<String> = values.map(|value| value.get_name().to_owned()).collect();
     names.join(", ")
 }
 

@@ -137,7 +137,7 @@ impl Round {
             // A participant whose link is cut may still count for the others after its timeout.
             let is_cut = self
                 .cut
-                .is_some_and(|it| it == site.link.index || call == Call::DoubleBarrier);
+                .is_some_and(|index| index == site.link.index || call == Call::DoubleBarrier);
             if !(is_cut || client.limit < AMPLE || self.has_faults && is_store_error(&*error)) {
                 let detail = format!("{call:?} of {}: {error}", client.name);
                 fail(runtime, EXPECTED_ERRORS, detail);
@@ -247,7 +247,7 @@ async fn run(world: World, context: Context) -> Checked {
         let names = (0..REQUESTS_MAX).map(|number| format!("{}/{number}", coordinator.name()));
         let semaphores = Vec::from_iter(names.map(|name| Semaphore::new(&session, name, 1)));
         try_join_all(Vec::from_iter(
-            semaphores.iter().map(|it| it.try_acquire(1)),
+            semaphores.iter().map(|semaphore| semaphore.try_acquire(1)),
         ))
         .await?;
     }

@@ -511,7 +511,7 @@ impl Wallet {
         let result = ActorContext::publish(context, NAMES, name, Metadata::new()).await;
         context.reply(
             caller,
-            result.map(|()| context.id()).map_err(|it| it.to_string()),
+            result.map(|()| context.id()).map_err(|why| why.to_string()),
         );
         Ok(())
     }

@@ -81,7 +81,7 @@ impl CheckpointStore for Database {
         let result = self.write(checkpoints).await;
         let has_failed = result.is_err();
         let state = self.0.shared_state::<Mutex<State>>();
-        for key in checkpoints.iter().map(|it| it.key.to_string()) {
+        for key in checkpoints.iter().map(|saved| saved.key.to_string()) {
             let had_failed = state.lock().failed.remove(&key);
             if had_failed != has_failed {
                 let actor = Wallet::key(&key);

@@ -232,17 +232,17 @@ impl<'a> Exposure<'a> {
     }
 
     pub(super) fn affects(self, node: NodeId, cause: Cause) -> bool {
-        self.of(cause).any(|it| it.affects(node))
+        self.of(cause).any(|disturbance| disturbance.affects(node))
     }
 
     /// Returns the number of the store's voters that they affect, and that of all its voters.
     fn count_voters(self) -> (usize, usize) {
         let Disturbances { is_up, removed, .. } = self.0;
         let is_raft = self.0.engine == Some(Engine::Raft);
-        let members = is_up.keys().filter(|it| Some(**it) != *removed);
+        let members = is_up.keys().filter(|node| Some(**node) != *removed);
         // The quorum of Raft does not include its learners.
-        let voters = members.filter(|it| !is_raft || self.0.voters.contains(it));
-        let affected = (voters.clone()).filter(|it| self.affects(**it, Cause::PlannedStop));
+        let voters = members.filter(|node| !is_raft || self.0.voters.contains(node));
+        let affected = (voters.clone()).filter(|node| self.affects(**node, Cause::PlannedStop));
         (affected.count(), voters.count())
     }
 
@@ -260,6 +260,6 @@ impl<'a> Exposure<'a> {
         let has_spare = self.0.engine == Some(Engine::Raft) && voters > 2;
         let lacks_quorum = affected > usize::from(has_spare);
         self.of(cause)
-            .any(|it| lacks_quorum || it.is_needed || it.affects(node))
+            .any(|disturbance| lacks_quorum || disturbance.is_needed || disturbance.affects(node))
     }
 }

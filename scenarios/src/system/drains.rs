@@ -69,7 +69,7 @@ impl Drains {
                     found: losses.children_on(*node),
                     marked: Vec::new(),
                     hosts: losses.hosts(),
-                    overlaps_undrain: self.undrains.values().any(|it| it == node),
+                    overlaps_undrain: self.undrains.values().any(|other| other == node),
                 };
                 self.running.insert(call.clone(), drain);
             }
@@ -85,7 +85,7 @@ impl Drains {
                     drain.overlaps_undrain |= drain.node == *node;
                 }
             }
-            Note::Undrained(call) => self.undrains.retain(|it, _| it != call),
+            Note::Undrained(call) => self.undrains.retain(|other, _| other != call),
             Note::Drained(call, result, spare) => {
                 if let Some(drain) = self.running.remove(call) {
                     self.check(call, &drain, (result, spare), losses, case);
@@ -164,17 +164,17 @@ impl Facts<'_> {
         match result {
             DrainResult::Drained => {
                 let mut marked = self.must_hand_over.iter();
-                if let Some(process) = marked.find(|it| losses.has_lost_work(**it)) {
+                if let Some(process) = marked.find(|process| losses.has_lost_work(**process)) {
                     let reason = format!("{process} has lost its state or messages");
                     return Some((CLEAN_STOP_LOSSLESS, reason));
                 }
                 let mut marked = self.must_hand_over.iter();
-                if let Some(process) = marked.find(|it| losses.is_migrating(**it)) {
+                if let Some(process) = marked.find(|process| losses.is_migrating(**process)) {
                     let reason = format!("{process} has no successor on another node");
                     return Some((DRAIN_VACATES, reason));
                 }
                 let running = losses.children_on(node);
-                let process = self.must_exit.iter().find(|it| running.contains(it))?;
+                let process = self.must_exit.iter().find(|id| running.contains(id))?;
                 Some((DRAIN_VACATES, format!("{process} still runs")))
             }
             DrainResult::HandoverFailed(child) => {
@@ -202,7 +202,7 @@ impl Facts<'_> {
     /// concern the children that the drain has found on its node.
     fn shares(&self, result: &DrainResult, found: &[ProcessId]) -> Vec<(&'static str, bool)> {
         let rejects = |result: DrainResult| self.violation(&result).is_some();
-        let children = Vec::from_iter(found.iter().filter_map(|it| self.losses.name(*it)));
+        let children = Vec::from_iter(found.iter().filter_map(|id| self.losses.name(*id)));
         let rejects_some = |error: fn(Label) -> _| children.iter().cloned().map(error).any(rejects);
         let rejects_loss = rejects_some(DrainResult::HandoverFailed);
         let rejects_stay = rejects_some(DrainResult::NoOtherNode);

@@ -59,12 +59,12 @@ pub(super) fn faults_end(plan: &Plan) -> Duration {
     let points = ExtendedFault::FaultPoints.into();
     let steps = || {
         calm::steps(plan)
-            .map(|it| it.0)
+            .map(|step| step.0)
             .chain(inspection::episode(plan))
     };
     let is_step = |index| steps().any(|step| step == index);
     let episodes = (0..).zip(&plan.episodes);
-    let episodes = episodes.filter(|(index, it)| it.fault != points && !is_step(*index));
+    let episodes = episodes.filter(|(index, episode)| episode.fault != points && !is_step(*index));
     let ends = episodes.map(|(_, episode)| match episode.start {
         Start::At(at) => at + episode.duration.unwrap_or_default(),
         Start::On { .. } => BUSY_UNTIL + episode.duration.unwrap_or_default(),
@@ -204,7 +204,7 @@ async fn make_planned_calls(world: &World, in_calm_phase: bool) {
         _ => (Duration::ZERO, Duration::ZERO),
     };
     let mut calls = cues::planned(plan);
-    calls.retain(|it| !is_variation(it.operation));
+    calls.retain(|call| !is_variation(call.operation));
     calls.retain(|it| (kind != Kind::Chaotic || it.operation.at >= CALM_PHASE) == in_calm_phase);
     let make = async |planned: Planned<'_>| {
         let operation = planned.operation;

@@ -36,7 +36,7 @@ impl Failovers {
     pub(super) fn note(&mut self, note: &Note, case: &Case<'_>) {
         if let Note::MayFailOver(member) = note {
             // The end of an earlier incarnation may have interrupted its attempt.
-            (self.0).retain(|it, state| it.node != member.node || *state == State::Overdue);
+            (self.0).retain(|other, state| other.node != member.node || *state == State::Overdue);
             self.0.insert(*member, State::Usable);
         } else if matches!(note, Note::Settled) && case.disturbances.can_settle() {
             for state in self.0.values_mut().filter(|it| **it == State::Unhealthy) {
@@ -46,7 +46,7 @@ impl Failovers {
     }
 
     pub(super) fn finish(&self, case: &mut Case<'_>) {
-        for (on, _) in self.0.iter().filter(|(_, it)| **it == State::Overdue) {
+        for (on, _) in self.0.iter().filter(|(_, state)| **state == State::Overdue) {
             let detail = format!("the registry of {on} {NO_ATTEMPT}");
             case.violated(FAILS_OVER, detail, Some(Subject::Node(on.node)));
         }

@@ -123,7 +123,7 @@ impl History {
 
     /// Records that a state with these balances was stored, possibly by an earlier instance.
     pub(super) fn store(&mut self, balances: Balances) {
-        let is_stored = |it: &State| it.balances == balances;
+        let is_stored = |state: &State| state.balances == balances;
         let older = self.earlier.iter().chain([&self.last]).position(is_stored);
         self.earlier.drain(..older.unwrap_or(0));
     }
@@ -131,7 +131,7 @@ impl History {
     /// Returns the number of changes that a state lacks, if it is a possible one.
     fn age(&self, state: &State) -> Option<usize> {
         let mut states = self.earlier.iter().chain([&self.last]).rev();
-        states.position(|it| it == state)
+        states.position(|known| known == state)
     }
 
     fn is_deleted(&self, state: &State) -> bool {
@@ -167,7 +167,7 @@ impl History {
         };
         let previous = self
             .process
-            .map_or_else(|| "a new actor".to_owned(), |it| it.to_string());
+            .map_or_else(|| "a new actor".to_owned(), |process| process.to_string());
         let last = &self.last;
         let difference = match self.age(state) {
             Some(0) if self.awaits_stop => format!("{previous} has not run its `stop` hook"),

@@ -65,7 +65,7 @@ impl Incidents {
             && !self
                 .latest
                 .remove(by)
-                .is_some_and(|it| it.contains(subject))
+                .is_some_and(|latest| latest.contains(subject))
         {
             let detail = format!("{child} has dropped messages on {by} without an incident");
             case.violated(LOSS_IS_REPORTED, detail, None);
@@ -98,7 +98,7 @@ impl Incidents {
         match event {
             FailureEvent::Delivered {
                 failure, process, ..
-            } => self.holders.extend(process.map(|it| (*failure, it))),
+            } => self.holders.extend(process.map(|id| (*failure, id))),
             FailureEvent::Settled { failure, .. } => drop(self.holders.remove(failure)),
             FailureEvent::Dropped { .. } => {}
             FailureEvent::Incident {
@@ -131,7 +131,7 @@ impl Incidents {
         let is_of_identity = is_warning && concerns.is_empty();
         if self
             .unclaimed
-            .take_if(|it| it == on && is_of_identity)
+            .take_if(|member| member == on && is_of_identity)
             .is_some()
         {
             return;
@@ -142,7 +142,7 @@ impl Incidents {
             exposure.affects(node, cause) || is_warning && case.disturbances.removed == Some(node)
         };
         if let Some(receivers) = self.silent.get(on)
-            && concerns.iter().any(|it| receivers.contains(it))
+            && concerns.iter().any(|concern| receivers.contains(concern))
         {
             self.silent.remove(on);
         }

@@ -32,7 +32,7 @@ pub(super) fn last_stop() -> Episode {
 pub(super) fn episode(plan: &Plan) -> Option<u32> {
     let Episode { fault, start, .. } = last_stop();
     let mut episodes = (0..).zip(&plan.episodes);
-    let found = episodes.find(|(_, it)| it.fault == fault && it.start == start);
+    let found = episodes.find(|(_, episode)| episode.fault == fault && episode.start == start);
     found.map(|(index, _)| index)
 }
 

@@ -99,7 +99,7 @@ pub(super) struct Account {
 impl Ledger {
     /// Returns whether any incarnation of a node has been ready, so that it has the store's data.
     pub(super) fn has_been_ready(&self, node: NodeId) -> bool {
-        self.ready.iter().any(|it| it.node == node)
+        self.ready.iter().any(|member| member.node == node)
     }
 
     /// Returns the process of an account's latest instance.
@@ -109,13 +109,13 @@ impl Ledger {
 
     /// Returns whether any incarnation of a node has run the second release.
     pub(super) fn is_upgraded(&self, node: NodeId) -> bool {
-        self.upgraded.iter().any(|it| it.node == node)
+        self.upgraded.iter().any(|member| member.node == node)
     }
 
     /// Returns the nodes that have been ready and are certainly not drained, with their drains so far.
     pub(super) fn undrained(&self, nodes: &[NodeId]) -> Vec<(NodeId, Option<Drains>)> {
         let all = nodes.iter().map(|it| (*it, self.drained.get(it).copied()));
-        let undrained = all.filter(|(_, drains)| drains.is_none_or(|it| it.is_undone));
+        let undrained = all.filter(|(_, drains)| drains.is_none_or(|drains| drains.is_undone));
         undrained
             .filter(|(node, _)| self.has_been_ready(*node))
             .collect()

@@ -107,8 +107,8 @@ struct Instance {
 
 impl Instance {
     fn is_interrupted(&self) -> bool {
-        let is_early = |it: &ExitReason| *it != ExitReason::Normal && !self.has_finished;
-        (self.exit.as_ref()).is_some_and(|it| it.is_abnormal() || is_early(it))
+        let is_early = |exit: &ExitReason| *exit != ExitReason::Normal && !self.has_finished;
+        (self.exit.as_ref()).is_some_and(|exit| exit.is_abnormal() || is_early(exit))
     }
 
     fn has_failed(&self) -> bool {
@@ -207,24 +207,24 @@ impl Losses {
             }
             Note::Serves(process, name) => {
                 self.started(*process, name_of(name));
-                self.update(*process, |it| it.is_local = true);
+                self.update(*process, |instance| instance.is_local = true);
             }
-            Note::Works(process) => self.update(*process, |it| it.has_work = true),
+            Note::Works(process) => self.update(*process, |instance| instance.has_work = true),
             Note::Finishes(process) => self.update(*process, |it| it.has_finished = true),
             Note::CallsOthers(process) => self.callers.extend([*process]),
             Note::Lost {
                 process,
                 detail,
                 is_last_change,
-            } => self.update(*process, |it| {
-                it.loss = Some((detail.clone(), *is_last_change));
+            } => self.update(*process, |instance| {
+                instance.loss = Some((detail.clone(), *is_last_change));
             }),
             Note::Resumes(process, expected) => {
-                self.update(*process, |it| it.expected = Some(*expected));
+                self.update(*process, |instance| instance.expected = Some(*expected));
             }
             // After an accident, the child may be created once more.
             Note::Deleted(process) if !case.disturbances.current().has(Cause::Accident) => {
-                self.update(*process, |it| it.is_deleted = true);
+                self.update(*process, |instance| instance.is_deleted = true);
             }
             Note::Inspects(member) => self.inspectors.extend([*member]),
             Note::Begins(Topic::Drain(node)) => self.begin_drains(*node),
@@ -255,13 +255,13 @@ impl Losses {
         let previous = self.newest.insert(name.to_string(), process);
         let instance = self.instances.entry(process).or_default();
         instance.name = name.to_string();
-        instance.came_from = previous.map(|it| it.node);
+        instance.came_from = previous.map(|previous| previous.node);
         (self.migrating).retain(|child, last| **child != *name || last.node == process.node);
         self.latest.insert((member_of(process), name), process);
     }
 
     pub(super) fn exited(&mut self, process: ProcessId, reason: &ExitReason, case: &mut Case<'_>) {
-        self.update(process, |it| it.exit = Some(reason.clone()));
+        self.update(process, |instance| instance.exit = Some(reason.clone()));
         let Some(instance) = self.instances.get(&process) else {
             return;
         };
@@ -308,7 +308,7 @@ impl Losses {
     /// Returns those of them that are cluster children.
     pub(super) fn children_on(&self, node: NodeId) -> Vec<ProcessId> {
         let mut running = self.running_on(node);
-        running.retain(|it| !self.instances[it].is_local);
+        running.retain(|id| !self.instances[id].is_local);
         running
     }
 
@@ -336,12 +336,12 @@ impl Losses {
     /// Returns whether the loss of an instance's state, or of messages in its mailbox, is reported.
     pub(super) fn has_lost_work(&self, process: ProcessId) -> bool {
         let instance = self.instances.get(&process);
-        instance.is_some_and(|it| it.is_state_reported || it.has_dropped_mail)
+        instance.is_some_and(|instance| instance.is_state_reported || instance.has_dropped_mail)
     }
 
     /// Returns whether an instance has left a drained node, and has no successor on another.
     pub(super) fn is_migrating(&self, process: ProcessId) -> bool {
-        self.migrating.values().any(|it| *it == process)
+        self.migrating.values().any(|id| *id == process)
     }
 
     /// Returns the instances of a child that do not precede the current drains of a node, and their
@@ -353,7 +353,7 @@ impl Losses {
     ) -> impl Iterator<Item = (NodeId, &'a Instance)> {
         let own = (self.instances.iter())
             .filter(move |(_, it)| it.name == name && !it.precedes_drains_of.contains(&node));
-        own.map(|(process, it)| (process.node, it))
+        own.map(|(process, instance)| (process.node, instance))
     }
 
     /// Returns whether a child has a loss that may fail the current drains of a node: one on that
@@ -372,7 +372,7 @@ impl Losses {
     /// Returns whether a child has failed or was killed during the current drains of a node.
     pub(super) fn was_interrupted(&self, name: &str, node: NodeId) -> bool {
         self.during_drains(name, node)
-            .any(|(_, it)| it.is_interrupted())
+            .any(|(_, instance)| instance.is_interrupted())
     }
 
     fn unhandled<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Message> {
@@ -401,7 +401,7 @@ impl Losses {
         // An instance of a local actor may exit before it has noted its name.
         let path = case.programs.path(*process);
         let mut latest = self.latest.iter();
-        match latest.find(|((on, _), it)| on == by && case.programs.path(**it) == path) {
+        match latest.find(|((on, _), process)| on == by && case.programs.path(**process) == path) {
             Some(((_, name), other)) if report.messages > 0 => (name.clone(), Some(*other)),
             Some(_) | None => (process.to_string().into(), None),
         }
@@ -433,16 +433,16 @@ impl Losses {
                 _ => is_held || is_repeated || is_unwritten,
             };
             let cause = [Cause::Restart, Cause::Accident][usize::from(report.states > 0)];
-            let calls_others = process.is_some_and(|it| self.calls_others(it));
+            let calls_others = process.is_some_and(|process| self.calls_others(process));
             let has_cause = misbehaves || may_lose(report.by, &name, calls_others, cause, case);
             (is_real, has_cause)
         };
         complain(report, &name, (is_real, has_cause), case);
         if let Some(process) = process {
-            self.update(process, |it| {
-                it.has_dropped |= report.messages > 0;
-                it.has_dropped_mail |= report.is_of_mailbox();
-                it.precedes_drains_of.clear();
+            self.update(process, |instance| {
+                instance.has_dropped |= report.messages > 0;
+                instance.has_dropped_mail |= report.is_of_mailbox();
+                instance.precedes_drains_of.clear();
             });
         }
         if let Some(process) = process.filter(|_| !is_cast) {
@@ -461,10 +461,10 @@ impl Losses {
     fn check_cast(&self, report: &Report, name: &Label, case: &Case<'_>) -> (bool, bool) {
         let exposure = case.disturbances.current();
         let is_own = report.subject != Concern::OtherOutbox;
-        let casts = self.messages.values().filter(|it| {
-            it.route == Route::Cast
-                && is_own == (member_of(it.from) == report.by)
-                && (!is_own || it.to == *name)
+        let casts = self.messages.values().filter(|message| {
+            message.route == Route::Cast
+                && is_own == (member_of(message.from) == report.by)
+                && (!is_own || message.to == *name)
         });
         // Its acknowledgement may be missing, so that it is in doubt although it was handled.
         let may_expire =

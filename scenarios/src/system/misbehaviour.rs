@@ -65,7 +65,7 @@ impl Misbehaviour {
                     .tree
                     .iter()
                     .rev()
-                    .find(|(process, (_, it))| member_of(**process) == on && it == path);
+                    .find(|(process, (_, known))| member_of(**process) == on && known == path);
                 self.includes_name(on, path)
                     || attempt.is_some_and(|(process, _)| self.includes(*process))
             }

@@ -118,7 +118,7 @@ impl Rules {
                 if let Some(host) = revocations.sessions.get(lease) {
                     revocations.unnoticed.insert(*lease, *host);
                     let running = self.losses.running_on(host.node).into_iter();
-                    (revocations.instances).extend(running.filter(|it| member_of(*it) == *host));
+                    (revocations.instances).extend(running.filter(|id| member_of(*id) == *host));
                 }
             }
             // The crash of all nodes would account for every earlier loss.

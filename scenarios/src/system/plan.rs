@@ -87,13 +87,13 @@ pub(super) fn is_known(action: &str) -> bool {
 /// Adds calls at the times of others, which gather around the faults.
 fn add_reminders_and_names(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "reminders and names");
-    let times = Vec::from_iter(plan.operations.iter().map(|it| it.at));
+    let times = Vec::from_iter(plan.operations.iter().map(|operation| operation.at));
     for _ in 0..rng.one_of(&[0, 8]).min(times.len() / 4) {
         let at = rng.one_of(&times);
         let node = rng.node(plan.topology.nodes);
         let action = rng.one_of(&operations::ADDITIONS);
         let operation = rng.operation(at, node, action);
-        let index = plan.operations.partition_point(|it| it.at < at);
+        let index = plan.operations.partition_point(|other| other.at < at);
         plan.operations.insert(index, operation);
     }
 }

@@ -111,7 +111,7 @@ impl Roles {
         has_data: bool,
     ) -> SystemBuilder {
         // The others bootstrap without the learner.
-        let listed = (1..=self.nodes).filter(|it| self.learner != Some(NodeId(*it)));
+        let listed = (1..=self.nodes).filter(|id| self.learner != Some(NodeId(*id)));
         builder = builder.nodes(listed);
         let mut voters = self.voters;
         match self.founders {

@@ -143,7 +143,7 @@ pub(super) fn check_roles(world: &World) -> Result<(), TestError> {
     let nodes = members(world);
     for node in &nodes {
         if let Ok(raft) = system(world, *node).ok_or("a node is down")?.raft() {
-            let status = raft.status().filter(|it| it.changing_to.is_none());
+            let status = raft.status().filter(|status| status.changing_to.is_none());
             let status = status.ok_or("a store is not running, or is changing its voters")?;
             let expected = world.shared_state::<Mutex<Ledger>>().lock().cluster;
             if expected.is_some() && status.cluster != expected {

@@ -98,7 +98,7 @@ impl Stops {
             Note::Finishes(process) => {
                 self.has_finished
                     .entry(*process)
-                    .and_modify(|it| *it = true);
+                    .and_modify(|finished| *finished = true);
             }
             Note::Stopped {
                 member,
@@ -120,7 +120,7 @@ impl Stops {
         if self.stopping.contains(&member_of(process)) {
             let has_failed = matches!(reason, ExitReason::Error(_) | ExitReason::Panic(_));
             self.stopped.insert(process, has_failed);
-            if has_finished.is_some_and(|it| !it || reason.is_abnormal()) {
+            if has_finished.is_some_and(|finished| !finished || reason.is_abnormal()) {
                 let loss = format!("{process} has not stopped in order");
                 self.losses.insert(process, loss);
             }
@@ -128,7 +128,7 @@ impl Stops {
     }
 
     pub(super) fn resumed(&mut self, node: NodeId) {
-        let own = self.stopping.iter().filter(|it| it.node == node);
+        let own = self.stopping.iter().filter(|process| process.node == node);
         self.delayed.extend(own.copied());
     }
 

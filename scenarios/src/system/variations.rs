@@ -96,7 +96,7 @@ impl Variation {
     pub(super) fn of(self, plan: &Plan) -> Option<Rng> {
         let (name, _) = self.definition();
         let mut operations = plan.operations.iter();
-        let operation = operations.find(|it| it.action.strip_prefix(MARK) == Some(name))?;
+        let operation = operations.find(|op| op.action.strip_prefix(MARK) == Some(name))?;
         Some(Rng::new(operation.value, name))
     }
 }

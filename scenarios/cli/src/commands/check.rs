@@ -595,7 +595,7 @@ impl Report {
 
 fn outcomes(operations: usize, failed: usize, unknown: usize) -> String {
     let [operations, failed, unknown] =
-        [operations, failed, unknown].map(|it| with_separators(it as u64));
+        [operations, failed, unknown].map(|count| with_separators(count as u64));
     format!("{operations} operations ({failed} failed, {unknown} indeterminate)")
 }
 

@@ -151,7 +151,7 @@ fn check_coverage(journals: &[(&PathBuf, JournalContents)]) -> Result<(), String
     };
     if journals
         .iter()
-        .any(|it| it.1.results.planned().has_rounds())
+        .any(|journal| journal.1.results.planned().has_rounds())
     {
         check(parts(Results::planned))?;
         note("each scenario has run its own number of seeds, so the range of seeds may have gaps");

@@ -110,7 +110,7 @@ pub(super) fn replay(
     let failed = target
         .stored()
         .filter(|_| first.run.report.outcome != Outcome::Passed);
-    let remark = failed.and_then(|it| it.mismatch_with(scenario));
+    let remark = failed.and_then(|stored| stored.mismatch_with(scenario));
     Ok(write_result(
         arguments,
         &mut first,
@@ -168,7 +168,7 @@ fn confirm_pass(
         .map_err(|error| CommandError::internal("cannot execute a run", &error))?;
     match replayed {
         Replayed::Passed { note, warnings, .. } => {
-            let warnings = warnings.iter().map(|it| format!("warning: {it}"));
+            let warnings = warnings.iter().map(|warning| format!("warning: {warning}"));
             for line in note.iter().map(|it| format!("note: {it}")).chain(warnings) {
                 output.line(line);
             }

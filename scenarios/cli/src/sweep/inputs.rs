@@ -33,7 +33,7 @@ impl Inputs {
         let missing = self
             .0
             .values()
-            .filter(|it| **it == InputState::Missing)
+            .filter(|state| **state == InputState::Missing)
             .count();
         if missing >= InputLog::MISSING_MAX {
             warn(&format!(

@@ -347,7 +347,7 @@ fn read_from(path: &Path, file: &File) -> Result<Option<JournalContents>, Comman
             break;
         }
         match serde_json::from_slice(&line) {
-            Ok(line) => apply(&mut contents, line).map_err(|it| damaged(path, number, &it))?,
+            Ok(line) => apply(&mut contents, line).map_err(|why| damaged(path, number, &why))?,
             // After a crash, the end of the last line may be on disk without its beginning.
             Err(_) if number > 1 && reader.fill_buf().map_err(failed)?.is_empty() => break,
             Err(error) => return Err(damaged(path, number, &error.to_string())),

@@ -44,7 +44,7 @@ impl Findings {
             (&mut self.warnings, other.warnings),
             (&mut self.notes, other.notes),
         ] {
-            new.retain(|it| !known.contains(it));
+            new.retain(|seed| !known.contains(seed));
             known.extend(new);
         }
     }

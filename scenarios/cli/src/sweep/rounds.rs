@@ -58,7 +58,7 @@ impl Candidate<'_> {
 pub(crate) fn next_round(candidates: &[Candidate<'_>]) -> Vec<u64> {
     let active = || {
         let candidates = candidates.iter();
-        candidates.filter(|it| (1..it.runs_max).contains(&it.figures.runs))
+        candidates.filter(|candidate| (1..candidate.runs_max).contains(&candidate.figures.runs))
     };
     let budget = GROWTH * active().map(Candidate::work).sum::<f64>();
     let scale = budget / active().map(|it| it.rate() * it.cost()).sum::<f64>();
@@ -125,7 +125,7 @@ mod tests {
     #[test]
     fn seeds_follow_the_weight_and_the_square_root_of_the_cost() {
         let runs = runs_after(20, [HEAVY, CHEAP, Case { weight: 5, ..HEAVY }]);
-        let ratios = runs.map(|it| (it + runs[0] / 2) / runs[0]);
+        let ratios = runs.map(|count| (count + runs[0] / 2) / runs[0]);
         assert_eq!(ratios, [1, 20, 5]);
     }
 

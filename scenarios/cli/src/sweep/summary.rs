@@ -294,8 +294,8 @@ impl Summary {
         let checked = self.scenarios.iter().filter(|figures| {
             let entry = catalogue
                 .iter()
-                .find(|it| *it.scenario.name() == *figures.name);
-            entry.is_some_and(|it| (catalogue.builtins.checks_guarantees)(&*it.scenario))
+                .find(|entry| *entry.scenario.name() == *figures.name);
+            entry.is_some_and(|entry| (catalogue.builtins.checks_guarantees)(&*entry.scenario))
         });
         checked.map(|figures| figures.runs).sum()
     }

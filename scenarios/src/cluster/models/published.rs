@@ -202,7 +202,7 @@ impl Case<'_> {
             let mut entries = system.registry()?.members(GROUPS, &self.name)?;
             entries.extend(system.registry()?.lookup(NAMES, &self.name)?);
             let found = Vec::from_iter(entries.iter().map(|it| (it.process, it.metadata.clone())));
-            let expected = instance.map_or(vec![], |it| vec![(it, metadata(it)); 2]);
+            let expected = instance.map_or(vec![], |id| vec![(id, metadata(id)); 2]);
             expect_eq!("the entries of an actor", found, expected)?;
             for entry in &entries {
                 addresses.push(system.actor_at(entry)?);
@@ -247,7 +247,7 @@ impl Case<'_> {
         }
         self.world.sleep(PROMPT).await;
         let mut exits = self.address.ask(Request::TakeExits).await?;
-        exits.compact_sort_by_key(|it| it.0);
+        exits.compact_sort_by_key(|exit| exit.0);
         expect_eq!("a watch fires exactly once", exits, expected)
     }
 
@@ -340,9 +340,9 @@ impl Case<'_> {
         // Only the first of these activates a cluster actor, so the others wait for its name.
         let calls = lasting.iter().map(|it| it.call(Request::Run(vec![])));
         for next in promptly(self.world, "a call by name", PROMPT, join_all(calls)).await? {
-            expect_matches!("a name reaches the next instance", next, Ok(it) if *it != self.instance)?;
+            expect_matches!("a name reaches the next instance", next, Ok(id) if *id != self.instance)?;
         }
-        for address in entries.iter().map(|it| it.within(PROMPT)) {
+        for address in entries.iter().map(|address| address.within(PROMPT)) {
             let result = match rng.between(0, 2) {
                 0 => address.send(Request::Run(vec![])).await,
                 1 => address.call(Request::Run(vec![])).await.map(drop),

@@ -80,7 +80,7 @@ impl Sample {
     pub(super) fn similar(&self, rng: &mut Rng) -> Self {
         let samples = (0..40).map(|_| Self::generate(rng));
         let mut similar =
-            samples.filter(|it| std::mem::discriminant(it) == std::mem::discriminant(self));
+            samples.filter(|other| std::mem::discriminant(other) == std::mem::discriminant(self));
         similar.next().unwrap_or(Self::Unit)
     }
 

@@ -96,7 +96,7 @@ impl Checker for ExpectedEvents {
             Some(Step::Expects(expected, event)) => {
                 let count = self.take(&event);
                 if expected.map_or(count == 0, |expected| expected != count) {
-                    let expected = expected.map_or("some".to_owned(), |it| it.to_string());
+                    let expected = expected.map_or("some".to_owned(), |count| count.to_string());
                     let detail =
                         format!("the count of `{event}` events was {count}, expected {expected}");
                     findings.violated(EVENTS_EMITTED, detail);

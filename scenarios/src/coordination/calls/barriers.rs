@@ -160,9 +160,9 @@ impl Client {
             .in_time("reset", Duration::ZERO, DoubleBarrier::reset(barrier))
             .await?;
         let after = self.entries(DOUBLE, &self.name).await?;
-        let current = before.iter().find(|it| it.lease.is_none());
+        let current = before.iter().find(|entry| entry.lease.is_none());
         for generation in current
-            .map(|it| it.create_revision)
+            .map(|entry| entry.create_revision)
             .into_iter()
             .chain(ended)
         {
@@ -197,7 +197,7 @@ impl Client {
         });
         try_join_all(Vec::from_iter(participants)).await?;
         if is_reset {
-            let entering = Vec::from_iter(barriers.iter().map(|it| it.enter(this.limit)));
+            let entering = Vec::from_iter(barriers.iter().map(|barrier| barrier.enter(this.limit)));
             let _inside = try_join_all(entering).await?;
             this.reset(&barriers[0]).await?;
         }
@@ -235,7 +235,7 @@ impl Client {
         let both = self.attendance(|all| {
             sessions
                 .into_iter()
-                .find(|it| all.counted.contains(it) && all.withdrawn.contains(it))
+                .find(|lease| all.counted.contains(lease) && all.withdrawn.contains(lease))
         });
         ensure!(both.is_none(), "a participant that has timed out does not count":
             "{} completed a generation of {:?}", listed(both), self.name)?;
@@ -244,7 +244,7 @@ impl Client {
 
     async fn check_exit(&self, generation: Revision) -> Checked {
         let entries = self.entries(DOUBLE, &self.name).await?;
-        let inside = participants(&entries, generation).find(|it| it.value.is_empty());
+        let inside = participants(&entries, generation).find(|entry| entry.value.is_empty());
         ensure!(self, inside.is_none(), PASS_IS_STORED:
             "`leave` returned while {} is still inside", listed(inside.map(|entry| &entry.key)));
         Ok(())

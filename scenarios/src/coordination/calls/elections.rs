@@ -69,7 +69,7 @@ impl Client {
                 return Box::pin(self.resume(used, leadership)).await;
             }
             self.resign(&leadership).await?;
-            former = Some(leadership).filter(|it| !it.is_leading());
+            former = Some(leadership).filter(|held| !held.is_leading());
             if self.rng.chance(0.8) {
                 break;
             }
@@ -128,7 +128,7 @@ impl Client {
             "`leader` returned {found} to {term} of {}", leadership.session().id());
         let own = election
             .leadership()
-            .map(|it| (it.term(), Some(it.session().id())));
+            .map(|held| (held.term(), Some(held.session().id())));
         ensure!(own == Some((leader.term, leader.session)), "a leader stays elected":
             "`leader` of {:?} returned {found}, but the caller had {term}", self.name)?;
         Ok(())
@@ -175,7 +175,7 @@ impl Client {
             session = &used.session;
         }
         // A guard that has ended is dropped only after the takeover.
-        let former = Some(leadership).filter(|it| !it.is_leading());
+        let former = Some(leadership).filter(|held| !held.is_leading());
         let election = Election::new(session, &*self.name);
         let (resumed, value) = loop {
             let value = self.rng.one_of(&VALUES);
@@ -205,7 +205,7 @@ impl Client {
             // After a compaction, the observer may find that there is again no leader.
             let is_due = last
                 .as_ref()
-                .is_none_or(|it| it.leader.is_some() && it.leader != current);
+                .is_none_or(|last| last.leader.is_some() && last.leader != current);
             let wait = if is_due {
                 self.limit
             } else {

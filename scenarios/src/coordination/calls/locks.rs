@@ -241,7 +241,7 @@ impl Client {
         let share = kind.share();
         let taken: u128 = queue[..=own]
             .iter()
-            .map(|it| u128::from(permits(it).units))
+            .map(|entry| u128::from(permits(entry).units))
             .sum();
         let capacities = queue.iter().map(|entry| permits(entry).capacity);
         let fits = permits(&queue[own]) == share

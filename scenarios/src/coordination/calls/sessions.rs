@@ -60,15 +60,15 @@ impl Client {
             }
             // The candidates of one session would share their leadership.
             Call::Campaign => self.in_session(Reuse::Idle, |it, used| Box::pin(it.campaign(used))),
-            Call::Observe => self.in_session(Reuse::Any, |it, used| Box::pin(it.observe(used))),
-            Call::Barrier => self.in_session(Reuse::Any, |it, used| Box::pin(it.barrier(used))),
+            Call::Observe => self.in_session(Reuse::Any, |this, used| Box::pin(this.observe(used))),
+            Call::Barrier => self.in_session(Reuse::Any, |this, used| Box::pin(this.barrier(used))),
             Call::DoubleBarrier => {
                 let reuse = if self.may_vary_participants && self.preset.is_none() {
                     Reuse::Any
                 } else {
                     Reuse::Never
                 };
-                self.in_session(reuse, |it, used| Box::pin(it.double_barrier(used)))
+                self.in_session(reuse, |this, used| Box::pin(this.double_barrier(used)))
             }
             Call::Rendezvous => Box::pin(self.rendezvous()),
             Call::Counter => Box::pin(self.counter()),

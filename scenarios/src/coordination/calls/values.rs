@@ -44,9 +44,9 @@ impl Client {
         let counter = Counter::new(&self.coordinator, &*self.name);
         let limit = self.limit;
         let by = self.rng.one_of(&[0, 1, 1, 1]);
-        let known = self.history(|it: &mut Increments| {
-            it.possible += by;
-            it.highest
+        let known = self.history(|history: &mut Increments| {
+            history.possible += by;
+            history.highest
         });
         let compares = self.rng.chance(0.3);
         let update = async {
@@ -66,30 +66,30 @@ impl Client {
         match result {
             None => {}
             Some(Ok(value)) => {
-                let is_new =
-                    by == 0 || self.history(|it: &mut Increments| it.confirmed.insert(value));
+                let is_new = by == 0
+                    || self.history(|history: &mut Increments| history.confirmed.insert(value));
                 ensure!(self, is_new, INCREMENT_ONCE: "two increments returned {value}");
                 self.check_count(value, known + by);
             }
             Some(Err(error @ CounterError::Unknown { .. })) => return Err(error.into()),
             Some(Err(error)) => {
-                self.history(|it: &mut Increments| it.possible -= by);
+                self.history(|history: &mut Increments| history.possible -= by);
                 let CounterError::Unexpected { found, .. } = error else {
                     return Err(error.into());
                 };
                 self.check_count(found, known + 1);
             }
         }
-        let known = self.history(|it: &mut Increments| it.highest);
+        let known = self.history(|history: &mut Increments| history.highest);
         let value = Counter::load(&counter, limit).await?;
         self.check_count(value, known);
         Ok(())
     }
 
     fn check_count(&self, value: i64, least: i64) {
-        let possible = self.history(|it: &mut Increments| {
-            it.highest = it.highest.max(value);
-            least..=it.possible
+        let possible = self.history(|history: &mut Increments| {
+            history.highest = history.highest.max(value);
+            least..=history.possible
         });
         ensure!(self, possible.contains(&value), INCREMENT_ONCE:
             "the counter is {value}, expected {possible:?}");
@@ -133,7 +133,7 @@ impl Client {
             }
             self.check_decision(result.transpose()?);
         }
-        let was_decided = self.history(|it: &mut Proposals| it.decision.is_some());
+        let was_decided = self.history(|history: &mut Proposals| history.decision.is_some());
         let learning = Consensus::learn(&consensus, self.limit);
         let learned = self.in_time("learn", self.limit, learning).await?;
         ensure!(self, learned.is_some() || !was_decided, DECISION_FINAL:

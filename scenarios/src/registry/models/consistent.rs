@@ -223,7 +223,7 @@ impl Model<'_> {
         let inner = &self.store.inner;
         let names = || async {
             let mut entries = inner.read(Read::new(KeyRange::all())).await?.entries;
-            entries.retain(|it| it.key.to_string().contains(NAMES));
+            entries.retain(|entry| entry.key.to_string().contains(NAMES));
             Checked::Ok(entries)
         };
         if let Some(one) = names().await?.first() {

@@ -91,7 +91,7 @@ async fn drive(world: World) -> Result<(), TestError> {
     let replicas = Replicas(&world);
     let script = Script::new(world.plan());
     let episodes = world.plan().episodes.iter();
-    let faults = episodes.filter(|it| is_disruptive(it.fault));
+    let faults = episodes.filter(|episode| is_disruptive(episode.fault));
     // With other faults, the empty voters may have no evidence that a cluster exists.
     if script.loses_quorum && !faults.eq(&script.episodes) {
         return Ok(());

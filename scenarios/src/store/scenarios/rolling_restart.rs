@@ -100,7 +100,7 @@ fn is_restarted_alone(plan: &Plan, shutdown: &Operation) -> bool {
             && matches!(episode.start, Start::At(at) if at <= gone && shutdown.at <= at + downtime)
     });
     let is_own = |crash: &Episode| crash.target == Target::Node(shutdown.node);
-    crashes.clone().any(|it| it.start == Start::At(gone)) && crashes.all(is_own)
+    crashes.clone().any(|crash| crash.start == Start::At(gone)) && crashes.all(is_own)
 }
 
 /// Transfers leadership away from a node if it is the leader, then stops the node.

@@ -108,10 +108,10 @@ impl<'a> LeaderCalls<'a> {
     /// Requests a learner.
     pub(crate) async fn add_learner(&self, node: NodeId) {
         let call = self.replica.add_learner(node, TIMEOUT);
-        let is_member = |it: RaftStatus| {
-            let mut members = it.voters.iter().chain(&it.learners);
+        let is_member = |status: RaftStatus| {
+            let mut members = status.voters.iter().chain(&status.learners);
             members.any(|member| *member == node)
-                || it.changing_to.is_some_and(|to| to.contains(&node))
+                || status.changing_to.is_some_and(|to| to.contains(&node))
         };
         self.check("add_learner", TIMEOUT, call, is_member).await;
     }
@@ -120,7 +120,7 @@ impl<'a> LeaderCalls<'a> {
     async fn change_voters(&self, voters: &BTreeSet<NodeId>) -> bool {
         let call = self.replica.change_voters(voters.iter().copied(), TIMEOUT);
         let is_repeated = self.replica.status().is_some_and(|it| it.voters == *voters);
-        let holds = |it: RaftStatus| is_changed(self.node, voters, &it.voters, is_repeated);
+        let holds = |status: RaftStatus| is_changed(self.node, voters, &status.voters, is_repeated);
         let done = self.check("change_voters", TIMEOUT, call, holds).await;
         if done {
             if !voters.contains(&self.node) {

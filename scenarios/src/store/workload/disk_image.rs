@@ -72,7 +72,7 @@ impl Copies {
         let bytes = if is_undone { file.synced } else { file.latest }.bytes?;
         let cached = self.0.entry(file.name.clone()).or_default();
         // The next image may lack the unsynced bytes, and would then have to decode the whole file.
-        let is_synced = file.synced.bytes.is_none_or(|it| it.len() == bytes.len());
+        let is_synced = file.synced.bytes.is_none_or(|old| old.len() == bytes.len());
         let is_kept = is_synced && file.latest.bytes.is_some();
         let copy = if is_kept { cached } else { &mut cached.clone() };
         copy.update(store, file.name, bytes);

@@ -125,7 +125,7 @@ impl Deferred {
 
 /// Returns whether the creation or replacement of a file is not synced.
 fn is_replaced(file: &FileVersions<'_>) -> bool {
-    let differs = |latest: &[u8]| file.synced.bytes.is_none_or(|it| !latest.starts_with(it));
+    let differs = |latest: &[u8]| file.synced.bytes.is_none_or(|old| !latest.starts_with(old));
     file.latest.bytes.is_some_and(differs)
 }
 
@@ -419,7 +419,7 @@ mod tests {
         *checker.replica(NODE, &Label::from("store")) = replica;
         for step in steps.split(' ') {
             let (action, changed) = (&step[..1], name(&step[1..]));
-            let file = files.iter_mut().find(|it| *it.name == changed).unwrap();
+            let file = files.iter_mut().find(|file| *file.name == changed).unwrap();
             if action == "=" {
                 file.synced = file.latest;
                 continue;

@@ -200,7 +200,7 @@ impl Replicas<'_> {
             if let Some(entry) = reading
                 .entries
                 .iter()
-                .find(|it| writes.is_rejected(&it.key))
+                .find(|entry| writes.is_rejected(&entry.key))
             {
                 return Err(format!("{node} has the rejected write of {}", entry.key).into());
             }

@@ -48,7 +48,7 @@ fn engine(settings: &Settings) -> Option<&'static str> {
 fn backend(settings: &Settings) -> Option<&'static str> {
     let config = &settings.config;
     let registry = config.registry.as_ref();
-    let backend = registry.map_or(BackendConfig::memory(), |it| it.backend.clone());
+    let backend = registry.map_or(BackendConfig::memory(), |registry| registry.backend.clone());
     let kind = match backend.kind() {
         "memory" if is_shared(settings) => "replicated",
         kind => kind,
@@ -157,7 +157,7 @@ impl Disk {
         if config
             .registry
             .as_ref()
-            .is_some_and(|it| it.entries_max == 0)
+            .is_some_and(|registry| registry.entries_max == 0)
         {
             errors.push(Outcome::Start("registry"));
         }

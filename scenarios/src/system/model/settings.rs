@@ -251,7 +251,7 @@ impl Settings {
             rules.push(("etcd_tls", format!("{tls:?}").contains("BEGIN")));
         }
         if let Some(StoreSettings::Etcd { endpoints }) = &config.store {
-            let is_plain = endpoints.iter().any(|it| it.starts_with("http:"));
+            let is_plain = endpoints.iter().any(|url| url.starts_with("http:"));
             rules.push(("store", endpoints.is_empty()));
             rules.push(("etcd_tls", is_plain && config.etcd_tls.is_some()));
         }

@@ -61,7 +61,7 @@ async fn checked_call(caller: &Caller, key: &str, order: Order) -> Result<Balanc
         .lock()
         .wallets
         .get(key)
-        .map(|it| (it.acknowledged, it.stale));
+        .map(|wallet| (wallet.acknowledged, wallet.stale));
     let (acknowledged, was_stale) = known.unwrap_or_default();
     let adds = matches!(order, Order::Deposit | Order::Promise(_));
     let least = acknowledged + u64::from(adds);
@@ -75,7 +75,7 @@ async fn checked_call(caller: &Caller, key: &str, order: Order) -> Result<Balanc
             .lock()
             .wallets
             .get(key)
-            .and_then(|it| it.stale);
+            .and_then(|wallet| wallet.stale);
         let stale = stale.filter(|_| !has_checkpoint && stale != was_stale);
         let scope = stale.map_or(Scope::Always, |(process, _)| Scope::LeaseOf(process));
         let detail = format!("{key} has saved {} of {least} deposits", state.saved);
@@ -172,7 +172,7 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
         .into_iter()
         .collect::<Result<(), _>>()?;
     checked_call(caller, &key, Order::Read).await?;
-    if let Some(number) = (0..8).find(|it| !is_handled(&caller.context, call, *it)) {
+    if let Some(number) = (0..8).find(|number| !is_handled(&caller.context, call, *number)) {
         let detail = format!("message {number} is missing");
         caller.complain(Scope::NoAccident, ACCEPTED_IS_HANDLED, detail);
     }

@@ -363,7 +363,7 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
     let mut undrained = caller.ledger.lock().undrained(&caller.nodes);
     let own = caller.ledger.lock().begin_drain(node);
     // The loss of an earlier drain is returned again until the node is undrained.
-    let is_undrained = undrained.iter().any(|(it, _)| *it == node);
+    let is_undrained = undrained.iter().any(|(other, _)| *other == node);
     if own.begun == 1 || is_undrained {
         caller.note(Note::Begins(Topic::Drain(node)));
     }
@@ -391,11 +391,11 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
     };
     if let Some(result) = result_of(&drained) {
         let still = caller.ledger.lock().undrained(&caller.nodes);
-        undrained.retain(|it| still.contains(it));
+        undrained.retain(|entry| still.contains(entry));
         if drained.is_err() && caller.settings.deployment == Deployment::AddsDatabase {
             // Once a state is in the database, only the second release can run its actor.
             let ledger = caller.ledger.lock();
-            undrained.retain(|it| ledger.upgraded.is_empty() || ledger.is_upgraded(it.0));
+            undrained.retain(|entry| ledger.upgraded.is_empty() || ledger.is_upgraded(entry.0));
         }
         let spare = undrained.into_iter().map(|(node, _)| node).collect();
         caller.note(Note::Drained(caller.topic.clone(), result, spare));

@@ -168,12 +168,12 @@ pub(super) async fn overview(caller: &mut Caller) -> Outcome {
     let election = Election::new(&second, &*name);
     let leadership = election.campaign(&*name, caller.limit).await?;
     let node = Some(caller.context.id().node);
-    let is_of = |places: &[QueuePlace], session: &Session| matches!(places, [it] if it.session == Some(session.id()) && it.node == node);
+    let is_of = |places: &[QueuePlace], session: &Session| matches!(places, [place] if place.session == Some(session.id()) && place.node == node);
     let find = |status: &Status| {
-        let lock = status.locks.iter().find(|it| it.name == *name);
+        let lock = status.locks.iter().find(|lock| lock.name == *name);
         let election = status.elections.iter().find(|it| it.name == *name);
-        let ids = status.sessions.iter().map(|it| it.session);
-        let sessions = ids.filter(|it| [first.id(), second.id()].contains(it));
+        let ids = status.sessions.iter().map(|session| session.session);
+        let sessions = ids.filter(|id| [first.id(), second.id()].contains(id));
         (lock.cloned(), election.cloned(), sessions.count())
     };
     let describe = |(lock, election, sessions): (Option<LockStatus>, Option<ElectionStatus>, _)| {

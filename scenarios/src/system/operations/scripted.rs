@@ -51,7 +51,7 @@ fn install(caller: &Caller, key: &str, mut script: Script) {
     let scripts = &mut caller.ledger.lock().scripts;
     // Each batch that stalls delays the next by up to a second, and a fault point gives each row its
     // own batch. Many such rows are an outage of the database for the healthy actors too.
-    let stalls = |it: &Script| it.rejections > 0 && !it.rejection_delay.is_zero();
+    let stalls = |script: &Script| script.rejections > 0 && !script.rejection_delay.is_zero();
     if scripts.values().any(stalls) {
         script.rejection_delay = Duration::ZERO;
     }

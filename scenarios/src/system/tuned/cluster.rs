@@ -104,7 +104,7 @@ pub(super) fn cue(plan: &Plan, operation: &Operation) -> Cue {
 pub(super) fn outage(plan: &Plan, operation: &Operation) -> Option<Duration> {
     let start = cue(plan, operation).start();
     let faults = plan.episodes.iter().filter(|it| it.start == start);
-    faults.filter_map(|it| it.duration).max()
+    faults.filter_map(|episode| episode.duration).max()
 }
 
 async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Checked {

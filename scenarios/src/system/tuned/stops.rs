@@ -189,7 +189,7 @@ async fn drain_with_crash(
     rng: &mut Rng,
 ) -> Checked<bool> {
     let all = systems(world).await?;
-    let operator = all.iter().find(|it| it.config().id != host);
+    let operator = all.iter().find(|system| system.config().id != host);
     let cluster = operator.ok_or("the plan has only one node")?.cluster()?;
     // The drain answers only for the messages that have arrived.
     world.sleep(Settings::of(world.plan()).round_trip * 2).await;
@@ -222,7 +222,7 @@ async fn round(world: &World, operation: &Operation, counts: &mut Vec<u32>) -> C
     let load = Load::of(operation);
     let (hop, copies, hooks) = load.draw(plan, &mut rng);
     let all = systems(world).await?;
-    let leader = all[0].raft()?.status().and_then(|it| it.leader);
+    let leader = all[0].raft()?.status().and_then(|status| status.leader);
     let first = leader.filter(|_| load == Load::Race && all.len() > 1);
     let drain_start = drain_cue(plan).start();
     let has_crash = plan.episodes.iter().any(|it| it.start == drain_start);

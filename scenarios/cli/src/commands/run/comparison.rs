@@ -187,9 +187,9 @@ pub(super) fn write(rows: &[Row<'_>], output: &mut Output) {
     };
     table.row([
         "median".to_owned(),
-        cell(median(alternatives().map(|it| it.uniform.median_cost()))),
+        cell(median(alternatives().map(|row| row.uniform.median_cost()))),
         cell(median(rows.iter().map(|row| row.swarm.median_cost()))),
-        cell(median(alternatives().map(|it| it.guided.median_cost()))),
+        cell(median(alternatives().map(|row| row.guided.median_cost()))),
         of_sizes(&|sizes| sizes.before),
         of_sizes(&|sizes| sizes.after),
     ]);

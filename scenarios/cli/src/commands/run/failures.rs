@@ -84,8 +84,8 @@ impl<'a> FailureHandler<'a> {
     fn scenario(&self, name: &str) -> Option<&'a dyn Scenario> {
         self.scenarios
             .iter()
-            .map(|it| &**it)
-            .find(|it| it.name() == name)
+            .map(|scenario| &**scenario)
+            .find(|scenario| scenario.name() == name)
     }
 
     /// Writes the capsule of a failed run and returns the entry to add to `groups`, or
@@ -138,7 +138,7 @@ impl<'a> FailureHandler<'a> {
         mut on_shrunk: impl FnMut(&ShrunkRun) -> Result<(), CommandError>,
     ) -> Result<(), CommandError> {
         let count = groups.len().min(REPORTS_MAX);
-        if self.arguments.shrink.is_some_and(|it| it.is_zero()) || count == 0 {
+        if self.arguments.shrink.is_some_and(|limit| limit.is_zero()) || count == 0 {
             return Ok(());
         }
         let bar = progress::bar(count as u64, "shrinking {msg}, {pos} of {len} done");

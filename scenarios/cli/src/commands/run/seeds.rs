@@ -57,7 +57,7 @@ fn select_runs(
         SEEDS_DEFAULT
     };
     let is_timed = arguments.time.is_some() && arguments.seeds.is_none();
-    let has_favoured = builtins.favoured.is_some_and(|it| names.contains(&it));
+    let has_favoured = builtins.favoured.is_some_and(|name| names.contains(&name));
     let division = if is_timed && has_favoured && names.len() > 1 {
         if arguments.verbose {
             note("cheaper scenarios run more seeds; with --seeds, all run the same ones");

@@ -129,7 +129,7 @@ fn untested(totals: &mut Totals) -> Option<(&'static str, &'static str)> {
     // Where crashes find no unsynced data, a torn write has nothing to change.
     let has_crashed = effects.get("crash").is_some_and(|count| *count > 0);
     let is_expected = |kind: &str| {
-        kind == "torn_tail" && has_crashed || is_optional(kind, |it| effects.contains_key(it))
+        kind == "torn_tail" && has_crashed || is_optional(kind, |kind| effects.contains_key(kind))
     };
     for (kind, _) in unused.clone().filter(|(kind, _)| !is_expected(kind)) {
         report(&format!("no `{kind}` fault had an effect"));

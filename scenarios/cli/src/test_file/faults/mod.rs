@@ -159,8 +159,8 @@ fn shaped_kinds(table: &FaultsTable) -> Vec<Random> {
 pub(crate) fn is_optional(name: &str, is_planned: impl Fn(&str) -> bool) -> bool {
     let among =
         |kinds: &'static [Random]| KINDS.into_iter().filter(|it| kinds.contains(&it.random));
-    among(&SHAPED_KINDS).any(|it| it.name == name)
-        && among(&DEFAULT_KINDS).all(|it| is_planned(it.name))
+    among(&SHAPED_KINDS).any(|kind| kind.name == name)
+        && among(&DEFAULT_KINDS).all(|kind| is_planned(kind.name))
 }
 
 fn random_kinds(table: &FaultsTable) -> Result<Vec<Random>, Mistake> {

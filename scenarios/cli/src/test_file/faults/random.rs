@@ -432,7 +432,7 @@ mod tests {
     fn summary_can_name_each_kind_as_left_out() {
         for Kind { name, .. } in KINDS {
             let planned = KINDS.map(|kind| kind.name.to_owned());
-            let text = describe_left_out(planned.iter().filter(|it| *it != name));
+            let text = describe_left_out(planned.iter().filter(|other| *other != name));
             assert_eq!(text, format!("faults left out: {name}"));
         }
     }
@@ -450,10 +450,10 @@ mod tests {
             for seed in 0..50 {
                 let episodes = random.retarget(vec![torn.clone(), crash.clone()], seed);
                 let (tears, crashes) = episodes.split_at(episodes.len() / 2);
-                assert!(tears.iter().all(|it| it.fault == Fault::TornTail));
-                assert!(crashes.iter().all(|it| it.fault == CRASH));
-                let targets = crashes.iter().map(|it| &it.target);
-                assert!(targets.eq(tears.iter().map(|it| &it.target)), "{seed}");
+                assert!(tears.iter().all(|tear| tear.fault == Fault::TornTail));
+                assert!(crashes.iter().all(|crash| crash.fault == CRASH));
+                let targets = crashes.iter().map(|crash| &crash.target);
+                assert!(targets.eq(tears.iter().map(|tear| &tear.target)), "{seed}");
                 power_failures += u32::from(episodes.last() != Some(&crash));
             }
             assert!(power_failures > 0);

@@ -98,7 +98,7 @@ fn parse(fault: Fault, text: &str) -> Result<Fault, Rejection> {
 fn parse_extended(mut fault: ExtendedFault, text: &str) -> Result<ExtendedFault, Rejection> {
     if let ExtendedFault::Corrupt(_) = fault {
         let mut all = Corruption::ALL.iter().copied().map(ExtendedFault::Corrupt);
-        let found = all.find(|it| it.to_fault().word().eq_ignore_ascii_case(text));
+        let found = all.find(|fault| fault.to_fault().word().eq_ignore_ascii_case(text));
         return found.ok_or(Rejection::Expected(DAMAGE));
     }
     let (ExtendedFault::LinkBandwidth { bytes_per_second }

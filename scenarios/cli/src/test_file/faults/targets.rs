@@ -109,7 +109,7 @@ impl Targets {
 
     /// Returns the targets that have one of these names, each once.
     pub(super) fn resolve(&self, names: &[Text]) -> Result<Vec<&Named>, Mistake> {
-        let is_known = |name: &&Text| self.all.iter().any(|it| it.has_name(name.get_ref()));
+        let is_known = |name: &&Text| self.all.iter().any(|host| host.has_name(name.get_ref()));
         if let Some(name) = names.iter().find(|name| !is_known(name)) {
             return Err(self.unknown(name));
         }

@@ -142,11 +142,11 @@ impl Load {
     fn check_rejections(self, sent: &[Sent], journal: &Journal) -> Checked {
         let may_fill = self.timeout + self.pace * 4 > self.gap * MAILBOX_LEN;
         let mut throttled = Vec::new();
-        for rejected in sent.iter().filter(|it| it.is_rejected()) {
+        for rejected in sent.iter().filter(|call| call.is_rejected()) {
             let at = rejected.returned_at;
             let late = sent
                 .iter()
-                .filter(|it| it.has_expired() && it.returned_at <= at);
+                .filter(|call| call.has_expired() && call.returned_at <= at);
             expect_matches!(
                 "the late calls before a rejection",
                 (late.count(), rejected),
@@ -166,7 +166,7 @@ impl Load {
         }
         for at in &throttled {
             let window = *at..*at + THROTTLE * 5 - TICK;
-            let count = throttled.iter().filter(|it| window.contains(*it)).count();
+            let count = throttled.iter().filter(|at| window.contains(*at)).count();
             expect_matches!("rejections are spaced out", count, ..=5)?;
         }
         Ok(())

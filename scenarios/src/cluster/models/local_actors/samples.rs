@@ -57,7 +57,7 @@ pub(super) async fn check(world: &World, node: &Node, rng: &mut Rng) -> Checked 
     }
     let full = backlogs.iter().filter(|it| **it == MESSAGES_MAX).count();
     let lens = (0..=MESSAGES_MAX).rev();
-    let longest = lens.flat_map(|len| backlogs.iter().filter(move |it| **it == len));
+    let longest = lens.flat_map(|len| backlogs.iter().filter(move |backlog| **backlog == len));
     let longest = Vec::from_iter(longest.copied().take(LISTED_MAX));
     for sample in SAMPLES {
         world.sleep_until(began_at + ms(sample * 1_000 + 500)).await;
@@ -76,7 +76,7 @@ pub(super) async fn check(world: &World, node: &Node, rng: &mut Rng) -> Checked 
         let is_busy = sample <= ENDS_AT;
         let stuck = only_if(is_busy && sample >= STUCK_AT, busy);
         let totals = status.types.iter();
-        let totals = totals.map(|it| (&*it.name, it.running, it.stuck, it.queued, it.queued_max));
+        let totals = totals.map(|ty| (&*ty.name, ty.running, ty.stuck, ty.queued, ty.queued_max));
         let queued = only_if(is_busy, backlogs.iter().sum());
         let queued_max = only_if(is_busy, longest.first().copied().unwrap_or(0));
         let expected = vec![("Puppet", running, stuck, queued, queued_max)];
@@ -97,7 +97,7 @@ pub(super) async fn check(world: &World, node: &Node, rng: &mut Rng) -> Checked 
     let types = system.status().await.actors.types;
     expect_eq!(
         "the stopped actors",
-        types.first().map(|it| it.running),
+        types.first().map(|ty| ty.running),
         Some(0)
     )?;
     expect_eq!("a stop is orderly", system.stop().await, true)

@@ -148,7 +148,7 @@ impl Case {
             state.clear();
             outcome.replies.push(None);
             (outcome.has_failed, outcome.is_killed) = (true, step == HANG);
-            if self.messages[index + 1..].iter().any(|it| it.is_call) {
+            if self.messages[index + 1..].iter().any(|later| later.is_call) {
                 outcome.restarts = 0;
             }
             if outcome.is_killed || !self.restart(&mut outcome, 0) {
@@ -217,7 +217,7 @@ pub(super) async fn check(world: &World, node: &Node, rng: &mut Rng) -> Checked 
     }
     let expected = case.predict();
     let dropped = &case.messages[expected.replies.len()..];
-    let lost = dropped.iter().filter(|it| !it.is_call).count();
+    let lost = dropped.iter().filter(|message| !message.is_call).count();
     if case.request == Request::Address {
         address.stop().await?;
         world.sleep(expected.delay + ms(BUSY_MS * 2)).await;

@@ -226,7 +226,7 @@ impl Client {
             Err(error) => return Err(error.into()),
         };
         // LZ4 leaves random letters as they are, except for a few that repeat by chance.
-        let is_part = |part: &[u8]| mark.as_bytes().chunks(8).any(|it| it == part);
+        let is_part = |part: &[u8]| mark.as_bytes().chunks(8).any(|chunk| chunk == part);
         let has_mark = |bytes: &[u8]| bytes.windows(8).any(is_part);
         let entry = self
             .link
@@ -234,7 +234,7 @@ impl Client {
             .get(format!("steadfast-actors/{NAME}/{key}"))
             .await?;
         let row = self.database.table().rows.get(key).cloned();
-        let is_stored = entry.is_some_and(|it| has_mark(&it.value))
+        let is_stored = entry.is_some_and(|entry| has_mark(&entry.value))
             || row.and_then(|it| it.state).is_some_and(|it| has_mark(&it))
             || self.journal.lock().deleted.contains(&mark);
         expect_matches!("a reply follows its checkpoint", &mark, _ if is_stored)?;
@@ -299,7 +299,7 @@ impl Client {
 
     async fn disturb(&self, action: Action, cue: String, rng: &mut Rng) -> Checked {
         let instance = self.await_writes(rng).await;
-        let host = instance.map_or(HOSTS[0], |it| it.node);
+        let host = instance.map_or(HOSTS[0], |process| process.node);
         self.world.note(cue);
         self.check_alarms().await?;
         let mut outage = OUTAGE;
@@ -312,7 +312,7 @@ impl Client {
             Action::Convert => self.convert(rng).await?,
             Action::Kill => {
                 let node = node(&self.world, host)?;
-                instance.into_iter().for_each(|it| node.kill(it));
+                instance.into_iter().for_each(|process| node.kill(process));
             }
             Action::Disconnect => {
                 let now = node(&self.world, host)?.runtime().now();
@@ -347,11 +347,11 @@ impl Client {
                 let key = format!("steadfast-{kind}/{NAME}/{key}");
                 Some(&*entries.iter().find(|it| *it.key == *key.as_bytes())?.value)
             };
-            let alarm =
-                value("cluster/alarms").and_then(|it| Some(u64::from_be_bytes(*it.first_chunk()?)));
-            let row = table.rows.get(key).and_then(|it| it.state.as_deref());
+            let alarm = value("cluster/alarms")
+                .and_then(|bytes| Some(u64::from_be_bytes(*bytes.first_chunk()?)));
+            let row = table.rows.get(key).and_then(|row| row.state.as_deref());
             if let Some(due) = row.or_else(|| value("actors")).and_then(first_due) {
-                expect_matches!("an alarm precedes its reminders", (key, due, alarm), (.., Some(it)) if *it <= due)?;
+                expect_matches!("an alarm precedes its reminders", (key, due, alarm), (.., Some(at)) if *at <= due)?;
             }
         }
         Ok(())
@@ -373,7 +373,7 @@ impl Client {
             let read = Read::new(KeyRange::prefix("steadfast-cluster/"));
             let entries = self.link.store.read(read).await?.entries;
             let mut keys = entries.iter().map(|it| String::from_utf8_lossy(&it.key));
-            let left = keys.find(|it| it.contains("/alarms/") || it.contains("/children/"));
+            let left = keys.find(|key| key.contains("/alarms/") || key.contains("/children/"));
             if left.is_none() && !self.link.deliver_late().await {
                 return Ok(());
             }

@@ -282,8 +282,8 @@ impl<const RELEASE: u32> Planner<RELEASE> {
     fn check_firing(&self, name: &str, id: u64, now: Duration) -> Checked {
         let own = self.pending.get(name);
         let what = "a consumed, replaced or cancelled reminder never fires";
-        expect_eq!(what, own.map(|it| it.id), Some(id))?;
-        let mut due = own.map_or(now, |it| it.due);
+        expect_eq!(what, own.map(|reminder| reminder.id), Some(id))?;
+        let mut due = own.map_or(now, |reminder| reminder.due);
         let journal = self.journal.lock();
         if let Some((failures, at)) = journal.attempts.get(&id) {
             if journal.trouble == Trouble::Any {
@@ -327,7 +327,7 @@ impl<const RELEASE: u32> Planner<RELEASE> {
         let near = self
             .pending
             .values()
-            .find(|it| it.due + SLACK < now + journal.idle_limit);
+            .find(|reminder| reminder.due + SLACK < now + journal.idle_limit);
         expect_matches!("a near reminder prevents a passivation", near, None)?;
         let idle = instance.reminded_at.map(|at| now.saturating_sub(at));
         let is_in_time = !instance.is_only_reminded || idle.is_some_and(|it| it < SECOND + SLACK);
@@ -389,7 +389,7 @@ impl<const RELEASE: u32> Actor for Planner<RELEASE> {
                 if self.journal.lock().trouble != Trouble::Any {
                     self.journal.lock().unfinished.retain(|it| *it != reminder);
                 }
-                self.pending.retain(|_, it| it.id != id);
+                self.pending.retain(|_, pending| pending.id != id);
                 if let Some((name, Some(next))) = self.instance.firing.take() {
                     self.pending.insert(name, next);
                 }
@@ -410,7 +410,7 @@ impl<const RELEASE: u32> Actor for Planner<RELEASE> {
     async fn stop(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
         let now = context.runtime().unix_time();
         self.check(self.check_passivation(now));
-        if self.pending.values().any(|it| it.due <= now) {
+        if self.pending.values().any(|reminder| reminder.due <= now) {
             self.journal.lock().held_until = now + SECOND;
         }
         let script = std::mem::take(&mut self.instance.on_stop);

@@ -344,7 +344,7 @@ impl Client {
         let value = self.value(&store_key(key)).await?;
         let row = self.database.table().rows.get(key).cloned();
         Ok(row
-            .and_then(|it| it.state)
+            .and_then(|row| row.state)
             .or(value)
             .ok_or("a checkpoint is not stored")?)
     }

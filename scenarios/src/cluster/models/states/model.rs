@@ -84,7 +84,7 @@ impl Model {
         let stored = self
             .stored
             .get(key)
-            .map_or(&Sample::Initial, |it| &it.sample);
+            .map_or(&Sample::Initial, |stored| &stored.sample);
         if self.active.get(key).is_some_and(|it| it.sample != *stored) {
             self.save(key);
         }
@@ -143,7 +143,7 @@ impl Model {
     pub(super) fn report(&self, has_database: bool) -> StateReport {
         let mut report = StateReport::default();
         for place in [Place::Store, Place::Database] {
-            for (key, stored) in self.stored.iter().filter(|(_, it)| it.place == place) {
+            for (key, stored) in self.stored.iter().filter(|(_, entry)| entry.place == place) {
                 if !self.is_readable(key, self.release) {
                     report.unreadable += 1;
                     report.problems.push((key.into(), "".into()));

@@ -50,7 +50,7 @@ struct Claim {
 
 impl Claim {
     fn current(&mut self) -> Option<&mut Version> {
-        self.versions.last_mut().filter(|it| it.end == u64::MAX)
+        self.versions.last_mut().filter(|last| last.end == u64::MAX)
     }
 }
 
@@ -103,9 +103,9 @@ impl History {
         };
         let position = positions.entry(process.node).or_default();
         let claim = self.claims.get(&(key.clone(), process));
-        let mut versions = claim.iter().flat_map(|it| &it.versions);
+        let mut versions = claim.iter().flat_map(|claim| &claim.versions);
         let version = versions.find(|it| it.end > *position && it.metadata == *metadata);
-        *position = version.map_or(0, |it| it.start).max(*position);
+        *position = version.map_or(0, |version| version.start).max(*position);
         version.is_some()
     }
 
@@ -141,7 +141,7 @@ impl Checker for History {
             claim
                 .current()
                 .into_iter()
-                .for_each(|it| it.end = record.index);
+                .for_each(|version| version.end = record.index);
         };
         match event {
             RegistryEvent::RegistryStarted { backend: to, .. }

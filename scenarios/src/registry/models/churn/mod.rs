@@ -276,7 +276,7 @@ impl Model {
         let mut kind = rng.one_of(&kinds);
         // A registry cannot switch to the store that it uses, or is about to use.
         let replica = &self.replicas[index];
-        let is_switching = self.switches.iter().any(|it| replica.node.is_alive(*it));
+        let is_switching = self.switches.iter().any(|id| replica.node.is_alive(*id));
         if matches!(kind, Kind::Consistent)
             && (is_switching || replica.handle.registry.backend_kind() == "consistent")
         {
@@ -386,7 +386,7 @@ impl Model {
             Action::Cut => match rng.between(0, 3) {
                 0 => replica.cut(&peer),
                 1 => replica.faults().cut.extend([peer.id]),
-                _ => [replica, peer].iter().for_each(|it| it.heal()),
+                _ => [replica, peer].iter().for_each(|replica| replica.heal()),
             },
             Action::Membership => {
                 let peer = member(&peer.node);
@@ -410,7 +410,7 @@ impl Model {
                 let tree = replica.top.tree().await?;
                 workers(&tree)
                     .into_iter()
-                    .for_each(|it| replica.node.kill(it));
+                    .for_each(|worker| replica.node.kill(worker));
             }
             Action::Restart => self.restart(index, rng).await?,
             Action::Switch => self.switch(index, rng).await?,
@@ -430,15 +430,15 @@ impl Model {
     }
 
     fn compare(&self) -> Checked {
-        let registries = || self.replicas.iter().map(|it| &it.handle.registry);
+        let registries = || self.replicas.iter().map(|replica| &replica.handle.registry);
         for (observer, is_drained) in registries().zip(self.is_drained) {
             let kind = observer.backend_kind();
             if !matches!(kind, "replicated" | "consistent") {
                 continue;
             }
-            expect_matches!("health", observer.health(), it if it.status == HealthStatus::Healthy || is_drained)?;
+            expect_matches!("health", observer.health(), health if health.status == HealthStatus::Healthy || is_drained)?;
             let mut sharing = Vec::new();
-            for owner in registries().filter(|it| it.backend_kind() == kind) {
+            for owner in registries().filter(|registry| registry.backend_kind() == kind) {
                 sharing.push(member(owner.node()).node);
                 expect_eq!(
                     "converged entries",
@@ -447,8 +447,8 @@ impl Model {
                 )?;
                 expect_eq!(
                     "converged fields",
-                    FIELDS.map(|it| observer.meta(it)),
-                    FIELDS.map(|it| owner.meta(it))
+                    FIELDS.map(|field| observer.meta(field)),
+                    FIELDS.map(|field| owner.meta(field))
                 )?;
                 let mut clashes = owner.scopes();
                 clashes
@@ -461,7 +461,7 @@ impl Model {
             }
             for (scope, _) in observer.scopes() {
                 let mut entries = observer.list(&scope)?;
-                entries.retain(|it| !sharing.contains(&it.process.node));
+                entries.retain(|entry| !sharing.contains(&entry.process.node));
                 expect_eq!("entries of nodes with other backends", entries, vec![])?;
             }
         }
@@ -475,14 +475,14 @@ impl Model {
             let value = self.replicas[*index].handle.registry.meta(field);
             let last = writes.iter().filter(|(key, _)| key.0 == *field);
             let last = Vec::from_iter(last.map(|(_, value)| value));
-            expect_matches!("the last write of a field", (&value, last), (it, last) if last.contains(it))?;
+            expect_matches!("the last write of a field", (&value, last), (value, last) if last.contains(value))?;
         }
         Ok(())
     }
 
     async fn converge(&mut self) -> Checked {
         self.store.heal()?;
-        self.replicas.iter().for_each(|it| it.heal());
+        self.replicas.iter().for_each(|replica| replica.heal());
         for (node, caller) in self.callers.drain(..) {
             node.exited(caller).await;
         }
@@ -495,7 +495,7 @@ impl Model {
             };
             self.feeds
                 .iter()
-                .for_each(|it| it.feed.tell(update(member(&replica.node))));
+                .for_each(|feed| feed.feed.tell(update(member(&replica.node))));
         }
         let deadline = self.world.time() + CONVERGED;
         loop {
@@ -521,8 +521,8 @@ impl Model {
         let kinds = self
             .replicas
             .iter()
-            .map(|it| it.handle.registry.backend_kind());
-        let sessions = kinds.filter(|it| *it == "consistent").count();
+            .map(|replica| replica.handle.registry.backend_kind());
+        let sessions = kinds.filter(|kind| *kind == "consistent").count();
         if sessions > 0 {
             // A node without entries converges before it detects the loss of its session.
             self.world.sleep(TTL).await;
@@ -542,7 +542,7 @@ impl Model {
         anomaly
             .filter(|_| !self.may_have_anomalies)
             .or_else(|| self.switch_panic.lock().take())
-            .map_or(Ok(()), |it| Err(it.into()))
+            .map_or(Ok(()), |problem| Err(problem.into()))
     }
 }
 
@@ -553,7 +553,7 @@ async fn run(world: World, context: Context) -> Checked {
     domain.varies_joins = plan
         .operations
         .iter()
-        .all(|it| it.action != Action::Switch.name());
+        .all(|operation| operation.action != Action::Switch.name());
     domain.changes_keys = rng.chance(0.3);
     if rng.chance(0.1) {
         domain.padding = Metadata::WEIGHT_MAX * 3 / 4;

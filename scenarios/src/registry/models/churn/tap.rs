@@ -36,18 +36,18 @@ impl Tap {
     pub(super) async fn activity(&self, registry: &Registry, accepts_any: bool) {
         let watch = registry.watch(SCOPES[0].0, Query::all());
         let mut watch = watch.ok().filter(|_| accepts_any);
-        watch.iter_mut().for_each(|it| drop(it.try_next()));
+        watch.iter_mut().for_each(|watch| drop(watch.try_next()));
         poll_fn(|task| {
             let visible = SCOPES
                 .iter()
-                .flat_map(|it| registry.count(it.0, &Query::all()));
+                .flat_map(|scope| registry.count(scope.0, &Query::all()));
             if visible.sum::<usize>() < registry.health().entries {
                 return Poll::Ready(());
             }
             self.waiters.lock().push(task.waker().clone());
-            watch
-                .as_mut()
-                .map_or(Poll::Pending, |it| pin!(it.next()).poll(task).map(drop))
+            watch.as_mut().map_or(Poll::Pending, |watch| {
+                pin!(watch.next()).poll(task).map(drop)
+            })
         })
         .await;
     }

@@ -71,7 +71,7 @@ impl Holders {
             RegistryEvent::NameRegistered { key, process, .. } if process.node == node => {
                 let held = self.held.entry(key.clone()).or_default();
                 let runs =
-                    |it: &&ProcessId| self.paused.get(&it.node).is_none_or(|until| *until < time);
+                    |id: &&ProcessId| self.paused.get(&id.node).is_none_or(|until| *until < time);
                 if is_exclusive && let Some(other) = held.keys().find(runs) {
                     let detail = format!("{key} is held by both {process} and {other}");
                     findings.violated(ONE_HOLDER, detail);
@@ -142,9 +142,9 @@ impl Checker for Holders {
             }
             TraceEvent::Node(NodeEvent::Crashed { .. }) => {
                 self.paused.remove(&node);
-                self.exited.retain(|it, _| it.node != node);
+                self.exited.retain(|process, _| process.node != node);
                 for held in self.held.values_mut() {
-                    held.retain(|it, _| it.node != node);
+                    held.retain(|process, _| process.node != node);
                 }
             }
             _ => {}

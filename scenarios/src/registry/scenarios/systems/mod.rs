@@ -111,7 +111,7 @@ fn plan(plan: &mut Plan) {
         let swarm = Swarm::of(FaultKind::MESSAGES).and(&[FaultKind::Crash, FaultKind::Pause]);
         let swarm = swarm.slow_disks(0.5).on_steps(1.0).unhealed(0.0);
         plan.episodes = fault_profiles::with_points(swarm.draw(plan.seed, &plan.topology), plan);
-        plan.episodes.retain(|it| it.duration.is_some());
+        plan.episodes.retain(|episode| episode.duration.is_some());
     }
     if rng.chance(0.8) {
         plan.episodes
@@ -167,14 +167,14 @@ async fn start_jobs(context: Context, seed: u64) -> Result<(), SystemError> {
         let job = async move |context: Context| {
             let id = context.id();
             let names = (0..own)
-                .map(|it| format!("{id}/{it}"))
+                .map(|n| format!("{id}/{n}"))
                 .chain([shared.to_string()]);
             let rows = names.map(|name| Registration::new(JOBS, name, id));
             let result = registry.register_all(rows.collect()).await;
             let held = registry.held_by(id);
             context.sleep(lifetime).await;
             if let Err(error) = result {
-                let is_final = registry.held_by(id).iter().all(|it| held.contains(it));
+                let is_final = registry.held_by(id).iter().all(|own| held.contains(own));
                 let is_exact = is_final && (held.is_empty() || error.as_ref().may_have_happened());
                 ensure!(context, is_exact, CONFIRMED_HOLDS: "{id} has names after: {error}");
             }
@@ -223,14 +223,14 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
 /// Makes the plan's switches, and states what their results promise.
 async fn operate(world: World) -> Result<(), TestError> {
     let plan = world.plan().clone();
-    let is_crash = |it: &Episode| matches!(it.fault, Fault::Crash { .. });
+    let is_crash = |episode: &Episode| matches!(episode.fault, Fault::Crash { .. });
     let has_quorum = matches!(
         &plan.episodes[..],
         [] | [Episode {
             target: Target::Node(_),
             ..
         }]
-    ) || matches!(&plan.episodes[..], [one] if (1..=NODES).any(|it| one.target == Target::disk(NodeId(it))));
+    ) || matches!(&plan.episodes[..], [one] if (1..=NODES).any(|id| one.target == Target::disk(NodeId(id))));
     let mut promises = Promises {
         is_exclusive: Settings::of(&plan).is_consistent,
         has_quorum,
@@ -294,7 +294,7 @@ fn check_recovery(world: &World) -> Result<(), TestError> {
     let (running, healed) = (Handles::<Registry>::running(world), world.core());
     let mut views = Vec::new();
     for node in &healed {
-        let found = running.iter().find(|it| it.0 == *node);
+        let found = running.iter().find(|entry| entry.0 == *node);
         let (_, registry) = found.ok_or_else(|| format!("{node} has not started"))?;
         let mut entries = registry.list(SERVICES)?;
         entries.retain(|it| &*it.key.name == "leader" || healed.contains(&it.process.node));

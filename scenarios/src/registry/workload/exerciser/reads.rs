@@ -48,7 +48,7 @@ pub(crate) fn differences(owner: &Registry, observer: &Registry) -> SortedMap<St
         for (registry, count) in [(owner, 1), (observer, -1)] {
             if is_exercised && registry.scopes().contains(&open) {
                 let entries = registry.list(&open.0).into_iter().flatten();
-                for entry in entries.filter(|it| it.process.node == node) {
+                for entry in entries.filter(|entry| entry.process.node == node) {
                     let entry = Stored {
                         handle: None,
                         ..Stored::of(&entry)
@@ -143,10 +143,10 @@ impl Exerciser {
             if !is_local && !self.domain.knows_remote_claims {
                 continue;
             }
-            let is_valid = requested.iter().any(|it| it.priority == entry.priority)
+            let is_valid = requested.iter().any(|row| row.priority == entry.priority)
                 && requested
                     .iter()
-                    .any(|it| it.handle.filter(|_| is_local) == entry.handle);
+                    .any(|row| row.handle.filter(|_| is_local) == entry.handle);
             ensure!(self.runtime, is_valid, ENTRY_AS_REQUESTED:
                 "`select` returned {entry}, but the last request was {}", listed(requested.last()));
         }
@@ -160,7 +160,7 @@ impl Exerciser {
             self.select(scope, Asked::default());
         }
         for subscriber in &mut self.state.lock().subscribers {
-            subscriber.take_if(|it| !it.receive(self, usize::MAX));
+            subscriber.take_if(|subscriber| !subscriber.receive(self, usize::MAX));
         }
     }
 
@@ -289,7 +289,7 @@ impl Exerciser {
             .registry
             .dispatch_with(&key.scope, &key.name, Clone::clone)
             .unwrap_or_default();
-        let local = members.iter().filter(|it| self.is_local(it.process));
+        let local = members.iter().filter(|entry| self.is_local(entry.process));
         let is_valid = called.iter().flat_map(|call| &call.done).eq(local);
         ensure!(self.runtime, is_valid, DISPATCH_ONCE:
             "`dispatch_with` of {key} made {} calls, but the members are {}",

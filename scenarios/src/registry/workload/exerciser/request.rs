@@ -180,9 +180,9 @@ impl Edit {
         let revision = match self {
             Self::Replace(to) => MetadataUpdate::Replace(to),
             Self::CompareAndSet(from, to) => MetadataUpdate::CompareAndSet(from, to),
-            Self::Toggle(one, other) => with(Box::new(|it| if *it == one { other } else { one })),
+            Self::Toggle(one, other) => with(Box::new(|old| if *old == one { other } else { one })),
             Self::Panic => with(Box::new(|_| resume_unwind(Box::new("injected panic")))),
-            Self::Invalidate => with(Box::new(|it| it.clone().with("", true))),
+            Self::Invalidate => with(Box::new(|old| old.clone().with("", true))),
         };
         Update {
             key,
@@ -223,7 +223,7 @@ impl Request {
             returned
                 .written
                 .extend(all.iter().map(|row| row.entry.clone()));
-            Response::Registered(all.iter().map(|it| it.fresh).collect())
+            Response::Registered(all.iter().map(|done| done.fresh).collect())
         };
         let mut removed = |all: &[RegistryEntry]| {
             returned.removed = all.to_vec();
@@ -233,7 +233,7 @@ impl Request {
             Self::Register(mut rows) if rows.len() == 1 => registry
                 .register(rows.remove(0))
                 .await
-                .map(|it| registered(&[it])),
+                .map(|done| registered(&[done])),
             Self::Register(rows) => match registry.register_all(rows).await {
                 Ok(all) => Ok(registered(&all)),
                 Err(RegisterAllError::Row {
@@ -257,9 +257,9 @@ impl Request {
                 returned
                     .written
                     .extend(result.iter().map(|done| done.entry.clone()));
-                result.map(|it| Response::Updated {
-                    entry: Stored::of(&it.entry),
-                    before: it.before,
+                result.map(|done| Response::Updated {
+                    entry: Stored::of(&done.entry),
+                    before: done.before,
                 })
             }
         };
@@ -282,7 +282,7 @@ impl Specification<'_> {
         let result = match request {
             Request::Register(rows) => {
                 let rows = rows.iter().enumerate();
-                let rows = rows.map(|(index, row)| self.register(row).map_err(|it| (index, it)));
+                let rows = rows.map(|(index, row)| self.register(row).map_err(|why| (index, why)));
                 return rows.collect::<Result<_, _>>().map(Response::Registered);
             }
             Request::Unregister(target) => {
@@ -290,9 +290,9 @@ impl Specification<'_> {
                 index.map(|index| Response::Removed(vec![self.entries.remove(index)]))
             }
             Request::UnregisterMatching(scope, asked, owner) => self.keys(scope).map(|_| {
-                let removed = self.entries.extract_if(.., |it| {
-                    (&it.key.scope, it.process) == (scope, *owner)
-                        && asked.means(&it.key, it.process, &it.metadata)
+                let removed = self.entries.extract_if(.., |entry| {
+                    (&entry.key.scope, entry.process) == (scope, *owner)
+                        && asked.means(&entry.key, entry.process, &entry.metadata)
                 });
                 Response::Removed(removed.collect())
             }),
@@ -337,7 +337,7 @@ impl Specification<'_> {
         if let Some(held) = self
             .entries
             .iter_mut()
-            .find(|it| is_unique && it.key == key)
+            .find(|entry| is_unique && entry.key == key)
         {
             let (holder, priority) = (held.process, held.priority);
             if holder != process {
@@ -352,7 +352,7 @@ impl Specification<'_> {
         }
         let index = self
             .entries
-            .partition_point(|it| (&it.key, it.process) <= (&key, process));
+            .partition_point(|entry| (&entry.key, entry.process) <= (&key, process));
         self.entries.insert(index, entry);
         Ok(true)
     }
@@ -361,16 +361,16 @@ impl Specification<'_> {
         let key = target.key.clone();
         let mut entries = self.entries.iter();
         let index = if self.keys(&key.scope)? == Keys::Unique {
-            let index = entries.position(|it| it.key == key);
+            let index = entries.position(|entry| entry.key == key);
             index.ok_or(RegistryError::NotRegistered { key })?
         } else {
             let process = target.process.ok_or_else(unsupported)?;
-            let index = entries.position(|it| it.key == key && it.process == process);
+            let index = entries.position(|entry| entry.key == key && entry.process == process);
             index.ok_or(RegistryError::NotJoined { key, process })?
         };
         let held = self.entries[index].clone();
         self.authorize(&held.key, held.process, target.by)?;
-        if target.process.is_some_and(|it| it != held.process) {
+        if target.process.is_some_and(|id| id != held.process) {
             let (key, actual) = (held.key, held.metadata);
             return Err(RegistryError::Changed { key, actual });
         }

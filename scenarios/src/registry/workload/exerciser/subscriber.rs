@@ -87,11 +87,11 @@ impl Filter {
             RegistryChange::Updated { before, .. } => [Some(before), Some(&entry.metadata)],
             RegistryChange::Unregistered { .. } => [Some(&entry.metadata), None],
         };
-        let matches = |it: &&Metadata| {
-            entry.key.scope == self.scope && self.asked.means(&entry.key, entry.process, it)
+        let matches = |metadata: &&Metadata| {
+            entry.key.scope == self.scope && self.asked.means(&entry.key, entry.process, metadata)
         };
-        let [old, new] = states.map(|it| {
-            let metadata = it.filter(matches)?.clone();
+        let [old, new] = states.map(|state| {
+            let metadata = state.filter(matches)?.clone();
             Some(Row {
                 metadata,
                 ..row(entry)
@@ -104,7 +104,7 @@ impl Filter {
         else {
             return false;
         };
-        match view.iter().position(|it| Some(it) == old.as_ref()) {
+        match view.iter().position(|entry| Some(entry) == old.as_ref()) {
             Some(index) => drop(view.remove(index)),
             None => self.unknown.extend(old),
         }
@@ -145,12 +145,12 @@ impl Filter {
 impl Subscriber {
     /// Receives up to `count` notices. Returns `false` if the subscription has ended.
     pub(super) fn receive(&mut self, on: &Exerciser, count: usize) -> bool {
-        let has_ended = self.tied_to.is_some_and(|it| !on.is_alive(it));
+        let has_ended = self.tied_to.is_some_and(|owner| !on.is_alive(owner));
         for _ in 0..count {
             let may_be_ready = self
                 .waiting
                 .take()
-                .is_none_or(|it| it.0.load(Ordering::Relaxed));
+                .is_none_or(|woken| woken.0.load(Ordering::Relaxed));
             let woken = Arc::<Woken>::default();
             let waker = Waker::from(woken.clone());
             let polled = pin!(self.subscription.next()).poll(&mut Context::from_waker(&waker));
@@ -170,7 +170,7 @@ impl Subscriber {
                 Poll::Ready(None) => return false,
                 Poll::Pending => {
                     self.waiting = Some(woken);
-                    self.filters.iter_mut().for_each(|it| it.check(on));
+                    self.filters.iter_mut().for_each(|filter| filter.check(on));
                     break;
                 }
             }
@@ -182,7 +182,7 @@ impl Subscriber {
         let mut filters = self.filters.iter_mut();
         let filter =
             filters.find(|it| it.scope == snapshot.scope && query(&it.asked) == snapshot.query);
-        let Some(filter) = filter.filter(|it| is_resync || it.view.is_none()) else {
+        let Some(filter) = filter.filter(|filter| is_resync || filter.view.is_none()) else {
             return ensure!(on.runtime, false, NOTICES_MATCH:
                 "no filter awaits a snapshot of {}", snapshot.scope);
         };
@@ -215,7 +215,7 @@ impl Subscriber {
         if self
             .filters
             .iter()
-            .any(|it| it.scope == scope && it.asked == asked)
+            .any(|filter| filter.scope == scope && filter.asked == asked)
         {
             return;
         }
@@ -299,7 +299,7 @@ impl Exerciser {
         };
         match rng.between(0, 23) {
             0 => *slot = None,
-            1 if subscriber.tied_to.is_none_or(|it| self.is_alive(it)) => {
+            1 if subscriber.tied_to.is_none_or(|owner| self.is_alive(owner)) => {
                 if let Some(mut subscriber) = slot.take() {
                     subscriber.subscription = subscriber.subscription.tied_to(holder)?;
                     subscriber.tied_to = Some(holder);

@@ -262,9 +262,9 @@ impl Exerciser {
                 "`await_registered` of {key} still waits, but {} holds the name", held.process);
         }
         let error = result.as_ref().err().map(|(_, error)| error);
-        let mut exited = Vec::from_iter(request.rows().iter().map(|it| it.process));
-        exited.extend(before.iter().map(|it| it.process));
-        exited.retain(|it| !self.is_alive(*it));
+        let mut exited = Vec::from_iter(request.rows().iter().map(|row| row.process));
+        exited.extend(before.iter().map(|entry| entry.process));
+        exited.retain(|process| !self.is_alive(*process));
         let is_alone = number == Some(self.writes.lock().started);
         let mut is_exact = is_immediate || is_alone && exited.is_empty();
         match error {
@@ -272,7 +272,7 @@ impl Exerciser {
             Some(error @ RegistryError::Unavailable { .. }) => {
                 self.end();
                 // The node may have lost entries with its session, but it has no new one.
-                let is_unchanged = self.own_entries().iter().all(|it| before.contains(it));
+                let is_unchanged = self.own_entries().iter().all(|own| before.contains(own));
                 ensure!(self.runtime, !is_exact || is_unchanged, WRITE_AS_SPECIFIED:
                     "{request} added or changed an entry, although it failed: {error}");
                 return Err(error.clone().into());
@@ -355,7 +355,7 @@ impl Exerciser {
         // A remote holder need not be visible yet, or any longer.
         let is_held_elsewhere = match (result, &expected) {
             (Err((_, RegistryError::AlreadyRegistered { key, holder })), _) => {
-                !self.is_local(*holder) && before.iter().all(|it| it.key != *key)
+                !self.is_local(*holder) && before.iter().all(|entry| entry.key != *key)
             }
             (Err((_, error)), Err((_, RegistryError::NotRegistered { .. }))) => matches!(
                 error,
@@ -434,7 +434,7 @@ impl Exerciser {
             };
             if !matches!(result, Err(RegistryError::UnknownScope { .. })) {
                 result?;
-                held.retain(|it| it.key.scope == scope && self.is_alive(it.process));
+                held.retain(|entry| entry.key.scope == scope && self.is_alive(entry.process));
                 ensure!(self.runtime, held.is_empty(), CONFIRMED_HOLDS:
                     "the holder {} is alive after `clear_scope` of {scope}", listed(held.first()));
             }
@@ -501,14 +501,14 @@ fn is_valid_response(
 ) -> bool {
     let entries = Vec::from_iter(returned.written.iter().map(Stored::of));
     let selects = |target: &Removal, entry: &Stored| {
-        entry.key == target.key && target.process.is_none_or(|it| it == entry.process)
+        entry.key == target.key && target.process.is_none_or(|id| id == entry.process)
     };
     match (request, result) {
         // A backend may return the last of several rows with the same key for each of them.
         (Request::Register(rows), Ok(_)) => {
             rows.iter()
-                .map(|it| &it.key)
-                .eq(entries.iter().map(|it| &it.key))
+                .map(|row| &row.key)
+                .eq(entries.iter().map(|entry| &entry.key))
                 && entries.iter().all(|entry| {
                     let priority = entry.priority;
                     rows.iter().any(|row| {

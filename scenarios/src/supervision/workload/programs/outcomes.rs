@@ -106,7 +106,7 @@ impl Incarnation {
     }
 
     fn resolve(&mut self, message: &str, applies: impl Fn(Reader) -> bool) {
-        (self.unread).retain(|it| !(applies(it.reader) && message.contains(&it.text)));
+        (self.unread).retain(|unread| !(applies(unread.reader) && message.contains(&unread.text)));
     }
 
     fn signal(&mut self, from: ProcessId, to: ProcessId, reason: &ExitReason) {
@@ -176,7 +176,7 @@ impl Incarnation {
                 });
             }
         }
-        (self.unread).retain(|it| it.reader != Reader::IdleLink(id));
+        (self.unread).retain(|unread| unread.reader != Reader::IdleLink(id));
     }
 
     fn failure(&mut self, event: &FailureEvent) {
@@ -210,7 +210,7 @@ impl Checker for Outcomes {
             TraceEvent::Run(_) => match findings.fact(record) {
                 Some(Fact::Acts(process, act)) => node.act(process, act, findings),
                 Some(Fact::Raises(process, text)) => {
-                    let parent = process.and_then(|it| node.process(it).parent);
+                    let parent = process.and_then(|process| node.process(process).parent);
                     let reader = parent.map_or(Reader::Any, Reader::Parent);
                     node.unread.push(Unread {
                         process,

@@ -382,7 +382,7 @@ impl Program {
     pub(super) async fn stop_tasks(&self) {
         let node = self.context.node();
         let supervisor = self.group.tasks.id();
-        let path = supervisor.and_then(|it| node.path(it));
+        let path = supervisor.and_then(|id| node.path(id));
         let is_descendant = path.is_some_and(|path| self.context.path().starts_with(&*path));
         TaskSupervisorRef::stop(&self.group.tasks).await;
         if let Some(supervisor) = supervisor.filter(|_| !is_descendant) {
