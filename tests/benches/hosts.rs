@@ -44,16 +44,16 @@ struct Figures {
 fn main() -> Outcome<()> {
     std::env::set_current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))?;
     let arguments: Vec<String> = std::env::args().collect();
-    let option = |name: &str| arguments.iter().skip_while(|it| *it != name).nth(1);
+    let option = |name: &str| arguments.iter().skip_while(|arg| *arg != name).nth(1);
     let ours = option("--steadfast").map_or("target/release/steadfast", String::as_str);
     let seeds = option("--seeds").map_or("0..10", String::as_str);
-    if !arguments.iter().any(|it| it == "--bench") || !Path::new(ours).exists() {
+    if !arguments.iter().any(|argument| argument == "--bench") || !Path::new(ours).exists() {
         println!("hosts: skipped, because it needs `cargo bench` and the executable {ours}");
         return Ok(());
     }
     let scratch = tempfile::tempdir()?;
     let mut files: Vec<PathBuf> = arguments.iter().map(PathBuf::from).collect();
-    files.retain(|file| file.extension().is_some_and(|it| it == "toml"));
+    files.retain(|file| file.extension().is_some_and(|ext| ext == "toml"));
     if files.is_empty() {
         files.push(write_manual_test(scratch.path())?);
     }

@@ -16,7 +16,7 @@ pub struct Traffic;
 impl Traffic {
     /// Returns the number of messages since the last call, and their bytes.
     pub fn take() -> [u32; 2] {
-        [&MESSAGES, &BYTES].map(|it| it.swap(0, Ordering::Relaxed))
+        [&MESSAGES, &BYTES].map(|counter| counter.swap(0, Ordering::Relaxed))
     }
 }
 

@@ -54,7 +54,7 @@ fn in_package(path: impl AsRef<Path>) -> PathBuf {
 }
 
 fn assert_passes(path: &str) {
-    let regression = REGRESSIONS.iter().find(|it| it.plan == Path::new(path));
+    let regression = REGRESSIONS.iter().find(|case| case.plan == Path::new(path));
     let regression = regression.unwrap_or_else(|| panic!("add {path} to tests/seeds.toml"));
     let text = fs::read_to_string(in_package(path)).expect("the plan is there");
     let required: Required = serde_json::from_str(&text).expect("the plan can be read");
@@ -77,7 +77,7 @@ fn every_entry_has_its_own_test() {
     for Regression { plan, .. } in &*REGRESSIONS {
         let name = plan.display();
         let has_test = plan.parent() == Some(Path::new("capsules"))
-            && plan.extension().is_some_and(|it| it == "json")
+            && plan.extension().is_some_and(|ext| ext == "json")
             && in_package(plan).is_file();
         assert!(has_test, "{name} is not a JSON file in tests/capsules");
         assert!(plans.insert(plan), "{name} is listed twice");

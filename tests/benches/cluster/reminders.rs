@@ -170,7 +170,7 @@ async fn run(count: usize, data: &str) {
             .unwrap()
             .read(alarms.clone())
             .await
-            .is_ok_and(|it| it.count == 0)
+            .is_ok_and(|reading| reading.count == 0)
         {
             sleep(SECOND).await;
         }

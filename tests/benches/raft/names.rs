@@ -76,7 +76,7 @@ pub(crate) async fn compare(scale: Scale) -> Result<()> {
             })
             .await?]);
         }
-        let [puts, names] = [rounds.0, rounds.1].map(|it| Figures::median(it).rate);
+        let [puts, names] = [rounds.0, rounds.1].map(|runs| Figures::median(runs).rate);
         println!(
             "{clients:>7} {puts:>9.0} {names:>9.0} {:>6.2}",
             names / puts

@@ -126,7 +126,7 @@ async fn check_deferred(system: &System, addresses: Vec<ActorRef<Desk<true>>>) {
         };
         let waits = addresses
             .iter()
-            .map(async |it| it.within(SECOND * 4).ask(Request::Wait).await);
+            .map(async |desk| desk.within(SECOND * 4).ask(Request::Wait).await);
         let (replies, ()) = join(join_all(waits), end).await;
         assert_eq!(replies, vec![expected; addresses.len()]);
         system.sleep(SECOND).await;

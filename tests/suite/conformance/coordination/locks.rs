@@ -208,9 +208,9 @@ async fn revocation_request_notifies_only_the_current_holder(fixture: Fixture) {
     let late = fixture.within(TTL, next.revocation_requested()).await;
     assert!(late.is_ok() && !next.is_held());
     let mut events = coordination_events(&fixture);
-    events.retain(|it| {
+    events.retain(|event| {
         matches!(
-            it,
+            event,
             CoordinationEvent::Lock(LockEvent::RevocationRequested { .. })
         )
     });

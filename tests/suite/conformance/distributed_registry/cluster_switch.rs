@@ -146,7 +146,7 @@ fn switch_repairs_a_split_unless_a_name_or_a_value_conflicts() {
 fn switch_replaces_the_values_of_an_earlier_use_at_the_limit() {
     cluster(3).system(consistent).run(|world| async move {
         let [first, second, _] = registries(&world).await;
-        try_join_all((0..1_024).map(|it| first.put_meta(format!("old {it}"), true))).await?;
+        try_join_all((0..1_024).map(|n| first.put_meta(format!("old {n}"), true))).await?;
         first.switch_cluster(Replicated, SECOND * 10).await?;
         for number in 0..1_024 {
             first.delete_meta(&format!("old {number}")).await?;

@@ -220,7 +220,7 @@ fn burst_of_registrations_completes_within_the_timeout() {
             0 => Registration::new(SCOPE, "taken", process),
             _ => Registration::new(GROUPS, format!("pool {number}"), process),
         };
-        let results = join_all((0..2_000).map(|it| second.register(row(it)))).await;
+        let results = join_all((0..2_000).map(|n| second.register(row(n)))).await;
         let errors = Vec::from_iter(results.into_iter().filter_map(Result::err));
         assert_eq!(errors.len(), 500);
         for error in errors {
@@ -239,8 +239,8 @@ fn large_batch_is_atomic_on_all_nodes_with_every_backend() {
             let process = register(&second, "0").await?;
             world.sleep(SECOND).await;
             let mut watch = first.watch(SCOPE, Query::all())?;
-            let row = |it: u32| {
-                Registration::new(SCOPE, it.to_string(), process)
+            let row = |n: u32| {
+                Registration::new(SCOPE, n.to_string(), process)
                     .metadata(Metadata::new().with("new", true))
             };
             let rejected = second.register_all((0..300).map(row).collect()).await;

@@ -139,7 +139,7 @@ fn local_holders_return(test: Test, fault: Fault) {
         let incidents = world.incidents();
         for (name, before) in names.iter().zip(before) {
             let now = holder(&first, name);
-            assert!(now.is_some_and(|it| third.node().is_alive(it)), "{name}");
+            assert!(now.is_some_and(|id| third.node().is_alive(id)), "{name}");
             let parts = [before.to_string(), format!("{SCOPE}:{name}")];
             let names_both = |what: &str| parts.iter().all(|part| what.contains(part));
             assert!(incidents.iter().any(|it| names_both(&it.what)), "{name}");
@@ -208,7 +208,7 @@ fn holder_finishes_only_if_it_regains_all_its_names() {
                     (world.system(NodeId(1)).await, world.system(NodeId(2)).await);
                 let (mut jobs, mut all) = (Vec::new(), Vec::new());
                 for (id, regained) in [("first", 0..1), ("second", 1..2), ("both", 0..2)] {
-                    let names = [0, 1].map(|it| format!("{id}{it}"));
+                    let names = [0, 1].map(|n| format!("{id}{n}"));
                     all.extend(names.clone());
                     let spec = ChildSpec::worker(id, move |context: Context| {
                         let (names, regained) = (names.clone(), regained.clone());
@@ -230,7 +230,7 @@ fn holder_finishes_only_if_it_regains_all_its_names() {
                 usurp(&first, &all).await?;
                 world.sleep_until(SECOND * 35).await;
                 first.supervisor()?.terminate_child("usurper").await?;
-                let exits = join_all(jobs.iter().map(|it| second.node().exited(*it))).await;
+                let exits = join_all(jobs.iter().map(|job| second.node().exited(*job))).await;
                 use ExitReason::{Error, Normal};
                 assert_matches!(&exits[..], [Error(_), Error(_), Normal]);
                 Ok(())
@@ -267,7 +267,7 @@ fn crash_loops_and_explicit_limits_end_the_supervisor() {
 /// The last node runs alone for 20 s, and then `late` others start together.
 fn holder_survives_starts(nodes: u32, late: u32) {
     let test = cluster(nodes).seeds(0..8);
-    let mut test = test.system(|it| replicated(it).child(worker("billing")));
+    let mut test = test.system(|builder| replicated(builder).child(worker("billing")));
     for node in 1..nodes {
         let until = SECOND * if node <= late { 20 } else { 100 };
         let name = ["n1", "n2", "n3", "n4", "n5"][node as usize - 1];
@@ -317,7 +317,7 @@ fn value_of_a_restarted_node_replaces_an_older_one() {
         }
         pending::<Result<(), ExitReason>>().await
     };
-    let test = cluster(3).system(move |it| replicated(it).worker("publish", publish));
+    let test = cluster(3).system(move |builder| replicated(builder).worker("publish", publish));
     test.restart("n2", SECOND * 5..SECOND * 7)
         .run(|world| async move {
             let first = world.system(NodeId(1)).await;

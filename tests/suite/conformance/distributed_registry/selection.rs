@@ -90,14 +90,14 @@ fn cluster_without_a_store_refuses_consistent_and_reports_a_local_backend() {
 fn switch_to_every_backend_keeps_the_settings_and_revisions() {
     let strict = || RegistryConfig::new().owner_only().entries_max(3);
     cluster(1)
-        .system(move |it| with_store(it).registry(strict()))
+        .system(move |builder| with_store(builder).registry(strict()))
         .run(|world| async move {
             let system = world.system(NodeId(1)).await;
             let registry = system.registry()?;
             let holder = register(registry, "a").await?;
             let joins = vec![Registration::new(GROUPS, "pool", holder); 2];
             registry.register_all(joins).await?;
-            let entries = || [SCOPE, GROUPS].map(|it| registry.list(it));
+            let entries = || [SCOPE, GROUPS].map(|scope| registry.list(scope));
             let before = entries();
             for backend in [
                 Consistent::spec(ConsistentConfig::default(), system.store()?.clone())?,
@@ -139,7 +139,7 @@ fn node_leaves_the_clusters_backend_only_on_request_and_reports_it() {
 fn node_returns_to_the_clusters_backend_after_a_failover() {
     let fail_over = FailOver::to(BackendConfig::memory()).giving_up_remote_entries();
     let config = RegistryConfig::new().monitor(MonitorConfig::new().fail_over(fail_over));
-    let test = cluster(3).system(move |it| consistent(it).registry(config.clone()));
+    let test = cluster(3).system(move |builder| consistent(builder).registry(config.clone()));
     test.partition("n3", SECOND * 3..SECOND * 25)
         .run(|world| async move {
             let [first, _, third] = registries(&world).await;

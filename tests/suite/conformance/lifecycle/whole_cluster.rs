@@ -36,7 +36,7 @@ fn slow_election(nodes: u32) -> Test {
 }
 
 fn tuned(nodes: u32, row: [u32; 2]) -> Test {
-    let [timeout, ttl] = row.map(|it| it * MILLISECOND);
+    let [timeout, ttl] = row.map(|millis| millis * MILLISECOND);
     steadfast_sim::test("whole_cluster")
         .nodes(nodes)
         .shrink(Duration::ZERO)
@@ -109,7 +109,7 @@ fn last_voter_waits_for_an_election_if_the_leader_is_lost() {
         let raft = host.raft()?;
         let is_elected = || {
             raft.status()
-                .is_some_and(|it| it.term > status.term && it.leader.is_some())
+                .is_some_and(|now| now.term > status.term && now.leader.is_some())
         };
         let awaits_election = async {
             // The voter has then waited for longer than it would without a majority.
@@ -130,7 +130,7 @@ fn host_that_stops_during_a_slow_election_does_not_leave_its_lease_to_expire() {
         let mut all = join_all(world.plan().topology.ids().map(|node| world.system(node))).await;
         world.sleep(3 * SECOND).await;
         let leader = all[0].raft()?.status().unwrap().leader;
-        all.retain(|it| Some(it.config().id) != leader);
+        all.retain(|system| Some(system.config().id) != leader);
         world.note("fault");
         assert!(all[0].stop().await);
         let store = all[1].store()?.within(60 * SECOND);
