@@ -111,7 +111,7 @@ async fn change_watched(context: Context<SimRuntime>, store: Store) {
             unwritten.0.lock().push_back((watcher, number));
         }
     }
-    pending().await
+    pending::<()>().await;
 }
 
 /// Checks that each change that a follower receives is the next version of its key.

@@ -214,6 +214,19 @@ async fn drive(world: World) -> Checked {
     Ok(())
 }
 
+/// Restarts the stopped nodes, and returns the counts of the first `actors` actors.
+async fn restart_and_read(world: &World, stop: &Operation, actors: usize) -> Checked<Vec<u32>> {
+    *world.shared_state::<Mutex<Hooks>>().lock() = Hooks::default();
+    cue(world.plan(), stop).fire(world);
+    world.sleep(DOWNTIME).await;
+    let reader = &systems(world).await?[0];
+    let reads = (0..actors).map(|key| async move {
+        let relay = reader.actor::<Relay>(key.to_string())?;
+        Checked::Ok(relay.within(LONG / 5).call(None).await?)
+    });
+    try_join_all(reads).await
+}
+
 /// Stops and restarts all nodes, and updates the stored `counts` of the actors.
 async fn round(world: &World, operation: &Operation, counts: &mut Vec<u32>) -> Checked {
     let plan = world.plan();
@@ -263,21 +276,12 @@ async fn round(world: &World, operation: &Operation, counts: &mut Vec<u32>) -> C
     let (hops, stop_limit) = (hop.remaining + 1, settings.stop_limit);
     let case = format!("{copies} messages of {hops} hops, with a stop limit of {stop_limit:?}");
     let limit = stop_max(plan, hop, copies, hooks);
-    let stopped = world
-        .within(limit, stop_all(world, &all, [first, last], &mut rng))
-        .await;
+    let stopping = stop_all(world, &all, [first, last], &mut rng);
+    let stopped = world.within(limit, stopping).await;
     let is_clean = stopped.ok_or_else(|| format!("a stop exceeds its limits: {case}"))?;
 
-    *world.shared_state::<Mutex<Hooks>>().lock() = Hooks::default();
-    cue(plan, operation).fire(world);
-    world.sleep(DOWNTIME).await;
-    let reader = &systems(world).await?[0];
-    let reads = (0..counts.len().max(hop.actors as usize)).map(|key| async move {
-        let relay = reader.actor::<Relay>(key.to_string())?;
-        Checked::Ok(relay.within(LONG / 5).call(None).await?)
-    });
     let before: u32 = counts.iter().sum();
-    *counts = try_join_all(reads).await?;
+    *counts = restart_and_read(world, operation, counts.len().max(hop.actors as usize)).await?;
     let stored = counts.iter().sum::<u32>().checked_sub(before);
     let stored = stored.ok_or_else(|| format!("a stop loses a stored state: {case}"))?;
     let sent = hops * copies;

@@ -233,10 +233,8 @@ impl Program {
             0 | 4 | 5 if group.focus.is_signals() => self.await_request().await,
             0 => pending().await,
             4..=6 if is_late => {
-                group
-                    .runtime
-                    .sleep(rng.time(Duration::ZERO, LONG * 2))
-                    .await
+                let delay = rng.time(Duration::ZERO, LONG * 2);
+                group.runtime.sleep(delay).await;
             }
             4..=6 if group.is_sluggish => {
                 self.await_request().await;
