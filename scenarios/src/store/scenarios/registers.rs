@@ -115,7 +115,10 @@ async fn start(
             .child(member)
             .child(ChildSpec::worker("follower", follower));
     }
-    spec = with_single_changes(spec, &store);
+    // Further requests would shift the steps at which the capsules of faulty clients aim.
+    if matches!(behavior, ClientBehavior::Correct) {
+        spec = with_single_changes(spec, &store);
+    }
     for name in ["a", "b"] {
         spec = spec.child(register_client(name, &store, behavior));
     }
