@@ -11,6 +11,7 @@ use super::error::{CompactError, LeaseError, ReadError, TransactError, Unavailab
 use super::lease::{Granted, LeaseId, LeaseInfo, Revoked};
 use super::limits::Limits;
 use super::read::{Read, Reading};
+use super::reserve::Reserve;
 use super::transaction::{Transacted, Transaction};
 use super::watch::{Watch, WatchFrom};
 use crate::runtime::AnyRuntime;
@@ -125,6 +126,14 @@ pub trait Engine: Send + Sync + fmt::Debug {
     #[doc(hidden)]
     fn size_and_quota(&self) -> Option<(usize, usize)> {
         Some((self.stored_bytes()?, self.limits().bytes_max))
+    }
+
+    /// Returns `true` if this node knows that the quota and the reserve for final states have less
+    /// than `len` bytes free.
+    #[doc(hidden)]
+    fn lacks_reserve(&self, len: usize) -> bool {
+        self.size_and_quota()
+            .is_some_and(|(size, quota)| Reserve::States.raise(quota).saturating_sub(size) < len)
     }
 
     /// Returns a request for the size of the external database, if the engine has one. The request

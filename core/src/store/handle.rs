@@ -4,7 +4,6 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
 use tracing::Instrument as _;
 
 use super::budgets::{Class, Demand};
@@ -12,11 +11,9 @@ use super::bytes::{Key, Value};
 use super::check;
 use super::engine::{Engine, EngineKind, Pending, Usage};
 use super::entry::{Entry, Revision};
-use super::error::{
-    CompactError, LeaseError, ReadError, TransactError, Unavailable, Unknown, WatchError,
-};
+use super::error::{CompactError, LeaseError, ReadError, TransactError, Unavailable, WatchError};
 use super::evidence::{Call, attest_outage, describe_reading, describe_transacted};
-use super::injected::{self, LateWrites};
+use super::injected;
 use super::lease::{Granted, LeaseId, LeaseInfo, Revoked};
 use super::limits::Limits;
 use super::outage::{self, OutageDetector, StoreError};
@@ -30,7 +27,6 @@ use super::watch::{Watch, WatchFrom};
 use crate::process::Node;
 use crate::runtime::audit::{CoordinationEvidence, Evidence};
 use crate::runtime::{AnyRuntime, BoxFuture, Observer as _};
-use crate::sync::join;
 use crate::telemetry::spans;
 
 /// A key-value store with etcd's operations: linearizable reads and transactions, leases and
@@ -65,8 +61,9 @@ use crate::telemetry::spans;
 #[derive(Clone)]
 pub struct Store {
     engine: Arc<dyn Engine>,
+    /// Receives the requests. It is `engine`, or in a simulation a wrapper that also injects errors.
+    requests: Arc<dyn Engine>,
     limit: Duration,
-    late: Option<Arc<LateWrites>>,
     outages: Option<Arc<OutageDetector>>,
     class: Class,
     /// The node that reports refused requests.
@@ -81,7 +78,7 @@ impl Store {
     #[must_use]
     pub fn new(engine: Arc<dyn Engine>) -> Self {
         Self {
-            late: LateWrites::of(&*engine),
+            requests: injected::wrap(&engine),
             engine,
             limit: Self::LIMIT,
             outages: None,
@@ -115,11 +112,21 @@ impl Store {
     }
 
     /// Returns a handle to the keys under `prefix`, which it adds and removes.
-    pub(crate) fn prefixed(mut self, prefix: &str) -> Self {
-        if !prefix.is_empty() {
-            self.engine = Arc::new(Prefixed::new(self.engine, prefix));
+    pub(crate) fn prefixed(self, prefix: &str) -> Self {
+        if prefix.is_empty() {
+            return self;
         }
-        self
+        self.wrapped(|engine| Arc::new(Prefixed::new(engine, prefix)))
+    }
+
+    /// Wraps the engine of this handle.
+    pub(crate) fn wrapped(self, wrap: impl FnOnce(Arc<dyn Engine>) -> Arc<dyn Engine>) -> Self {
+        let engine = wrap(self.engine);
+        Self {
+            requests: injected::wrap(&engine),
+            engine,
+            ..self
+        }
     }
 
     /// Returns a handle whose clones record their errors for [`has_outage`](Self::has_outage).
@@ -174,14 +181,9 @@ impl Store {
         reported.map_or(self.limits().bytes_max, |(_, quota)| quota)
     }
 
-    /// Returns `true` if this node knows that the quota and the reserve for final states have less
-    /// than `len` bytes free.
+    /// See [`Engine::lacks_reserve`].
     pub(crate) fn lacks_reserve(&self, len: usize) -> bool {
-        let reported = self.engine.size_and_quota();
-        injected::is_full(&*self.engine, Some(Reserve::States))
-            || reported.is_some_and(|(size, quota)| {
-                Reserve::States.raise(quota).saturating_sub(size) < len
-            })
+        self.requests.lacks_reserve(len)
     }
 
     /// See [`Engine::usage`].
@@ -255,17 +257,13 @@ impl Store {
         demand: Demand,
         send: impl FnOnce() -> BoxFuture<'a, Result<T, E>>,
     ) -> impl Future<Output = Result<T, E>> {
-        let admitted = injected::before_request(&*self.engine, self.limit);
-        let admitted = admitted.and_then(|()| self.admit(demand));
         let span = || spans::store(operation, self.kind());
+        let admitted = self.admit(demand);
         let sent = admitted.map(|permit| (send().instrument(span()), permit));
-        let late = self.late.as_ref();
-        let late = late.and_then(|late| late.release(&*self.engine, self.limit));
         async move {
-            let response = match (sent, late) {
-                (Err(error), _) => Err(error.into()),
-                (Ok((sent, _permit)), Some(late)) => Box::pin(join(sent, late)).await.0,
-                (Ok((sent, _permit)), None) => sent.await,
+            let response = match sent {
+                Ok((sent, _permit)) => sent.await,
+                Err(error) => Err(error.into()),
             };
             if let Err(error) = &response {
                 if let Some(outages) = &self.outages {
@@ -282,33 +280,14 @@ impl Store {
         }
     }
 
-    /// Like [`request`](Self::request), for one that changes the store.
-    fn write<'a, T: 'a, E: StoreError + From<Unavailable> + From<Unknown> + 'a>(
-        &self,
-        operation: &'static str,
-        demand: Demand,
-        send: impl FnOnce() -> BoxFuture<'a, Result<T, E>>,
-    ) -> impl Future<Output = Result<T, E>> {
-        let send = || match injected::before_write(&*self.engine) {
-            Ok(()) => send(),
-            Err(lost) => Box::pin(async { Err(lost.into()) }),
-        };
-        self.request(operation, demand, send).map(|response| {
-            let response = response?;
-            injected::after_write(&*self.engine)?;
-            Ok(response)
-        })
-    }
-
     async fn open_watch(&self, from: WatchFrom) -> Result<Watch, WatchError> {
         check::range(self.limits(), &from.range)?;
-        let send = || self.engine.watch(from, self.limit);
-        let watch = self.request("watch", Demand::Ordinary, send).await?;
+        let send = || self.requests.watch(from, self.limit);
+        let mut watch = self.request("watch", Demand::Ordinary, send).await?;
         let budgets = self.engine.budgets();
         let permit = budgets.map(|budgets| budgets.admit_watch(self.class, self.simulator()));
         let permit = permit.transpose();
         let permit = permit.map_err(|error| self.refuse("store watches", error))?;
-        let mut watch = injected::watch(&*self.engine, watch, self.limit);
         (watch.outages, watch.permit) = (self.outages.clone(), permit);
         Ok(watch)
     }
@@ -326,7 +305,7 @@ impl Store {
             (Consistency::Local, EngineKind::Raft) => Demand::Exempt,
             _ => Demand::Ordinary,
         };
-        let send = || self.engine.read(read, self.limit);
+        let send = || self.requests.read(read, self.limit);
         let result = self.request("read", demand, send).await;
         if let Some(mut call) = call {
             call.set_result(&result, describe_reading);
@@ -337,7 +316,7 @@ impl Store {
     /// Checks that the store serves reads. Unlike a user's read, this is absent from failure reports.
     pub(crate) async fn probe(&self) -> Result<(), ReadError> {
         let read = Read::new(KeyRange::key("system"));
-        let send = || self.engine.read(read, self.limit);
+        let send = || self.requests.read(read, self.limit);
         self.request("read", Demand::Ordinary, send).await.map(drop)
     }
 
@@ -397,18 +376,9 @@ impl Store {
         check::transaction(self.limits(), &transaction)?;
         self.attest_deletions(&transaction);
         let call = Call::transact(&*self.engine, &transaction);
-        let result = if let Some(late) = &self.late
-            && let Err(unknown) = late.hold(&*self.engine, &transaction)
-        {
-            Err(TransactError::from(unknown))
-        } else {
-            let demand = Demand::of(&transaction);
-            let send = || match injected::before_growth(&*self.engine, &transaction) {
-                Ok(()) => self.engine.transact(transaction, self.limit),
-                Err(full) => Box::pin(std::future::ready(Err(full))),
-            };
-            self.write("transact", demand, send).await
-        };
+        let demand = Demand::of(&transaction);
+        let send = || self.requests.transact(transaction, self.limit);
+        let result = self.request("transact", demand, send).await;
         if let Some(mut call) = call {
             call.set_result(&result, describe_transacted);
         }
@@ -478,8 +448,8 @@ impl Store {
     ) -> Result<Granted, LeaseError> {
         check::grant(self.limits(), None, ttl)?;
         let ttl = ttl.saturating_add(delay);
-        let send = || self.engine.grant(None, ttl, self.limit);
-        self.write("grant", Demand::Ordinary, send).await
+        let send = || self.requests.grant(None, ttl, self.limit);
+        self.request("grant", Demand::Ordinary, send).await
     }
 
     /// Grants a lease with a caller-chosen ID, so that a grant with an unknown outcome can
@@ -491,8 +461,8 @@ impl Store {
     /// (`Exists`).
     pub async fn grant_as(&self, lease: LeaseId, ttl: Duration) -> Result<Granted, LeaseError> {
         check::grant(self.limits(), Some(lease), ttl)?;
-        let send = || self.engine.grant(Some(lease), ttl, self.limit);
-        self.write("grant", Demand::Ordinary, send).await
+        let send = || self.requests.grant(Some(lease), ttl, self.limit);
+        self.request("grant", Demand::Ordinary, send).await
     }
 
     /// Renews a lease once and returns its TTL. Use [`KeepAlive`](super::KeepAlive) to
@@ -504,8 +474,8 @@ impl Store {
     /// store is unavailable, or the outcome is unknown.
     pub async fn keep_alive(&self, lease: LeaseId) -> Result<Duration, LeaseError> {
         let (_permit, limit) = self.admit_lease_call().await?;
-        let send = || self.engine.keep_alive(lease, limit);
-        let result = self.write("keep_alive", Demand::Exempt, send).await;
+        let send = || self.requests.keep_alive(lease, limit);
+        let result = self.request("keep_alive", Demand::Exempt, send).await;
         result.inspect_err(|error| Call::failed_renewal(&*self.engine, lease, error))
     }
 
@@ -521,8 +491,8 @@ impl Store {
                 lease,
             )));
         }
-        let send = || self.engine.revoke(lease, self.limit);
-        self.write("revoke", Demand::Release, send).await
+        let send = || self.requests.revoke(lease, self.limit);
+        self.request("revoke", Demand::Release, send).await
     }
 
     /// Returns the remaining TTL and the keys of a lease.
@@ -532,7 +502,7 @@ impl Store {
     /// Returns [`LeaseError`] if the lease does not exist or the store does not respond.
     pub async fn lease(&self, lease: LeaseId) -> Result<LeaseInfo, LeaseError> {
         let (_permit, limit) = self.admit_lease_call().await?;
-        let send = || self.engine.lease(lease, limit);
+        let send = || self.requests.lease(lease, limit);
         self.request("lease", Demand::Exempt, send).await
     }
 
@@ -542,7 +512,7 @@ impl Store {
     ///
     /// Returns [`ReadError`] if the store is unavailable.
     pub async fn leases(&self) -> Result<Vec<LeaseId>, ReadError> {
-        let send = || self.engine.leases(self.limit);
+        let send = || self.requests.leases(self.limit);
         self.request("leases", Demand::Ordinary, send).await
     }
 
@@ -586,8 +556,8 @@ impl Store {
     /// Returns [`CompactError`] if the revision is already compacted or in the future, the
     /// store is unavailable, or the outcome is unknown.
     pub async fn compact(&self, revision: Revision) -> Result<(), CompactError> {
-        let send = || self.engine.compact(revision, self.limit);
-        self.write("compact", Demand::Ordinary, send).await
+        let send = || self.requests.compact(revision, self.limit);
+        self.request("compact", Demand::Ordinary, send).await
     }
 }
 
@@ -595,14 +565,6 @@ impl Store {
 impl Store {
     pub(crate) fn engine(&self) -> &Arc<dyn Engine> {
         &self.engine
-    }
-
-    /// Wraps the engine of this handle.
-    pub(crate) fn wrapped(self, wrap: impl FnOnce(Arc<dyn Engine>) -> Arc<dyn Engine>) -> Self {
-        Self {
-            engine: wrap(self.engine),
-            ..self
-        }
     }
 }
 
