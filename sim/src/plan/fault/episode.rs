@@ -7,10 +7,8 @@ use serde::{Deserialize, Serialize};
 use steadfast::runtime::NodeId;
 
 use super::kind::Fault;
+use super::placeholder::{Placeholder, Placeholders};
 use super::trigger::{Timing, Trigger};
-
-/// The placeholders for the nodes that the selectors of a workload choose. Plans store them.
-const SELECTED: Range<u32> = u32::MAX - 2_000..u32::MAX - 1_000;
 
 /// A fault interval: one fault that is active for some time. For each episode, a run
 /// reports whether it was armed, fired, was effective (changed something) and was healed.
@@ -86,7 +84,7 @@ impl Target {
 
     /// A placeholder for the node that leads a replicated store when the episode starts. If
     /// there is no leader, the episode does not start.
-    pub const LEADER: NodeId = NodeId(u32::MAX);
+    pub const LEADER: NodeId = Placeholder::Leader.id();
 
     /// A placeholder for the node whose event starts the episode; see [`Start::On`].
     ///
@@ -97,22 +95,16 @@ impl Target {
     /// let its_link = Target::Link { from: Target::EVENT_NODE, to: Target::EVENT_PEER };
     /// # assert!(its_disk.nodes().is_empty() && its_link.nodes().is_empty());
     /// ```
-    pub const EVENT_NODE: NodeId = NodeId(u32::MAX - 1);
+    pub const EVENT_NODE: NodeId = Placeholder::EventNode.id();
 
     /// A placeholder for a peer of the node whose event starts the episode: the node that
     /// the event refers to, such as the receiver of a message, or otherwise any other node.
-    pub const EVENT_PEER: NodeId = NodeId(u32::MAX - 2);
+    pub const EVENT_PEER: NodeId = Placeholder::EventPeer.id();
 
-    /// A placeholder for the node that has exchanged the most messages with other nodes just before
-    /// the episode starts. In most protocols, that is the leader.
-    pub(crate) const BUSIEST: NodeId = NodeId(u32::MAX - 3);
-
-    /// Placeholders for the ends of a link that has carried data before the episode starts.
-    pub(crate) const SENDER: NodeId = NodeId(u32::MAX - 4);
-    pub(crate) const RECEIVER: NodeId = NodeId(u32::MAX - 5);
-
-    /// The machine of the clients as an end of such a link. It is not a node of the plan.
-    pub(crate) const CLIENTS: NodeId = NodeId(u32::MAX - 6);
+    pub(crate) const BUSIEST: NodeId = Placeholder::Busiest.id();
+    pub(crate) const SENDER: NodeId = Placeholder::Sender.id();
+    pub(crate) const RECEIVER: NodeId = Placeholder::Receiver.id();
+    pub(crate) const CLIENTS: NodeId = Placeholder::Clients.id();
 
     /// Returns the target for a node's disk, represented as the link from the node to the
     /// disk.
@@ -145,13 +137,13 @@ impl Target {
     /// Returns the placeholder for the node that a workload's selector chooses when the episode is
     /// due. `index` must be less than 1,000.
     pub(crate) const fn selected(index: u32) -> NodeId {
-        NodeId(SELECTED.start + index)
+        Placeholder::Selected(index).id()
     }
 
     /// Returns the first placeholder of a selector that the target has.
     pub(crate) fn selector(&self) -> Option<NodeId> {
         let mut nodes = self.named().into_iter();
-        nodes.find(|node| SELECTED.contains(&node.0))
+        nodes.find(|node| matches!(Placeholder::of(*node), Some(Placeholder::Selected(_))))
     }
 
     /// Replaces the placeholder `selector` with `node`. If that is then on both sides of a partition,
@@ -247,7 +239,7 @@ impl Target {
     pub fn nodes(&self) -> Vec<NodeId> {
         let mut nodes = self.named();
         let has_disk = self.is_disk();
-        nodes.retain(|node| !is_placeholder(*node) && (!has_disk || *node != Self::DISK));
+        nodes.retain(|node| Placeholder::of(*node).is_none() && (!has_disk || *node != Self::DISK));
         nodes
     }
 
@@ -279,36 +271,6 @@ impl Target {
             }
             Self::OneWay { from, to } => from.contains(&sender) && to.contains(&receiver),
         }
-    }
-}
-
-/// The nodes that the placeholders of a target resolve to.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Placeholders {
-    pub(crate) leader: Option<NodeId>,
-    pub(crate) event_node: Option<NodeId>,
-    pub(crate) event_peer: Option<NodeId>,
-}
-
-fn is_placeholder(node: NodeId) -> bool {
-    (Target::CLIENTS..=Target::LEADER).contains(&node) || SELECTED.contains(&node.0)
-}
-
-/// Returns a human-readable name for a node or placeholder.
-pub(crate) fn describe_node(node: NodeId) -> String {
-    match node {
-        Target::LEADER => "the leader".to_owned(),
-        Target::EVENT_NODE => "the triggering node".to_owned(),
-        Target::EVENT_PEER => "its peer".to_owned(),
-        Target::BUSIEST => "the busiest node".to_owned(),
-        Target::SENDER => "an active node".to_owned(),
-        Target::RECEIVER => "its receiver".to_owned(),
-        Target::CLIENTS => "the clients".to_owned(),
-        NodeId(id) if id == SELECTED.start => "the selected host".to_owned(),
-        NodeId(id) if SELECTED.contains(&id) => {
-            format!("selected host {}", id - SELECTED.start + 1)
-        }
-        named => named.to_string(),
     }
 }
 
