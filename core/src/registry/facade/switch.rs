@@ -469,7 +469,10 @@ impl Switch {
         let found = counts.sum();
         // A process that is exiting on another thread cannot claim its names.
         let host = &self.registry.shared.host;
-        let expected = holders.into_iter().filter(|it| host.admits(*it)).count();
+        let expected = holders
+            .into_iter()
+            .filter(|holder| host.admits(*holder))
+            .count();
         if found < expected {
             return Err(SwitchError::Incomplete { expected, found });
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::participant;
 use super::peers::{POLL_INTERVAL, Peers, REQUEST_LIMIT, RETRY_DELAY, TTL, duplicate_id};
-use super::records::{ClusterBackend, NodeRecord, Progress, Records, Switch};
+use super::records::{ClusterBackend, NodeBackend, NodeRecord, Progress, Records, Switch};
 use crate::label::Label;
 use crate::process::{Context, ExitReason};
 use crate::registry::consistent::encoded;
@@ -78,7 +78,7 @@ impl Agent {
         let Either::Left(reason) = either(context.exit_requested(), work).await;
         // The stop of `replicated` does not wait for the store, unless a switch waits for this node.
         let NodeRecord { backend, progress } = self.record();
-        let may_wait = progress.is_some() || &*backend != ClusterBackend::Replicated.kind();
+        let may_wait = progress.is_some() || backend.shared() != Some(ClusterBackend::Replicated);
         let lease = self.known.lock().lease;
         if let Some(lease) = lease.filter(|_| may_wait) {
             // If revocation fails, the lease expires on its own.
@@ -104,16 +104,16 @@ impl Agent {
     }
 
     pub(super) fn record(&self) -> NodeRecord {
-        let backend = self.registry.shared.backend.read(|backend| {
-            if backend
-                .standby()
-                .is_none_or(|standby| standby.is_shared_with(&self.peers.store))
-            {
-                backend.kind().into()
-            } else {
-                format!("{} (on another store)", backend.kind()).into()
-            }
-        });
+        let backend = self
+            .registry
+            .shared
+            .backend
+            .read(|backend| match backend.standby() {
+                Some(standby) if !standby.is_shared_with(&self.peers.store) => {
+                    NodeBackend::OnAnotherStore(backend.kind().into())
+                }
+                Some(_) | None => NodeBackend::of_kind(backend.kind()),
+            });
         NodeRecord {
             backend,
             progress: self.known.lock().progress.clone(),

@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::agent::{Agent, FOLLOW_LIMIT};
 use super::peers::{POLL_INTERVAL, TTL};
-use super::records::{ClusterBackend, Progress, Stage, Switch};
+use super::records::{NodeBackend, Progress, Stage, Switch};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::ProcessId;
@@ -96,7 +96,10 @@ fn standby(backend: &Arc<dyn Backend>) -> &dyn Standby {
 }
 
 fn holders(backend: &dyn Backend) -> BTreeSet<ProcessId> {
-    all_entries(backend).iter().map(|it| it.process).collect()
+    all_entries(backend)
+        .iter()
+        .map(|entry| entry.process)
+        .collect()
 }
 
 /// Waits for all writes, and returns the first error.
@@ -125,8 +128,12 @@ impl Participant<'_> {
     }
 
     /// Publishes a stage. Then waits until every other node has reached it, and `has_arrived`
-    /// holds for that node's progress and the kind of its old backend.
-    async fn reach(&mut self, stage: Stage, has_arrived: impl Fn(NodeId, &Progress, &str) -> bool) {
+    /// holds for that node's progress and its old backend.
+    async fn reach(
+        &mut self,
+        stage: Stage,
+        has_arrived: impl Fn(NodeId, &Progress, &NodeBackend) -> bool,
+    ) {
         let (agent, switch) = (self.agent, self.switch);
         self.publish(|progress| progress.stage = stage);
         agent
@@ -179,14 +186,16 @@ impl Participant<'_> {
         self.turn = Some(turn);
         (self.old, self.new) = (self.shared.backend.get(), self.shared.backend.get());
         let kind = self.agent.record().backend;
-        if ClusterBackend::of_kind(&kind).is_none() || self.old.standby().is_none() {
+        if kind.shared().is_none() || self.old.standby().is_none() {
             return Err(format!(
                 "the backend is {kind}: restart the node, or call `switch_to` there"
             )
             .into());
         }
-        if &*kind != self.switch.to.kind() {
-            let config = peers.config(self.switch.to).map_err(|it| it.to_string())?;
+        if kind.shared() != Some(self.switch.to) {
+            let config = peers
+                .config(self.switch.to)
+                .map_err(|why| why.to_string())?;
             let spec = registry.config.backend_spec_for(&config);
             let BackendParts { backend, driver } = spec.make(
                 &registry.node,
@@ -194,7 +203,7 @@ impl Participant<'_> {
                 &self.shared.inherited,
             )?;
             match backend.claimant() {
-                Some(claimant) => claimant.stand_by(&kind),
+                Some(claimant) => claimant.stand_by(self.old.kind()),
                 None => standby(&backend).outlet().mute(),
             }
             self.shared.standby.store(Some(Arc::new(backend.clone())));
@@ -235,8 +244,10 @@ impl Participant<'_> {
         };
         values();
         self.publish(|own| own.old = position);
+        let old_kind = NodeBackend::of_kind(self.old.kind());
         self.reach(Stage::Paused, |node, peer, kind| {
-            kind != backends[0].kind() || peer.values == values() && old.has_reached(node, peer.old)
+            // A node on another backend sends nothing to the old one, so there is nothing to await.
+            *kind != old_kind || peer.values == values() && old.has_reached(node, peer.old)
         })
         .await;
         self.holders = holders(&*self.old);
@@ -257,7 +268,7 @@ impl Participant<'_> {
             let is_unused = records
                 .nodes
                 .values()
-                .all(|node| &*node.record.backend == self.old.kind());
+                .all(|node| node.record.backend == old_kind);
             if is_unused
                 && self.switch.nodes.keys().next() == Some(&agent.node)
                 && let Err(error) = self.set_values(old.values()).await
@@ -269,8 +280,10 @@ impl Participant<'_> {
         }
         let position = agent.until(|_| new.position()).await;
         self.publish(|own| own.new = position);
-        self.reach(Stage::Claimed, |node, it, _| new.has_reached(node, it.new))
-            .await;
+        self.reach(Stage::Claimed, |node, peer, _| {
+            new.has_reached(node, peer.new)
+        })
+        .await;
         agent
             .until(|_| (new.values() == old.values()).then_some(()))
             .await;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::records::{Choice, ClusterBackend, NodeRecord, Present, Records, Switch};
+use super::records::{Choice, ClusterBackend, NodeBackend, NodeRecord, Present, Records, Switch};
 use crate::label::Label;
 use crate::registry::config::BackendConfig;
 use crate::registry::consistent::{decoded, encoded};
@@ -188,18 +188,12 @@ impl Peers {
     async fn reserve_id(&self, node: NodeId) -> Result<(), Label> {
         let granted = self.store.within(REQUEST_LIMIT).grant(TTL).await;
         let lease = granted.map_err(|error| error.to_string())?.lease;
-        let (key, backend) = (self.node_key(node), self.configured.kind().into());
-        let put = Operation::put_leased(
-            &key,
-            encoded(&(
-                node,
-                NodeRecord {
-                    backend,
-                    progress: None,
-                },
-            )),
-            lease,
-        );
+        let record = NodeRecord {
+            backend: NodeBackend::of_kind(self.configured.kind()),
+            progress: None,
+        };
+        let key = self.node_key(node);
+        let put = Operation::put_leased(&key, encoded(&(node, record)), lease);
         let is_free = self.write(Compare::missing(key), put).await?;
         if !is_free {
             return Err(duplicate_id(node));

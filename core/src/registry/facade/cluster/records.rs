@@ -44,6 +44,56 @@ impl fmt::Display for ClusterBackend {
     }
 }
 
+/// The active backend of a node. Its record stores the text that `Display` writes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Label", into = "Label")]
+pub(super) enum NodeBackend {
+    Shared(ClusterBackend),
+    /// A backend of this kind that does not use the system's store, so its names are separate.
+    OnAnotherStore(Label),
+    Other(Label),
+}
+
+const ON_ANOTHER_STORE: &str = " (on another store)";
+
+impl NodeBackend {
+    pub(super) fn of_kind(kind: &str) -> Self {
+        ClusterBackend::of_kind(kind).map_or_else(|| Self::Other(kind.into()), Self::Shared)
+    }
+
+    pub(super) const fn shared(&self) -> Option<ClusterBackend> {
+        match self {
+            Self::Shared(backend) => Some(*backend),
+            Self::OnAnotherStore(_) | Self::Other(_) => None,
+        }
+    }
+}
+
+impl fmt::Display for NodeBackend {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Shared(backend) => backend.fmt(f),
+            Self::OnAnotherStore(kind) => write!(f, "{kind}{ON_ANOTHER_STORE}"),
+            Self::Other(kind) => kind.fmt(f),
+        }
+    }
+}
+
+impl From<NodeBackend> for Label {
+    fn from(backend: NodeBackend) -> Self {
+        backend.to_string().into()
+    }
+}
+
+impl From<Label> for NodeBackend {
+    fn from(stored: Label) -> Self {
+        match stored.strip_suffix(ON_ANOTHER_STORE) {
+            Some(kind) => Self::OnAnotherStore(kind.into()),
+            None => Self::of_kind(&stored),
+        }
+    }
+}
+
 /// The record of the cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Choice {
@@ -69,8 +119,7 @@ pub(super) struct Switch {
 /// The record of a running node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct NodeRecord {
-    /// The kind of its active backend.
-    pub(super) backend: Label,
+    pub(super) backend: NodeBackend,
     pub(super) progress: Option<Progress>,
 }
 
@@ -146,7 +195,7 @@ impl Records {
     pub(super) fn all_use(&self, backend: ClusterBackend) -> bool {
         self.nodes
             .values()
-            .all(|node| &*node.record.backend == backend.kind())
+            .all(|node| node.record.backend.shared() == Some(backend))
     }
 
     pub(super) fn absent(&self, members: BTreeSet<NodeId>) -> Vec<NodeId> {
@@ -206,7 +255,7 @@ impl Records {
 
     /// Returns `true` if more nodes use the other cluster backend than that of node `me`.
     pub(super) fn is_outnumbered(&self, me: NodeId) -> bool {
-        let backend = |node: &Present| ClusterBackend::of_kind(&node.record.backend);
+        let backend = |node: &Present| node.record.backend.shared();
         let Some(own) = self.nodes.get(&me).and_then(backend) else {
             return false;
         };
@@ -215,16 +264,39 @@ impl Records {
     }
 
     /// Returns a node that should share the names of node `me`, but uses another backend.
-    pub(super) fn mismatch(&self, me: NodeId) -> Option<(NodeId, &Label)> {
+    pub(super) fn mismatch(&self, me: NodeId) -> Option<(NodeId, &NodeBackend)> {
         let own = &self.nodes.get(&me)?.record;
         let differs = |other: &NodeRecord| {
             other.backend != own.backend
                 && [own, other].iter().all(|record| record.progress.is_none())
                 && [own, other]
                     .iter()
-                    .any(|record| ClusterBackend::of_kind(&record.backend).is_some())
+                    .any(|record| record.backend.shared().is_some())
         };
         let found = self.nodes.iter().find(|(_, other)| differs(&other.record));
         found.map(|(node, present)| (*node, &present.record.backend))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{ClusterBackend, NodeBackend};
+    use crate::registry::consistent::{decoded, encoded};
+
+    #[test]
+    fn backend_of_a_node_is_stored_as_the_text_of_earlier_releases() {
+        let elsewhere = NodeBackend::OnAnotherStore("consistent".into());
+        let cases = [
+            (
+                "replicated",
+                NodeBackend::Shared(ClusterBackend::Replicated),
+            ),
+            ("consistent (on another store)", elsewhere),
+            ("local", NodeBackend::Other("local".into())),
+        ];
+        for (text, backend) in cases {
+            assert_eq!(encoded(&backend), encoded(&text));
+            assert_eq!(decoded(&encoded(&text)), Some(backend));
+        }
     }
 }
