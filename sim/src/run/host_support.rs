@@ -36,7 +36,7 @@ pub use super::phases::{
 pub use super::runtime::is_normal;
 pub use super::runtime::ownership::process::{ProcessTasks, TASK_REPORT};
 pub use super::runtime::{asked_to_end, has_moments, is_fault_due, reach_moment, violate};
-pub use crate::check::ownership::{Holding, Member, Resource, Sink};
+pub use crate::check::ownership::{Holding, LastUse, Member, Resource, Sink};
 pub use crate::run::isolation::external_kill::record_external_kill;
 pub use crate::run::isolation::{call_site, warn_once};
 pub use crate::trace::render::text::{printable, without_controls};

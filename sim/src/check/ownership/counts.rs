@@ -61,13 +61,25 @@ pub struct Holding {
     pub members: Vec<Member>,
 }
 
+/// The last use of a [`Member`].
+#[derive(Debug, Clone, Copy, Default)]
+pub enum LastUse {
+    /// It has not been used since its creation.
+    #[default]
+    Never,
+    /// The time, in nanoseconds since the start of the run.
+    At(u64),
+    /// Its uses are not observed, so it counts as used.
+    Unobserved,
+}
+
 /// One thread, descriptor or process.
 #[derive(Debug, Clone, Default)]
 pub struct Member {
     /// The time of its creation, in nanoseconds since the start of the run.
     pub created_at: u64,
-    /// The last time at which it ran, or a system call used it.
-    pub used_at: u64,
+    /// Its last run, or its last use by a system call.
+    pub last_use: LastUse,
     /// Whether it is a thread or a process whose pending system call has a timeout.
     pub has_timeout: bool,
     /// A noun phrase with its origin.

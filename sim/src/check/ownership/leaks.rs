@@ -10,8 +10,8 @@ use super::finding::{CUT_SHORT, duration_text};
 use super::growth::{Growth, Population, Repeated};
 use super::tasks::{Code, Spawner, Task};
 use super::{
-    CensusRun, EndpointId, Finding, Group, Holding, Kind, Member, Operation, Ownership, Problem,
-    Surroundings, WAIT_MAX,
+    CensusRun, EndpointId, Finding, Group, Holding, Kind, LastUse, Member, Operation, Ownership,
+    Problem, Surroundings, WAIT_MAX,
 };
 
 /// The time that separates two rounds of a host's own work. A pool may start its tasks one after
@@ -123,7 +123,7 @@ impl Ownership {
                 let examined = run.clients_started_at..run.last_start();
                 let members = members.filter(|member| examined.contains(&member.created_at));
                 let (unused, used): (Vec<&Member>, _) =
-                    members.partition(|member| member.used_at < member.created_at + FIRST_USE);
+                    members.partition(|member| is_unused(member));
                 // The repetitions may end before each member of a large pool has had its next turn.
                 if 2 * used.len() < unused.len() {
                     population.unowned = unused.iter().map(|member| member.created_at).collect();
@@ -358,7 +358,6 @@ impl Survey<'_> {
     /// Returns `true` if the inspected tasks, or most threads, wait for a timer that outlasts the run.
     fn awaits_timer(&self, sample: &Sample<'_>) -> bool {
         if let Some(Holding { members, .. }) = sample.holding {
-            let is_idle = |member: &&Member| member.used_at < member.created_at + FIRST_USE;
             // The youngest have not yet had the time for the next iteration of a loop.
             let end = if sample.population.is_growing {
                 self.run.last_end()
@@ -366,8 +365,12 @@ impl Survey<'_> {
                 self.run.wait_end(self.now)
             };
             let period = self.run.clients_started_at..end;
-            let old = members.iter().filter(|it| period.contains(&it.created_at));
-            let timed = old.clone().filter(is_idle).filter(|it| it.has_timeout);
+            let old = members
+                .iter()
+                .filter(|member| period.contains(&member.created_at));
+            let timed = old
+                .clone()
+                .filter(|member| is_unused(member) && member.has_timeout);
             // A thread that sleeps for longer than the whole wait never ends.
             return self.waited() < WAIT_MAX && 2 * timed.count() > old.count();
         }
@@ -383,7 +386,9 @@ impl Survey<'_> {
     /// Returns `true` if repeated faults have left connections that their keepalive probes will end.
     fn awaits_keepalive(&self, sample: &Sample<'_>) -> bool {
         let expiring = self.surroundings.connections(sample.group.host).into_iter();
-        let expiring = expiring.filter(|it| it.will_time_out).count();
+        let expiring = expiring
+            .filter(|connection| connection.will_time_out)
+            .count();
         let added = sample
             .population
             .rises
@@ -500,4 +505,13 @@ fn unowned(surroundings: &dyn Surroundings, tasks: &[&Task], has_faults: bool) -
     let mut times = Vec::from_iter(tasks.filter_map(|task| task.handle.dropped_at()));
     times.compact_sort();
     times
+}
+
+/// Returns `true` if no request has used `member`, except the one that created it.
+const fn is_unused(member: &Member) -> bool {
+    match member.last_use {
+        LastUse::Never => true,
+        LastUse::At(time) => time < member.created_at + FIRST_USE,
+        LastUse::Unobserved => false,
+    }
 }

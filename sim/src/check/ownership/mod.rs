@@ -33,7 +33,7 @@ use crate::trace::annotation::Source;
 
 pub(crate) use actors::actor_site;
 pub(crate) use counts::{Counts, Group, Kind};
-pub use counts::{Holding, Member, Resource};
+pub use counts::{Holding, LastUse, Member, Resource};
 pub(crate) use finding::{Finding, Problem, REPEATS_MIN};
 pub(crate) use growth::{CensusRun, WAIT_MAX};
 pub(crate) use leaks::{INSPECTED_MAX, Survey};

@@ -209,13 +209,15 @@ fn tasks_of_requests_that_are_ignored_the_second_time_leak_if_they_never_run() {
 
 #[test]
 fn threads_leak_unless_they_level_off_and_are_used_again() {
-    let with_timeout = |early, late, added: u64, bound, used_at, has_timeout| {
+    use super::counts::LastUse::{At, Never, Unobserved};
+
+    let with_timeout = |early, late, added: u64, bound, last_use, has_timeout| {
         let mut members = Vec::new();
         census(early, late, |checker, _, start| {
             let times = (0..added).map(|index| start + index * 9 * SECOND / added);
             members.extend(times.map(|created_at| Member {
                 created_at,
-                used_at,
+                last_use,
                 has_timeout,
                 ..Member::default()
             }));
@@ -232,21 +234,24 @@ fn threads_leak_unless_they_level_off_and_are_used_again() {
             );
         })
     };
-    let with = |early, late, added, bound, used_at| {
-        with_timeout(early, late, added, bound, used_at, false)
+    let with = |early, late, added, bound, last_use| {
+        with_timeout(early, late, added, bound, last_use, false)
     };
     let leak = [Problem::Leak(Kind::Resource(Resource::Threads))];
     assert_eq!(
-        with_timeout(5, 8, 1, usize::MAX, 0, true),
+        with_timeout(5, 8, 1, usize::MAX, Never, true),
         [Problem::UnexaminedGrowth]
     );
-    assert_eq!(with_timeout(5, 8, 1, usize::MAX, u64::MAX, true), leak);
-    assert_eq!(with(5, 8, 1, usize::MAX, 0), leak);
-    assert_eq!(with(5, 8, 5, 32, u64::MAX), []);
-    assert_eq!(with(5, 8, 5, 32, 0), [Problem::UnexaminedGrowth]);
+    assert_eq!(with_timeout(5, 8, 1, usize::MAX, Unobserved, true), leak);
+    assert_eq!(with(5, 8, 1, usize::MAX, Never), leak);
+    assert_eq!(with(5, 8, 5, 32, At(1_000 * SECOND)), []);
+    assert_eq!(with(5, 8, 5, 32, Never), [Problem::UnexaminedGrowth]);
     // The simulator's limit leaves no room for further repetitions.
-    assert_eq!(with(2, 0, 320, usize::MAX, 0), leak);
-    assert_eq!(with(1, 0, 600, usize::MAX, 0), [Problem::UnexaminedGrowth]);
+    assert_eq!(with(2, 0, 320, usize::MAX, Never), leak);
+    assert_eq!(
+        with(1, 0, 600, usize::MAX, Never),
+        [Problem::UnexaminedGrowth]
+    );
 }
 
 #[test]

@@ -7,8 +7,8 @@ use nix::errno::Errno;
 use nix::libc;
 use nix::unistd::Pid;
 use steadfast_sim::__private::host::{
-    Holding, Member, ProcessProblem, ProcessTasks, Resource, Sink, is_alive, node, on_disk_error,
-    report_process, run_time, unmonitored,
+    Holding, LastUse, Member, ProcessProblem, ProcessTasks, Resource, Sink, is_alive, node,
+    on_disk_error, report_process, run_time, unmonitored,
 };
 use steadfast_sim::SimRuntime;
 
@@ -56,25 +56,25 @@ const UNCAUGHT: [(&str, &str); 4] = [
 #[derive(Clone, Default)]
 pub(super) struct Usage {
     created_at: u64,
-    used_at: Cell<u64>,
+    last_use: Cell<LastUse>,
 }
 
 impl Usage {
     pub(super) fn new(runtime: &SimRuntime) -> Self {
         Self {
             created_at: run_time(runtime),
-            used_at: Cell::new(0),
+            last_use: Cell::default(),
         }
     }
 
     pub(super) fn touch(&self, runtime: &SimRuntime) {
-        self.used_at.set(run_time(runtime));
+        self.last_use.set(LastUse::At(run_time(runtime)));
     }
 
     const fn member(&self, description: String) -> Member {
         Member {
             created_at: self.created_at,
-            used_at: self.used_at.get(),
+            last_use: self.last_use.get(),
             has_timeout: false,
             description,
         }
@@ -138,7 +138,7 @@ pub(super) fn on_thread_exit(Call { kernel, thread, .. }: Call<'_>) {
     {
         let member = Member {
             created_at: run_time(&kernel.runtime),
-            used_at: u64::MAX,
+            last_use: LastUse::Unobserved,
             has_timeout: false,
             description: "a thread that has ended, and is neither joined nor detached".to_owned(),
         };

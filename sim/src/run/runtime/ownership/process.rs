@@ -13,7 +13,7 @@ use steadfast::__private::collections::SortedMap;
 
 use super::tracked::{CURRENT, with_state};
 use super::{Site, current_task, new_task, on_spawn, on_task};
-use crate::check::ownership::{LogLine, Member, Sink, TaskEvent};
+use crate::check::ownership::{LastUse, LogLine, Member, Sink, TaskEvent};
 use crate::run::runtime::{SimRuntime, State};
 use crate::trace::annotation::TaskChange;
 
@@ -291,7 +291,7 @@ impl ProcessTasks {
     pub fn library_tasks(&self) -> Vec<Member> {
         let member = |time: &u64| Member {
             created_at: *time,
-            used_at: u64::MAX,
+            last_use: LastUse::Unobserved,
             has_timeout: false,
             description: "a task on the real tokio, which shows only their number".to_owned(),
         };
