@@ -136,10 +136,10 @@ impl Caller {
     fn new(context: Context, system: System, settings: Settings, call: &Call) -> Self {
         let ledger = ledger(&context);
         let id = {
-            let (started, running) = &mut ledger.lock().calls;
-            *started += 1;
-            *running += 1;
-            *started
+            let mut ledger = ledger.lock();
+            ledger.started_calls += 1;
+            ledger.running_calls += 1;
+            ledger.started_calls
         };
         let topic = Topic::Call(id, call.action.clone(), context.id());
         simulator(&context).fact(Note::Begins(topic.clone()));
@@ -256,6 +256,6 @@ impl Checks for Caller {
 
 impl Drop for Caller {
     fn drop(&mut self) {
-        self.ledger.lock().calls.1 -= 1;
+        self.ledger.lock().running_calls -= 1;
     }
 }

@@ -278,7 +278,7 @@ async fn pace(world: &World) {
 fn has_room(world: &World, calls_max: u64) -> bool {
     let mut faults = world.plan().episodes.iter().map(|episode| episode.fault);
     !faults.any(|fault| fault == ExtendedFault::FaultPoints.into())
-        || world.shared_state::<Mutex<Ledger>>().lock().calls.1 < calls_max
+        || world.shared_state::<Mutex<Ledger>>().lock().running_calls < calls_max
 }
 
 /// Starts each operation of the store on each node, and leaves it unpolled. The waiter of a lock, in

@@ -23,8 +23,8 @@ pub(super) use crate::common::simulator;
 pub(super) struct Ledger {
     /// The latest revision that a call has returned.
     pub(super) revision: Option<Revision>,
-    /// The number of calls that have started, and that are running.
-    pub(super) calls: (u64, u64),
+    pub(super) started_calls: u64,
+    pub(super) running_calls: u64,
     pub(super) messages: Messages,
     /// The incarnations that serve their names.
     pub(super) ready: SortedSet<Member>,

@@ -72,7 +72,7 @@ pub(super) async fn await_calls(world: &World) {
     loop {
         // A call that has just been started is counted at its first poll.
         world.sleep(POLL_INTERVAL).await;
-        if ledger.lock().calls.1 == 0 {
+        if ledger.lock().running_calls == 0 {
             return;
         }
     }

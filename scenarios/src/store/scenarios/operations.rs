@@ -36,6 +36,25 @@ const WATCHES: usize = 3;
 /// The only action.
 const RESTART: &str = "restart";
 
+/// The way to restart the store, which a plan stores as the value of that action.
+enum Restart {
+    /// Has no effect while the store runs.
+    Child,
+    /// Restarts it as an operator would.
+    Group,
+    Kill,
+}
+
+impl Restart {
+    const fn of(value: u64) -> Self {
+        match value {
+            0 => Self::Child,
+            2 => Self::Group,
+            _ => Self::Kill,
+        }
+    }
+}
+
 /// Builds the scenario.
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
@@ -120,20 +139,24 @@ async fn drive(world: World) -> Result<(), TestError> {
             continue;
         };
         world.note(RESTARTS);
-        if operation.value == 0 {
-            // This has no effect while the store runs.
-            if let Some(result) = world.within(TIMEOUT, top.restart_child("store")).await {
-                world.check_error("restart_child", &result);
+        match Restart::of(operation.value) {
+            Restart::Child => {
+                if let Some(result) = world.within(TIMEOUT, top.restart_child("store")).await {
+                    world.check_error("restart_child", &result);
+                }
             }
-        } else if operation.value == 2 {
-            // Restart it as an operator would.
-            if let Some(result) = world.within(TIMEOUT, top.restart_group("store")).await {
-                world.check_error("restart_group", &result);
+            Restart::Group => {
+                if let Some(result) = world.within(TIMEOUT, top.restart_group("store")).await {
+                    world.check_error("restart_group", &result);
+                }
             }
-        } else if let Some(Ok(child)) = world.within(TIMEOUT, top.which_child("store")).await
-            && let (Some(process), Some(node)) = (child.process, world.node(node))
-        {
-            node.kill(process);
+            Restart::Kill => {
+                if let Some(Ok(child)) = world.within(TIMEOUT, top.which_child("store")).await
+                    && let (Some(process), Some(node)) = (child.process, world.node(node))
+                {
+                    node.kill(process);
+                }
+            }
         }
     }
     await_safety_end(world).await
