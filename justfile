@@ -78,8 +78,6 @@ fuzz target="" seconds="600":
     set -euo pipefail
     # cargo-fuzz sets `RUSTFLAGS`, which overrides the flag in `.cargo/config.toml`.
     export RUSTFLAGS="--cfg madsim"
-    # The wrapper would not optimize the targets, which instantiate the generic decoders.
-    export RUSTC_WORKSPACE_WRAPPER=
     # Use the workspace's versions of the dependencies.
     cp Cargo.lock tests/fuzz/Cargo.lock
     selected={{quote(target)}}

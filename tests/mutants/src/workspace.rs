@@ -204,7 +204,7 @@ impl Workspace {
 
     /// Returns the path of the driver binary.
     fn driver(&self) -> PathBuf {
-        self.target.join("release/run_seed")
+        self.target.join("sim/run_seed")
     }
 
     /// Removes mutants that do not compile, builds the driver and returns its path.
@@ -262,13 +262,13 @@ impl Workspace {
     /// Builds the driver and the `steadfast` command. Returns the compiler errors.
     fn compile(&self) -> Result<Vec<Message>, ToolError> {
         let mut cargo = Command::new("cargo");
-        cargo.args(["build", "--quiet", "--release", "--message-format=json"]);
+        cargo.args(["build", "--quiet", "--profile=sim", "--message-format=json"]);
         cargo.args(["-p", "steadfast-scenarios", "--bins"]);
         cargo
             .current_dir(&self.root)
             .env("CARGO_TARGET_DIR", &self.target);
         for package in INCREMENTAL {
-            let profile = format!("profile.release.package.{package}.incremental=true");
+            let profile = format!("profile.sim.package.{package}.incremental=true");
             cargo.args(["--config", &profile]);
         }
         let result = cargo.output().map_err(|error| ToolError::Command {
