@@ -248,22 +248,3 @@ fn error_names_a_damaged_snapshot_as_in_the_data_directory() {
         Ok(())
     });
 }
-
-#[test]
-fn error_of_a_full_disk_names_no_type() {
-    let only = &NODES[..1];
-    let incidents = Incidents::default().with("the disk is full");
-    let full = on_note(FAIL, Fault::DiskFull, Target::Node(only[0]), SECOND);
-    cluster("raft_full_message", 0..1, only)
-        .checker(move || incidents.clone().without("steadfast::"))
-        .faults(move |_| vec![full.clone()])
-        .run(move |world| async move {
-            leader(&world).await?;
-            put(&world, only[0], "before").await?;
-            world.note(FAIL);
-            world.sleep(SECOND / 100).await;
-            // The write may succeed once there is room.
-            drop(put(&world, only[0], "during").await);
-            Ok(())
-        });
-}

@@ -59,7 +59,9 @@ fn restarted_leader_does_not_resume_its_term_and_reads_its_acknowledged_write() 
 fn store_with_a_full_disk_restarts_with_backoff_and_recovers() {
     let full = on_note("full", Fault::DiskFull, Target::Node(LEADER), SECOND * 3);
     let test = single_voter("raft_full_backoff", vec![full]);
-    let test = test.checker(|| Incidents::default().with("the disk is full"));
+    // The error names no Rust type.
+    let incidents = || Incidents::default().with("the disk is full");
+    let test = test.checker(move || incidents().without("steadfast::"));
     test.run(async |world| {
         leader(&world).await?;
         put(&world, LEADER, "before").await?;
