@@ -10,8 +10,8 @@ use steadfast::supervision::{
 
 use super::{exits, panics_on_stop};
 use crate::conformance::harness::{
-    Bench, Command, LONG, Mark, OnStart, OnStop, STOP_LIMIT, SharedLog, cases, lenient,
-    one_for_one, panicked, process_of,
+    Bench, Command, LONG, Mark, OnStart, OnStop, STOP_LIMIT, SharedLog, cases, cases_on_threads,
+    lenient, one_for_one, panicked, process_of,
 };
 
 cases! {
@@ -25,6 +25,10 @@ cases! {
     restart_sends_no_signal_to_peers,
     final_exit_signals_each_peer_once,
     peer_that_does_not_trap_exits_also_exits,
+}
+
+cases_on_threads! {
+    supervisor_observes_each_exit_reason_once,
 }
 
 async fn supervisor_observes_each_exit_reason_once(bench: Bench) {

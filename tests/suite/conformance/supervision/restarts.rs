@@ -1,4 +1,6 @@
 //! Restart types: which exit reasons restart which children.
+//!
+//! `exit_signals` covers permanent children, which restart after every exit.
 
 use steadfast::process::ExitReason;
 use steadfast::supervision::{ChildStatus, Restart, Strategy, SupervisorRef, SupervisorSpec};
@@ -9,14 +11,12 @@ use crate::conformance::harness::{
 };
 
 cases! {
-    permanent_child_restarts_after_any_exit,
     transient_child_restarts_only_after_an_abnormal_exit,
     temporary_child_never_restarts,
     group_restart_removes_a_temporary_sibling,
 }
 
 cases_on_threads! {
-    permanent_child_restarts_after_any_exit,
     transient_child_restarts_only_after_an_abnormal_exit,
     temporary_child_never_restarts,
     group_restart_removes_a_temporary_sibling,
@@ -37,15 +37,6 @@ async fn end_child(bench: &Bench, top: &SupervisorRef, command: Option<Command>)
         None => bench.node().kill(process_of(top, "a").await),
     }
     mark
-}
-
-async fn permanent_child_restarts_after_any_exit(bench: Bench) {
-    let top = supervise_one(&bench, Restart::Permanent).await;
-    for (command, reason) in exits(ExitReason::failed("no")) {
-        let mark = end_child(&bench, &top, command).await;
-        let exit = format!("exit a: {reason}");
-        bench.assert_log(top.id(), mark, &[&exit, "start a"]).await;
-    }
 }
 
 async fn transient_child_restarts_only_after_an_abnormal_exit(bench: Bench) {
