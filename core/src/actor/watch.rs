@@ -11,7 +11,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::overload::Throttle;
-use crate::collections::{CompactSort, SortedMap};
+use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Address, Context, Node, ProcessId, QueueStatus};
@@ -347,9 +347,9 @@ impl ActorsStatus {
 
     fn keep_first(&mut self) {
         self.busiest
-            .compact_sort_by_key(|actor| Reverse((actor.queued, actor.per_second, actor.busy)));
+            .sort_by_key(|actor| Reverse((actor.queued, actor.per_second, actor.busy)));
         self.busiest.truncate(Self::LISTED_MAX);
-        self.stuck.compact_sort_by_key(|actor| Reverse(actor.busy));
+        self.stuck.sort_by_key(|actor| Reverse(actor.busy));
         self.stuck.truncate(Self::LISTED_MAX);
     }
 }

@@ -18,7 +18,6 @@ use super::messaging::{
     Caller, Delivered, Destination, Envelope, Holder, Lane, Letter, Mode, Parcel, Policy, QueueId,
 };
 use super::wire;
-use crate::collections::CompactSort;
 use crate::label::Label;
 use crate::process::{DeliveryError, Node, ProcessId, Reply};
 use crate::registry::RegistryError;
@@ -314,7 +313,7 @@ impl<M: Message> ClusterAddress<M> {
             }
         })
         .await;
-        results.compact_sort_by_key(|(process, _)| *process);
+        results.sort_by_key(|(process, _)| *process);
         Ok(results)
     }
 

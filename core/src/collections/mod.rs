@@ -12,11 +12,9 @@ mod entry;
 mod iter;
 mod map;
 mod set;
-mod sort;
 #[cfg(test)]
 mod tests;
 
 pub use entry::Entry;
 pub use map::SortedMap;
 pub use set::SortedSet;
-pub use sort::CompactSort;

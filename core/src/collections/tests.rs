@@ -5,7 +5,7 @@ use std::ops::{Bound, RangeBounds};
 
 use proptest::prelude::*;
 
-use super::{CompactSort, Entry, SortedMap, SortedSet};
+use super::{Entry, SortedMap, SortedSet};
 
 /// A value so large that a chunk holds only 19 entries.
 type Value = (u16, [[u64; 32]; 4]);
@@ -162,11 +162,4 @@ proptest! {
         prop_assert_eq!(Ok(ours), postcard::from_bytes(&bytes));
     }
 
-    #[test]
-    fn sorting_is_stable(mut pairs: Vec<(u8, u8)>) {
-        let mut expected = pairs.clone();
-        expected.sort_by_key(|pair| pair.0 % 8);
-        pairs.compact_sort_by_key(|pair| pair.0 % 8);
-        prop_assert_eq!(pairs, expected);
-    }
 }

@@ -6,7 +6,6 @@ use super::failure::{Failure, FailureKind};
 use super::protocol::{Child, NodeReport, Response};
 use super::server::Connection;
 use crate::cluster::{ChildError, ChildLocation, Cluster, ClusterChild, StateReport};
-use crate::collections::CompactSort;
 use crate::coordination::{CoordinatorOptions, Overview, Selection};
 use crate::label::Label;
 use crate::registry::Registry;
@@ -217,7 +216,7 @@ impl<'a> Handler<'a> {
                 && node.is_none_or(|node| child.location == ChildLocation::Node(node))
                 && (child.name.contains(text) || is_full_name(child))
         });
-        children.compact_sort_by_key(|child| matches!(child.location, ChildLocation::Node(_)));
+        children.sort_by_key(|child| matches!(child.location, ChildLocation::Node(_)));
         let total = children.len();
         let listed = children.into_iter().take(limit.min(CHILDREN_MAX));
         let children = listed.map(describe).collect();

@@ -11,7 +11,6 @@ use super::error::{JoinError, LeaveError, MembershipConfigError};
 use super::hub::{Hub, MembershipCounts};
 use super::roster::{Peer, PeerState};
 use super::subscription::MembershipSubscription;
-use crate::collections::CompactSort;
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, Incarnation, NodeId, Runtime};
 use crate::supervision::ChildSpec;
@@ -111,7 +110,7 @@ impl<R: Runtime> Membership<R> {
                 member: self.own(),
                 state: PeerState::Alive,
             });
-            members.compact_sort();
+            members.sort();
         }
         members
     }

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use super::report::Status;
 use crate::cluster::{ChildLocation, Cluster};
-use crate::collections::CompactSort;
 use crate::label::Label;
 use crate::runtime::NodeId;
 
@@ -132,7 +131,7 @@ fn reminders(cluster: &Cluster, unix_time: Duration) -> Vec<ReminderStatus> {
 
 fn child_types(cluster: &Cluster, filter: &str) -> Vec<ChildTypeStatus> {
     let mut children = cluster.children();
-    children.compact_sort_by_key(|child| match child.location {
+    children.sort_by_key(|child| match child.location {
         ChildLocation::GivenUp(_) => 0,
         ChildLocation::Pending => 1,
         ChildLocation::Node(_) => 2,

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use super::report::{ElectionStatus, LockStatus, QueuePlace, SessionStatus};
-use crate::collections::CompactSort;
 use crate::coordination::{EntryView, Overview, QueueView, SessionView};
 use crate::store::LeaseId;
 
@@ -72,7 +71,7 @@ impl Queues {
             }
         }
         // List contended locks first, since they matter most to operators.
-        locks.compact_sort_by_key(|lock| std::cmp::Reverse(lock.waiting.len()));
+        locks.sort_by_key(|lock| std::cmp::Reverse(lock.waiting.len()));
         let longest = locks.len().max(elections.len()).max(sessions.len());
         locks.truncate(len_max);
         elections.truncate(len_max);

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use steadfast::__private::collections::CompactSort;
 use steadfast::runtime::{EntropyStream, NodeId};
 use steadfast_sim::{Key, Operation, Plan};
 
@@ -106,7 +105,7 @@ impl Rng {
                 value: self.between(0, values.saturating_sub(1)),
             })
             .collect();
-        operations.compact_sort_by_key(|operation| operation.at);
+        operations.sort_by_key(|operation| operation.at);
         operations
     }
 

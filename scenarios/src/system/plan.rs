@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use steadfast::__private::collections::CompactSort;
 use steadfast::runtime::NodeId;
 use steadfast_sim::Plan;
 use steadfast_sim::fault::{
@@ -175,8 +174,7 @@ fn add_accidents(plan: &mut Plan, count: u64, rng: &mut Rng) {
     }
     add_backlogs(plan);
     add_deletions(plan);
-    plan.operations
-        .compact_sort_by_key(|operation| operation.at);
+    plan.operations.sort_by_key(|operation| operation.at);
     if Settings::generate(plan).engine != Engine::Memory && rng.chance(0.3) {
         let crash = Fault::Crash { wipe_disk: false };
         let duration = Duration::from_millis(100);

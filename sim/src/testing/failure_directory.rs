@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::{env, process};
 
-use steadfast::__private::collections::CompactSort;
 use steadfast::Label;
 
 use super::test_id::{TestId, sanitize};
@@ -226,7 +225,7 @@ fn oldest(directory: &Path, kept: usize) -> io::Result<Vec<PathBuf>> {
             entries.push((metadata.modified()?, entry.path()));
         }
     }
-    entries.compact_sort();
+    entries.sort();
     entries.truncate(entries.len().saturating_sub(kept));
     Ok(entries.into_iter().map(|(_, path)| path).collect())
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::record::{HostRecord, Record};
 use crate::cluster::messaging::hash;
-use crate::collections::{CompactSort, SortedMap, SortedSet};
+use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 use crate::runtime::NodeId;
 use crate::store::{LeaseId, Revision};
@@ -86,7 +86,7 @@ impl Hosts {
 
     fn update_offers(&mut self) -> bool {
         let mut records = Vec::from_iter(&self.records);
-        records.compact_sort_by_key(|(_, host)| host.created);
+        records.sort_by_key(|(_, host)| host.created);
         let newest = records.into_iter().filter_map(|(lease, host)| {
             let record = host.record.as_ref()?;
             Some((record.node, (*lease, record)))

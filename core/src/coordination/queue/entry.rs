@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::collections::CompactSort;
 use crate::coordination::permits::PermitRequest;
 use crate::store::{Entry, Key, KeyRange, LeaseId, Reading, Revision, Value};
 use crate::types::FencingToken;
@@ -115,7 +114,7 @@ impl Queue {
     /// Builds a queue from entries in any order.
     pub(crate) fn from_entries(stored: &[Entry]) -> Self {
         let mut entries: Vec<_> = stored.iter().map(QueueEntry::from_stored).collect();
-        entries.compact_sort_by(|a, b| (a.token, &a.key).cmp(&(b.token, &b.key)));
+        entries.sort_by(|a, b| (a.token, &a.key).cmp(&(b.token, &b.key)));
         Self { entries }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::filter::Filter;
 use super::queue::Queue;
-use crate::collections::{CompactSort, SortedMap};
+use crate::collections::SortedMap;
 use crate::label::Label;
 use crate::process::ProcessId;
 use crate::registry::data::RegistryChange;
@@ -67,7 +67,7 @@ impl Routes {
                 queues.extend(found.flatten().map(AsRef::as_ref));
             }
         }
-        queues.compact_sort_by_key(|queue: &&Queue| queue.id);
+        queues.sort_by_key(|queue: &&Queue| queue.id);
         queues.dedup_by_key(|queue| queue.id);
         queues
     }

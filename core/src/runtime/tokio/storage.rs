@@ -16,7 +16,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::claim::{ActivityGuard, Claim, ClaimError};
-use crate::collections::{CompactSort, SortedSet};
+use crate::collections::SortedSet;
 use crate::runtime::{FileName, StorageError, StorageOperation};
 
 /// The number of lock stripes, which bounds concurrent file operations.
@@ -194,7 +194,7 @@ impl Directory {
                 let file = name.and_then(|name| FileName::new(name).ok());
                 found.extend(file.filter(|file| file.as_str().starts_with(&wanted)));
             }
-            found.compact_sort();
+            found.sort();
             Ok(found)
         };
         let result = self.blocking(work).await;

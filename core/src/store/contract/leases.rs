@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use super::Harness;
 use super::verdict::{Verdict, ensure, has_keys, put_leased, same};
-use crate::collections::CompactSort;
 use crate::runtime::contract::case::contract_cases;
 use crate::store::{Invalid, KeyRange, LeaseError, LeaseId, TransactError};
 
@@ -30,7 +29,7 @@ async fn distinct<H: Harness>(harness: Arc<H>) -> Verdict {
     for _ in 0..5 {
         leases.push(harness.store().await.grant(ttl).await?.lease);
     }
-    leases.compact_sort();
+    leases.sort();
     leases.dedup();
     same("leases", leases.len(), 6)?;
     ensure(

@@ -7,7 +7,6 @@ use super::engine::{EtcdEngine, RequestFailure, Retry, first_of, quota_exceeded,
 use super::revisions::catch_up;
 use super::watch::EtcdWatch;
 use super::wire::{WireError, WireEvent, WireRefusal};
-use crate::collections::CompactSort;
 use crate::runtime::{Clock, Timestamp, timeout};
 use crate::store::budgets::Budgets;
 use crate::store::{
@@ -94,7 +93,7 @@ impl EtcdEngine {
                 Operation::Delete(_) | Operation::Read(_) => None,
             })
             .collect();
-        leases.compact_sort();
+        leases.sort();
         leases.dedup();
         if leases.len() > 1 {
             for lease in &leases {
@@ -348,7 +347,7 @@ impl Engine for EtcdEngine {
                 wire.lease_time_to_live(endpoint, lease)
             });
             let mut info = info.await.map_err(|error| to_lease_error(error, lease))?;
-            info.keys.compact_sort();
+            info.keys.sort();
             Ok(info)
         })
     }
@@ -364,7 +363,7 @@ impl Engine for EtcdEngine {
                 })
             });
             let mut leases = listed.await.map_err(|error| to_unavailable(error, limit))?;
-            leases.compact_sort();
+            leases.sort();
             Ok(leases)
         })
     }

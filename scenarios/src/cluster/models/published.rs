@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::CompactSort as _;
 use steadfast::System;
 use steadfast::actor::{
     Actor, ActorContext, ActorError, ActorRef, ActorResult, ActorType, ClusterActor, ReminderError,
@@ -247,7 +246,7 @@ impl Case<'_> {
         }
         self.world.sleep(PROMPT).await;
         let mut exits = self.address.ask(Request::TakeExits).await?;
-        exits.compact_sort_by_key(|exit| exit.0);
+        exits.sort_by_key(|exit| exit.0);
         expect_eq!("a watch fires exactly once", exits, expected)
     }
 

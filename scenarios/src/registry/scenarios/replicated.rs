@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use steadfast::__private::collections::CompactSort;
 use steadfast::runtime::NodeId;
 use steadfast_sim::Plan;
 use steadfast_sim::fault::{Episode, Fault, FaultKind, Start, Swarm, Target};
@@ -187,8 +186,7 @@ fn plan_winner_crash(plan: &mut Plan) {
             conflict.value = rng.between(0, VALUES - 1);
             plan.operations.push(conflict);
         }
-        plan.operations
-            .compact_sort_by_key(|operation| operation.at);
+        plan.operations.sort_by_key(|operation| operation.at);
     }
     let nodes = u64::from(plan.topology.nodes);
     plan.episodes.push(Episode {

@@ -1,6 +1,6 @@
 //! Rows that remain visible on a node, because it has missed their update or removal.
 
-use steadfast::__private::collections::{CompactSort, SortedMap};
+use steadfast::__private::collections::SortedMap;
 use steadfast::process::ProcessId;
 use steadfast::registry::{Cause, EntryParts, Query, RegistryChange, RegistryEntry, RegistryKey};
 use steadfast::runtime::NodeId;
@@ -46,7 +46,7 @@ impl StaleRows {
         held.retain(|key| !rows.contains_key(key));
         let own = rows.values().filter(|row| row.process == process);
         held.extend(own.map(|row| row.key.clone()));
-        held.compact_sort();
+        held.sort();
     }
 
     /// Evaluates a query over all entries of a scope, overlaid with its stale rows.
@@ -61,7 +61,7 @@ impl StaleRows {
         let stale_rows = rows.values().filter(|row| *row.key.scope == *scope);
         let mut found: Vec<_> = others.chain(stale_rows.cloned()).collect();
         found.retain(|row| query.matches(row));
-        found.compact_sort_by(|one, other| {
+        found.sort_by(|one, other| {
             (&one.key.name, one.process).cmp(&(&other.key.name, other.process))
         });
         found.truncate(query.most().unwrap_or(usize::MAX));

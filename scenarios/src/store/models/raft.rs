@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::collections::CompactSort;
 use steadfast::process::Context;
 use steadfast::runtime::{NodeId, Port, Storage as _};
 use steadfast::store::{
@@ -148,8 +147,7 @@ impl<'a> Model<'a> {
                 && all.iter().all(agrees)
                 && let Some(leader) = all[0].leader
             {
-                self.members
-                    .compact_sort_by_key(|member| member.id != leader);
+                self.members.sort_by_key(|member| member.id != leader);
                 return Ok(());
             }
             if self.world.time() > deadline {

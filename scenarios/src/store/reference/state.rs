@@ -2,7 +2,7 @@
 
 use std::cmp::{Ordering, Reverse};
 
-use steadfast::__private::collections::{CompactSort, SortedMap, SortedSet};
+use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::store::Limits;
 
 use super::call::{
@@ -29,10 +29,10 @@ pub(crate) fn find(rows: &Rows, search: &ReadRequest, revision: u64, limits: &Li
     match (search.by, search.descending) {
         (SortBy::Key, false) => {}
         (SortBy::Key, true) => found.reverse(),
-        (SortBy::Created, false) => found.compact_sort_by_key(|row| row.created),
-        (SortBy::Created, true) => found.compact_sort_by_key(|row| Reverse(row.created)),
-        (SortBy::Changed, false) => found.compact_sort_by_key(|row| row.changed),
-        (SortBy::Changed, true) => found.compact_sort_by_key(|row| Reverse(row.changed)),
+        (SortBy::Created, false) => found.sort_by_key(|row| row.created),
+        (SortBy::Created, true) => found.sort_by_key(|row| Reverse(row.created)),
+        (SortBy::Changed, false) => found.sort_by_key(|row| row.changed),
+        (SortBy::Changed, true) => found.sort_by_key(|row| Reverse(row.changed)),
     }
     let limit = search.limit.unwrap_or(usize::MAX).min(limits.read_len_max);
     let more = found.len() > limit;

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use steadfast::__private::collections::CompactSort;
 use steadfast::process::{Context, Signal};
 use steadfast::supervision::tasks::{
     LateTasks, OnTimeout, StreamOptions, StreamOptionsError, TaskError, TaskSupervisor,
@@ -51,12 +50,12 @@ impl Model<'_> {
         let mut free_at = vec![0; rng.between(1, 4) as usize];
         let is_ordered = rng.chance(0.5);
         let mut expected = self.inputs.map(|seconds| {
-            free_at.compact_sort();
+            free_at.sort();
             free_at[0] += seconds;
             (free_at[0], seconds)
         });
         if !is_ordered {
-            expected.compact_sort();
+            expected.sort();
         }
         let options = StreamOptions::new(free_at.len())
             .ordered(is_ordered)

@@ -3,7 +3,6 @@
 use std::io::BufRead;
 
 use serde::Serialize;
-use steadfast::__private::collections::CompactSort;
 
 use super::anomaly::{Anomaly, HIDDEN_LOSS, REUSED_VALUE, UNDRAINED_QUEUE, is_ok};
 use super::list_append::{self, Isolation, Transactions};
@@ -133,7 +132,7 @@ fn report<V: Vocabulary>(
             explanation: weakness.to_owned(),
         });
     }
-    findings.compact_sort_by_key(|finding| std::cmp::Reverse(verdict(finding)));
+    findings.sort_by_key(|finding| std::cmp::Reverse(verdict(finding)));
     findings.truncate(FINDINGS_MAX);
     let operations = file.history.operations();
     let has_failed = |operation: &&Operation<_, _>| matches!(operation.outcome, Outcome::Failed);

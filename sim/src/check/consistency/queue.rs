@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use steadfast::__private::collections::CompactSort;
-
 use super::anomaly::{
     Anomaly, DUPLICATE_MESSAGE, HIDDEN_LOSS, LOST_MESSAGE, REUSED_VALUE, UNDRAINED_QUEUE,
     UNEXPECTED_MESSAGE, abbreviate, is_ok, operation_line, precedes,
@@ -172,7 +170,7 @@ pub(super) fn check(
         }
     }
     // A reused value puts all other anomalies in doubt, and a hidden loss is only a possibility.
-    anomalies.compact_sort_by_key(|it| (it.invariant != REUSED_VALUE, it.invariant == HIDDEN_LOSS));
+    anomalies.sort_by_key(|it| (it.invariant != REUSED_VALUE, it.invariant == HIDDEN_LOSS));
     anomalies
 }
 

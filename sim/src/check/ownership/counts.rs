@@ -1,7 +1,7 @@
 //! The number of tasks, actors and operating-system resources, by host and site.
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::{CompactSort, SortedMap};
+use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::site::Site;
@@ -148,12 +148,12 @@ impl Counts {
     pub(crate) fn set_inventory(&mut self, since: u64, mut inventory: Vec<Holding>) {
         // Of the processes with one name, that with the most new members counts.
         let new = |it: &Holding| it.members.iter().filter(|it| it.created_at > since).count();
-        inventory.compact_sort_by_key(|holding| (new(holding), holding.members.len()));
+        inventory.sort_by_key(|holding| (new(holding), holding.members.len()));
         for holding in self.holdings.values_mut() {
             holding.members.clear();
         }
         for mut holding in inventory {
-            holding.members.compact_sort_by_key(|it| it.created_at);
+            holding.members.sort_by_key(|it| it.created_at);
             let site = Site::within(&holding.owner, holding.resource.words().0);
             let group = Kind::Resource(holding.resource).of(holding.host, site);
             self.holdings.insert(group, holding);

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use steadfast::__private::collections::{CompactSort, SortedMap, SortedSet};
+use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 
 use super::finding::{CUT_SHORT, duration_text};
@@ -114,7 +114,7 @@ impl Ownership {
             Kind::Unjoined => {
                 let ends = self.tasks.unjoined.values().filter(|(it, _)| it == group);
                 population.spawns = ends.map(|(_, time)| *time).collect();
-                population.spawns.compact_sort();
+                population.spawns.sort();
             }
             Kind::Resource(_) => {
                 let members = sample.holding.iter().flat_map(|holding| &holding.members);
@@ -503,7 +503,7 @@ fn unowned(surroundings: &dyn Surroundings, tasks: &[&Task], has_faults: bool) -
             && (!has_faults || has_lost_connection(task))
     });
     let mut times = Vec::from_iter(tasks.filter_map(|task| task.handle.dropped_at()));
-    times.compact_sort();
+    times.sort();
     times
 }
 

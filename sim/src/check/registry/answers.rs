@@ -1,6 +1,6 @@
 //! Checks that registry query results match a scan of the model.
 
-use steadfast::__private::collections::{CompactSort, SortedSet};
+use steadfast::__private::collections::SortedSet;
 use steadfast::registry::{Metadata, RegistryKey};
 
 use super::query::Asked;
@@ -138,7 +138,7 @@ pub(super) fn scan(view: &View, scope: &str, asked: &Asked) -> Vec<Row> {
         })
         .collect();
     // The sort is stable, so the joins of one process keep their order.
-    rows.compact_sort_by(|one, other| (&one.name, one.process).cmp(&(&other.name, other.process)));
+    rows.sort_by(|one, other| (&one.name, one.process).cmp(&(&other.name, other.process)));
     rows.truncate(asked.limit.unwrap_or(usize::MAX));
     rows
 }

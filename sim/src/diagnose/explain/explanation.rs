@@ -1,6 +1,6 @@
 //! Renders the records that led to a failure.
 
-use steadfast::__private::collections::{CompactSort, SortedMap};
+use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 
 use super::relevance::{NAMED, Ranked};
@@ -49,7 +49,7 @@ impl Explanation {
         names: &ProgramNames,
     ) -> Self {
         ranked.truncate(RECORDS_MAX);
-        ranked.compact_sort_by_key(|ranked| ranked.position);
+        ranked.sort_by_key(|ranked| ranked.position);
         let mut ranked = ranked.into_iter().peekable();
         let options = Options {
             ids,
@@ -97,7 +97,7 @@ impl Explanation {
     /// refers to that record itself.
     pub(crate) fn ranked(&self) -> impl Iterator<Item = (u64, &str, bool)> {
         let mut ranked: Vec<_> = self.indices.iter().zip(&self.shown).collect();
-        ranked.compact_sort_by_key(|(_, shown)| std::cmp::Reverse(shown.score));
+        ranked.sort_by_key(|(_, shown)| std::cmp::Reverse(shown.score));
         ranked
             .into_iter()
             .map(|(index, shown)| (*index, &*shown.line, shown.score >= NAMED / 2))
@@ -109,9 +109,9 @@ impl Explanation {
     pub fn lines(&self, max: usize) -> Vec<String> {
         let room = max.saturating_sub(1);
         let mut by_score: Vec<usize> = (0..self.shown.len()).collect();
-        by_score.compact_sort_by_key(|shown| std::cmp::Reverse(self.shown[*shown].score));
+        by_score.sort_by_key(|shown| std::cmp::Reverse(self.shown[*shown].score));
         by_score.truncate(room);
-        by_score.compact_sort();
+        by_score.sort();
         let mut left = self.counts.clone();
         let mut lines = Vec::with_capacity(by_score.len() + 1);
         for shown in by_score.into_iter().map(|shown| &self.shown[shown]) {
@@ -185,7 +185,7 @@ fn omitted_summary(left: &SortedMap<Domain, u64>) -> Option<String> {
         .iter()
         .map(|(domain, count)| (*count, *domain))
         .collect();
-    domains.compact_sort_by_key(|(count, domain)| (std::cmp::Reverse(*count), *domain));
+    domains.sort_by_key(|(count, domain)| (std::cmp::Reverse(*count), *domain));
     let most: Vec<String> = domains
         .iter()
         .filter(|(count, _)| *count > 0)

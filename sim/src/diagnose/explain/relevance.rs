@@ -10,7 +10,7 @@
 
 use std::collections::BTreeSet;
 
-use steadfast::__private::collections::{CompactSort, SortedMap, SortedSet};
+use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::event::{
     BootEvent, CoordinationEvent, ElectionEvent, Event, FailureEvent, LockEvent, ProcessEvent,
     RegistryEvent, SessionEvent, StoreEvent, SupervisionEvent,
@@ -489,7 +489,7 @@ fn best(score: &[u32], max: usize) -> Vec<usize> {
     let mut positions: Vec<usize> = (0..score.len())
         .filter(|position| score[*position] > 0)
         .collect();
-    positions.compact_sort_by_key(|position| std::cmp::Reverse((score[*position], *position)));
+    positions.sort_by_key(|position| std::cmp::Reverse((score[*position], *position)));
     positions.truncate(max);
     positions
 }

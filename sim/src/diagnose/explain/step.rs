@@ -3,7 +3,6 @@
 //! The failure message marks the step with `since record N`. Record `N` is the workload's
 //! note for the step, and the library events after it are the step's effects.
 
-use steadfast::__private::collections::CompactSort;
 use steadfast::event::{Event, FailureEvent, StoreEvent};
 
 use super::relevance::Ranked;
@@ -44,7 +43,7 @@ pub(super) fn rank(records: &[Record], start: usize, ranked: &[Ranked]) -> Vec<R
         .filter(|position| *position < start && !is_note(position))
         .collect();
     // Faults, crashes and data loss come before library events.
-    earlier.compact_sort_by_key(|position| matches!(records[*position].event, TraceEvent::Core(_)));
+    earlier.sort_by_key(|position| matches!(records[*position].event, TraceEvent::Core(_)));
     let positions = (Some(start).into_iter().filter(is_note))
         .chain(latest(Role::Significant, SIGNIFICANT_MAX))
         .chain(latest(Role::Error, CONTEXT_MAX))
@@ -122,7 +121,7 @@ pub fn objects(records: &[Record]) -> Vec<String> {
         }
         subjects(record, |subject| found.extend(object(subject)));
     }
-    found.compact_sort_by_key(|(order, _)| *order);
+    found.sort_by_key(|(order, _)| *order);
     let mut objects = Vec::new();
     for (_, object) in found {
         if objects.len() < OBJECTS_MAX && !objects.contains(&object) {

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use steadfast::__private::collections::{CompactSort, SortedMap, SortedSet};
+use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::runtime::NodeId;
 
 use super::Entry;
@@ -37,7 +37,7 @@ pub(super) fn rank_faults(
         };
         ranked.push((cost, Reverse(*position)));
     }
-    ranked.compact_sort();
+    ranked.sort();
     ranked.into_iter().map(|(_, position)| position.0).collect()
 }
 
@@ -124,6 +124,6 @@ fn faults(entries: &[Entry<'_>]) -> Vec<usize> {
             }
         }
     }
-    positions.compact_sort();
+    positions.sort();
     positions
 }

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use steadfast::__private::collections::{CompactSort, SortedMap};
+use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 
 use crate::trace::annotation::{Annotation, ProgramEvent};
@@ -123,7 +123,7 @@ pub(super) fn order(
 ) -> Vec<Candidate> {
     let costs = lanes.values().flat_map(|lane| costs(class, lane, anchors));
     let mut costs: Vec<_> = costs.collect();
-    costs.compact_sort_by_key(|(cost, candidate)| (*cost, Reverse(candidate.position)));
+    costs.sort_by_key(|(cost, candidate)| (*cost, Reverse(candidate.position)));
     costs.into_iter().map(|(_, candidate)| candidate).collect()
 }
 
@@ -152,7 +152,7 @@ fn costs(class: Class, members: &Lane<'_>, anchors: &[usize]) -> Vec<(usize, Can
         let count = similar.len();
         let first = similar[0].position;
         let last = similar[count - 1].position;
-        similar.compact_sort_by_key(|member| (member.distance, Reverse(member.position)));
+        similar.sort_by_key(|member| (member.distance, Reverse(member.position)));
         let nearest = similar[0].distance;
         if matches!(class, Class::Warning | Class::DiskFailure | Class::Failure) && count > RARE_MAX
         {

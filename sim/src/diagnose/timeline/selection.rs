@@ -7,7 +7,7 @@
 
 use std::cmp::Reverse;
 
-use steadfast::__private::collections::{CompactSort, SortedMap, SortedSet};
+use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::event::{Event, FailureEvent, StoreEvent};
 use steadfast::failure::Severity;
@@ -289,7 +289,7 @@ fn take_turns(classes: SortedMap<Class, Vec<Candidate>>, max: usize) -> Vec<Cand
         let ranked = candidates.into_iter().take(max).enumerate();
         scored.extend(ranked.map(|(rank, candidate)| (class.score(rank), candidate)));
     }
-    scored.compact_sort_by_key(|(score, _)| Reverse(*score));
+    scored.sort_by_key(|(score, _)| Reverse(*score));
     // A record can be both a step and a part of the explanation.
     let mut positions = SortedSet::new();
     let mut selected: Vec<_> = scored
@@ -298,7 +298,7 @@ fn take_turns(classes: SortedMap<Class, Vec<Candidate>>, max: usize) -> Vec<Cand
         .take(max)
         .map(|(_, candidate)| candidate)
         .collect();
-    selected.compact_sort_by_key(|candidate| candidate.position);
+    selected.sort_by_key(|candidate| candidate.position);
     selected
 }
 
@@ -315,7 +315,7 @@ fn order_losses(
     let effect = |loss: &Candidate| effects.get(&loss.position).copied();
     let is_unread = |loss: &mut Candidate| effect(loss) == Some(Effect::Unread);
     let unread = losses.extract_if(.., is_unread).collect();
-    losses.compact_sort_by_key(|loss| {
+    losses.sort_by_key(|loss| {
         let is_next = next_crashes.contains(&entries[loss.position].time());
         (!is_next, effect(loss))
     });
@@ -563,7 +563,7 @@ fn task(annotation: &Annotation) -> Option<u64> {
 
 /// Returns the writes of the retries that are nearest to an anchor, within a third of `max` lines.
 fn order_retries(mut retries: Vec<Retry>, anchors: &[usize], max: usize) -> Vec<Candidate> {
-    retries.compact_sort_by_key(|retry| {
+    retries.sort_by_key(|retry| {
         let distance = |anchor: &usize| anchor.abs_diff(retry.repeat);
         anchors.iter().map(distance).min()
     });

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use serde::Serialize;
-use steadfast::__private::collections::{CompactSort, SortedMap};
+use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::chart::{Bar, Chart, Delivery, Group, Row};
@@ -294,7 +294,7 @@ impl Tracks {
                 write_name(writer, "process_name", group, &track_group.name())?;
                 write_order(writer, "process_sort_index", group, group.pid)?;
             }
-            slices.compact_sort_by_key(|slice| slice.from);
+            slices.sort_by_key(|slice| slice.from);
             // The end of the last slice on each of the threads into which the track is split.
             let mut ends: Vec<u64> = Vec::new();
             for slice in &slices {

@@ -1,7 +1,5 @@
 //! Parses events and values in the subset of EDN that histories use.
 
-use steadfast::__private::collections::CompactSort;
-
 use super::fields::{Fields, Naming};
 use super::format::{Line, SyntaxError};
 use super::value::Value;
@@ -181,7 +179,7 @@ impl<'a> Scanner<'a> {
         if self.rest.starts_with('{') {
             let mut set = self.sequence('}', depth)?;
             if let Edn::Value(Value::List(elements)) = &mut set {
-                elements.compact_sort();
+                elements.sort();
             }
             return Ok(set);
         }

@@ -1,6 +1,5 @@
 //! The fields of an event that is written as a map.
 
-use steadfast::__private::collections::CompactSort;
 use steadfast::Label;
 
 use super::entry::{Entry, Kind};
@@ -183,7 +182,7 @@ fn resembles(name: &str, known: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let sorted = |word: &str| {
         let mut bytes = word.as_bytes().to_vec();
-        bytes.compact_sort();
+        bytes.sort();
         bytes
     };
     let longer = name.strip_prefix(known).is_some_and(|rest| rest.len() <= 1);

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use steadfast::__private::collections::{CompactSort, SortedMap, SortedSet};
+use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
@@ -287,7 +287,7 @@ impl FilterError {
     /// Returns the error for a subject that matches none of `names`.
     pub(super) fn unknown(subject: &str, names: SortedSet<String>) -> Self {
         let mut known: Vec<String> = names.into_iter().collect();
-        known.compact_sort_by_key(|name| Reverse(similarity(subject, name)));
+        known.sort_by_key(|name| Reverse(similarity(subject, name)));
         let more = known.len().saturating_sub(NAMES_MAX);
         known.truncate(NAMES_MAX);
         Self::Subject {

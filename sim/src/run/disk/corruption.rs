@@ -4,7 +4,6 @@ use std::cmp::Reverse;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use steadfast::__private::collections::CompactSort;
 use steadfast::runtime::FileName;
 
 use super::Disk;
@@ -37,7 +36,7 @@ pub(crate) fn corrupt_file(disk: &mut Disk, key: Key, how: Corruption) -> Option
         Some((sequence, file))
     });
     let mut synced: Vec<_> = synced.collect();
-    synced.compact_sort_by_key(|(sequence, _)| Reverse(*sequence));
+    synced.sort_by_key(|(sequence, _)| Reverse(*sequence));
     let (_, file) = choose_recent(key.with_text("file"), &synced)?;
     let damage = match (file, how) {
         (File::Path(path), Corruption::RemoveFile) => remove_path(&mut disk.tree, path),

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use madsim::runtime::Handle;
 use madsim::task::AbortHandle;
-use steadfast::__private::collections::CompactSort;
 use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 
@@ -499,9 +498,9 @@ impl<'a> Director<'a> {
         let key = Key::new(plan.seed, "core");
         let mut nodes: Vec<NodeId> = plan.topology.ids().collect();
         let quorum = nodes.len() / 2 + 1;
-        nodes.compact_sort_by_key(|node| key.with(u64::from(node.0)).bits());
+        nodes.sort_by_key(|node| key.with(u64::from(node.0)).bits());
         nodes.truncate(quorum);
-        nodes.compact_sort();
+        nodes.sort();
         nodes
     }
 

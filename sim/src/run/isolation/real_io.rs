@@ -16,7 +16,6 @@ use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::CompactSort;
 
 use super::call_site;
 use super::hints::Hints;
@@ -129,7 +128,7 @@ impl Monitor {
     pub(crate) fn warnings(&self) -> Vec<String> {
         let mut warnings = read(self.warnings.as_ref());
         // Parallel runs may warn at the same time.
-        warnings.compact_sort_by(|one, other| one.topic.cmp(&other.topic));
+        warnings.sort_by(|one, other| one.topic.cmp(&other.topic));
         warnings.dedup_by(|one, other| one.topic == other.topic);
         warnings.into_iter().map(|warning| warning.text).collect()
     }

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::{CompactSort, SortedMap};
+use steadfast::__private::collections::SortedMap;
 
 /// The number of kinds after which further ones are omitted.
 const KINDS_MAX: usize = 1_000;
@@ -50,7 +50,7 @@ impl MomentCounts {
     #[must_use]
     pub fn describe(&self, shows_all: bool) -> String {
         let mut kinds: Vec<_> = self.0.iter().collect();
-        kinds.compact_sort_by_key(|(_, count)| std::cmp::Reverse((count.hit, count.seen)));
+        kinds.sort_by_key(|(_, count)| std::cmp::Reverse((count.hit, count.seen)));
         let (hit, missed) = kinds.split_at(kinds.partition_point(|(_, count)| count.hit > 0));
         let mut text = format!(
             "moments: crashes and kills hit {} of {} kinds",

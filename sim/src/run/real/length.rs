@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use steadfast::__private::collections::CompactSort;
 use steadfast::runtime::NodeId;
 
 use super::NODES_MAX;
@@ -160,7 +159,7 @@ fn shift_episode(
 /// Returns all nodes, shuffled by the key.
 fn shuffled(key: Key, nodes: u32) -> Vec<NodeId> {
     let mut all: Vec<_> = (1..=nodes).map(NodeId).collect();
-    all.compact_sort_by_key(|node| key.with(u64::from(node.0)).bits());
+    all.sort_by_key(|node| key.with(u64::from(node.0)).bits());
     all
 }
 

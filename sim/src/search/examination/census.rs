@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use steadfast::__private::collections::{CompactSort, SortedMap, SortedSet};
+use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::runtime::NodeId;
 
 use super::{Examination, Examiner, observations};
@@ -239,7 +239,7 @@ impl Examiner<'_> {
                 seeds.push((Reverse(count), seed));
             }
         }
-        seeds.compact_sort();
+        seeds.sort();
         seeds.dedup_by_key(|(count, _)| *count);
         seeds.truncate(if self.policy.checks_tasks {
             CHECKED_SEEDS_MAX
@@ -281,7 +281,7 @@ impl Examiner<'_> {
         for (_, (group, count)) in &mut faulty {
             *count = count.saturating_sub(calm.get(group).copied().unwrap_or(0));
         }
-        faulty.compact_sort_by_key(|(seed, (_, excess))| (Reverse(*excess), *seed));
+        faulty.sort_by_key(|(seed, (_, excess))| (Reverse(*excess), *seed));
         // A count that faults always raise, such as that of a pool, must not take all the runs.
         let (mut levels, mut seeds) = (SortedSet::new(), SortedSet::new());
         faulty.retain(|(seed, (group, excess))| {

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::sync::atomic::Ordering;
 
-use steadfast::__private::collections::{CompactSort, SortedMap, SortedSet};
+use steadfast::__private::collections::{SortedMap, SortedSet};
 
 use super::{Examiner, observations};
 use crate::check::ownership::{Finding, Problem, Site};
@@ -60,7 +60,7 @@ impl Examiner<'_> {
             }
         }
         // A new message is the most likely to come from a path that logs nothing.
-        unread.compact_sort();
+        unread.sort();
         self.policy.reads_logs.store(true, Ordering::Relaxed);
         let (mut replayed, mut confirmed) = (SortedSet::new(), SortedSet::new());
         for (_, seed, site) in unread {
@@ -92,7 +92,7 @@ impl Examiner<'_> {
 /// Returns the observations in an order that does not depend on the number of jobs.
 fn by_seed(policy: &Policy) -> Result<Vec<(u64, Observation)>, String> {
     let mut all = observations(policy)?;
-    all.compact_sort_by_key(|(seed, _)| *seed);
+    all.sort_by_key(|(seed, _)| *seed);
     Ok(all)
 }
 
@@ -138,7 +138,7 @@ fn replay_order(observations: Vec<(u64, Observation)>) -> Vec<Replay> {
             }));
         }
     }
-    queue.compact_sort();
+    queue.sort();
     queue
 }
 
@@ -163,7 +163,7 @@ pub(crate) fn first_findings(
     logged.extend(possibly.map(|(_, finding)| finding.site.clone()));
     found.extend(unread.into_iter().filter(|it| !logged.contains(&it.1.site)));
     found.retain(|(seed, _)| is_selected(*seed));
-    found.compact_sort_by_key(|(seed, finding)| (finding.problem, finding.site.clone(), *seed));
+    found.sort_by_key(|(seed, finding)| (finding.problem, finding.site.clone(), *seed));
     found.dedup_by_key(|(_, finding)| (finding.problem, finding.site.clone()));
     Ok(found)
 }

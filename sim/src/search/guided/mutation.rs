@@ -8,8 +8,6 @@ use std::mem::discriminant;
 use std::ops::Range;
 use std::time::Duration;
 
-use steadfast::__private::collections::CompactSort;
-
 use crate::fault::{Aim, Episode, Fault, Start, Trigger};
 use crate::plan::{Key, Plan};
 
@@ -229,6 +227,5 @@ fn move_operation(plan: &mut Plan, key: Key) {
         return;
     };
     plan.operations[from].at = plan.operations[to].at;
-    plan.operations
-        .compact_sort_by_key(|operation| operation.at);
+    plan.operations.sort_by_key(|operation| operation.at);
 }

@@ -1,6 +1,6 @@
 //! Reduces the number of nodes in a plan.
 
-use steadfast::__private::collections::{CompactSort, SortedMap};
+use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use crate::plan::Plan;
@@ -9,7 +9,7 @@ use crate::plan::Plan;
 pub(super) fn counts(nodes: u32) -> Vec<u32> {
     let mut counts = vec![1, 2, 3, 5, nodes / 2, nodes.saturating_sub(1)];
     counts.retain(|count| (1..nodes).contains(count));
-    counts.compact_sort();
+    counts.sort();
     counts.dedup();
     counts
 }
@@ -52,9 +52,9 @@ fn kept(plan: &Plan, count: u32) -> SortedMap<NodeId, NodeId> {
         *references.entry(node).or_default() += 1;
     }
     let mut nodes: Vec<_> = plan.topology.ids().collect();
-    nodes.compact_sort_by_key(|node| std::cmp::Reverse(references.get(node).copied()));
+    nodes.sort_by_key(|node| std::cmp::Reverse(references.get(node).copied()));
     nodes.truncate(count as usize);
-    nodes.compact_sort();
+    nodes.sort();
     nodes.into_iter().zip((1..).map(NodeId)).collect()
 }
 

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use steadfast::__private::collections::CompactSort;
 use steadfast::runtime::NodeId;
 
 use crate::fault::{AnyFault, Corruption, Delay, ExtendedFault, Fault, Target};
@@ -180,7 +179,7 @@ pub(super) fn numbers(number: u64) -> Vec<u64> {
         rounded(number, 2),
     ];
     smaller.retain(|smaller| *smaller < number);
-    smaller.compact_sort();
+    smaller.sort();
     smaller.dedup();
     smaller
 }

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use steadfast::__private::collections::CompactSort;
 use steadfast::runtime::NodeId;
 
 use super::{fewer_nodes, simpler};
@@ -56,7 +55,7 @@ pub(super) fn with_shorter_safety(failed: &PlannedRun) -> Vec<Plan> {
         return Vec::new();
     }
     let mut lengths = [last_change(plan), end(&run.report), plan.limits.safety / 2];
-    lengths.compact_sort();
+    lengths.sort();
     lengths
         .into_iter()
         .filter_map(|length| with_safety(plan, length))
@@ -228,9 +227,7 @@ pub(super) fn with_simpler_operation(plan: &Plan, index: usize, value_is_id: boo
     let plans = simpler.map(|operation| {
         let mut smaller = plan.clone();
         smaller.operations[index] = operation;
-        smaller
-            .operations
-            .compact_sort_by_key(|operation| operation.at);
+        smaller.operations.sort_by_key(|operation| operation.at);
         smaller
     });
     plans.collect()

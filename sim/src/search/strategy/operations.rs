@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use proptest::prelude::Strategy;
 use proptest::{collection, sample};
-use steadfast::__private::collections::CompactSort;
 use steadfast::Label;
 
 use super::episodes::{episodes, node};
@@ -41,7 +40,7 @@ pub fn operations(
         value,
     });
     collection::vec(operation, 0..=OPERATIONS_MAX).prop_map(|mut operations| {
-        operations.compact_sort_by_key(|operation| operation.at);
+        operations.sort_by_key(|operation| operation.at);
         operations
     })
 }

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use steadfast::__private::collections::CompactSort;
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
@@ -64,7 +63,7 @@ impl OperationMix {
                 }
             })
             .collect();
-        operations.compact_sort_by_key(|operation| operation.at);
+        operations.sort_by_key(|operation| operation.at);
         operations
     }
 

@@ -13,7 +13,6 @@ mod handlers;
 
 use std::time::Duration;
 
-use steadfast::__private::collections::CompactSort;
 use steadfast::__private::system::has_actors;
 use steadfast::SystemBuilder;
 use steadfast::runtime::{NodeId, Observer as _};
@@ -130,15 +129,14 @@ impl Upgrade {
             let episode = Episode::during(stop, Target::Node(node), at..at + downtime);
             plan.episodes.push(episode);
         }
-        plan.operations
-            .compact_sort_by_key(|operation| operation.at);
+        plan.operations.sort_by_key(|operation| operation.at);
     }
 
     /// Returns the deployments of a seed, in order.
     fn steps(self, plan: &Plan) -> Vec<(NodeId, &'static str)> {
         let key = Key::new(plan.seed, "upgrade");
         let mut nodes = Vec::from_iter(plan.topology.ids());
-        nodes.compact_sort_by_key(|node| key.with(node.0.into()).bits());
+        nodes.sort_by_key(|node| key.with(node.0.into()).bits());
         // Any two consecutive seeds have both kinds.
         let rolls_back = !self.is_final && plan.seed % 2 == 1;
         if rolls_back {

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Waker};
 
-use steadfast::__private::collections::CompactSort as _;
 use steadfast::Label;
 use steadfast::process::ProcessId;
 use steadfast::registry::{
@@ -127,7 +126,7 @@ impl Filter {
         }
         let (scope, mut expected) = (&self.scope, self.select(on));
         for rows in self.view.iter_mut().chain([&mut expected]) {
-            rows.compact_sort_by_key(|row| (row.name.clone(), row.process, row.metadata.clone()));
+            rows.sort_by_key(|row| (row.name.clone(), row.process, row.metadata.clone()));
         }
         let text = |row: &Row| format!("{scope}:{} of {} {}", row.name, row.process, row.metadata);
         let texts = |rows: &[Row]| Vec::from_iter(rows.iter().map(text));

@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, VecDeque};
 use petgraph::algo::kosaraju_scc;
 use petgraph::graph::{DiGraph, EdgeReference, NodeIndex};
 use petgraph::visit::EdgeRef as _;
-use steadfast::__private::collections::CompactSort;
 
 use super::dependencies::{Cause, Dependencies, Dependency, Source};
 use crate::check::consistency::anomaly::is_ok;
@@ -143,7 +142,7 @@ fn shortest_cycle<'a>(graph: &Graph<'a>) -> Option<Vec<Dependency<'a>>> {
     // The library's other algorithm is recursive, and a long path would overflow the stack.
     let mut components = kosaraju_scc(graph);
     components.retain(|nodes| nodes.len() > 1);
-    components.compact_sort_by_key(Vec::len);
+    components.sort_by_key(Vec::len);
     let mut search = Search {
         graph,
         components: vec![None; graph.node_count()],

@@ -2,8 +2,6 @@
 //!
 //! There are only linearly many: a dependency on each of many transactions is one on their group.
 
-use steadfast::__private::collections::CompactSort;
-
 use super::transaction::{Id, Transaction};
 use super::versions::{Append, List};
 use crate::check::consistency::anomaly::is_ok;
@@ -133,7 +131,7 @@ impl<'a> Dependencies<'a> {
             let acknowledged = transaction.completed.filter(|_| is_ok(transaction));
             acknowledged.unwrap_or(transaction.invoked).position
         };
-        self.timeline.compact_sort_by_key(time);
+        self.timeline.sort_by_key(time);
         for (id, transaction) in history.iter().enumerate() {
             let start = transaction.invoked.position;
             let earlier = self.timeline.partition_point(|other| time(other) < start);

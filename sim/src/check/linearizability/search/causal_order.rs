@@ -12,7 +12,7 @@
 
 use std::cell::Cell;
 
-use steadfast::__private::collections::{CompactSort, SortedMap};
+use steadfast::__private::collections::SortedMap;
 
 use super::problem::{NEVER, Operations, end_position};
 use super::stale_reads::{COMPARED_MAX, Changes, comparison_cost};
@@ -307,7 +307,7 @@ fn merge_epochs(epochs: Vec<Epoch>) -> Option<Vec<usize>> {
         .into_iter()
         .filter(|epoch| !epoch.order.is_empty())
         .partition(|epoch| epoch.ended < epoch.invoked);
-    spanning.compact_sort_by_key(|epoch| epoch.ended);
+    spanning.sort_by_key(|epoch| epoch.ended);
     if !spanning.is_sorted_by(|before, after| before.invoked < after.ended) {
         return None;
     }
@@ -325,6 +325,6 @@ fn merge_epochs(epochs: Vec<Epoch>) -> Option<Vec<usize>> {
         timed.push((position, epoch.order));
     }
     timed.extend(spanning.into_iter().map(|epoch| (epoch.ended, epoch.order)));
-    timed.compact_sort_by_key(|(position, _)| *position);
+    timed.sort_by_key(|(position, _)| *position);
     Some(timed.into_iter().flat_map(|(_, order)| order).collect())
 }

@@ -1,7 +1,5 @@
 //! Search for contradictions among the most recent operations.
 
-use steadfast::__private::collections::CompactSort;
-
 use super::problem::{Operations, items_until, prune_optional};
 use super::stale_reads::find_contradiction;
 use super::{SearchResult, decide};
@@ -28,7 +26,7 @@ pub(crate) fn succeeded<M: Model>(operations: &Operations<'_, M>, end: u64) -> V
         matches!(operation.outcome, Outcome::Ok(_)) && completed.is_some_and(|at| at <= end)
     };
     let mut results: Vec<usize> = (0..operations.len()).filter(has_succeeded).collect();
-    results.compact_sort_by_key(|index| operations[*index].completed);
+    results.sort_by_key(|index| operations[*index].completed);
     results
 }
 

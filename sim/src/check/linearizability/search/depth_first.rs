@@ -4,7 +4,7 @@
 //! the remaining ones, and backtracks if none is valid. A memo of the visited configurations keeps
 //! it from exploring the same remainder twice.
 
-use steadfast::__private::collections::{CompactSort, SortedSet};
+use steadfast::__private::collections::SortedSet;
 
 use super::SearchResult;
 use super::memo::{Full, Memo};
@@ -118,7 +118,7 @@ impl<'a, M: Model> Search<'a, M> {
         let mut required: Vec<usize> = (0..items.len())
             .filter(|index| items[*index].required)
             .collect();
-        required.compact_sort_by_key(|index| items[*index].invoked);
+        required.sort_by_key(|index| items[*index].invoked);
         let events: Vec<(u64, u64)> = required
             .iter()
             .map(|index| (items[*index].invoked, items[*index].ended))
@@ -208,7 +208,7 @@ impl<'a, M: Model> Search<'a, M> {
             .map_or((SortedSet::new(), None), |watch| (watch.states, watch.path));
         let state = |number: u32| self.states.get(number).clone();
         let mut states: Vec<_> = states.into_iter().map(state).collect();
-        states.compact_sort();
+        states.sort();
         let path = path.unwrap_or_default().into_iter();
         Observed {
             states,

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use steadfast::__private::collections::{CompactSort, SortedMap};
+use steadfast::__private::collections::SortedMap;
 
 use super::problem::{Item, NEVER};
 use crate::check::linearizability::Model;
@@ -49,10 +49,10 @@ impl Optional {
                 expiring.push(index);
             }
         }
-        expiring.compact_sort_by_key(|index| items[*index].ended);
+        expiring.sort_by_key(|index| items[*index].ended);
         let ends: Vec<u64> = expiring.iter().map(|index| items[*index].ended).collect();
         let mut by_invocation: Vec<u32> = (0..).take(expiring.len()).collect();
-        by_invocation.compact_sort_by_key(|number| items[expiring[*number as usize]].invoked);
+        by_invocation.sort_by_key(|number| items[expiring[*number as usize]].invoked);
         let mut highest = 0;
         let prefix_maxima = by_invocation.iter().map(|number| {
             highest = highest.max(*number);
@@ -63,7 +63,7 @@ impl Optional {
         let mut classes = Vec::new();
         let mut class_of = Vec::new();
         for mut members in calls.into_values() {
-            members.compact_sort_by_key(|index| items[*index].invoked);
+            members.sort_by_key(|index| items[*index].invoked);
             let first = numbered.len() as u32;
             class_of.extend(members.iter().map(|_| classes.len()));
             numbered.extend(members);

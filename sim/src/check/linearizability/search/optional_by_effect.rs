@@ -7,7 +7,7 @@
 //! Operations with the same call have the same effect, so the sweep need not try each of them. See
 //! [`OptionalByEffect::candidates`].
 
-use steadfast::__private::collections::{CompactSort, SortedMap};
+use steadfast::__private::collections::SortedMap;
 
 use super::problem::{Item, NEVER};
 use super::states::States;
@@ -77,7 +77,7 @@ impl OptionalByEffect {
                 is_removed: false,
             })
             .collect();
-        operations.compact_sort_by_key(|operation| (operation.ended, operation.invoked));
+        operations.sort_by_key(|operation| (operation.ended, operation.invoked));
 
         // An operation that never expires would keep `max_ended` at its maximum for all later
         // members, so such operations form kinds of their own.
@@ -174,7 +174,7 @@ impl OptionalByEffect {
 
 /// Returns the operations with the given numbers as the members of a kind.
 fn members(mut numbers: Vec<u32>, operations: &[Operation]) -> Vec<Member> {
-    numbers.compact_sort_by_key(|number| operations[*number as usize].invoked);
+    numbers.sort_by_key(|number| operations[*number as usize].invoked);
     let mut members = Vec::with_capacity(numbers.len());
     let mut max_ended = 0;
     for number in numbers {

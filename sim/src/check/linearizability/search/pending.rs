@@ -1,7 +1,5 @@
 //! A linked list of the events of required operations that are not yet placed.
 
-use steadfast::__private::collections::CompactSort;
-
 /// The end of the list.
 const NONE: u32 = u32::MAX;
 
@@ -31,7 +29,7 @@ impl Pending {
             positions.extend([*invoked, *ended]);
         }
         let mut order: Vec<u32> = (1..).take(positions.len() - 1).collect();
-        order.compact_sort_by_key(|event| positions[*event as usize]);
+        order.sort_by_key(|event| positions[*event as usize]);
         let mut next = vec![NONE; positions.len()];
         let mut previous = vec![NONE; positions.len()];
         let mut last = HEAD.0;

@@ -9,8 +9,6 @@
 //! The test is sound but incomplete: a history without stale reads still needs a search. Its cost
 //! is bounded by [`COMPARED_MAX`].
 
-use steadfast::__private::collections::CompactSort;
-
 use super::problem::{NEVER, Operations, end_position};
 use crate::check::linearizability::{Fits, Model};
 use crate::history::Outcome;
@@ -104,8 +102,8 @@ impl Changes {
                 }
             }
         }
-        completed.compact_sort_by_key(|change| change.invoked);
-        indeterminate.compact_sort_by_key(|change| change.invoked);
+        completed.sort_by_key(|change| change.invoked);
+        indeterminate.sort_by_key(|change| change.invoked);
         let mut max_completed_at = 0;
         for change in &mut completed {
             max_completed_at = max_completed_at.max(change.completed_at);
@@ -185,7 +183,7 @@ impl Changes {
 
 /// Sorts overwrites by completion position, and replaces each with the latest-invoked one so far.
 fn prefix_maxima(mut overwrites: Vec<(u64, Overwrite)>) -> Vec<(u64, Overwrite)> {
-    overwrites.compact_sort();
+    overwrites.sort();
     let mut latest = Overwrite {
         invoked: 0,
         operation: 0,
@@ -217,7 +215,7 @@ pub(crate) fn first_stale<M: Model>(model: &M, operations: &Operations<'_, M>) -
         .enumerate()
         .filter_map(|(index, operation)| Some((operation.completed?.position, index)))
         .collect();
-    ends.compact_sort();
+    ends.sort();
     let mut compared = 0;
     for (end, reader) in ends {
         let found = changes.contradiction(model, operations, reader, &mut compared);

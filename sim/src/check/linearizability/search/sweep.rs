@@ -2,8 +2,6 @@
 
 use std::collections::VecDeque;
 
-use steadfast::__private::collections::CompactSort;
-
 use super::SearchResult;
 use super::memo::{Full, Memo};
 use super::optional_by_effect::{OptionalByEffect, Progress};
@@ -143,7 +141,7 @@ impl<'a, M: Model> Sweep<'a, M> {
                 events.push((item.ended, EventKind::Completion, index));
             }
         }
-        events.compact_sort();
+        events.sort();
         self.reached.push(Configuration {
             state: self.states.number(self.model.initial()),
             latest: 0,
@@ -224,7 +222,7 @@ impl<'a, M: Model> Sweep<'a, M> {
                     overwriting.extend(self.enablers(operation)?);
                 }
             }
-            overwriting.compact_sort();
+            overwriting.sort();
             overwriting.dedup();
             let results = overwriting.into_iter().filter_map(|kind| {
                 let result = self.optional.kinds[kind as usize].result?;
@@ -305,9 +303,7 @@ impl<'a, M: Model> Sweep<'a, M> {
         let mut reached = std::mem::take(&mut self.reached);
         if reached.len() > 1 {
             // The memo rejects only later insertions, so the least constrained come first.
-            reached.compact_sort_by_key(|configuration| {
-                (configuration.latest, configuration.used.len())
-            });
+            reached.sort_by_key(|configuration| (configuration.latest, configuration.used.len()));
             self.memo = Memo::new(self.bounds.memory_bytes);
             for configuration in reached {
                 let is_new = self.insert(&configuration)?;

@@ -2,7 +2,6 @@
 
 use std::ops::RangeInclusive;
 
-use steadfast::__private::collections::CompactSort;
 use steadfast::Label;
 
 use super::minimal_conflict::minimal_conflict;
@@ -94,7 +93,7 @@ fn find_culprit<'a, M: Model>(
         .filter_map(|(index, operation)| Some((operation.completed?.position, index)))
         .filter(|(end, _)| between.contains(end))
         .collect();
-    ends.compact_sort();
+    ends.sort();
     let mut steps_left = CULPRIT_STEPS_MAX.min(bounds.steps);
     // Each attempt gets only a part of the remaining steps, so that later prefixes get some too.
     let mut check_prefix = |index: usize| {

@@ -1,7 +1,5 @@
 //! Shrinks a contradiction to a minimal set of results.
 
-use steadfast::__private::collections::CompactSort;
-
 use crate::check::linearizability::search::{
     Operations, SearchResult, decide, items_until, prune_optional, refute, succeeded,
 };
@@ -60,7 +58,7 @@ pub(crate) fn minimal_conflict<'a, M: Model>(
     let items = prune_optional(model, items);
     let mut relevant: Vec<usize> = items.iter().map(|item| item.source).collect();
     relevant.extend(&facts);
-    relevant.compact_sort();
+    relevant.sort();
     relevant.dedup();
     let index = |fact: &usize| relevant.binary_search(fact).ok();
     let indices: Vec<usize> = facts.iter().filter_map(index).collect();

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use serde::Serialize;
-use steadfast::__private::collections::{CompactSort, SortedMap};
+use steadfast::__private::collections::SortedMap;
 
 use crate::trace::annotation::{Annotation, ProgramEvent};
 use crate::trace::{Phase, Record, RunEvent, TraceEvent};
@@ -70,7 +70,7 @@ impl<'a> Census<'a> {
         let unit = unit?.max(UNIT_MIN);
         let end = end.max(unit);
         let mut lines: Vec<Line<'a>> = sites.into_values().collect();
-        lines.compact_sort_by_key(|line| Reverse((line.last, line.peak)));
+        lines.sort_by_key(|line| Reverse((line.last, line.peak)));
         let omitted = lines.len().saturating_sub(LINES_MAX);
         lines.truncate(LINES_MAX);
         for line in &mut lines {

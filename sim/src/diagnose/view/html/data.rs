@@ -5,7 +5,6 @@ use std::io::{self, Write};
 use serde::Serialize;
 use serde_json::Serializer;
 use serde_json::ser::Formatter;
-use steadfast::__private::collections::CompactSort;
 use steadfast::runtime::NodeId;
 
 use super::EVENTS_MAX;
@@ -184,7 +183,7 @@ pub(crate) fn omit_traffic(
         .filter(|entry| is_detail(*entry))
         .map(|entry| entry.index().abs_diff(focus.record))
         .collect();
-    distances.compact_sort_by(|left, right| right.cmp(left));
+    distances.sort_by(|left, right| right.cmp(left));
     let too_far = distances.get(too_many - 1).copied().unwrap_or(0);
     let before = positions.len();
     positions.retain(|position| {

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use steadfast::__private::collections::CompactSort;
-
 use super::config::Swarm;
 use super::fault_kind::FaultKind;
 use super::generator::{Generator, choose_weighted, log_uniform};
@@ -76,7 +74,7 @@ pub(super) fn aimed(generator: &Generator<'_>) -> Vec<Episode> {
     let mut ending = kinds.clone();
     ending.retain(|(kind, _)| matches!(kind, Aimable::Basic(FaultKind::Crash) | Aimable::Kill));
     let mut nodes = generator.nodes.clone();
-    nodes.compact_sort_by_key(|node| all.with_text("nodes").with(node.0.into()).bits());
+    nodes.sort_by_key(|node| all.with_text("nodes").with(node.0.into()).bits());
     for node in nodes.into_iter().take(NODES_MAX) {
         let key = all.with(node.0.into());
         let share = WINDOWS_MIN * (WINDOWS_MAX / WINDOWS_MIN).powf(key.unit());

@@ -1,7 +1,5 @@
 //! Swarm episodes that are triggered by events and target the node where the event occurs.
 
-use steadfast::__private::collections::CompactSort;
-
 use super::event_pattern::EventPattern;
 use super::fault_kind::FaultKind;
 use super::generator::{Generator, choose_weighted, extra_indexes, one_of};
@@ -147,7 +145,7 @@ fn weighted_sample(
         (unit.powf(1.0 / f64::from(weight)), kind)
     });
     let mut ranked: Vec<_> = scored.collect();
-    ranked.compact_sort_by(|(left, _), (right, _)| right.total_cmp(left));
+    ranked.sort_by(|(left, _), (right, _)| right.total_cmp(left));
     ranked.truncate(count);
     ranked.into_iter().map(|(_, kind)| kind).collect()
 }

@@ -1,7 +1,5 @@
 //! Extended faults in a swarm.
 
-use steadfast::__private::collections::CompactSort;
-
 use super::fault_kind::FaultKind;
 use super::generator::{Generator, extra_indexes, one_of};
 use crate::fault::{Corruption, Episode, ExtendedFault, ExtendedFaultKind, Fault, Start, Target};
@@ -73,7 +71,7 @@ fn episodes(generator: &Generator<'_>, key: Key) -> Vec<Episode> {
 /// Stops one node after another. Each is down for less than the interval between two stops.
 fn rolling_restart(generator: &Generator<'_>, key: Key) -> Vec<Episode> {
     let mut nodes = generator.nodes.clone();
-    nodes.compact_sort_by_key(|node| key.with(node.0.into()).bits());
+    nodes.sort_by_key(|node| key.with(node.0.into()).bits());
     let downtime = generator.length(key);
     let interval = downtime + generator.swarm.longest.mul_f64(key.with_text("gap").unit());
     let begin = generator.time(key.with_text("start"));

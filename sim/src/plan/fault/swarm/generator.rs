@@ -3,7 +3,6 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use steadfast::__private::collections::CompactSort;
 use steadfast::runtime::NodeId;
 
 use super::aimed::{Aiming, aimed, with_companions};
@@ -50,7 +49,7 @@ impl<'a> Generator<'a> {
         episodes.extend(at_steps(self));
         episodes.truncate(Swarm::EPISODES_MAX);
         // Timed episodes come first, by start time, and then triggered ones, by event count.
-        episodes.compact_sort_by_key(|episode| match episode.start {
+        episodes.sort_by_key(|episode| match episode.start {
             Start::At(at) => (0, at),
             Start::On { count, .. } => (1, Duration::from_secs(u64::from(count))),
         });
@@ -120,7 +119,7 @@ impl<'a> Generator<'a> {
         let count = 1 + self.part("kinds").below(kinds.len() as u64) as usize;
         // Weighted sampling without replacement (Efraimidis and Spirakis): keep the kinds with the
         // largest `u^(1/weight)`, where `u` is uniform in the unit interval.
-        kinds.compact_sort_by(|(left, left_weight), (right, right_weight)| {
+        kinds.sort_by(|(left, left_weight), (right, right_weight)| {
             let rank = |kind: FaultKind, weight: u32| {
                 let unit = self.part("mixture").with(kind as u64).unit();
                 unit.powf(1.0 / f64::from(weight))
@@ -241,7 +240,7 @@ impl<'a> Generator<'a> {
     /// is a single node.
     fn halves(&self, key: Key) -> (Vec<NodeId>, Vec<NodeId>) {
         let mut left = self.nodes.clone();
-        left.compact_sort_by_key(|node| key.with(u64::from(node.0)).bits());
+        left.sort_by_key(|node| key.with(u64::from(node.0)).bits());
         let upper = left.len().saturating_sub(1) as u64;
         let size = 1 + key.with_text("size").below(upper) as usize;
         let right = left.split_off(size.min(left.len()));

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use steadfast::__private::collections::CompactSort;
-
 use super::fault_kind::FaultKind;
 use super::generator::{Generator, extra_indexes, log_uniform, one_of};
 use crate::fault::{Episode, Target};
@@ -54,11 +52,11 @@ fn sequence(generator: &Generator<'_>, key: Key) -> Vec<Episode> {
     match pattern {
         Pattern::Across => {
             let mut nodes = generator.nodes.clone();
-            nodes.compact_sort_by_key(|node| key.with(u64::from(node.0)).bits());
+            nodes.sort_by_key(|node| key.with(u64::from(node.0)).bits());
             nodes.truncate(NODES_MAX);
             let count = nodes.len() as u32;
             let mut order: Vec<u32> = (1..=count).collect();
-            order.compact_sort_by_key(|rank| key.with_text("end").with(u64::from(*rank)).bits());
+            order.sort_by_key(|rank| key.with_text("end").with(u64::from(*rank)).bits());
             // All episodes have started before the first one ends.
             let episodes = (0..).zip(nodes).zip(order).map(|((index, node), rank)| {
                 let end = begin + step * (count + rank);

@@ -2,8 +2,6 @@
 
 use std::iter::successors;
 
-use steadfast::__private::collections::CompactSort;
-
 use super::at_steps::at_steps;
 use super::config::Swarm;
 use super::fault_kind::FaultKind;
@@ -112,7 +110,7 @@ impl Swarm {
             }
         }
         solos.extend((self.slow_disks > 0.0).then_some(Solo::SlowDisks));
-        solos.compact_sort_by_key(|solo| solo.has_shape());
+        solos.sort_by_key(|solo| solo.has_shape());
         solos
     }
 }

@@ -1,6 +1,6 @@
 //! The section of a stable trace that shows the program's `tracing` events.
 
-use steadfast::__private::collections::{CompactSort, SortedMap};
+use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::identifiers::Numbering;
@@ -36,7 +36,7 @@ impl Selection {
         }
         let mut groups: Vec<_> = groups.into_iter().collect();
         // Equal nodes may swap their roles when the schedule changes.
-        groups.compact_sort_by_key(|((name, is_numbered), lines)| {
+        groups.sort_by_key(|((name, is_numbered), lines)| {
             is_numbered.then(|| (numbering.masked(name), lines.clone()))
         });
         let mut text = "logs\n".to_owned();

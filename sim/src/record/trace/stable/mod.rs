@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::ops::Range;
 
-use steadfast::__private::collections::{CompactSort, SortedMap, SortedSet};
+use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, FailureEvent};
 use steadfast::failure::Settlement;
 use steadfast::runtime::NodeId;
@@ -246,9 +246,9 @@ fn node_ranks(sections: &[(Section, Vec<Group>)], blank: &Numbering) -> SortedMa
     }
     let mut roles: Vec<_> = roles.into_iter().collect();
     for (_, role) in &mut roles {
-        role.compact_sort();
+        role.sort();
     }
-    roles.compact_sort_by(|(_, left), (_, right)| left.cmp(right));
+    roles.sort_by(|(_, left), (_, right)| left.cmp(right));
     roles.into_iter().map(|(node, _)| node).zip(0..).collect()
 }
 

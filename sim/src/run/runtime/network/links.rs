@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use slab::Slab;
-use steadfast::__private::collections::CompactSort;
 use steadfast::runtime::{NodeId, Port};
 
 use super::bandwidth::Bandwidth;
@@ -226,7 +225,7 @@ impl Links {
         let mut found: Vec<_> = matching
             .map(|(key, message)| (message.id, message.copy, slot_of(key)))
             .collect();
-        found.compact_sort();
+        found.sort();
         found.into_iter().map(|(id, _, slot)| (id, slot)).collect()
     }
 

@@ -3,7 +3,6 @@
 use std::sync::atomic::Ordering;
 use std::task::Waker;
 
-use steadfast::__private::collections::CompactSort;
 use steadfast::runtime::NodeId;
 
 use super::{LiveTask, describe};
@@ -58,7 +57,7 @@ pub(crate) fn live_tasks(state: &State) -> Vec<String> {
             tasks.push((rank, id, Some((*ordinal, task))));
         }
     }
-    tasks.compact_sort_by_key(|(rank, ..)| *rank);
+    tasks.sort_by_key(|(rank, ..)| *rank);
     let lines = tasks.into_iter().take(Outcome::TASKS_MAX);
     let lines = lines.map(|(_, id, task)| match task {
         None => boot(state, id),

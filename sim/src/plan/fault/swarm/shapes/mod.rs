@@ -8,7 +8,6 @@ mod round;
 #[cfg(test)]
 mod tests;
 
-use steadfast::__private::collections::CompactSort;
 use steadfast::runtime::NodeId;
 
 use self::round::Round;
@@ -142,7 +141,7 @@ impl<'a> Shapes<'a> {
         };
         let key = Key::new(seed, "shape");
         let mut order = self.targets_of(shape);
-        order.compact_sort_by_key(|node| key.with_text("order").with(node.0.into()).bits());
+        order.sort_by_key(|node| key.with_text("order").with(node.0.into()).bits());
         let rounds = Round::all(self, &order, key, rounds);
         Turn::Shaped(rounds.flat_map(|round| round.episodes(shape)).collect())
     }

@@ -63,7 +63,7 @@ fn split_separates_each_server_once_and_spares_the_clients() {
             healed = at + episode.duration.unwrap();
             separated.extend(left);
         }
-        separated.compact_sort();
+        separated.sort();
         assert!(Topology::new(servers).ids().eq(separated));
     }
 }
