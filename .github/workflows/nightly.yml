@@ -23,7 +23,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
       - run: cargo update
-      - run: cargo test --workspace --test features project_of_the_manual
+      - run: cargo test --test suite project_of_the_manual
 
   # `merge` accepts only the journals of one executable, and only that one replays the capsules exactly.
   build:

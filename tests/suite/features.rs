@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 /// Returns a line for each package that the arguments select, with its features.
 fn packages(directory: &Path, arguments: &str) -> BTreeSet<String> {
@@ -39,12 +39,13 @@ fn assert_shared(part: &BTreeSet<String>, whole: &BTreeSet<String>, remedy: &str
 }
 
 #[test]
-fn unit_tests_of_one_package_share_the_build_of_the_workspace() {
+fn parts_of_the_tests_share_the_build_of_the_workspace() {
     let root = Path::new(ROOT);
     let workspace = packages(root, "--locked --workspace");
+    let remedy = "enable these features in tests/features/Cargo.toml";
+    assert_shared(&packages(root, "--locked"), &workspace, remedy);
     for suffix in ["", "-cli", "-ctl", "-host", "-scenarios", "-sim"] {
         let selection = format!("--locked -p steadfast{suffix} -p steadfast-features");
-        let remedy = "enable these features in tests/features/Cargo.toml";
         assert_shared(&packages(root, &selection), &workspace, remedy);
     }
 }

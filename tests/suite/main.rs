@@ -6,6 +6,7 @@ mod coordination_traces;
 mod damaged_files;
 mod determinism;
 mod event_names;
+mod features;
 mod generated_operations;
 mod models;
 mod public_items;

@@ -1,0 +1,1 @@
+//! Cargo requires a target. Only the dependencies of this package matter.
