@@ -144,8 +144,6 @@ pub mod actor;
 pub mod boot;
 #[cfg(not(steadfast_minimal))]
 pub mod cluster;
-#[doc(hidden)]
-pub mod collections;
 #[cfg(all(unix, feature = "control", not(steadfast_minimal)))]
 #[doc(hidden)]
 pub mod control;

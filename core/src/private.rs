@@ -3,7 +3,6 @@
 //!
 //! | item | user | purpose |
 //! |---|---|---|
-//! | `collections` | `steadfast-sim`, `steadfast-scenarios` | maps and sorting that compile quickly |
 //! | `audit` | `steadfast-sim`, `steadfast-scenarios` | the evidence that checkers read beside the trace |
 //! | `describe_incident` | `steadfast-sim` | reports describe an incident as the log does |
 //! | `enqueue` | `steadfast-sim` | delivers a message without calling a waker under its lock |
@@ -29,7 +28,6 @@ use crate::runtime::{InboxSender, Message, Offer, TaskHandle};
 pub use crate::actor::model::{replay, replayed, with_reply};
 #[cfg(not(steadfast_minimal))]
 pub use crate::cluster::encoding::values_of;
-pub use crate::collections;
 #[cfg(all(unix, feature = "control", not(steadfast_minimal)))]
 pub use crate::control;
 pub use crate::runtime::audit;

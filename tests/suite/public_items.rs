@@ -29,7 +29,7 @@ const CRATES: [(&str, &str); 2] = [("steadfast", "core"), ("steadfast_sim", "sim
 const ALIAS_MODULES: [&str; 3] = ["::prelude::", "::registry::backend::", "::check::builtin::"];
 
 /// Public modules that are not part of the API.
-const INTERNAL_MODULES: [&str; 3] = ["__private", "collections", "control"];
+const INTERNAL_MODULES: [&str; 2] = ["__private", "control"];
 
 /// The path of a module from the root of its crate.
 type Module = Vec<String>;

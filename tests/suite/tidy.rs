@@ -126,7 +126,6 @@ fn source_files_stay_within_the_line_limit() {
 
 /// The layers of core, the lowest first. Each may use those before it.
 const CORE_LAYERS: &[&str] = &[
-    "collections",
     "label",
     "milliseconds",
     "sync",
@@ -804,7 +803,6 @@ fn checkers_share_no_code_with_the_core() {
     // Checkers may read event and identity types, but no decision logic.
     let allowed = [
         "steadfast::__private::audit",
-        "steadfast::__private::collections",
         "steadfast::coordination",
         "steadfast::event",
         "steadfast::failure",

@@ -4,6 +4,7 @@
 //! store. A value with reminders is the byte `4`, a list of [`Reminder`] in postcard, and then the
 //! state in one of the other versions. Earlier releases refuse it, instead of ignoring its reminders.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -11,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::cluster::{AlarmTime, DueTime};
-use crate::collections::SortedMap;
 use crate::label::Label;
 use crate::store::Value;
 
@@ -356,7 +356,7 @@ impl Reminders {
 pub(super) struct Place {
     /// The latest time with which each keeps the place. A renewal that is refused, or whose handler
     /// fails, leaves the time as it was.
-    names: SortedMap<Label, DueTime>,
+    names: BTreeMap<Label, DueTime>,
     /// The sequence number of the first later message, in each of its queues.
     before: [u64; 2],
 }

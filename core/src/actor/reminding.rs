@@ -1,5 +1,6 @@
 //! The setting of reminders, and the waiting of an instance for the next one.
 
+use std::collections::BTreeMap;
 use std::task::{self, Poll};
 use std::time::Duration;
 
@@ -9,7 +10,6 @@ use super::evidence::Step;
 use super::format;
 use super::reminders::{LEN_MAX, Reminder, ReminderError};
 use crate::cluster::{DueTime, Timer, wire};
-use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::runtime::Clock as _;
@@ -33,7 +33,7 @@ struct Undecodable(Label, Label);
 
 /// The data that failed instances leave to their successors, which usually run on the same node.
 #[derive(Default)]
-pub(super) struct Successors<T>(Mutex<SortedMap<Label, T>>);
+pub(super) struct Successors<T>(Mutex<BTreeMap<Label, T>>);
 
 impl<T: Default> Successors<T> {
     pub(super) fn insert(&self, actor: Label, data: T) {

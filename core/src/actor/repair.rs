@@ -3,6 +3,7 @@
 //! A repair takes the place of an instance: under a [`Hold`], it has a token and a fence of its
 //! own, and uses the same [`Slot`]. The methods leave their timeouts to the caller.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,6 @@ use super::survey::{self, Item, PAGE_LEN};
 use crate::cluster::{
     ChildError, Cluster, ClusterChild, Deployment, Directory, DueTime, Hold, wire,
 };
-use crate::collections::SortedSet;
 use crate::label::Label;
 use crate::runtime::Clock as _;
 use crate::store::{KeyRange, Value};
@@ -152,11 +152,11 @@ impl Actors {
         }
         let items = self.page(database, after, limit).await?;
         let stored = items.iter().filter(|item| item.state().is_some());
-        let stored = SortedSet::from_iter(stored.map(Item::key));
+        let stored = BTreeSet::from_iter(stored.map(Item::key));
         let mut keys = Vec::from_iter(items.iter().map(Item::key).cloned());
         if !is_in_database {
             let active = self.directory.names(&self.actor_type, after, limit);
-            let merged = SortedSet::from_iter(keys.into_iter().chain(active));
+            let merged = BTreeSet::from_iter(keys.into_iter().chain(active));
             keys = merged.into_iter().take(limit).collect();
         }
         let next = match keys.last() {

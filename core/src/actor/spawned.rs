@@ -5,6 +5,7 @@
 //! together, because there may be very many.
 
 use std::any::{TypeId, type_name};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -12,7 +13,6 @@ use super::address::{ActorRef, short_name};
 use super::definition::Actor;
 use super::local::{Shared, Stoppable};
 use crate::cluster::STOP_GRACE;
-use crate::collections::SortedMap;
 use crate::process::Node;
 use crate::runtime::audit::{ActorEvidence, Evidence, Owner};
 use crate::runtime::{Observer as _, timeout};
@@ -25,7 +25,7 @@ type Position = (usize, u64);
 #[derive(Default)]
 struct State {
     types: Vec<TypeId>,
-    actors: SortedMap<Position, Weak<dyn Stoppable>>,
+    actors: BTreeMap<Position, Weak<dyn Stoppable>>,
     last_number: u64,
 }
 

@@ -3,6 +3,7 @@
 //! A conversion replaces a state with an equivalent one, on the condition that it is unchanged, so it
 //! needs no coordination with a running instance.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,7 +22,6 @@ use crate::cluster::{
     Alarm, AlarmTime, ChildError, Cluster, Deployment, Directory, DueTime, Fence, StateReport,
     Visit,
 };
-use crate::collections::SortedMap;
 use crate::label::Label;
 use crate::runtime::audit::ActorFact;
 use crate::runtime::{AnyRuntime, Clock as _};
@@ -154,7 +154,7 @@ impl Surveyor {
         } else if converts && database.is_some() && deployment.has_host_without_database {
             return refuse("a node still lacks the `CheckpointStore`: restart it with one first");
         }
-        let mut failures = SortedMap::new();
+        let mut failures = BTreeMap::new();
         let mut cursor = Cursor::default();
         while converts && let Some(page) = self.next_page(&mut cursor).await? {
             let results = join_all(page.iter().map(|item| self.update(item))).await;

@@ -1,11 +1,10 @@
 //! The messages that an instance has arranged for itself: at once, at a time, or at an exit.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::task::{Context, Poll};
 
 use crate::cluster::{Jobs, Timer};
-use crate::collections::SortedMap;
 use crate::process::ProcessId;
 use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Timestamp};
 
@@ -23,11 +22,11 @@ pub struct TimerId(Timestamp, u64);
 pub struct TooManyTimers;
 
 pub(super) struct Timers<M> {
-    messages: SortedMap<TimerId, M>,
+    messages: BTreeMap<TimerId, M>,
     /// The messages to itself, with the times at which they were sent.
     own: VecDeque<(Timestamp, M)>,
     /// The number of each watched process in `exits`.
-    watched: SortedMap<ProcessId, u64>,
+    watched: BTreeMap<ProcessId, u64>,
     exits: Option<Jobs<(ProcessId, M)>>,
     /// The exits that have occurred, each with the number of the first later message in the mailbox.
     exited: VecDeque<(u64, ProcessId, M)>,
@@ -41,9 +40,9 @@ pub(super) struct Timers<M> {
 impl<M> Default for Timers<M> {
     fn default() -> Self {
         Self {
-            messages: SortedMap::new(),
+            messages: BTreeMap::new(),
             own: VecDeque::new(),
-            watched: SortedMap::new(),
+            watched: BTreeMap::new(),
             exits: None,
             exited: VecDeque::new(),
             own_taken: 0,

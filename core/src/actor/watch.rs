@@ -4,6 +4,7 @@
 //! is noticed too. The process starts with the first actor, and has no timer while all are idle.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -11,7 +12,6 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::overload::Throttle;
-use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Address, Context, Node, ProcessId, QueueStatus};
@@ -197,7 +197,7 @@ impl Streak {
 pub(crate) struct Watch {
     supervisor: SupervisorRef,
     is_started: AtomicBool,
-    entries: Mutex<SortedMap<ProcessId, Entry>>,
+    entries: Mutex<BTreeMap<ProcessId, Entry>>,
     status: Mutex<ActorsStatus>,
     pub(super) rejections: Mutex<Throttle>,
     /// Whether anything has happened since the last sample.
@@ -276,7 +276,7 @@ impl Watch {
     async fn sample(&self, node: &Node, interval: Duration) -> bool {
         let known = self.status().types.into_iter();
         let mut types =
-            SortedMap::from_iter(known.map(|known| (known.name.clone(), unused(known.name))));
+            BTreeMap::from_iter(known.map(|known| (known.name.clone(), unused(known.name))));
         let mut status = ActorsStatus::default();
         let mut warnings = Vec::new();
         let mut next = self.entries.lock().keys().next().copied();

@@ -1,9 +1,10 @@
 //! The start order of services, from their phases and dependencies.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Serialize};
 
 use super::error::PlanError;
-use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 
 /// A service with its phase and dependencies.
@@ -73,7 +74,7 @@ impl BootPlan {
     /// name is unknown.
     #[must_use]
     pub fn dependents(&self, name: &str) -> Vec<Label> {
-        let mut affected = SortedSet::from([name]);
+        let mut affected = BTreeSet::from([name]);
         let mut dependents = Vec::new();
         // A service comes after its dependencies, so one pass is enough.
         for service in &self.services {
@@ -88,7 +89,7 @@ impl BootPlan {
 }
 
 fn dedup_dependencies(mut service: PlannedService) -> PlannedService {
-    let mut seen = SortedSet::new();
+    let mut seen = BTreeSet::new();
     service
         .dependencies
         .retain(|dependency| seen.insert(dependency.clone()));
@@ -114,14 +115,14 @@ enum Visit {
 
 impl Graph {
     fn new(phases: &[Label], services: &[PlannedService]) -> Result<Self, PlanError> {
-        let mut phase_indices = SortedMap::new();
+        let mut phase_indices = BTreeMap::new();
         for (index, phase) in phases.iter().enumerate() {
             if phase_indices.insert(phase, index).is_some() {
                 let phase = phase.clone();
                 return Err(PlanError::DuplicatePhase { phase });
             }
         }
-        let mut indices = SortedMap::new();
+        let mut indices = BTreeMap::new();
         for (index, service) in services.iter().enumerate() {
             if indices.insert(&service.name, index).is_some() {
                 let service = service.name.clone();
@@ -224,7 +225,7 @@ impl Graph {
         }
         let ready = missing.iter().enumerate();
         let ready = ready.filter(|(_, missing)| **missing == 0);
-        let mut ready: SortedSet<_> = ready
+        let mut ready: BTreeSet<_> = ready
             .map(|(index, _)| (self.phases[index], index))
             .collect();
         let mut order = Vec::with_capacity(self.dependencies.len());

@@ -3,10 +3,11 @@
 //! The table performs no side effects. It consumes supervisor events and health check
 //! results, and returns the resulting boot events.
 
+use std::collections::BTreeMap;
+
 use super::health::{Observation, Thresholds, Tracker};
 use super::plan::{BootPlan, PlannedService};
 use super::status::{BootState, BootStatus, ServiceState, ServiceStatus};
-use crate::collections::SortedMap;
 use crate::event::{BootEvent, HealthStatus, SupervisionEvent};
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
@@ -40,7 +41,7 @@ struct Service {
 
 pub(super) struct ServiceTable {
     plan: BootPlan,
-    services: SortedMap<Label, Service>,
+    services: BTreeMap<Label, Service>,
     state: BootState,
     /// The number of services, in plan order, that have completed their first start.
     first_starts: usize,

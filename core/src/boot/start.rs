@@ -1,5 +1,6 @@
 //! Starting the services of a node.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +11,6 @@ use super::health::{HealthCheck, Thresholds};
 use super::service_table::{ServiceOptions, ServiceTable};
 use super::shared_state::{ServicesListener, SharedState, TopListener};
 use super::spec::{BootSpec, ServiceSpec};
-use crate::collections::SortedMap;
 use crate::label::Label;
 use crate::process::{ExitReason, Node};
 use crate::runtime::{BoxFuture, Runtime};
@@ -101,7 +101,7 @@ fn start(
 fn build_tree(spec: BootSpec) -> Result<(SupervisorSpec, Arc<SharedState>), BootSpecError> {
     let plan = spec.check()?;
     let declared = spec.services.into_iter();
-    let mut declared: SortedMap<_, _> = declared
+    let mut declared: BTreeMap<_, _> = declared
         .map(|service| (service.name().clone(), service))
         .collect();
     let ordered = plan.services().iter();

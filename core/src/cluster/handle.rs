@@ -1,6 +1,7 @@
 //! A node's handle to the processes of its cluster.
 
 use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::task::Waker;
@@ -22,7 +23,6 @@ use super::supervisor::{
     StateReport,
 };
 use super::wire;
-use crate::collections::{SortedMap, SortedSet};
 use crate::coordination::Coordinator;
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, Node, ProcessId};
@@ -56,11 +56,8 @@ impl ClusterSpec {
     }
 
     /// Returns the builder method that was given an invalid argument, and the problem.
-    pub(crate) fn validate(
-        &self,
-        scopes: &SortedSet<&Label>,
-    ) -> Result<(), (&'static str, String)> {
-        let mut names = SortedSet::new();
+    pub(crate) fn validate(&self, scopes: &BTreeSet<&Label>) -> Result<(), (&'static str, String)> {
+        let mut names = BTreeSet::new();
         if let Some(task) = self.tasks.iter().find(|task| !names.insert(task.name)) {
             return Err(("task", format!("has two bodies for {:?}", task.name)));
         }
@@ -93,7 +90,7 @@ pub(super) struct Shared {
     /// The cluster children, if the node has a store.
     pub(super) directory: Option<Arc<Directory>>,
     /// The types that this node can run.
-    pub(super) child_types: SortedMap<Label, ChildType>,
+    pub(super) child_types: BTreeMap<Label, ChildType>,
     /// The node refers to its extensions weakly.
     _liveness: Arc<ClusterLiveness>,
 }
@@ -154,7 +151,7 @@ impl Cluster {
         limits: supervisor::Limits,
     ) -> Self {
         let types = spec.child_types.iter();
-        let child_types = SortedMap::from_iter(types.map(|ty| (ty.name().clone(), ty.clone())));
+        let child_types = BTreeMap::from_iter(types.map(|ty| (ty.name().clone(), ty.clone())));
         let names = child_types.keys().cloned().collect();
         let directory = |coordinator| Directory::new(coordinator, names, limits);
         let hub = Hub::new(node.clone());

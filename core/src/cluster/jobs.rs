@@ -1,10 +1,9 @@
 //! A set of futures that one task polls, each only when it has been woken.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
-use crate::collections::SortedMap;
 use crate::runtime::BoxFuture;
 use crate::sync::{Mutex, register_waker};
 
@@ -50,14 +49,14 @@ impl WakeList {
 
 /// Futures by ID. Removing one cancels it.
 pub(crate) struct Jobs<T> {
-    jobs: SortedMap<u64, (BoxFuture<'static, T>, Waker)>,
+    jobs: BTreeMap<u64, (BoxFuture<'static, T>, Waker)>,
     woken: WakeList,
 }
 
 impl<T> Jobs<T> {
     pub(crate) fn new() -> Self {
         Self {
-            jobs: SortedMap::new(),
+            jobs: BTreeMap::new(),
             woken: WakeList::default(),
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! It outlives the driver, so a driver crash loses neither members nor subscriptions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
@@ -15,7 +15,6 @@ use super::report_once::{Problem, ReportOnce};
 use super::roster::{Peer, Roster};
 use super::subscription::{MemberChange, Queue};
 use super::wire::{Envelope, Identity, VERSION};
-use crate::collections::SortedMap;
 use crate::event::{Event, MembershipEvent};
 use crate::failure::Severity;
 use crate::process::Context;
@@ -74,7 +73,7 @@ struct State {
     /// The result of the last leave, for callers that poll after the node has rejoined.
     leave_result: Result<(), LeaveError>,
     leave_waiters: Vec<Waker>,
-    queues: SortedMap<u64, Queue>,
+    queues: BTreeMap<u64, Queue>,
     subscriptions: u64,
     reports: ReportOnce,
     counts: MembershipCounts,
@@ -99,7 +98,7 @@ impl Hub {
             leave: Leave::Idle,
             leave_result: Err(LeaveError::NotRunning),
             leave_waiters: Vec::new(),
-            queues: SortedMap::new(),
+            queues: BTreeMap::new(),
             subscriptions: 0,
             reports: ReportOnce::default(),
             counts: MembershipCounts::default(),

@@ -1,8 +1,8 @@
 //! Deduplication of problem reports. A problem is reported again only after it has cleared.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::collections::{SortedMap, SortedSet};
 use crate::runtime::{NodeId, Timestamp};
 
 /// A problem that is reported once.
@@ -23,9 +23,9 @@ pub(super) enum Problem {
 /// The reported problems that have not cleared.
 #[derive(Debug, Default)]
 pub(super) struct ReportOnce {
-    reported: SortedSet<Problem>,
+    reported: BTreeSet<Problem>,
     /// The time of the last send failure, per peer.
-    send_failures: SortedMap<NodeId, Timestamp>,
+    send_failures: BTreeMap<NodeId, Timestamp>,
 }
 
 impl ReportOnce {

@@ -4,6 +4,7 @@
 //! changes. `foca` reports neither suspicions nor graceful leaves, so both are derived from
 //! the table.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use foca::State;
@@ -11,7 +12,6 @@ use serde::{Deserialize, Serialize};
 
 use super::subscription::MemberChange;
 use super::wire::{Identity, Rank};
-use crate::collections::SortedMap;
 use crate::runtime::NodeId;
 use crate::types::Member;
 
@@ -88,9 +88,9 @@ impl Entry {
 #[derive(Debug)]
 pub(super) struct Roster {
     own: NodeId,
-    entries: SortedMap<NodeId, Entry>,
+    entries: BTreeMap<NodeId, Entry>,
     /// The highest rank of each node that was ever seen up.
-    latest: SortedMap<NodeId, Rank>,
+    latest: BTreeMap<NodeId, Rank>,
     /// Incarnations with a lower number than their predecessor, paired with it.
     regressions: Vec<(Member, Member)>,
 }
@@ -99,8 +99,8 @@ impl Roster {
     pub(super) const fn new(own: NodeId) -> Self {
         Self {
             own,
-            entries: SortedMap::new(),
-            latest: SortedMap::new(),
+            entries: BTreeMap::new(),
+            latest: BTreeMap::new(),
             regressions: Vec::new(),
         }
     }
@@ -117,7 +117,7 @@ impl Roster {
         {
             return Vec::new();
         }
-        let table: SortedMap<NodeId, Entry> = rows.collect();
+        let table: BTreeMap<NodeId, Entry> = rows.collect();
         let mut changes = Vec::new();
         for (node, before) in &self.entries {
             // The protocol forgets only dead members.

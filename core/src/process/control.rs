@@ -2,7 +2,7 @@
 //! acknowledgement.
 
 use std::any::Any;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,7 +12,6 @@ use std::task::{Poll, Waker};
 use super::names::Names;
 use super::reply::ReplySender;
 use super::signal::{MonitorRef, Signal};
-use crate::collections::SortedMap;
 use crate::failure::InterruptFlag;
 use crate::label::Label;
 use crate::runtime::audit::FailureEvidence;
@@ -82,7 +81,7 @@ struct State {
     names: Option<Box<Names>>,
     signals: VecDeque<Signal>,
     /// The failures that are reported if the process exits without reading them.
-    unread: SortedMap<ProcessId, UnreadExit>,
+    unread: BTreeMap<ProcessId, UnreadExit>,
     /// The starter that waits for the acknowledgement, until that is sent.
     start: Option<ReplySender<Start>>,
     // Separate from `task`, because a body may poll its signals with its own waker.
@@ -113,7 +112,7 @@ impl Control {
                 is_stop_requested: false,
                 names: None,
                 signals: VecDeque::new(),
-                unread: SortedMap::new(),
+                unread: BTreeMap::new(),
                 start,
                 receiver: None,
                 task: None,

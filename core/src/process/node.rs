@@ -1,6 +1,7 @@
 //! The processes of one incarnation of one node.
 
 use std::any::Any;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, Location};
@@ -19,7 +20,6 @@ use super::signal::MonitorRef;
 use super::stop::{Completion, Extent, Loss, Stop};
 use super::table::{Descendant, Table, Wakers, Watcher};
 use super::task::{Body, ProcessTask};
-use crate::collections::SortedSet;
 use crate::event::{Event, ProcessEvent};
 use crate::failure::{Failure, FailureBook, FailureId, LogState, Severity};
 use crate::label::Label;
@@ -741,7 +741,7 @@ pub(crate) trait ExitHook: Send + Sync {
 
 /// The resource names that are claimed on one node.
 #[derive(Clone, Default)]
-struct Claims(Arc<Mutex<SortedSet<Label>>>);
+struct Claims(Arc<Mutex<BTreeSet<Label>>>);
 
 impl Claims {
     fn take(&self, name: Label) -> Option<Claim> {

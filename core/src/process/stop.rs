@@ -1,12 +1,12 @@
 //! The stop of a node, and the account of the work that it loses.
 
+use std::collections::BTreeSet;
 use std::future::pending;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use super::node::Node;
 use super::table::Watcher;
-use crate::collections::SortedSet;
 use crate::label::Label;
 use crate::runtime::audit::{Concern, ExtendedEvidence};
 use crate::runtime::{BoxFuture, Clock as _, Identity as _, Timestamp, timeout};
@@ -113,7 +113,7 @@ impl Stage {
 struct Progress {
     loss: Loss,
     /// The children that `loss.states` counts. Each may fail several times.
-    lost_states: SortedSet<Concern>,
+    lost_states: BTreeSet<Concern>,
     /// Whether the supervision trees have begun to stop.
     is_final: bool,
     /// Whether any caller has had to kill a top-level process.

@@ -1,5 +1,6 @@
 //! Checks requests against the limits.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::bytes::Key;
@@ -8,7 +9,6 @@ use super::lease::LeaseId;
 use super::limits::Limits;
 use super::range::KeyRange;
 use super::transaction::{Operand, Operation, Transaction};
-use crate::collections::SortedSet;
 
 /// Checks a key of a request.
 fn key(limits: &Limits, key: &Key) -> Result<(), Invalid> {
@@ -116,7 +116,7 @@ fn range_len(range: &KeyRange) -> usize {
 
 /// Checks that no key is put twice, or put and deleted. Deletes may overlap.
 fn disjoint_changes(operations: &[Operation]) -> Result<(), Invalid> {
-    let mut puts = SortedSet::new();
+    let mut puts = BTreeSet::new();
     for operation in operations {
         if let Operation::Put { key, .. } = operation
             && !puts.insert(key)

@@ -5,11 +5,11 @@
 //! writes checkpoints only of leases that have not been renewed since it took over, so steady
 //! renewals never touch the log.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::lease::LeaseId;
 use super::machine::{LeaseChange, Machine};
-use crate::collections::{SortedMap, SortedSet};
 use crate::runtime::Timestamp;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,8 +30,8 @@ struct Timer {
 /// already have been proposed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct LeaseClock {
-    timers: SortedMap<LeaseId, Timer>,
-    deadlines: SortedSet<(Timestamp, LeaseId)>,
+    timers: BTreeMap<LeaseId, Timer>,
+    deadlines: BTreeSet<(Timestamp, LeaseId)>,
 }
 
 impl LeaseClock {

@@ -1,17 +1,17 @@
 //! A bound on the number of concurrent requests, watches or sessions.
 
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 
-use crate::collections::SortedMap;
 use crate::sync::Mutex;
 
 #[derive(Default)]
 struct State {
     held: usize,
     last_ticket: u64,
-    waiters: SortedMap<u64, Waker>,
+    waiters: BTreeMap<u64, Waker>,
 }
 
 /// Counts the permits that are held.

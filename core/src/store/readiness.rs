@@ -1,11 +1,11 @@
 //! Tracking and awaiting a store's readiness on its node.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use super::error::Unavailable;
-use crate::collections::SortedMap;
 use crate::process::{Context, ExitReason};
 use crate::runtime::{BoxFuture, Clock, Timestamp, timeout};
 use crate::sync::Mutex;
@@ -34,7 +34,7 @@ struct State {
     /// The number of changes, so that a waiter does not miss one before it has registered.
     changes: u64,
     last_waiter: u64,
-    waiting: SortedMap<u64, Waker>,
+    waiting: BTreeMap<u64, Waker>,
 }
 
 /// The readiness state of one store, shared by its process and its clients.

@@ -3,6 +3,7 @@
 //! A watch is a cursor into the store's bounded, shared history, not a queue. A watch that falls
 //! behind that history fails with an explicit error.
 
+use std::collections::BTreeMap;
 use std::task::{Poll, Waker};
 
 use super::entry::Revision;
@@ -10,7 +11,6 @@ use super::error::WatchError;
 use super::machine::Machine;
 use super::range::KeyRange;
 use super::watch::Changes;
-use crate::collections::SortedMap;
 use crate::sync::register_waker;
 
 struct Watcher {
@@ -24,7 +24,7 @@ struct Watcher {
 /// Per-watcher queues would need their own limits and a way to resynchronize.
 #[derive(Default)]
 pub(crate) struct Watchers {
-    watchers: SortedMap<u64, Watcher>,
+    watchers: BTreeMap<u64, Watcher>,
     last_id: u64,
 }
 

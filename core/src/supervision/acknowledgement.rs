@@ -1,11 +1,10 @@
 //! The set of start acknowledgements that a supervisor is waiting for.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
-use crate::collections::SortedMap;
 use crate::process::reply::ReplyReceiver;
 use crate::process::{ProcessId, Start};
 use crate::sync::Mutex;
@@ -39,7 +38,7 @@ impl Wake for ChildWaker {
 /// The outstanding acknowledgements, at most one for each child.
 #[derive(Default)]
 pub(super) struct Acknowledgements {
-    receivers: SortedMap<ProcessId, ReplyReceiver<Start>>,
+    receivers: BTreeMap<ProcessId, ReplyReceiver<Start>>,
     /// Acknowledgements that arrived before [`expect`](Self::expect).
     early: VecDeque<(ProcessId, Start)>,
     shared: Arc<Mutex<Woken>>,

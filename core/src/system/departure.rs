@@ -2,11 +2,11 @@
 //!
 //! Its vote may already have let other nodes start children, which need the quorum to hand over.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cluster::{Directory, Limits, depart_early};
-use crate::collections::SortedSet;
 use crate::coordination::{Coordinator, CoordinatorOptions};
 use crate::process::{Node, ProcessId, StopHook};
 use crate::runtime::BoxFuture;
@@ -22,7 +22,7 @@ impl EarlyDeparture {
         // The directory needs only the store of its coordinator, which therefore never starts.
         let options = CoordinatorOptions::default();
         let coordinator = Coordinator::new(node, "coordination", raft.store(), options);
-        let directory = Directory::new(coordinator, SortedSet::new(), limits);
+        let directory = Directory::new(coordinator, BTreeSet::new(), limits);
         let hook = Arc::new(Self(Mutex::new(Some((directory, raft.clone())))));
         node.stopping().set_hook(Arc::<Self>::downgrade(&hook));
         hook

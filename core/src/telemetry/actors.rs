@@ -17,6 +17,7 @@ pub(crate) enum CallOutcome {
 
 #[cfg(feature = "http")]
 mod enabled {
+    use std::collections::BTreeMap;
     use std::sync::Arc;
     use std::time::Duration;
 
@@ -27,7 +28,6 @@ mod enabled {
 
     use super::super::metrics::{SECONDS, add};
     use super::CallOutcome;
-    use crate::collections::SortedMap;
     use crate::sync::RwLock;
 
     /// The labels of [`CallOutcome`], in its order.
@@ -42,7 +42,7 @@ mod enabled {
         latency: Histograms,
         checkpoints: Histograms,
         sizes: Histograms,
-        by_type: RwLock<SortedMap<&'static str, Arc<ActorMetrics>>>,
+        by_type: RwLock<BTreeMap<&'static str, Arc<ActorMetrics>>>,
     }
 
     impl ActorFamilies {

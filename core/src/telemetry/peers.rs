@@ -4,10 +4,10 @@
 //! Membership detects it slightly later and decides whether the peer is dead. The logic is
 //! pure, except that its state is behind a lock.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::collections::SortedMap;
 use crate::event::MembershipEvent;
 use crate::runtime::{Incarnation, NodeId, Timestamp};
 use crate::sync::Mutex;
@@ -111,7 +111,7 @@ pub(crate) struct PeerView {
 pub(super) struct Peers {
     /// Whether any outage would be ended by contact from its peer.
     any: AtomicBool,
-    known: Mutex<SortedMap<NodeId, Peer>>,
+    known: Mutex<BTreeMap<NodeId, Peer>>,
 }
 
 impl Peers {

@@ -1,5 +1,6 @@
 //! Logs a node's events and retains incidents and metrics for operators.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -12,7 +13,6 @@ use super::incidents::{Incident, Incidents, describe};
 use super::metrics::Metrics;
 use super::peers::{EndedOutage, PeerView, Peers};
 use super::spans::Tracer;
-use crate::collections::SortedMap;
 use crate::event::{Event, FailureEvent, MembershipEvent, ProcessEvent};
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId, Timestamp};
@@ -33,9 +33,9 @@ pub(crate) struct Reporter {
     pub(crate) tracer: Tracer,
     retained: OnceLock<Retained>,
     /// The number of errors in replies without a caller, by actor type.
-    dropped_replies: Mutex<SortedMap<&'static str, u64>>,
+    dropped_replies: Mutex<BTreeMap<&'static str, u64>>,
     /// The earliest time of the next incident about each budget.
-    next_refusals: Mutex<SortedMap<&'static str, Timestamp>>,
+    next_refusals: Mutex<BTreeMap<&'static str, Timestamp>>,
 }
 
 /// The data retained for operators.

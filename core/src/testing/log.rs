@@ -1,5 +1,6 @@
 //! A `tracing` subscriber that captures events.
 
+use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 use std::sync::{Arc, MutexGuard};
 
@@ -7,7 +8,6 @@ use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
-use crate::collections::SortedMap;
 use crate::sync::Mutex;
 
 /// One captured event. Displayed as its target, followed by `name=value` for each field.
@@ -15,7 +15,7 @@ use crate::sync::Mutex;
 pub(crate) struct LogLine {
     pub(crate) level: Level,
     pub(crate) target: &'static str,
-    pub(crate) fields: SortedMap<&'static str, String>,
+    pub(crate) fields: BTreeMap<&'static str, String>,
     text: String,
 }
 
@@ -77,7 +77,7 @@ impl Subscriber for Log {
         let mut line = LogLine {
             level: *event.metadata().level(),
             target: event.metadata().target(),
-            fields: SortedMap::new(),
+            fields: BTreeMap::new(),
             text: String::new(),
         };
         event.record(&mut line);

@@ -7,12 +7,12 @@
 mod fuzz;
 mod log;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-use crate::collections::{SortedMap, SortedSet};
 use crate::event::{Event, FailureEvent, ProcessEvent, SupervisionEvent};
 use crate::label::Label;
 use crate::process::{Node, ProcessId};
@@ -38,14 +38,14 @@ type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 #[derive(Default)]
 struct Shared {
     now: Timestamp,
-    ready: SortedSet<u64>,
-    tasks: SortedMap<u64, Option<Task>>,
+    ready: BTreeSet<u64>,
+    tasks: BTreeMap<u64, Option<Task>>,
     tasks_started: u64,
-    timers: SortedMap<(Timestamp, u64), Waker>,
+    timers: BTreeMap<(Timestamp, u64), Waker>,
     timers_started: u64,
     events: Vec<Event>,
-    ports: SortedMap<Port, InboxSender>,
-    files: SortedMap<FileName, Vec<u8>>,
+    ports: BTreeMap<Port, InboxSender>,
+    files: BTreeMap<FileName, Vec<u8>>,
 }
 
 /// The runtime; one node, `n1.1`. Clones share everything.
@@ -89,7 +89,7 @@ where
 
 /// Asserts that no child exit is reported twice.
 pub(crate) fn assert_exits_reported_once(events: &[Event]) {
-    let mut seen = SortedSet::new();
+    let mut seen = BTreeSet::new();
     for event in events {
         if let Event::Supervision(SupervisionEvent::ChildExited { process, .. }) = event {
             assert!(seen.insert(*process), "{process} was reported twice");
@@ -137,8 +137,8 @@ where
 /// Panics if either invariant is violated.
 #[track_caller]
 pub(crate) fn assert_all_settled(events: Vec<Event>) {
-    let mut alive: SortedSet<ProcessId> = SortedSet::new();
-    let mut open = SortedMap::new();
+    let mut alive: BTreeSet<ProcessId> = BTreeSet::new();
+    let mut open = BTreeMap::new();
     for event in events {
         match event {
             Event::Process(ProcessEvent::Spawned { process, .. }) => {

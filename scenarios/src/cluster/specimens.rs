@@ -1,11 +1,11 @@
 //! Naive implementations of messages, tasks and children across nodes. Each emits the same
 //! events and evidence as the library, and has one common bug.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::__private::audit::{ClusterEvidence, Evidence};
-use steadfast::__private::collections::SortedSet;
 use steadfast::membership::Member;
 use steadfast::process::{Context, Node, ProcessId, ProcessSpec};
 use steadfast::registry::RegistryKey;
@@ -67,7 +67,7 @@ async fn receive(
         node: FIRST,
         incarnation: Incarnation(1),
     };
-    let mut seen = SortedSet::new();
+    let mut seen = BTreeSet::new();
     while let Some(message) = inbox.receive().await {
         let id = u64::from(message.payload[0]);
         let receiver = context.id();

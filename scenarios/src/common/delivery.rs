@@ -1,19 +1,18 @@
 //! The rules for any stream of messages or changes: order, at-most-once delivery, and agreement
 //! between the sender's result and what the receiver handled.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
-
-use steadfast::__private::collections::SortedMap;
 
 use super::results::{Verdict, require};
 use super::{CONFIRMED_HOLDS, Mutex, ONCE_AND_IN_ORDER};
 
 /// The last number that a receiver has seen in each stream.
-pub(crate) struct Order<K>(SortedMap<K, u64>);
+pub(crate) struct Order<K>(BTreeMap<K, u64>);
 
 impl<K> Default for Order<K> {
     fn default() -> Self {
-        Self(SortedMap::new())
+        Self(BTreeMap::new())
     }
 }
 
@@ -68,7 +67,7 @@ enum Fate {
 
 /// The fate of each message of a run, by sender and number. As shared state, it outlives the
 /// senders and receivers.
-pub(crate) struct Deliveries<K>(Mutex<SortedMap<(K, u64), Fate>>);
+pub(crate) struct Deliveries<K>(Mutex<BTreeMap<(K, u64), Fate>>);
 
 impl<K> Default for Deliveries<K> {
     fn default() -> Self {

@@ -1,10 +1,10 @@
 //! Handles that the nodes of a run expose to its workload.
 
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
-use steadfast::__private::collections::SortedMap;
 use steadfast::__private::system::raft_of;
 use steadfast::runtime::{Identity as _, Incarnation, NodeId};
 use steadfast::store::RaftStore;
@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const PROBE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The handle of each node's latest incarnation.
-pub(crate) struct Handles<T>(Mutex<SortedMap<NodeId, (Incarnation, T)>>);
+pub(crate) struct Handles<T>(Mutex<BTreeMap<NodeId, (Incarnation, T)>>);
 
 impl<T> Default for Handles<T> {
     fn default() -> Self {

@@ -129,12 +129,12 @@ impl Rng {
 
 #[cfg(test)]
 mod tests {
-    use steadfast::__private::collections::SortedSet;
+    use std::collections::BTreeSet;
 
     use super::*;
     use crate::common::uniform::uniformly;
 
-    fn actions(seed: u64) -> SortedSet<String> {
+    fn actions(seed: u64) -> BTreeSet<String> {
         let mut rng = Rng::new(seed, "test");
         let until = Duration::from_secs(5);
         let operations = rng.operations(60, until, 3, &["a", "b", "c", "d"], 9);
@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn seeds_omit_some_actions_unless_plans_are_uniform() {
-        let sizes: SortedSet<_> = (0..200).map(|seed| actions(seed).len()).collect();
+        let sizes: BTreeSet<_> = (0..200).map(|seed| actions(seed).len()).collect();
         assert_eq!(Vec::from_iter(sizes), [1, 2, 3, 4]);
         let sizes = uniformly(|| (0..200).map(|seed| actions(seed).len()).min());
         assert_eq!(sizes, Some(4));

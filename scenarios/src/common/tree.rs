@@ -1,8 +1,8 @@
 //! Starts the top supervisor of a node, and lets drivers inspect and kill the children below it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, NodeId};
 use steadfast::supervision::{
@@ -18,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The latest top supervisor of each node.
 #[derive(Default)]
-struct TopSupervisors(Mutex<SortedMap<NodeId, SupervisorRef<SimRuntime>>>);
+struct TopSupervisors(Mutex<BTreeMap<NodeId, SupervisorRef<SimRuntime>>>);
 
 impl TopSupervisors {
     fn get(&self, node: NodeId) -> Option<SupervisorRef<SimRuntime>> {

@@ -1,9 +1,9 @@
 //! Cluster membership under all node and network faults.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::membership::{
     LeaveError, Member, MemberChange, Membership, MembershipConfig, MembershipSubscription, Peer,
     PeerState,
@@ -50,14 +50,14 @@ struct View {
 /// A view of the peers that is built only from change notifications.
 struct Subscriber {
     changes: MembershipSubscription<SimRuntime>,
-    peers: SortedMap<NodeId, Peer>,
+    peers: BTreeMap<NodeId, Peer>,
 }
 
 impl Subscriber {
     const fn new(changes: MembershipSubscription<SimRuntime>) -> Self {
         Self {
             changes,
-            peers: SortedMap::new(),
+            peers: BTreeMap::new(),
         }
     }
 

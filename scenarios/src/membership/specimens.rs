@@ -1,10 +1,10 @@
 //! A hand-written, heartbeat-based membership protocol that emits the same events as the
 //! real one.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::event::{Event, MembershipEvent};
 use steadfast::failure::{Failure, Severity};
 use steadfast::membership::Member;
@@ -107,7 +107,7 @@ struct Peer {
 struct Table {
     runtime: SimRuntime,
     bug: Option<MembershipBug>,
-    peers: SortedMap<NodeId, Peer>,
+    peers: BTreeMap<NodeId, Peer>,
 }
 
 async fn run_protocol(
@@ -121,7 +121,7 @@ async fn run_protocol(
     let mut table = Table {
         runtime: runtime.clone(),
         bug,
-        peers: SortedMap::new(),
+        peers: BTreeMap::new(),
     };
     let mut next = runtime.now();
     loop {

@@ -5,9 +5,9 @@
 //! exception for it. So the operator waits until every node is ready before each step, and takes
 //! none with etcd, whose quorum the nodes cannot keep.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::membership::Member;
 use steadfast::runtime::NodeId;
 use steadfast_sim::Plan;
@@ -116,12 +116,12 @@ pub(super) fn steps(plan: &Plan) -> impl Iterator<Item = (u32, &str)> {
 /// The nodes that are planned to be up.
 #[derive(Default)]
 pub(super) struct Quorum {
-    voters: SortedSet<NodeId>,
+    voters: BTreeSet<NodeId>,
     /// The nodes that are ready and have not begun to stop.
-    ready: SortedSet<NodeId>,
-    stopping: SortedSet<Member>,
+    ready: BTreeSet<NodeId>,
+    stopping: BTreeSet<Member>,
     /// The calls that have begun since the quorum was last missing.
-    with_quorum: SortedSet<u64>,
+    with_quorum: BTreeSet<u64>,
 }
 
 impl Quorum {

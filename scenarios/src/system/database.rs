@@ -1,8 +1,8 @@
 //! A database for the states of actors.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::actor::{ActorResult, Checkpoint, CheckpointStore};
 use steadfast::coordination::FencingToken;
 use steadfast::runtime::{Clock as _, Observer as _};
@@ -21,7 +21,7 @@ struct State {
     table: Table,
     saves: u64,
     /// The keys whose last save has failed.
-    failed: SortedSet<String>,
+    failed: BTreeSet<String>,
 }
 
 /// A database outside the cluster. Some of its saves fail and arrive late, and it rejects the rows

@@ -3,8 +3,9 @@
 //! A disturbance has no duration. It counts until the driver has observed a settled state, and for
 //! a call that was running meanwhile, until that call returns.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, LogEntry, LogPosition, StoreEvent};
 use steadfast::runtime::NodeId;
 use steadfast_sim::__private::is_disruptive;
@@ -80,13 +81,13 @@ pub(super) struct Disturbances {
     /// The number of disturbances when the driver began to settle, unless a fault was active.
     settling: Option<usize>,
     /// The episodes that are the operator's steps.
-    planned: SortedSet<u32>,
+    planned: BTreeSet<u32>,
     /// The nodes of the episodes that have fired, but have had no effect yet.
-    fired: SortedMap<u32, Vec<NodeId>>,
-    active: SortedSet<u32>,
-    is_up: SortedMap<NodeId, bool>,
+    fired: BTreeMap<u32, Vec<NodeId>>,
+    active: BTreeSet<u32>,
+    is_up: BTreeMap<NodeId, bool>,
     /// The leader of the store that each running node follows.
-    leaders: SortedMap<NodeId, NodeId>,
+    leaders: BTreeMap<NodeId, NodeId>,
     first_write: FirstWrite,
     engine: Option<Engine>,
     voters: Vec<NodeId>,

@@ -1,8 +1,9 @@
 //! The result of a drain. A success must have vacated its node without a loss, and an error needs
 //! the cause that it names.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::process::ProcessId;
 use steadfast::runtime::NodeId;
@@ -42,19 +43,19 @@ struct Drain {
     /// Those when it marked the node, if that was certainly not drained before.
     marked: Vec<ProcessId>,
     /// The nodes that had run a child when it began.
-    hosts: SortedSet<NodeId>,
+    hosts: BTreeSet<NodeId>,
     overlaps_undrain: bool,
 }
 
 #[derive(Default)]
 pub(super) struct Drains {
-    running: SortedMap<Topic, Drain>,
+    running: BTreeMap<Topic, Drain>,
     /// The undrains that have not succeeded. One that has failed may still take effect.
-    undrains: SortedMap<Topic, NodeId>,
+    undrains: BTreeMap<Topic, NodeId>,
     /// The nodes for which any undrain has begun.
-    undrained: SortedSet<NodeId>,
+    undrained: BTreeSet<NodeId>,
     /// The point from which each node may have the mark of a loss.
-    since: SortedMap<NodeId, Mark>,
+    since: BTreeMap<NodeId, Mark>,
 }
 
 impl Drains {

@@ -1,6 +1,7 @@
 //! The failover of a registry, which must follow an unhealthy status and have no other cause.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::event::{HealthStatus, RegistryEvent};
 use steadfast::membership::Member;
 use steadfast_sim::check::Subject;
@@ -30,7 +31,7 @@ enum State {
 
 /// The state of the first backend on each incarnation that has a failover.
 #[derive(Default)]
-pub(super) struct Failovers(SortedMap<Member, State>);
+pub(super) struct Failovers(BTreeMap<Member, State>);
 
 impl Failovers {
     pub(super) fn note(&mut self, note: &Note, case: &Case<'_>) {

@@ -1,8 +1,9 @@
 //! The cause of each incident: the misbehaving program that it concerns, or a disturbance of the
 //! nodes that it concerns. Its text serves only the report.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::__private::audit::Concern;
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::event::FailureEvent;
 use steadfast::failure::{FailureId, Severity};
@@ -33,17 +34,17 @@ pub(super) struct Incidents {
     /// The subjects of the next incident.
     pub(super) concerns: Vec<Concern>,
     /// The senders and receivers of lost casts that have a cause, but no incident yet.
-    expired_casts: SortedSet<(Member, Concern)>,
+    expired_casts: BTreeSet<(Member, Concern)>,
     /// The nodes that owe such an incident, and the receivers. It must name one of them.
-    silent: SortedMap<Member, SortedSet<Concern>>,
+    silent: BTreeMap<Member, BTreeSet<Concern>>,
     /// The process that has received each unsettled failure.
-    holders: SortedMap<FailureId, ProcessId>,
+    holders: BTreeMap<FailureId, ProcessId>,
     /// The subjects of each node's latest incident, until a loss is matched with it.
-    latest: SortedMap<Member, Vec<Concern>>,
+    latest: BTreeMap<Member, Vec<Concern>>,
     /// An incident that waits for the evidence of the process that has reported it.
     pending: Option<Incident>,
     /// The actors whose last save has failed in the database.
-    unsaved: SortedSet<Label>,
+    unsaved: BTreeSet<Label>,
     /// The incarnation that has yet to warn that its data directory has no owner.
     unclaimed: Option<Member>,
 }

@@ -1,8 +1,8 @@
 //! What the nodes of a run have been promised so far.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Context;
 use steadfast::coordination::FencingToken;
 use steadfast::membership::Member;
@@ -27,40 +27,40 @@ pub(super) struct Ledger {
     pub(super) running_calls: u64,
     pub(super) messages: Messages,
     /// The incarnations that serve their names.
-    pub(super) ready: SortedSet<Member>,
+    pub(super) ready: BTreeSet<Member>,
     /// The nodes whose probes of the cluster have succeeded.
-    pub(super) probed: SortedSet<NodeId>,
+    pub(super) probed: BTreeSet<NodeId>,
     /// The healthy cluster children, by name.
-    pub(super) accounts: SortedMap<String, Account>,
+    pub(super) accounts: BTreeMap<String, Account>,
     /// Those of them that a call starts in order to stop them.
-    pub(super) short_lived: SortedSet<String>,
+    pub(super) short_lived: BTreeSet<String>,
     /// The cluster actors, by key.
-    pub(super) wallets: SortedMap<String, History>,
+    pub(super) wallets: BTreeMap<String, History>,
     /// The latest instance of each local actor that has a key.
-    pub(super) local_wallets: SortedMap<String, ProcessId>,
+    pub(super) local_wallets: BTreeMap<String, ProcessId>,
     /// The node that the operator has removed.
     pub(super) removed: Option<NodeId>,
     /// The keys whose only write has failed with an error that rules out any effect.
     pub(super) denied: Vec<String>,
     /// The scripts of actors, by key.
-    pub(super) scripts: SortedMap<String, Script>,
+    pub(super) scripts: BTreeMap<String, Script>,
     /// The cluster children that may fail or hang.
-    pub(super) misbehaving: SortedSet<RegistryKey>,
+    pub(super) misbehaving: BTreeSet<RegistryKey>,
     /// The number of calls that drain or undrain a node.
     pub(super) drains: u64,
     /// The nodes that a call has drained.
-    pub(super) drained: SortedMap<NodeId, Drains>,
+    pub(super) drained: BTreeMap<NodeId, Drains>,
     /// The number of attempts to start a system.
     pub(super) starts: u64,
     /// The incarnations that run the second release, and those that have begun to stop.
-    pub(super) upgraded: SortedSet<Member>,
-    pub(super) stopping: SortedSet<Member>,
+    pub(super) upgraded: BTreeSet<Member>,
+    pub(super) stopping: BTreeSet<Member>,
     /// The incarnation whose start has failed, until it has stopped what it had started.
     pub(super) rolling_back: Option<Member>,
     /// Whether the workload has ended.
     pub(super) has_ended: bool,
     /// The incarnations that have started since then, to check the stored states.
-    pub(super) inspectors: SortedSet<Member>,
+    pub(super) inspectors: BTreeSet<Member>,
     /// Whether they have loaded all states.
     pub(super) is_inspected: bool,
     /// The number of changes that wallets have made in order to revert them.

@@ -6,8 +6,9 @@
 //!
 //! Neither a report nor a crash excuses the loss of a reminder, so `settle.rs` waits for each.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::__private::audit::Concern;
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::actor::ClusterActor as _;
 use steadfast::membership::Member;
@@ -96,7 +97,7 @@ struct Instance {
     /// The node of the previous instance of its name.
     came_from: Option<NodeId>,
     /// The nodes before whose current drains it had a successor, with no report since.
-    precedes_drains_of: SortedSet<NodeId>,
+    precedes_drains_of: BTreeSet<NodeId>,
     /// Whether its child was stopped, so that it has left no state.
     is_deleted: bool,
     /// The states that the store was allowed to have after it, if that was checked.
@@ -148,23 +149,23 @@ pub(super) fn is_actor(name: &str) -> bool {
 
 #[derive(Default)]
 pub(super) struct Losses {
-    messages: SortedMap<MessageId, Message>,
-    instances: SortedMap<ProcessId, Instance>,
+    messages: BTreeMap<MessageId, Message>,
+    instances: BTreeMap<ProcessId, Instance>,
     /// The latest instance of each name on each incarnation.
-    latest: SortedMap<(Member, Label), ProcessId>,
+    latest: BTreeMap<(Member, Label), ProcessId>,
     /// The latest instance of each name on any node.
-    newest: SortedMap<String, ProcessId>,
+    newest: BTreeMap<String, ProcessId>,
     /// The instance of each name that has left a drained node, until one starts on another.
-    migrating: SortedMap<String, ProcessId>,
-    inspectors: SortedSet<Member>,
+    migrating: BTreeMap<String, ProcessId>,
+    inspectors: BTreeSet<Member>,
     /// The programs that have waited for another one, which may be on any node.
-    callers: SortedSet<ProcessId>,
+    callers: BTreeSet<ProcessId>,
     /// The number of messages that were reported as lost, for each name that has any report.
-    reported: SortedMap<Label, usize>,
-    stopping: SortedSet<Member>,
+    reported: BTreeMap<Label, usize>,
+    stopping: BTreeSet<Member>,
     /// The callers with very short timeouts, and the receivers of each node's casts from those.
-    impatient: SortedSet<ProcessId>,
-    short_casts: SortedSet<(Member, Label)>,
+    impatient: BTreeSet<ProcessId>,
+    short_casts: BTreeSet<(Member, Label)>,
 }
 
 impl Losses {
@@ -282,7 +283,7 @@ impl Losses {
 
     /// Accounts for the work that an incarnation holds.
     pub(super) fn crashed(&mut self, member: Member) {
-        let mut hosted = SortedSet::new();
+        let mut hosted = BTreeSet::new();
         for ((_, name), process) in self.latest.iter().filter(|((on, _), _)| *on == member) {
             let Some(instance) = self.instances.get_mut(process) else {
                 continue;
@@ -313,7 +314,7 @@ impl Losses {
     }
 
     /// Returns the nodes that have run a cluster child.
-    pub(super) fn hosts(&self) -> SortedSet<NodeId> {
+    pub(super) fn hosts(&self) -> BTreeSet<NodeId> {
         let children = self.instances.iter().filter(|(_, it)| !it.is_local);
         children.map(|(process, _)| process.node).collect()
     }

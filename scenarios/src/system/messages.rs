@@ -1,9 +1,9 @@
 //! The order of the messages and calls that programs receive, and their at-most-once delivery.
 
+use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedMap;
 use steadfast::Context;
 use steadfast::actor::ActorError;
 use steadfast::process::ProcessId;
@@ -43,7 +43,7 @@ pub(super) struct Stamp {
 /// The messages of a run.
 #[derive(Default)]
 pub(super) struct Messages {
-    streams: SortedMap<MessageId, Stream>,
+    streams: BTreeMap<MessageId, Stream>,
     order: Order<Stream>,
     deliveries: Deliveries<ProcessId>,
     /// The stamped ones, by their call.

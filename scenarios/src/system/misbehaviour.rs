@@ -1,7 +1,8 @@
 //! The identities of the programs that misbehave on purpose.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::__private::audit::Concern;
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::membership::Member;
 use steadfast::process::ProcessId;
@@ -20,11 +21,11 @@ pub(super) fn name_of(child: &RegistryKey) -> Label {
 
 #[derive(Default)]
 pub(super) struct Misbehaviour {
-    processes: SortedSet<ProcessId>,
-    paths: SortedSet<(Member, Label)>,
-    children: SortedSet<Label>,
+    processes: BTreeSet<ProcessId>,
+    paths: BTreeSet<(Member, Label)>,
+    children: BTreeSet<Label>,
     /// The parent and path of each process.
-    tree: SortedMap<ProcessId, (Option<ProcessId>, Label)>,
+    tree: BTreeMap<ProcessId, (Option<ProcessId>, Label)>,
 }
 
 impl Misbehaviour {

@@ -3,10 +3,10 @@
 //! The rules are the same for all kinds of plan. A run is calm until a fault takes effect, and again
 //! once it has settled, and a program is healthy unless the workload has declared otherwise.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use steadfast::__private::audit::{Evidence, ExtendedEvidence, FailureEvidence};
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::event::{CoordinationEvent, Event, ProcessEvent, SessionEvent};
 use steadfast::membership::Member;
 use steadfast::process::ProcessId;
@@ -31,7 +31,7 @@ use super::stops::Stops;
 use crate::common::{Mutex, checker_metadata};
 
 /// For each rule, the number of cases in which it could have failed, and of all its cases.
-pub(crate) type Shares = SortedMap<&'static str, (u64, u64)>;
+pub(crate) type Shares = BTreeMap<&'static str, (u64, u64)>;
 
 #[derive(Default)]
 struct Verdicts {
@@ -63,15 +63,15 @@ impl Case<'_> {
 /// The instances that run under a host's lease which the operator has revoked.
 #[derive(Default)]
 struct Revocations {
-    sessions: SortedMap<LeaseId, Member>,
+    sessions: BTreeMap<LeaseId, Member>,
     /// The revoked leases whose hosts have yet to notice.
-    unnoticed: SortedMap<LeaseId, Member>,
-    instances: SortedSet<ProcessId>,
+    unnoticed: BTreeMap<LeaseId, Member>,
+    instances: BTreeSet<ProcessId>,
 }
 
 #[derive(Default)]
 struct Rules {
-    began: SortedMap<Topic, Mark>,
+    began: BTreeMap<Topic, Mark>,
     drains: Drains,
     quorum: Quorum,
     revocations: Revocations,
@@ -189,7 +189,7 @@ impl Rules {
 
 #[derive(Default)]
 pub(super) struct Oracle {
-    members: SortedMap<NodeId, Member>,
+    members: BTreeMap<NodeId, Member>,
     disturbances: Disturbances,
     programs: Misbehaviour,
     verdicts: Verdicts,

@@ -1,6 +1,7 @@
 //! A function that places cluster children, and its record of the nodes that it has selected.
 
-use steadfast::__private::collections::SortedSet;
+use std::collections::BTreeSet;
+
 use steadfast::runtime::{Identity as _, NodeId};
 use steadfast_sim::SimRuntime;
 
@@ -13,7 +14,7 @@ invariants! {
 }
 
 #[derive(Default)]
-struct Selections(SortedSet<(String, NodeId)>);
+struct Selections(BTreeSet<(String, NodeId)>);
 
 /// Returns a function that selects the same node on every node.
 pub(super) fn function(

@@ -1,9 +1,9 @@
 //! The wait for a settled state, from which the rules of a calm plan apply again.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::actor::ClusterActor as _;
 use steadfast::cluster::ChildLocation;
 use steadfast::registry::RegistryKey;
@@ -162,19 +162,19 @@ pub(super) fn check_roles(world: &World) -> Result<(), TestError> {
 pub(super) fn compare_views(world: &World) -> Result<(), TestError> {
     check_roles(world)?;
     let nodes = &members(world);
-    let services = SortedSet::from_iter(nodes.iter().copied().map(echo_name));
+    let services = BTreeSet::from_iter(nodes.iter().copied().map(echo_name));
     let mut first = None;
     for node in nodes {
         let system = system(world, *node).ok_or("a node is down")?;
         let names = system.registry()?.names(NAMES)?;
-        let names = SortedSet::from_iter(names.iter().map(ToString::to_string));
+        let names = BTreeSet::from_iter(names.iter().map(ToString::to_string));
         if names != services {
             return Err(format!("{node} sees the names {}", listed(&names)).into());
         }
         let mut children = system.cluster()?.children();
         children.retain(|child| child.child_type == ACCOUNTS);
         let children = children.into_iter();
-        let children = SortedMap::from_iter(children.map(|child| (child.name, child.location)));
+        let children = BTreeMap::from_iter(children.map(|child| (child.name, child.location)));
         let first = first.get_or_insert_with(|| children.clone());
         for name in children.keys().chain(first.keys()) {
             let location = children.get(name);

@@ -1,9 +1,10 @@
 //! The result of a stop, which must equal both the losses that its node has reported and those that
 //! the workload has seen.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Serialize};
 use steadfast::__private::audit::Concern;
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::SystemError;
 use steadfast::membership::Member;
 use steadfast::process::{ExitReason, ProcessId};
@@ -60,25 +61,25 @@ fn describe(concern: &Concern) -> String {
 /// The losses that a node has reported since its system received the signal.
 #[derive(Default)]
 struct Reported {
-    states: SortedSet<Concern>,
+    states: BTreeSet<Concern>,
     messages: usize,
     first: Option<Concern>,
 }
 
 #[derive(Default)]
 pub(super) struct Stops {
-    stopping: SortedSet<Member>,
+    stopping: BTreeSet<Member>,
     /// Those that were paused between the signal and its arrival.
-    delayed: SortedSet<Member>,
-    clean: SortedSet<Member>,
-    reported: SortedMap<Member, Reported>,
+    delayed: BTreeSet<Member>,
+    clean: BTreeSet<Member>,
+    reported: BTreeMap<Member, Reported>,
     /// The processes that have exited during the stop of their node, and whether each has failed by
     /// itself.
-    stopped: SortedMap<ProcessId, bool>,
+    stopped: BTreeMap<ProcessId, bool>,
     /// Whether each instance that has begun a message has finished its `stop` hook or its body.
-    has_finished: SortedMap<ProcessId, bool>,
+    has_finished: BTreeMap<ProcessId, bool>,
     /// They may become known before or after the result.
-    losses: SortedMap<ProcessId, String>,
+    losses: BTreeMap<ProcessId, String>,
 }
 
 impl Stops {

@@ -3,10 +3,10 @@
 //! A node reads its view from the store when it starts and after a compaction, and otherwise
 //! follows a watch. So each view is compared both with other watches and with the store itself.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use steadfast::__private::audit::{ClusterEvidence, Evidence};
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::membership::Member;
 use steadfast_sim::check::{Checker, Findings, Subject};
@@ -29,9 +29,9 @@ struct Span {
 pub(super) struct Views {
     spans: Vec<Span>,
     /// The last revision and the index of each span.
-    ends: SortedSet<(u64, usize)>,
+    ends: BTreeSet<(u64, usize)>,
     /// The index of each node's latest span.
-    latest: SortedMap<Member, usize>,
+    latest: BTreeMap<Member, usize>,
     violation: Option<(String, [Member; 2])>,
 }
 

@@ -1,9 +1,9 @@
 //! The files of the real machine that the process hosts of a run have read.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedMap;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The maximum number of changed files that are named.
@@ -11,7 +11,7 @@ const NAMED_MAX: usize = 3;
 
 /// The hashes of the contents of files, by path.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct InstalledFiles(SortedMap<String, String>);
+pub(crate) struct InstalledFiles(BTreeMap<String, String>);
 
 impl InstalledFiles {
     /// Hashes the files that can be read.

@@ -1,9 +1,9 @@
 //! Detects a crash test that ends before any failover, and so cannot observe a lost state.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 
 use steadfast::__private::audit::{ActorFact, ExtendedEvidence, UpgradeEvidence};
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::{CoordinationEvent, ElectionEvent, Event, LockEvent};
 use steadfast::runtime::NodeId;
@@ -65,11 +65,11 @@ pub(super) fn warning(assertion: &str) -> Option<String> {
 /// Evaluates those assertions. It reports no violation.
 #[derive(Default)]
 pub(super) struct Failovers {
-    holders: SortedMap<Resource, NodeId>,
+    holders: BTreeMap<Resource, NodeId>,
     /// The resources of crashed nodes, and whether the workload was running at the crash.
-    interrupted: SortedMap<Resource, bool>,
+    interrupted: BTreeMap<Resource, bool>,
     /// The assertions of the actor types.
-    assertions: SortedMap<&'static str, &'static str>,
+    assertions: BTreeMap<&'static str, &'static str>,
     is_healed: bool,
 }
 

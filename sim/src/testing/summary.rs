@@ -1,12 +1,12 @@
 //! The summary of a passing test, with warnings if it exercised nothing.
 
 use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::{self, Write as _};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::{SortedMap, SortedSet};
 
 use super::clients::{CountsByName, OperationCounts};
 use crate::fault::Start;
@@ -28,17 +28,17 @@ pub(super) struct Summary {
     /// The number of fault episodes in the plans.
     planned: u64,
     /// The names of their faults, and of those of calls.
-    planned_faults: SortedSet<String>,
+    planned_faults: BTreeSet<String>,
     /// The number of episodes that calls have started.
     pub(super) called: u64,
     /// Whether any of those has had an effect, by fault name.
-    call_effects: SortedMap<String, bool>,
+    call_effects: BTreeMap<String, bool>,
     /// The number of effective episodes of the plans, by fault name.
-    effective: SortedMap<String, u64>,
+    effective: BTreeMap<String, u64>,
     /// The kinds of faults that the test scheduled by name, and so expects to be effective.
-    pub(super) scheduled: SortedSet<String>,
+    pub(super) scheduled: BTreeSet<String>,
     /// Whether each of those faults has started in any run, by kind and time.
-    starts: SortedMap<(String, Duration), bool>,
+    starts: BTreeMap<(String, Duration), bool>,
     /// Whether these are all of the test's runs, so that warnings are meaningful.
     is_whole_test: bool,
     pub(super) operations: CountsByName,

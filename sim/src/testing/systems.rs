@@ -1,11 +1,11 @@
 //! Complete systems in a simulated test, configured as in production.
 
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::__private::system::stop_within;
 use steadfast::process::Node;
 use steadfast::runtime::{Clock as _, Identity as _, Incarnation, NodeId};
@@ -27,7 +27,7 @@ pub(super) type Configure = dyn Fn(NodeId, SystemBuilder) -> SystemBuilder + Sen
 
 /// The most recently started system of each node in a run.
 #[derive(Default)]
-struct Systems(Mutex<SortedMap<NodeId, (Incarnation, System)>>);
+struct Systems(Mutex<BTreeMap<NodeId, (Incarnation, System)>>);
 
 impl Systems {
     fn insert(&self, runtime: &SimRuntime, system: System) {

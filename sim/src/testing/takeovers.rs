@@ -1,8 +1,8 @@
 //! Detects a test whose settings keep every fault shorter than the sessions of its locks and elections.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::event::{CoordinationEvent, ElectionEvent, Event, LockEvent, SessionEvent};
 use steadfast::store::LeaseId;
 
@@ -28,14 +28,14 @@ pub(super) struct Takeovers {
     /// The longest time for which the test's faults can suspend a node.
     reach: Duration,
     /// The open sessions whose TTL is at least that long.
-    out_of_reach: SortedSet<LeaseId>,
+    out_of_reach: BTreeSet<LeaseId>,
 }
 
 impl Takeovers {
     pub(super) fn new(reach: Duration) -> Self {
         Self {
             reach,
-            out_of_reach: SortedSet::new(),
+            out_of_reach: BTreeSet::new(),
         }
     }
 }

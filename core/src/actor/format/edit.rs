@@ -1,5 +1,7 @@
 //! A state as an operator sees it, and the check of one that an operator supplies.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use rmpv::{Integer, Value as Tree};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
@@ -7,7 +9,6 @@ use super::{Readers, StoredState, decode, encode};
 use crate::actor::definition::ClusterActor;
 use crate::cluster::encoding::{Body, Encoded, Form, check_fields, from_named, to_named};
 use crate::cluster::{catch_errors, truncated};
-use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 use crate::store::Value;
 
@@ -84,8 +85,8 @@ fn tree(mut bytes: &[u8]) -> Result<Tree, Label> {
 fn altered(given: &Tree, kept: &Tree) -> Option<String> {
     let is_same = match (given, kept) {
         (Tree::Map(given), Tree::Map(kept)) => {
-            let kept = SortedMap::from_iter(kept.iter().map(|(key, value)| (digest(key), value)));
-            let mut seen = SortedSet::new();
+            let kept = BTreeMap::from_iter(kept.iter().map(|(key, value)| (digest(key), value)));
+            let mut seen = BTreeSet::new();
             return given.iter().find_map(|(key, value)| {
                 let rest = match kept.get(&digest(key)) {
                     _ if !seen.insert(digest(key)) => String::new(),

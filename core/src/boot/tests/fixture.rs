@@ -1,9 +1,9 @@
 //! Test-controlled services and helpers that summarize their events.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use crate::boot::{BootSpec, Health, HealthCheck, ServiceSpec};
-use crate::collections::SortedMap;
 use crate::event::{BootEvent, Event, HealthStatus};
 use crate::label::Label;
 use crate::process::{Context, ExitReason, Node};
@@ -24,7 +24,7 @@ pub(super) fn for_all_seeds<F: Future<Output = ()>>(body: impl Fn(Node<Rt>, Serv
 
 /// Controls the behaviour of services and health checks from a test.
 #[derive(Clone, Default)]
-pub(super) struct ServiceControl(Arc<Mutex<SortedMap<String, Action>>>);
+pub(super) struct ServiceControl(Arc<Mutex<BTreeMap<String, Action>>>);
 
 /// The behaviour of a service or health check.
 #[derive(Clone, PartialEq)]

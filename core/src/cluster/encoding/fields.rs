@@ -15,11 +15,12 @@
 //! A field that is in both encodings but is never read has `skip_deserializing`. The program does
 //! not expect its value back, so that is left out of the comparison.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::body::Layout;
 use super::contents::FieldIds;
 use super::scan::{self, Field, Order, VIEWS};
 use crate::cluster::message::truncated;
-use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 
 /// A MessagePack extension value, which no ordinary type accepts.
@@ -59,7 +60,7 @@ impl Comparison {
 #[derive(Default)]
 struct ProbeBudget {
     occurrences: usize,
-    tags: SortedSet<u64>,
+    tags: BTreeSet<u64>,
 }
 
 impl ProbeBudget {
@@ -75,9 +76,9 @@ impl ProbeBudget {
 /// The effect of the new encoding on the addresses of one view.
 struct Addresses<A> {
     /// The addresses of its fields and of their parents.
-    kept: SortedSet<A>,
+    kept: BTreeSet<A>,
     /// The addresses that fewer of its fields have.
-    lost: SortedSet<A>,
+    lost: BTreeSet<A>,
 }
 
 struct Prober<'a> {
@@ -115,16 +116,16 @@ impl Prober<'_> {
             let address = |field: &Field<'_>| field.address[view];
             let kept = after.iter().flat_map(|it| [it.parent[view], address(it)]);
             Addresses {
-                kept: SortedSet::from_iter(kept),
+                kept: BTreeSet::from_iter(kept),
                 lost: lost(before, after, address),
             }
         });
         let lost_kinds = lost(before, after, |field| field.struct_kind);
         let lost_values = lost(before, after, |field| field.digest);
-        let mut budgets = SortedMap::<_, ProbeBudget>::new();
-        let mut sampled = SortedSet::new();
-        let mut names_with_lost_value = SortedSet::new();
-        let mut names_with_kept_value = SortedSet::new();
+        let mut budgets = BTreeMap::<_, ProbeBudget>::new();
+        let mut sampled = BTreeSet::new();
+        let mut names_with_lost_value = BTreeSet::new();
+        let mut names_with_kept_value = BTreeSet::new();
         for field in before.iter().rev() {
             let is_suspect = |view: &usize| {
                 let Addresses { kept, lost } = &views[*view];
@@ -169,7 +170,7 @@ impl Prober<'_> {
 
 /// Returns `true` if MessagePack decodes, and its type reads each field that has one of `names`.
 pub(super) fn are_read(named: &[u8], names: &[&str], decodes: &dyn Fn(&[u8]) -> bool) -> bool {
-    let mut probed = SortedMap::<_, SortedSet<u64>>::new();
+    let mut probed = BTreeMap::<_, BTreeSet<u64>>::new();
     let is_unread = |field: &Field<'_>| {
         if !names.contains(&field.name) {
             return false;
@@ -195,8 +196,8 @@ fn lost<'a, K: Ord>(
     before: &[Field<'a>],
     after: &[Field<'a>],
     key: impl Fn(&Field<'a>) -> K,
-) -> SortedSet<K> {
-    let mut counts = SortedMap::<K, isize>::new();
+) -> BTreeSet<K> {
+    let mut counts = BTreeMap::<K, isize>::new();
     for field in before {
         *counts.entry(key(field)).or_default() += 1;
     }
@@ -235,7 +236,7 @@ pub(super) fn only_varies(
         return Ok(false);
     }
     let own = scan::fields(first, ignored)?;
-    let differing = |bytes| -> Result<SortedSet<u64>, Label> {
+    let differing = |bytes| -> Result<BTreeSet<u64>, Label> {
         let other = scan::fields(bytes, ignored)?;
         let key = |field: &Field<'_>| (field.place(), field.digest);
         let both = lost(&own, &other, key)

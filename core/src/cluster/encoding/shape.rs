@@ -3,12 +3,13 @@
 //! It identifies the type of a value that is encoded by position. The order of elements is ignored,
 //! because that of a hash map differs between copies.
 
+use std::collections::BTreeSet;
+
 use serde::de::value::Error;
 use serde::ser::{self, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::cluster::message::catch_errors;
-use crate::collections::SortedSet;
 use crate::label::Label;
 
 #[derive(Default)]
@@ -18,7 +19,7 @@ pub(crate) struct Shape {
     /// A field that `skip_serializing_if` has omitted.
     pub(crate) skipped: Option<&'static str>,
     /// The names of the variants, each with whether it has data.
-    variants: SortedSet<(&'static str, bool)>,
+    variants: BTreeSet<(&'static str, bool)>,
 }
 
 impl Shape {

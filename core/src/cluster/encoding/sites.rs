@@ -5,6 +5,7 @@
 
 use std::any::type_name;
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use serde::de::value::Error;
@@ -13,7 +14,6 @@ use serde::ser::{self, Serialize, Serializer};
 use super::contents::mix;
 use super::variants::Variant;
 use crate::cluster::message::catch_errors;
-use crate::collections::SortedSet;
 use crate::label::Label;
 
 const RECENT_LEN: usize = 256;
@@ -21,7 +21,7 @@ const RECENT_LEN: usize = 256;
 // One set per thread needs no lock, and keeps simulated runs independent. The types of the program
 // bound its size.
 thread_local! {
-    static VERIFIED: RefCell<SortedSet<u64>> = const { RefCell::new(SortedSet::new()) };
+    static VERIFIED: RefCell<BTreeSet<u64>> = const { RefCell::new(BTreeSet::new()) };
     /// A direct-mapped cache of `VERIFIED`.
     static RECENT: [Cell<u64>; RECENT_LEN] = const { [const { Cell::new(0) }; RECENT_LEN] };
 }

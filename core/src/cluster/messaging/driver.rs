@@ -1,5 +1,6 @@
 //! The process that connects the links to the network and serves other nodes' requests.
 
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
@@ -17,7 +18,6 @@ use super::task::{TaskType, Tasks};
 use crate::cluster::deadline::Timer;
 use crate::cluster::error::{ReceiverError, RemoteError};
 use crate::cluster::wire::Payload;
-use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason, Signal, StopExtension};
 use crate::runtime::audit::{ClusterEvidence, Concern, FailureEvidence};
@@ -67,9 +67,9 @@ struct Driver {
     inbox: Inbox,
     tasks: Tasks,
     /// The requests of each established link. Empty while the driver is stopping.
-    incoming: SortedMap<NodeId, Incoming>,
+    incoming: BTreeMap<NodeId, Incoming>,
     /// The incomplete frame at the end of each incoming stream.
-    streams: SortedMap<NodeId, Vec<u8>>,
+    streams: BTreeMap<NodeId, Vec<u8>>,
     effects: Effects,
     wakeups: Wakeups,
     /// The packets of one turn.
@@ -97,8 +97,8 @@ pub(crate) async fn run_driver(
         hub,
         inbox,
         tasks: Tasks::new(tasks),
-        incoming: SortedMap::new(),
-        streams: SortedMap::new(),
+        incoming: BTreeMap::new(),
+        streams: BTreeMap::new(),
         effects: Effects::default(),
         wakeups: Wakeups::default(),
         packets: Vec::new(),

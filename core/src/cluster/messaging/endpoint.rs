@@ -1,6 +1,7 @@
 //! The mailboxes on this node that are reachable by name.
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -10,7 +11,6 @@ use crate::cluster::error::Rejection;
 use crate::cluster::message::{self, Message};
 use crate::cluster::remote_reply::EncodedReply;
 use crate::cluster::wire;
-use crate::collections::SortedMap;
 use crate::process::{Address, DeliveryError, ExitHook, ProcessId, QueueStatus};
 use crate::runtime::BoxFuture;
 use crate::sync::Mutex;
@@ -112,7 +112,7 @@ impl Endpoint {
 
 /// The endpoints of a node.
 #[derive(Default)]
-pub(crate) struct Endpoints(Mutex<SortedMap<Lane, Vec<Arc<Endpoint>>>>);
+pub(crate) struct Endpoints(Mutex<BTreeMap<Lane, Vec<Arc<Endpoint>>>>);
 
 impl Endpoints {
     /// Adds an endpoint, which replaces any other with the same lane and name.

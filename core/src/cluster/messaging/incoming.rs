@@ -1,7 +1,7 @@
 //! The requests of one other node that this node is serving. Dropping the state withdraws
 //! their waiting messages and kills their tasks.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Poll, Waker};
@@ -17,7 +17,6 @@ use crate::cluster::jobs::Jobs;
 use crate::cluster::message::{self, truncated};
 use crate::cluster::remote_reply::EncodedReply;
 use crate::cluster::wire::{Payload, invalid_result};
-use crate::collections::SortedMap;
 use crate::process::{ExitReason, ProcessId};
 use crate::runtime::audit::ClusterEvidence;
 use crate::runtime::{BoxFuture, Observer as _, Timestamp};
@@ -58,15 +57,15 @@ pub(super) struct Incoming {
     pub(super) last_seen: u64,
     /// The caller of the next message.
     pub(super) caller: Option<Caller>,
-    backlogs: SortedMap<Lane, Backlog>,
+    backlogs: BTreeMap<Lane, Backlog>,
     waiting: Jobs<(Delivery, Result<(), Rejection>)>,
     /// The calls that wait for a mailbox and have not been cancelled. One in a backlog has no reply
     /// yet, because it has not been decoded.
-    unaccepted: SortedMap<u64, Option<EncodedReply>>,
+    unaccepted: BTreeMap<u64, Option<EncodedReply>>,
     open_calls: OpenCalls,
     responses: Jobs<Response>,
     /// The last accepted message of each lane, if the peer has yet to be notified.
-    accepted: SortedMap<Lane, u64>,
+    accepted: BTreeMap<Lane, u64>,
     /// The share of a lane's credit, in bytes, that those notifications return.
     credit: usize,
     /// The time by which they are sent.
@@ -81,12 +80,12 @@ impl Incoming {
             from,
             last_seen: 0,
             caller: None,
-            backlogs: SortedMap::new(),
+            backlogs: BTreeMap::new(),
             waiting: Jobs::new(),
-            unaccepted: SortedMap::new(),
+            unaccepted: BTreeMap::new(),
             open_calls: OpenCalls::default(),
             responses: Jobs::new(),
-            accepted: SortedMap::new(),
+            accepted: BTreeMap::new(),
             credit: 0,
             credit_at: Timestamp::MAX,
             output: Vec::new(),

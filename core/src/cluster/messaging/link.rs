@@ -9,12 +9,11 @@
 //! Heartbeats are empty segments, and the link fails if any segment stays unacknowledged
 //! for [`TIMEOUT`]. Delayed packets from the peer cannot keep it alive.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::collections::SortedMap;
 use crate::runtime::{Incarnation, Timestamp};
 
 /// The time within which the peer must acknowledge a segment or the handshake.
@@ -99,7 +98,7 @@ pub(crate) struct Link {
     /// The number of the next segment of the incoming stream.
     expected: u64,
     /// Segments that arrived before their predecessors.
-    out_of_order: SortedMap<u64, Vec<u8>>,
+    out_of_order: BTreeMap<u64, Vec<u8>>,
     /// The time at which an acknowledgement is due, or `Timestamp::MAX` if none is.
     ack_at: Timestamp,
     /// The share of the peer's window, in bytes, that awaits an acknowledgement.
@@ -128,7 +127,7 @@ impl Link {
             retries: 0,
             round_trip: Duration::ZERO,
             expected: 0,
-            out_of_order: SortedMap::new(),
+            out_of_order: BTreeMap::new(),
             ack_at: Timestamp::MAX,
             unacked_len: 0,
         }

@@ -4,10 +4,9 @@
 //! call is sent or delivered, because that call may be the one that releases the others. An excess
 //! call is therefore delivered, and fails only once its receiver has moved on without a reply.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use super::frame::Lane;
-use crate::collections::SortedMap;
 
 /// The number of later calls that a receiver may take before it has replied to an excess call.
 const GRACE_CALLS: usize = 64;
@@ -21,8 +20,8 @@ struct Receiver {
 
 #[derive(Default)]
 pub(super) struct OpenCalls {
-    lanes: SortedMap<u64, Lane>,
-    receivers: SortedMap<Lane, Receiver>,
+    lanes: BTreeMap<u64, Lane>,
+    receivers: BTreeMap<Lane, Receiver>,
 }
 
 impl OpenCalls {

@@ -3,6 +3,7 @@
 //! A sender advances its queue as far as it can without waiting, and the driver does the rest. The
 //! order thus depends only on when each operation was first polled.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
@@ -17,7 +18,6 @@ use super::transport::Transport;
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{Rejection, RemoteError};
 use crate::cluster::jobs::WakeList;
-use crate::collections::{SortedMap, SortedSet};
 use crate::process::reply::{ReplySender, reply};
 use crate::process::{Loss, ProcessId};
 use crate::runtime::audit::Concern;
@@ -79,13 +79,13 @@ impl Slot {
 
 #[derive(Default)]
 struct State {
-    slots: SortedMap<QueueId, Slot>,
+    slots: BTreeMap<QueueId, Slot>,
     /// The last slot that was removed. Sequential calls would otherwise allocate one each.
     spare: Option<(Queue<Posted>, QueueId, Waker)>,
     woken: WakeList,
-    timers: SortedSet<(Timestamp, QueueId)>,
+    timers: BTreeSet<(Timestamp, QueueId)>,
     /// The processes that may have a detached send in a queue, so that an exit need not visit all.
-    detached: SortedSet<(ProcessId, QueueId)>,
+    detached: BTreeSet<(ProcessId, QueueId)>,
     lost: Vec<LostCast>,
     lost_at: Option<Timestamp>,
     last_number: u64,

@@ -1,13 +1,12 @@
 //! This node's unsettled requests to one other node.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::task::Waker;
 
 use super::frame::{Frame, Lane, Mode, hash};
 use super::link::Link;
 use crate::cluster::error::{Interruption, Rejection, RemoteError, WAITS_MAX};
 use crate::cluster::wire::Payload;
-use crate::collections::SortedMap;
 use crate::process::ProcessId;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
 use crate::runtime::audit::Concern;
@@ -95,7 +94,7 @@ pub(crate) struct Effects {
     wakers: Vec<Waker>,
     outcomes: Vec<(ReplySender<Outcome>, Outcome)>,
     pub(crate) settled: Vec<Settled>,
-    pub(crate) lost: SortedMap<NodeId, LostCasts>,
+    pub(crate) lost: BTreeMap<NodeId, LostCasts>,
 }
 
 impl Effects {
@@ -135,13 +134,13 @@ pub(crate) struct Peer {
     pub(crate) link: Link,
     /// See [`QUEUED_MAX`].
     queued_max: usize,
-    lanes: SortedMap<Lane, Unsettled>,
+    lanes: BTreeMap<Lane, Unsettled>,
     /// The requests that await a response. They may last indefinitely, so they block no other.
-    pending: SortedMap<u64, (RequestKind, ReplySender<Outcome>)>,
+    pending: BTreeMap<u64, (RequestKind, ReplySender<Outcome>)>,
     /// Their number, by kind.
     pending_counts: [usize; 4],
     /// Senders that wait for a lane's credit, or under [`Lane::NONE`] for the link.
-    pub(crate) waiters: SortedMap<(Lane, u64), Waker>,
+    pub(crate) waiters: BTreeMap<(Lane, u64), Waker>,
     /// The variants in the next response.
     pub(crate) variants: Vec<u8>,
 }
@@ -152,10 +151,10 @@ impl Peer {
             node,
             link,
             queued_max,
-            lanes: SortedMap::new(),
-            pending: SortedMap::new(),
+            lanes: BTreeMap::new(),
+            pending: BTreeMap::new(),
             pending_counts: [0; 4],
-            waiters: SortedMap::new(),
+            waiters: BTreeMap::new(),
             variants: Vec::new(),
         }
     }
@@ -165,7 +164,7 @@ impl Peer {
     }
 
     /// Returns the number of requests that await a response.
-    pub(crate) const fn pending(&self) -> usize {
+    pub(crate) fn pending(&self) -> usize {
         self.pending.len()
     }
 

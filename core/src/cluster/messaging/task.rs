@@ -1,5 +1,6 @@
 //! Tasks that run on behalf of another node.
 
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::Arc;
 
@@ -13,7 +14,6 @@ use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{ReceiverError, Rejection};
 use crate::cluster::message::{self, Encoding, Message, truncated};
 use crate::cluster::wire::{self, invalid_result};
-use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::reply::{ReplySender, reply};
 use crate::process::{Context, ExitReason, Node, ProcessId, ProcessSpec};
@@ -113,12 +113,12 @@ impl Drop for KillOnDrop {
 /// The tasks that run as children of the driver.
 pub(crate) struct Tasks {
     types: Vec<TaskType>,
-    running: SortedMap<ProcessId, (Member, ReplySender<ExitReason>)>,
+    running: BTreeMap<ProcessId, (Member, ReplySender<ExitReason>)>,
 }
 
 impl Tasks {
     pub(crate) const fn new(types: Vec<TaskType>) -> Self {
-        let running = SortedMap::new();
+        let running = BTreeMap::new();
         Self { types, running }
     }
 

@@ -1,5 +1,6 @@
 //! The links of a node, and the sending half of a request.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::pin::Pin;
 use std::sync::{Arc, MutexGuard};
@@ -14,7 +15,6 @@ use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{Interruption, ReceiverError, Rejection, RemoteError, WAITS_MAX};
 use crate::cluster::message::{Encoding, Message};
 use crate::cluster::wire;
-use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::reply::ReplyReceiver;
@@ -130,13 +130,13 @@ pub(crate) struct Counts {
 
 #[derive(Default)]
 pub(crate) struct State {
-    pub(crate) peers: SortedMap<NodeId, Peer>,
+    pub(crate) peers: BTreeMap<NodeId, Peer>,
     /// Whether the driver accepts requests.
     pub(crate) is_open: bool,
     pub(crate) driver: Option<Waker>,
     pub(crate) counts: Counts,
     /// The earliest time of the next [`Problem`] with a limit, or with a type that this node has.
-    reports: SortedMap<Label, Timestamp>,
+    reports: BTreeMap<Label, Timestamp>,
     /// The last number used for a request, a waiter or an epoch.
     last_number: u64,
 }

@@ -7,6 +7,7 @@
 //! A request stays in the view until its write has ended, or until the view shows a record from any
 //! node. Only a write that is already on its way can therefore start an actor that has since stopped.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 
 use futures_util::future::join_all;
@@ -15,7 +16,6 @@ use super::directory::{Directory, RETRY_DELAY, batch_len_max};
 use super::placement;
 use super::record::{self, Record, StoredRecord};
 use super::view::View;
-use crate::collections::SortedSet;
 use crate::failure::Severity;
 use crate::runtime::{Clock as _, Observer as _, timeout};
 use crate::store::{Compare, Operation, Reserve, TransactError, Transaction};
@@ -74,7 +74,7 @@ fn place<'a>(view: &View, batch: &'a [Key]) -> (Vec<(&'a Key, Record)>, Transact
     let mut transaction = Transaction::default();
     let mut created = Vec::new();
     let (_, hosts) = view.newest_hosts();
-    let mut owners = SortedSet::new();
+    let mut owners = BTreeSet::new();
     for key in batch.iter().filter(|it| view.activations.contains_key(it)) {
         let mut record = Record::new(Vec::new().into());
         let nodes = hosts.choices(&key.scope, &record);

@@ -11,12 +11,12 @@
 //! first attempt, their own. A retry has a backoff here, because the actor's record, which has the
 //! backoff of its restarts, is deleted if it cannot start.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::record;
-use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 use crate::runtime::Timestamp;
 use crate::store::{self, Entry, Revision, Value};
@@ -128,7 +128,7 @@ struct Lane {
 }
 
 /// The alarms of a lane, by the time of their next activation.
-type Queue = SortedSet<(Duration, Key)>;
+type Queue = BTreeSet<(Duration, Key)>;
 
 impl Lane {
     /// Returns the time until the first alarm of its queue.
@@ -160,12 +160,12 @@ struct Waking {
 /// Each alarm is in exactly one of `queues`, `waking` and `passed`.
 #[derive(Default)]
 pub(super) struct Alarms {
-    all: SortedMap<Key, Alarm>,
-    attempts: SortedMap<Key, Attempts>,
-    queues: SortedMap<Lane, Queue>,
-    waking: SortedMap<Key, Waking>,
+    all: BTreeMap<Key, Alarm>,
+    attempts: BTreeMap<Key, Attempts>,
+    queues: BTreeMap<Lane, Queue>,
+    waking: BTreeMap<Key, Waking>,
     /// The due alarms that are left to an instance or to another node.
-    passed: SortedSet<Key>,
+    passed: BTreeSet<Key>,
 }
 
 impl Alarms {
@@ -266,7 +266,7 @@ impl Alarms {
         self.queues.retain(|_, queue| !queue.is_empty());
         let queues = self.queues.iter();
         let due = queues.filter(|(lane, queue)| lane.remaining(queue, now).is_zero());
-        let mut busy = SortedMap::from_iter(due.map(|(lane, _)| (lane.clone(), 0)));
+        let mut busy = BTreeMap::from_iter(due.map(|(lane, _)| (lane.clone(), 0)));
         for waking in self.waking.values() {
             *busy.entry(waking.lane.clone()).or_default() += 1;
         }
@@ -367,7 +367,7 @@ mod tests {
     #[test]
     fn retries_back_off_and_do_not_delay_a_first_attempt() {
         let mut alarms = alarms(9);
-        let mut activations = SortedMap::<Key, Vec<u64>>::new();
+        let mut activations = BTreeMap::<Key, Vec<u64>>::new();
         for second in 9..120 {
             for actor in turn(&mut alarms, second, |_| true) {
                 alarms.on_passivation(&actor);

@@ -1,5 +1,6 @@
 //! The slots of one host. It feeds them their inputs, and performs their effects.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
@@ -19,7 +20,6 @@ use super::states::STATE_LEN_MAX;
 use super::view::Snapshot;
 use super::writes::Writes;
 use crate::cluster::messaging::Policy;
-use crate::collections::{SortedMap, SortedSet};
 use crate::failure::Severity;
 use crate::process::{ExitReason, Loss, ProcessId};
 use crate::runtime::audit::{Concern, ExtendedEvidence};
@@ -68,11 +68,11 @@ pub(super) struct Children<'a> {
     joined_at: Revision,
     pub(super) writes: Writes<'a>,
     /// The slots that are not vacant.
-    entries: SortedMap<Key, Entry>,
-    processes: SortedMap<ProcessId, Key>,
+    entries: BTreeMap<Key, Entry>,
+    processes: BTreeMap<ProcessId, Key>,
     /// The children to review as soon as there is room for a write, and those to review later.
     pub(super) due: Rounds<Key>,
-    timers: SortedSet<(Timestamp, Key)>,
+    timers: BTreeSet<(Timestamp, Key)>,
     moves: Moves,
     unsettled: Unsettled,
     rebalance_at: Timestamp,
@@ -90,10 +90,10 @@ impl<'a> Children<'a> {
             parent,
             joined_at,
             writes,
-            entries: SortedMap::new(),
-            processes: SortedMap::new(),
+            entries: BTreeMap::new(),
+            processes: BTreeMap::new(),
             due: Rounds::default(),
-            timers: SortedSet::new(),
+            timers: BTreeSet::new(),
             moves: Moves::default(),
             unsettled: Unsettled::default(),
             rebalance_at: Timestamp::MAX,

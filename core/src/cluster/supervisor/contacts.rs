@@ -1,9 +1,8 @@
 //! The other hosts to which a host has no link. Performs no I/O.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::collections::SortedMap;
 use crate::runtime::{NodeId, Timestamp};
 
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -15,7 +14,7 @@ pub(super) struct Contacts {
     /// The time of the next call to [`check`](Self::check).
     pub(super) check_at: Timestamp,
     /// The last time at which each other host had a link to this one.
-    linked_at: SortedMap<NodeId, Timestamp>,
+    linked_at: BTreeMap<NodeId, Timestamp>,
     /// Whether the last check found other unreachable hosts than those that are published.
     has_change: bool,
 }

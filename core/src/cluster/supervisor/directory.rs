@@ -1,5 +1,6 @@
 //! A node's view of the cluster's children and hosts, as its processes share it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
@@ -9,7 +10,6 @@ use super::exit::Problem;
 use super::record::{self, Record};
 use super::view::{ChildLocation, ClusterChild, PendingChanges, REQUESTS_MAX, View};
 use crate::cluster::error::Rejection;
-use crate::collections::SortedSet;
 use crate::coordination::Coordinator;
 use crate::label::Label;
 use crate::process::{Loss, Node};
@@ -85,7 +85,7 @@ pub(crate) struct Directory {
     pub(super) coordinator: Coordinator,
     store: Store,
     /// The types that this node can run.
-    pub(super) type_names: SortedSet<Label>,
+    pub(super) type_names: BTreeSet<Label>,
     pub(super) limits: Limits,
     pub(super) view: Mutex<View>,
     /// Notified when the view changes.
@@ -103,7 +103,7 @@ pub(crate) struct Directory {
 impl Directory {
     pub(crate) fn new(
         coordinator: Coordinator,
-        type_names: SortedSet<Label>,
+        type_names: BTreeSet<Label>,
         limits: Limits,
     ) -> Arc<Self> {
         let runtime = coordinator.node().runtime();

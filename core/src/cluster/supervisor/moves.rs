@@ -1,9 +1,9 @@
 //! The pace at which a host stops the children that must or should run elsewhere. Performs no I/O.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::rounds::Rounds;
-use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 use crate::runtime::Timestamp;
 use crate::types::Key;
@@ -28,11 +28,11 @@ pub(super) struct Moves {
     required: Rounds<Key>,
     /// The children of earlier waves whose release has yet to be confirmed. A wave waits only for
     /// these, because the writes of other children can keep the host backlogged indefinitely.
-    unsettled: SortedSet<Key>,
+    unsettled: BTreeSet<Key>,
     wave_at: Timestamp,
     /// The time of the last wave, or of the last such confirmation.
     progress_at: Timestamp,
-    optional: SortedMap<Label, Rebalancing>,
+    optional: BTreeMap<Label, Rebalancing>,
 }
 
 impl Moves {

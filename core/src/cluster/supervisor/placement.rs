@@ -1,11 +1,10 @@
 //! The hosts of a cluster, and the choice of a child's node among them. Performs no I/O.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::record::{HostRecord, Record};
 use crate::cluster::messaging::hash;
-use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 use crate::runtime::NodeId;
 use crate::store::{LeaseId, Revision};
@@ -36,15 +35,15 @@ pub(super) struct StoredHost {
 /// The hosts, the drained nodes and the interrupted actors in a view of the store.
 #[derive(Clone, Default)]
 pub(super) struct Hosts {
-    records: SortedMap<LeaseId, StoredHost>,
+    records: BTreeMap<LeaseId, StoredHost>,
     /// The drained nodes, each with the revision of its latest drain.
-    drained: SortedMap<NodeId, Revision>,
+    drained: BTreeMap<NodeId, Revision>,
     /// The actors that have an [`interrupted_key`](super::record::interrupted_key). A start needs
     /// them as of its record, as it does the hosts.
-    pub(super) interrupted: SortedSet<Key>,
+    pub(super) interrupted: BTreeSet<Key>,
     /// Whether a read has reached its limit, so that any actor may be missing from `interrupted`.
     pub(super) is_truncated: bool,
-    offers: SortedMap<NodeId, Offer>,
+    offers: BTreeMap<NodeId, Offer>,
     isolated: BTreeSet<NodeId>,
 }
 
@@ -91,7 +90,7 @@ impl Hosts {
             let record = host.record.as_ref()?;
             Some((record.node, (*lease, record)))
         });
-        let newest = SortedMap::from_iter(newest);
+        let newest = BTreeMap::from_iter(newest);
         let unreachable = newest.iter();
         let unreachable = unreachable.map(|(node, (_, host))| (*node, &host.extension.unreachable));
         let is_available = |node: &NodeId| {
@@ -271,7 +270,7 @@ impl Hosts {
 /// the one that reaches fewer hosts, or else those with the higher IDs. Both must report the other,
 /// because a host that has crashed reports nothing. The best host is never among them.
 fn isolated(
-    unreachable: &SortedMap<NodeId, &BTreeSet<NodeId>>,
+    unreachable: &BTreeMap<NodeId, &BTreeSet<NodeId>>,
     is_available: impl Fn(&NodeId) -> bool,
 ) -> BTreeSet<NodeId> {
     let reach = |node: &NodeId| {

@@ -4,21 +4,22 @@
 //! removed from the store. Transactions, which the leader serves, then show single records. Readers
 //! get the newer of the two, so their knowledge never goes back.
 
+use std::collections::BTreeMap;
+
 use super::record::StoredRecord;
-use crate::collections::SortedMap;
 use crate::store::Revision;
 use crate::types::Key;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Records {
     /// All records as of `revision`.
-    pub(super) watched: SortedMap<Key, StoredRecord>,
+    pub(super) watched: BTreeMap<Key, StoredRecord>,
     /// The total size of their mail.
     pub(super) mail_len: usize,
     /// The last revision that the watch has delivered, unless it is not loaded.
     pub(super) revision: Option<Revision>,
     /// The records that are known as of a later revision. An entry is void once the watch reaches it.
-    pub(super) ahead: SortedMap<Key, (Revision, Option<StoredRecord>)>,
+    pub(super) ahead: BTreeMap<Key, (Revision, Option<StoredRecord>)>,
     /// The latest revision in `ahead`.
     ahead_until: Revision,
     /// A revision that the watch must reach, because one of its keys has changed then or later.

@@ -1,25 +1,25 @@
 //! A queue without duplicates, which is served in sorted rounds.
 
-use crate::collections::SortedSet;
+use std::collections::BTreeSet;
 
 /// An item that is added during a round waits for the next one. Always serving the lowest item
 /// would starve the high ones for as long as the queue has a backlog.
 pub(super) struct Rounds<T> {
-    current: SortedSet<T>,
-    next: SortedSet<T>,
+    current: BTreeSet<T>,
+    next: BTreeSet<T>,
 }
 
 impl<T> Default for Rounds<T> {
     fn default() -> Self {
         Self {
-            current: SortedSet::new(),
-            next: SortedSet::new(),
+            current: BTreeSet::new(),
+            next: BTreeSet::new(),
         }
     }
 }
 
 impl<T: Ord> Rounds<T> {
-    pub(super) const fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.current.is_empty() && self.next.is_empty()
     }
 

@@ -1,7 +1,8 @@
 //! The policy for the blocked messages of this node's cluster children.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use crate::cluster::messaging::{Backlog, Hub, Policy};
-use crate::collections::{SortedMap, SortedSet};
 use crate::process::{Node, ProcessId};
 use crate::runtime::Timestamp;
 use crate::sync::Mutex;
@@ -12,7 +13,7 @@ pub(crate) struct Senders {
     /// The parent of the children.
     host: Mutex<Option<ProcessId>>,
     /// The instances that must stop.
-    stopping: Mutex<SortedMap<ProcessId, Policy>>,
+    stopping: Mutex<BTreeMap<ProcessId, Policy>>,
 }
 
 impl Senders {
@@ -67,7 +68,7 @@ impl Senders {
 /// The actors of one host that have exited with detached sends, each with the time of its last exit
 /// and with those instances. The sends of an instance on another node could overtake them.
 #[derive(Default)]
-pub(super) struct Unsettled(SortedMap<Key, (Timestamp, Vec<ProcessId>)>);
+pub(super) struct Unsettled(BTreeMap<Key, (Timestamp, Vec<ProcessId>)>);
 
 impl Unsettled {
     pub(super) fn on_exit(&mut self, hub: &Hub, actor: &Key, instance: ProcessId, now: Timestamp) {
@@ -99,7 +100,7 @@ impl Unsettled {
 
     /// Returns `true` if a receiver cannot start before this actor has, so that waiting is futile.
     fn waits_for_itself(&self, hub: &Hub, actor: &Key) -> bool {
-        let mut reached = SortedSet::new();
+        let mut reached = BTreeSet::new();
         let mut next = vec![actor.clone()];
         while let Some(sender) = next.pop().filter(|_| !reached.contains(actor)) {
             let receivers = self.receivers(hub, &sender);

@@ -1,5 +1,6 @@
 //! A node's knowledge of the supervisor's keys, and the requests that wait for it. Performs no I/O.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::task::Waker;
 
@@ -11,7 +12,6 @@ use super::record::{self, HostRecord, Phase, Record, StoredRecord};
 use super::records::Records;
 use super::slot::MailPlace;
 use crate::cluster::error::Rejection;
-use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 use crate::runtime::{NodeId, Timestamp};
 use crate::store::{Entry, LeaseId, Reading, Revision};
@@ -51,7 +51,7 @@ pub enum ChildLocation {
 /// The changes that this node's host has yet to consider.
 #[derive(Default)]
 pub(super) struct PendingChanges {
-    pub(super) children: SortedSet<Key>,
+    pub(super) children: BTreeSet<Key>,
     /// Whether the hosts changed, which affects every child.
     pub(super) hosts: bool,
     pub(super) waker: Option<Waker>,
@@ -80,13 +80,13 @@ pub(super) struct View {
     pub(super) records: Records,
     pub(super) alarms: Alarms,
     /// The mail that has its own key, after its reference.
-    pub(super) mails: SortedMap<Key, (Box<Mail>, Box<Mail>)>,
+    pub(super) mails: BTreeMap<Key, (Box<Mail>, Box<Mail>)>,
     /// The hosts at the watch's revision. A conclusion about all children needs these.
     pub(super) hosts: Arc<Hosts>,
     /// The hosts that a transaction has shown. They are void once the watch reaches its revision.
     fetched_hosts: Option<(Revision, Arc<Hosts>)>,
     /// The actor types that have states in a `CheckpointStore`.
-    pub(super) external: SortedSet<Label>,
+    pub(super) external: BTreeSet<Label>,
     /// Whether all hosts must hand over their children; see `suspension.rs`.
     pub(super) is_suspended: bool,
     /// Whether the watch has failed for a lasting reason since the last change.
@@ -94,10 +94,10 @@ pub(super) struct View {
     /// The time since which the watch has failed to deliver a known change; see `refresh.rs`.
     pub(super) behind_since: Option<Timestamp>,
     /// The children that senders have looked up since then.
-    pub(super) asked: SortedSet<Key>,
+    pub(super) asked: BTreeSet<Key>,
     /// The actors that senders wait for, and that have had no record since. A request that outlived
     /// a record would start its actor again after it has stopped.
-    pub(super) activations: SortedMap<Key, Waker>,
+    pub(super) activations: BTreeMap<Key, Waker>,
     /// The senders whose requests have ended, to be woken once the view is unlocked.
     pub(super) settled: Vec<Waker>,
     /// `None` while this node is not a host.

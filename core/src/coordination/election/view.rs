@@ -1,7 +1,8 @@
 //! An observer's view of the candidates. Pure logic.
 
+use std::collections::BTreeMap;
+
 use super::leader::{Leader, LeaderChange};
-use crate::collections::SortedMap;
 use crate::coordination::queue::QueueEntry;
 use crate::store::{Change, Changes, Key, Reading, Revision};
 use crate::types::FencingToken;
@@ -10,8 +11,8 @@ use crate::types::FencingToken;
 #[derive(Debug, Clone, Default)]
 pub(super) struct View {
     revision: Revision,
-    terms: SortedMap<Key, FencingToken>,
-    candidates: SortedMap<(FencingToken, Key), QueueEntry>,
+    terms: BTreeMap<Key, FencingToken>,
+    candidates: BTreeMap<(FencingToken, Key), QueueEntry>,
     reported: Reported,
 }
 

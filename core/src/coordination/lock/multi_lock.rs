@@ -1,5 +1,6 @@
 //! Atomic acquisition of several mutexes.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
@@ -7,7 +8,6 @@ use super::acquire::{LOCKS_MAX, Wait};
 use super::error::LockError;
 use super::guard::LockGuard;
 use super::mutex::RECIPE;
-use crate::collections::SortedSet;
 use crate::coordination::session::Session;
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, Runtime};
@@ -20,7 +20,7 @@ use crate::types::LockKind;
 /// which is valid for each of the locks.
 pub struct MultiLock<R: Runtime = AnyRuntime> {
     session: Session<R>,
-    names: SortedSet<Label>,
+    names: BTreeSet<Label>,
 }
 
 impl<R: Runtime> MultiLock<R> {

@@ -1,9 +1,9 @@
 //! The names that a session holds or is waiting for, tracked to reject requests that would
 //! self-deadlock.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::collections::SortedMap;
 use crate::label::Label;
 use crate::sync::Mutex;
 use crate::types::LockKind;
@@ -13,7 +13,7 @@ type Name = (&'static str, Label);
 
 /// The names of one session.
 #[derive(Default)]
-pub(crate) struct Claims(Mutex<SortedMap<Name, LockKind>>);
+pub(crate) struct Claims(Mutex<BTreeMap<Name, LockKind>>);
 
 impl Claims {
     /// Claims all of the names, which must be distinct, or none if one is already claimed.

@@ -1,5 +1,6 @@
 //! State shared by the sessions of one coordinator, and detection of revoked sessions.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Weak};
@@ -8,7 +9,6 @@ use std::time::Duration;
 use super::held_entries::HeldEntries;
 use super::state::SessionState;
 use super::withdrawal::Withdrawals;
-use crate::collections::SortedMap;
 use crate::coordination::client::StoreClient;
 use crate::failure::Severity;
 use crate::runtime::Clock as _;
@@ -26,7 +26,7 @@ pub(crate) struct CoordinatorState {
 
 /// The live sessions of a coordinator, by their keys in the store.
 #[derive(Default)]
-pub(crate) struct Sessions(Mutex<SortedMap<Key, Weak<SessionState>>>);
+pub(crate) struct Sessions(Mutex<BTreeMap<Key, Weak<SessionState>>>);
 
 impl Sessions {
     pub(super) fn add(&self, session: &Arc<SessionState>) {

@@ -5,11 +5,11 @@
 //! shows that the preceding entry is gone, and the old holder is notified before the new
 //! one proceeds.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use super::hold::{Hold, HoldEnd};
 use super::state::SessionState;
-use crate::collections::SortedMap;
 use crate::coordination::keyspace::EntryKeys;
 use crate::store::{Entry, Key, KeyRange, LeaseId, Revision};
 use crate::sync::Mutex;
@@ -38,7 +38,7 @@ impl Holder {
 
 /// The currently held queue entries, by key.
 #[derive(Default)]
-pub(crate) struct HeldEntries(Mutex<SortedMap<Key, Holder>>);
+pub(crate) struct HeldEntries(Mutex<BTreeMap<Key, Holder>>);
 
 impl HeldEntries {
     /// Adds the entries of a hold, ending any earlier hold of the same entries.
@@ -85,7 +85,7 @@ impl HeldEntries {
             if held.peek().is_none() {
                 return;
             }
-            let found: SortedMap<_, _> = found
+            let found: BTreeMap<_, _> = found
                 .iter()
                 .map(|entry| ((&entry.key, entry.create_revision), entry))
                 .collect();

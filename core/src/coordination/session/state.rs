@@ -1,6 +1,7 @@
 //! The state of a session, shared by its handles, its process and its requests.
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -11,7 +12,6 @@ use super::coordinator_state::CoordinatorState;
 use super::error::CloseError;
 use super::hold::{Hold, HoldEnd};
 use super::withdrawal::Withdrawals;
-use crate::collections::SortedMap;
 use crate::coordination::client::StoreClient;
 use crate::coordination::keyspace::Keyspace;
 use crate::coordination::retry::Backoff;
@@ -36,7 +36,7 @@ pub(super) enum CloseRequest {
 }
 
 /// Weak references to values shared by the handles with the same recipe and name.
-type SharedValues = SortedMap<(&'static str, Label), Weak<dyn Any + Send + Sync>>;
+type SharedValues = BTreeMap<(&'static str, Label), Weak<dyn Any + Send + Sync>>;
 
 /// One session.
 pub(crate) struct SessionState {
@@ -53,7 +53,7 @@ pub(crate) struct SessionState {
     fence_revision: AtomicU64,
     attempts: AtomicU64,
     claims: Arc<Claims>,
-    holds: Mutex<SortedMap<u64, Arc<Hold>>>,
+    holds: Mutex<BTreeMap<u64, Arc<Hold>>>,
     shared: Mutex<SharedValues>,
     ended: Latch<SessionEnd>,
     pub(super) close_request: Latch<CloseRequest>,
@@ -220,7 +220,7 @@ impl SessionState {
         }
     }
 
-    fn emit_end(&self, held: &SortedMap<u64, Arc<Hold>>, end: SessionEnd) {
+    fn emit_end(&self, held: &BTreeMap<u64, Arc<Hold>>, end: SessionEnd) {
         let session = self.id();
         let now = self.runtime().now();
         let cause = LossCause::Session(end);

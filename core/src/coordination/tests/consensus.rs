@@ -1,11 +1,11 @@
 //! Tests of consensus.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::faulty_store::{Fault, FaultyStore};
 use super::fixture::{Fixture, LONG, SECOND, for_all_seeds};
-use crate::collections::SortedSet;
 use crate::coordination::{Consensus, ConsensusError, Decision};
 use crate::event::ConsensusEvent;
 use crate::runtime::{Clock as _, timeout};
@@ -27,7 +27,7 @@ fn over(faulty: &Arc<FaultyStore>) -> Consensus<TestRuntime> {
 /// decision.
 async fn check(fixture: &Fixture) -> Decision {
     let decision = instance(fixture).learn(LONG).await.unwrap().unwrap();
-    let mut proposed = SortedSet::new();
+    let mut proposed = BTreeSet::new();
     for event in events!(fixture, Consensus) {
         match event {
             ConsensusEvent::Proposed { value, .. } => {

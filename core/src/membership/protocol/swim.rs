@@ -25,7 +25,7 @@
 //!   roughly constant number of nodes regardless of cluster size, and also by a node
 //!   without peers. A new node also requests member lists more often.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::num::{NonZeroU8, NonZeroUsize};
 use std::time::Duration;
@@ -34,7 +34,6 @@ use foca::{Config, Foca, Message, NoCustomBroadcast, Notification, PeriodicParam
 use rand_chacha::rand_core::TryRng;
 
 use super::timers::{Timer, TimerQueue};
-use crate::collections::{SortedMap, SortedSet};
 use crate::membership::config::MembershipConfig;
 use crate::membership::wire::{ENVELOPE_LEN, FixedCodec, Identity, Packet};
 use crate::runtime::{EntropyStream, NodeId, Timestamp};
@@ -84,7 +83,7 @@ pub(crate) struct Protocol {
     config: MembershipConfig,
     packet_len_max: usize,
     /// Nodes to contact in addition to known dead members, each with an expiry time.
-    targets: SortedMap<NodeId, Timestamp>,
+    targets: BTreeMap<NodeId, Timestamp>,
     /// Remaining extra member list requests after joining.
     list_requests: u8,
     entropy: EntropyStream,
@@ -407,7 +406,7 @@ impl Protocol {
     /// Challenges one member suspected by another node. That node may have failed or
     /// withdrawn the suspicion since, and this node may have missed the update.
     fn challenge_foreign_suspect(&mut self, effects: &mut Effects) {
-        let own_suspicions: SortedSet<(Identity, u16)> = self.timers.suspicions().collect();
+        let own_suspicions: BTreeSet<(Identity, u16)> = self.timers.suspicions().collect();
         let suspects = self
             .table()
             .filter(|member| member.state() == State::Suspect);
@@ -455,7 +454,7 @@ impl Protocol {
         let mut missing: Vec<NodeId> = known
             .chain(self.targets.keys().copied())
             .filter(|node| !active.contains(node))
-            .collect::<SortedSet<_>>()
+            .collect::<BTreeSet<_>>()
             .into_iter()
             .collect();
         let fanout = f64::from(self.config.seek_fanout);

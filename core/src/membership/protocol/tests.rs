@@ -1,11 +1,11 @@
 //! Packet-level tests of the membership protocol.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use foca::{Message, State};
 
 use super::swim::{Effects, Protocol};
-use crate::collections::SortedSet;
 use crate::membership::config::MembershipConfig;
 use crate::membership::wire::{ENVELOPE_LEN, Identity, Packet};
 use crate::runtime::{EntropyStream, Incarnation, NodeId, Timestamp};
@@ -118,8 +118,8 @@ fn indirect_probes_precede_suspicion() {
         };
         (packet.header.message == request).then_some((*at, packet.header.dst.node))
     });
-    let (times, helpers): (SortedSet<_>, SortedSet<_>) = requests.unzip();
-    assert_eq!(times, SortedSet::from([timed_out_at]));
+    let (times, helpers): (BTreeSet<_>, BTreeSet<_>) = requests.unzip();
+    assert_eq!(times, BTreeSet::from([timed_out_at]));
     assert_eq!(helpers.len(), usize::from(fixture.config.indirect_probes));
     assert!(!helpers.contains(&target.node));
     fixture.run_until(probed_at + period - Duration::from_nanos(1));
@@ -243,7 +243,7 @@ fn node_declared_dead_rejoins_and_retracts_its_verdicts() {
     let sought = sought.iter().filter_map(|(_, packet)| {
         (packet.header.message == Message::Announce).then_some(packet.header.dst.node)
     });
-    let sought: SortedSet<_> = sought.collect();
+    let sought: BTreeSet<_> = sought.collect();
     assert!(sought.contains(&NodeId(3)), "{sought:?}");
     assert!(!sought.contains(&NodeId(4)), "{sought:?}");
 }

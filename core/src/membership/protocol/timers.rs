@@ -3,9 +3,9 @@
 //! Performs no I/O. The protocol schedules timers but never cancels them. For most kinds
 //! only one timer is relevant at a time, so the queue keeps one per kind and stays small.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::collections::SortedMap;
 use crate::membership::wire::Identity;
 use crate::runtime::{NodeId, Timestamp};
 
@@ -61,8 +61,8 @@ impl Slot {
 /// The pending timers. Timers with the same deadline fire in the order they were set.
 #[derive(Debug, Default)]
 pub(crate) struct TimerQueue {
-    due: SortedMap<(Timestamp, u64), Timer>,
-    slots: SortedMap<Slot, (Timestamp, u64)>,
+    due: BTreeMap<(Timestamp, u64), Timer>,
+    slots: BTreeMap<Slot, (Timestamp, u64)>,
     set: u64,
 }
 

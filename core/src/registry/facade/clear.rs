@@ -1,9 +1,9 @@
 //! Clearing a scope: stopping its processes, then closing it.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::shared::Shared;
-use crate::collections::SortedSet;
 use crate::label::Label;
 use crate::process::reply::ReplyReceiver;
 use crate::process::{ExitReason, Node, ProcessId};
@@ -28,7 +28,7 @@ pub struct Cleared {
 
 /// The contents of a scope, and the result of closing it if it was closed.
 struct ScopeContents {
-    holders: SortedSet<ProcessId>,
+    holders: BTreeSet<ProcessId>,
     entries: usize,
     closed: Option<Answer<Result<usize, RegistryError>>>,
 }
@@ -88,7 +88,7 @@ fn find_and_close(
 /// Sends a shutdown signal to the processes, and kills those still running at the deadline.
 async fn stop_all(
     node: &Node,
-    processes: &SortedSet<ProcessId>,
+    processes: &BTreeSet<ProcessId>,
     deadline: Timestamp,
     cleared: &mut Cleared,
 ) -> Result<(), RegistryError> {

@@ -1,11 +1,10 @@
 //! Node-local locks by name.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 
-use crate::collections::SortedMap;
 use crate::registry::data::{Key, RegistryError};
 use crate::sync::Mutex;
 
@@ -26,7 +25,7 @@ struct LockState {
 #[derive(Default)]
 struct State {
     last_ticket: Ticket,
-    locked: SortedMap<Key, LockState>,
+    locked: BTreeMap<Key, LockState>,
 }
 
 /// The locks of one registry. An unlocked key uses no memory.

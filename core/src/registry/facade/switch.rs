@@ -1,5 +1,6 @@
 //! The live switch from one backend to another: its options, results and steps.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +8,6 @@ use std::time::Duration;
 use super::registry::Registry;
 use super::shared::ClosedGate;
 use super::supervisors::{self, SupervisionTree};
-use crate::collections::{SortedMap, SortedSet};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{Node, ProcessId, impl_into_exit_reason};
@@ -452,7 +452,7 @@ impl Switch {
         } else {
             Vec::new()
         };
-        let taken: SortedMap<_, _> = taken.iter().map(|taken| (&taken.key, taken)).collect();
+        let taken: BTreeMap<_, _> = taken.iter().map(|taken| (&taken.key, taken)).collect();
         let mut losses = Vec::new();
         snapshot.entries.retain(|row| {
             let taken = taken.get(&row.entry.key);
@@ -482,7 +482,7 @@ impl Switch {
         let kept = all_entries(new)
             .into_iter()
             .filter(|_| new.claimant().is_none());
-        let kept: SortedSet<_> = kept
+        let kept: BTreeSet<_> = kept
             .map(|entry| (entry.key.clone(), entry.process))
             .collect();
         let lost = remote.filter(|entry| !kept.contains(&(entry.key.clone(), entry.process)));

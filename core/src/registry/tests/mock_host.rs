@@ -1,8 +1,8 @@
 //! A mock host with scripted responses that records its notifications.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, MutexGuard};
 
-use crate::collections::SortedSet;
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
@@ -26,8 +26,8 @@ impl Entropy for Seeded {
 
 #[derive(Default)]
 pub(crate) struct HostState {
-    pub(crate) dying: SortedSet<ProcessId>,
-    pub(crate) dead: SortedSet<ProcessId>,
+    pub(crate) dying: BTreeSet<ProcessId>,
+    pub(crate) dead: BTreeSet<ProcessId>,
     pub(crate) batches: Vec<Vec<RegistryChange>>,
     pub(crate) events: Vec<RegistryEvent>,
     /// Called once, after it was decided whether a process is admitted.

@@ -1,10 +1,9 @@
 //! The messages to a subscriber, and their bounded queue with its overflow handling.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::task::Waker;
 
 use super::filter::Filter;
-use crate::collections::SortedMap;
 use crate::label::Label;
 use crate::registry::data::{Query, RegistryChange, RegistryEntry};
 use crate::sync::{Mutex, register_waker};
@@ -74,7 +73,7 @@ struct FilterState {
 
 #[derive(Default)]
 struct State {
-    filters: SortedMap<Slot, FilterState>,
+    filters: BTreeMap<Slot, FilterState>,
     items: VecDeque<Item>,
     /// Number of changes in `items`.
     queued: usize,

@@ -1,17 +1,17 @@
 //! Routing of changes to the queues that they may match.
 
+use std::collections::BTreeMap;
 use std::ops::Bound::{Included, Unbounded};
 use std::sync::Arc;
 
 use super::filter::Filter;
 use super::queue::Queue;
-use crate::collections::SortedMap;
 use crate::label::Label;
 use crate::process::ProcessId;
 use crate::registry::data::RegistryChange;
 
 /// Queues by the name or prefix of their filters, with one entry per filter.
-type QueuesByName = SortedMap<Label, Vec<Arc<Queue>>>;
+type QueuesByName = BTreeMap<Label, Vec<Arc<Queue>>>;
 
 /// The routes of one scope.
 #[derive(Default)]
@@ -25,9 +25,9 @@ struct ScopeRoutes {
 /// The routes of all filters of a registry.
 #[derive(Default)]
 pub(super) struct Routes {
-    scopes: SortedMap<Label, ScopeRoutes>,
+    scopes: BTreeMap<Label, ScopeRoutes>,
     /// Subscriptions tied to the lifetime of a process.
-    tied: SortedMap<ProcessId, Vec<Arc<Queue>>>,
+    tied: BTreeMap<ProcessId, Vec<Arc<Queue>>>,
 }
 
 impl Routes {
@@ -114,7 +114,7 @@ impl ScopeRoutes {
 /// The greatest key not above the name is either such a prefix, or bounds the remaining
 /// matches by its common prefix with the name. Few other keys are therefore visited,
 /// regardless of the map's size.
-fn prefixes_of<'a, T>(texts: &'a SortedMap<Label, T>, name: &str) -> impl Iterator<Item = &'a T> {
+fn prefixes_of<'a, T>(texts: &'a BTreeMap<Label, T>, name: &str) -> impl Iterator<Item = &'a T> {
     let mut rest = Some(name);
     std::iter::from_fn(move || {
         while let Some(upto) = rest {
@@ -160,7 +160,7 @@ mod tests {
             texts in proptest::collection::btree_set("[aé/\0]{0,6}", 0..40),
             name in "[aé/\0]{0,8}",
         ) {
-            let texts: SortedMap<Label, String> =
+            let texts: BTreeMap<Label, String> =
                 texts.into_iter().map(|text| (Label::from(&*text), text)).collect();
             let found: Vec<&String> = prefixes_of(&texts, &name).collect();
             let all = texts.values().rev();

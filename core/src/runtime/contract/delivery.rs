@@ -1,11 +1,11 @@
 //! Guarantees of [`Network`] about delivered messages.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::case::contract_cases;
 use super::harness::{Harness, NODES, WINDOW, eventually, exchange, race, two_nodes};
 use super::verdict::{Verdict, ensure, ensure_eq};
-use crate::collections::SortedSet;
 use crate::runtime::{Network, NodeId, Port};
 
 contract_cases! {
@@ -90,7 +90,7 @@ async fn unaltered<H: Harness>(harness: Arc<H>) -> Verdict {
 async fn invents_nothing<H: Harness>(harness: Arc<H>) -> Verdict {
     let receiver = harness.runtime(NODES[2]).await;
     let mut inbox = receiver.bind(PORT, 1_000)?;
-    let mut sent: SortedSet<(NodeId, Vec<u8>)> = SortedSet::new();
+    let mut sent: BTreeSet<(NodeId, Vec<u8>)> = BTreeSet::new();
     for number in 0..100_u8 {
         for from in NODES {
             let payload = vec![number; usize::from(number) + from.0 as usize];

@@ -1,11 +1,11 @@
 //! Guarantees of [`Entropy`].
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::case::contract_cases;
 use super::harness::{Harness, NODES};
 use super::verdict::{Verdict, ensure};
-use crate::collections::SortedSet;
 use crate::runtime::Entropy;
 
 contract_cases! {
@@ -26,7 +26,7 @@ fn sample(entropy: &impl Entropy, label: &str) -> Vec<u64> {
 /// Fails if any number occurs twice.
 fn ensure_distinct(streams: &[Vec<u64>]) -> Verdict {
     let all: Vec<u64> = streams.concat();
-    let distinct: SortedSet<u64> = all.iter().copied().collect();
+    let distinct: BTreeSet<u64> = all.iter().copied().collect();
     let total = all.len();
     let seen = distinct.len();
     ensure!(seen == total, "{total} numbers, but {seen} different ones");

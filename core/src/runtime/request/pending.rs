@@ -1,9 +1,9 @@
 //! The table of requests in flight and their outcomes.
 
+use std::collections::BTreeMap;
 use std::task::Waker;
 
 use super::envelope::{Header, Kind};
-use crate::collections::SortedMap;
 use crate::runtime::{Incarnation, Message, NodeId};
 use crate::sync::register_waker;
 
@@ -24,7 +24,7 @@ struct Slot {
 pub(super) struct Pending {
     incarnation: Incarnation,
     next: u64,
-    slots: SortedMap<u64, Slot>,
+    slots: BTreeMap<u64, Slot>,
     closed: bool,
     pub(super) late: u64,
     pub(super) garbage: u64,
@@ -36,7 +36,7 @@ impl Pending {
         Self {
             incarnation,
             next: first,
-            slots: SortedMap::new(),
+            slots: BTreeMap::new(),
             closed: false,
             late: 0,
             garbage: 0,

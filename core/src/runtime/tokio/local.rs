@@ -1,10 +1,10 @@
 //! A network of nodes that share one operating-system process.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Weak};
 
 use super::ports::Ports;
-use crate::collections::SortedMap;
 use crate::runtime::{Incarnation, Message, NodeId, Port, SendError};
 use crate::sync::Mutex;
 
@@ -14,7 +14,7 @@ use crate::sync::Mutex;
 /// A message is in the inbox of its receiver when `send` returns. A node that was
 /// never built, was closed, or was dropped is unreachable.
 #[derive(Clone, Default)]
-pub struct LocalNetwork(Arc<Mutex<SortedMap<NodeId, Entry>>>);
+pub struct LocalNetwork(Arc<Mutex<BTreeMap<NodeId, Entry>>>);
 
 /// The entry of one node.
 struct Entry {

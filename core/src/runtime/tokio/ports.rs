@@ -1,8 +1,8 @@
 //! A node's inboxes and message counters.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::collections::SortedMap;
 use crate::runtime::{BindError, Inbox, InboxSender, Message, NodeId, Offer, Port};
 use crate::sync::Mutex;
 
@@ -21,7 +21,7 @@ pub struct NetworkCounts {
 
 #[derive(Default)]
 struct Table {
-    inboxes: SortedMap<Port, InboxSender>,
+    inboxes: BTreeMap<Port, InboxSender>,
     closed: bool,
 }
 

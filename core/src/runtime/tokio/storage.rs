@@ -7,6 +7,7 @@
 //! On Unix, new files and directories are accessible only to their owner. Existing ones keep
 //! their permissions.
 
+use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -16,7 +17,6 @@ use tokio::runtime::Handle;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::claim::{ActivityGuard, Claim, ClaimError};
-use crate::collections::SortedSet;
 use crate::runtime::{FileName, StorageError, StorageOperation};
 
 /// The number of lock stripes, which bounds concurrent file operations.
@@ -32,7 +32,7 @@ struct Stripe {
     /// The file most recently appended to.
     open: Option<(FileName, File)>,
     /// Files whose current directory entries are durable.
-    durable: SortedSet<FileName>,
+    durable: BTreeSet<FileName>,
 }
 
 impl Stripe {

@@ -1,9 +1,9 @@
 //! An asynchronous semaphore whose capacity can change.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 
-use crate::collections::SortedMap;
 use crate::sync::Mutex;
 
 #[derive(Default)]
@@ -11,7 +11,7 @@ struct State {
     capacity: usize,
     used: usize,
     tickets: u64,
-    waiting: SortedMap<u64, Waker>,
+    waiting: BTreeMap<u64, Waker>,
 }
 
 /// A semaphore that admits the waiter with the oldest ticket first. A request that exceeds the

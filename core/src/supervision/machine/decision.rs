@@ -1,7 +1,8 @@
 //! OTP's restart rules as pure functions.
 
+use std::collections::BTreeSet;
+
 use super::table::{ChildKey, Children, State};
-use crate::collections::SortedSet;
 use crate::process::ExitReason;
 use crate::types::{AutoShutdown, Restart, Strategy};
 
@@ -46,7 +47,7 @@ pub(super) fn held<F>(
     strategy: Strategy,
     children: &Children<F>,
     starting: &[ChildKey],
-) -> SortedSet<ChildKey> {
+) -> BTreeSet<ChildKey> {
     let waiting = children
         .iter()
         .filter(|(key, child)| *child.state() == State::Restarting && !starting.contains(key));
@@ -63,7 +64,7 @@ pub(super) fn waits_for_dependency<F>(children: &Children<F>, key: ChildKey) -> 
 
 /// Returns the child and its transitive dependents.
 fn dependents<F>(children: &Children<F>, failed: ChildKey) -> Vec<ChildKey> {
-    let mut labels = SortedSet::new();
+    let mut labels = BTreeSet::new();
     let mut group = Vec::new();
     // A child depends only on earlier siblings, so one pass is enough.
     for key in children.keys_from(failed) {

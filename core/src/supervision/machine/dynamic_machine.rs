@@ -3,13 +3,13 @@
 //! Children start, restart and stop concurrently, so a slow child does not delay the
 //! others.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::decision::{self, ExitAction};
 use super::lifecycle::{ChildLifecycle, ExitKind, RestartDecision, StartOutcome};
 use super::table::{ChildKey, State};
 use super::{Effect, Env, Handling, Input, Machine, Reply, Response};
-use crate::collections::SortedMap;
 use crate::event::SupervisionEvent;
 use crate::failure::Severity;
 use crate::label::Label;
@@ -51,10 +51,10 @@ pub(crate) struct DynamicMachine<F> {
     lifecycle: ChildLifecycle<F>,
     flags: DynamicSupervisorFlags,
     /// Callers waiting for a child's first start.
-    starting: SortedMap<ChildKey, StartReply>,
+    starting: BTreeMap<ChildKey, StartReply>,
     /// Callers waiting for a child to exit. The first one for each child is never refused, because
     /// that child's exit may be what the others wait for.
-    terminating: SortedMap<ChildKey, Vec<TerminateReply>>,
+    terminating: BTreeMap<ChildKey, Vec<TerminateReply>>,
     /// The number of those callers that were not the first; at most [`Env::capacity`].
     repeated_terminations: usize,
     stopping: Option<ExitReason>,
@@ -67,8 +67,8 @@ impl<F: Clone> DynamicMachine<F> {
         Self {
             lifecycle: ChildLifecycle::new(supervisor),
             flags,
-            starting: SortedMap::new(),
-            terminating: SortedMap::new(),
+            starting: BTreeMap::new(),
+            terminating: BTreeMap::new(),
             repeated_terminations: 0,
             stopping: None,
             extension: Duration::ZERO,

@@ -1,6 +1,7 @@
 //! The table of a supervisor's children and their states.
 
-use crate::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, StartInfo};
 use crate::runtime::Timestamp;
@@ -106,7 +107,7 @@ pub(super) struct Child<F> {
     /// Dependencies that a stopped child had through a removed sibling or an earlier spec.
     /// The child may have been stopped for the restart of one of them, which must start it
     /// again.
-    former_dependencies: SortedSet<Label>,
+    former_dependencies: BTreeSet<Label>,
     /// The first and the latest process that ran. Both identify the child during a restart.
     first: Option<ProcessId>,
     last: Option<ProcessId>,
@@ -168,13 +169,13 @@ impl<F> Child<F> {
 
 /// The child table. [`Children::set_state`] keeps the indices up to date.
 pub(super) struct Children<F> {
-    entries: SortedMap<ChildKey, Child<F>>,
-    labels: SortedMap<Label, ChildKey>,
-    processes: SortedMap<ProcessId, ChildKey>,
+    entries: BTreeMap<ChildKey, Child<F>>,
+    labels: BTreeMap<Label, ChildKey>,
+    processes: BTreeMap<ProcessId, ChildKey>,
     /// The times of scheduled restarts.
-    restart_times: SortedSet<(Timestamp, ChildKey)>,
+    restart_times: BTreeSet<(Timestamp, ChildKey)>,
     /// The deadlines of starts and stops.
-    timeouts: SortedSet<(Timestamp, ChildKey)>,
+    timeouts: BTreeSet<(Timestamp, ChildKey)>,
     next_key: u64,
     /// The number of children that have a process.
     active: usize,
@@ -185,11 +186,11 @@ pub(super) struct Children<F> {
 impl<F> Children<F> {
     pub(super) const fn new() -> Self {
         Self {
-            entries: SortedMap::new(),
-            labels: SortedMap::new(),
-            processes: SortedMap::new(),
-            restart_times: SortedSet::new(),
-            timeouts: SortedSet::new(),
+            entries: BTreeMap::new(),
+            labels: BTreeMap::new(),
+            processes: BTreeMap::new(),
+            restart_times: BTreeSet::new(),
+            timeouts: BTreeSet::new(),
             next_key: 0,
             active: 0,
             supervisors: 0,
@@ -222,7 +223,7 @@ impl<F> Children<F> {
             restarts: 0,
             info: None,
             limit_exceeded: None,
-            former_dependencies: SortedSet::new(),
+            former_dependencies: BTreeSet::new(),
             first: None,
             last: None,
             state: State::Stopped,

@@ -1,9 +1,10 @@
 //! Spec validation.
 
+use std::collections::BTreeSet;
+
 use super::backoff::Backoff;
 use super::intensity::RestartLimit;
 use super::settings::{ChildPolicy, DynamicSupervisorFlags, SupervisorFlags};
-use crate::collections::SortedSet;
 use crate::label::Label;
 use crate::types::{AutoShutdown, Restart};
 
@@ -115,7 +116,7 @@ pub(crate) fn children<'a>(
         child(policy, flags)?;
     }
     let ids = unique(children.clone())?;
-    let mut earlier = SortedSet::new();
+    let mut earlier = BTreeSet::new();
     for policy in children {
         peers(policy, |peer| ids.contains(peer))?;
         dependencies(policy, |dependency| earlier.contains(dependency))?;
@@ -127,8 +128,8 @@ pub(crate) fn children<'a>(
 /// Collects the children's ids, and fails on a duplicate.
 pub(crate) fn unique<'a>(
     children: impl Iterator<Item = &'a ChildPolicy>,
-) -> Result<SortedSet<&'a Label>, SpecError> {
-    let mut ids = SortedSet::new();
+) -> Result<BTreeSet<&'a Label>, SpecError> {
+    let mut ids = BTreeSet::new();
     for policy in children {
         if !ids.insert(&policy.id) {
             return Err(SpecError::DuplicateId {

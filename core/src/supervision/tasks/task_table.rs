@@ -3,8 +3,9 @@
 //! The table performs no side effects: methods update it and return the actions to take.
 //! `P` is a payload stored with each task until it exits.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::error::StartTaskError;
-use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
 use crate::runtime::Timestamp;
@@ -79,13 +80,13 @@ pub(super) struct Exited<P> {
 
 pub(super) struct TaskTable<P> {
     supervisor: ProcessId,
-    entries: SortedMap<ProcessId, Entry<P>>,
+    entries: BTreeMap<ProcessId, Entry<P>>,
     /// The number of tasks that are being spawned.
     reserved: usize,
     /// The exits that arrived meanwhile. On another thread, a task can exit before it is added.
-    early: SortedMap<ProcessId, ExitReason>,
+    early: BTreeMap<ProcessId, ExitReason>,
     /// The shutdown deadlines of stopping tasks, earliest first.
-    deadlines: SortedSet<(Timestamp, ProcessId)>,
+    deadlines: BTreeSet<(Timestamp, ProcessId)>,
     max_children: usize,
     started: u64,
     phase: Phase,
@@ -95,10 +96,10 @@ impl<P> TaskTable<P> {
     pub(super) const fn new(supervisor: ProcessId, max_children: usize) -> Self {
         Self {
             supervisor,
-            entries: SortedMap::new(),
+            entries: BTreeMap::new(),
             reserved: 0,
-            early: SortedMap::new(),
-            deadlines: SortedSet::new(),
+            early: BTreeMap::new(),
+            deadlines: BTreeSet::new(),
             max_children,
             started: 0,
             phase: Phase::Open,

@@ -1,12 +1,11 @@
 //! A node, test-controlled children, and helpers that summarize their events.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use crate::collections::SortedMap;
 use crate::event::{Event, SupervisionEvent};
 use crate::process::{Context, ExitReason, IntoExit, Node, ProcessId, StartInfo};
 use crate::runtime::Clock;
@@ -73,7 +72,7 @@ pub(super) fn idle(id: &str) -> ChildSpec<Rt> {
 
 /// Makes children start and exit as chosen by the test.
 #[derive(Clone, Default)]
-pub(super) struct ChildControl(Arc<Mutex<SortedMap<String, Script>>>);
+pub(super) struct ChildControl(Arc<Mutex<BTreeMap<String, Script>>>);
 
 #[derive(Default)]
 struct Script {

@@ -1,9 +1,9 @@
 //! A cluster child that holds a number, and records its starts.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedMap;
 use steadfast::cluster::{Child, Message};
 use steadfast::process::{Context, ExitReason, Reply};
 use steadfast::runtime::{Identity as _, NodeId};
@@ -44,7 +44,7 @@ pub(super) struct Start {
 }
 
 /// The starts since the last comparison, by the child's name.
-pub(super) type Starts = SortedMap<String, Vec<Start>>;
+pub(super) type Starts = BTreeMap<String, Vec<Start>>;
 
 pub(super) async fn cell(
     context: Context,

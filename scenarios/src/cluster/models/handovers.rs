@@ -1,10 +1,10 @@
 //! Checks the handovers and starts of a cluster actor that is slow, hangs or fails, against the
 //! manual's lifecycle reference. Each operation has an actor of its own.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::System;
 use steadfast::actor::{ActorError, ActorRef, ActorType, ClusterActor as _, Resumed};
 use steadfast::cluster::{ChildError, ChildLocation, Cluster, Rejection};
@@ -173,7 +173,7 @@ impl Case {
 struct Client {
     world: World,
     store: Store,
-    nodes: SortedMap<NodeId, (System, Arc<Mutex<Stage>>)>,
+    nodes: BTreeMap<NodeId, (System, Arc<Mutex<Stage>>)>,
     /// The key of the current actor.
     key: String,
 }
@@ -489,7 +489,7 @@ async fn run(world: World, context: Context) -> Checked {
     let mut client = Client {
         world: world.clone(),
         store: LocalStore::start(context.node(), "store", LocalOptions::default())?,
-        nodes: SortedMap::new(),
+        nodes: BTreeMap::new(),
         key: String::new(),
     };
     for id in NODES {

@@ -1,12 +1,12 @@
 //! Cluster children on three nodes are started, called, crashed and stopped, while nodes
 //! fail and restart gracefully.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedMap;
 use steadfast::cluster::{Child, ChildError, ChildType, Cluster, Message, Rejection, RemoteError};
 use steadfast::coordination::FencingToken;
 use steadfast::process::{Node, ProcessSpec, Reply};
@@ -120,7 +120,7 @@ async fn poison(context: Context, child: Child) -> Result<(), TestError> {
 /// Checks that no record is lost, that no two instances share a token, and that the restart
 /// limit of the poisonous children holds across nodes.
 #[derive(Default)]
-struct Starts(SortedMap<ChildFact, u32>);
+struct Starts(BTreeMap<ChildFact, u32>);
 
 impl Checker for Starts {
     checker_metadata!(name: "cluster_starts", reads_traffic: false);

@@ -1,9 +1,9 @@
 //! A `CheckpointStore` in memory, whose calls fail on demand.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::actor::{ActorResult, Checkpoint, CheckpointStore};
 use steadfast::coordination::FencingToken;
 use steadfast::runtime::Clock as _;
@@ -32,7 +32,7 @@ pub(crate) enum SaveFault {
 #[derive(Debug, Default)]
 pub struct Table {
     /// The row of each actor.
-    pub rows: SortedMap<String, Checkpoint>,
+    pub rows: BTreeMap<String, Checkpoint>,
     /// Whether every call fails.
     pub is_down: bool,
     /// The time that a save takes beyond a millisecond.

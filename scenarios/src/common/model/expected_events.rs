@@ -1,9 +1,9 @@
 //! A checker for the events that a client expects an operation to emit.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::{Event, FailureEvent};
 use steadfast_sim::World;
@@ -62,7 +62,7 @@ pub(crate) fn expect_counts(world: &World, domain: &str, counts: &[(&str, usize)
 
 #[derive(Default)]
 pub(crate) struct ExpectedEvents {
-    kinds: SortedMap<EventKind, usize>,
+    kinds: BTreeMap<EventKind, usize>,
     failures: Vec<String>,
 }
 

@@ -1,12 +1,11 @@
 //! A wrapper around a simulated node's runtime that injects network and disk faults on
 //! demand.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use steadfast::__private::audit::{Evidence, ExtendedEvidence};
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::Event;
 use steadfast::process::ProcessId;
@@ -39,7 +38,7 @@ pub(crate) struct Faults {
     /// If set, the generator that decides whether a fault point fires.
     pub(crate) points: Option<Rng>,
     /// Number of send attempts per destination.
-    pub(crate) sent: SortedMap<NodeId, usize>,
+    pub(crate) sent: BTreeMap<NodeId, usize>,
 }
 
 #[derive(Clone)]

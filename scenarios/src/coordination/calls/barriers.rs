@@ -1,9 +1,9 @@
 //! Holders and waiters of barriers, and participants of double barriers.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::coordination::{
     Barrier, BarrierError, BarrierGuard, DoubleBarrier, DoubleBarrierGuard, FencingToken,
 };
@@ -22,12 +22,12 @@ const DOUBLE: &str = "double-barrier";
 #[derive(Default)]
 struct Attendance {
     /// The number of participants that have entered each generation.
-    passes: SortedMap<Revision, u64>,
+    passes: BTreeMap<Revision, u64>,
     /// The sessions that have completed a generation, and those whose only call has timed out.
-    counted: SortedSet<LeaseId>,
-    withdrawn: SortedSet<LeaseId>,
+    counted: BTreeSet<LeaseId>,
+    withdrawn: BTreeSet<LeaseId>,
     /// The barriers whose reset has begun.
-    reset: SortedSet<String>,
+    reset: BTreeSet<String>,
 }
 
 /// Returns the record of a generation, unless that has ended.

@@ -1,12 +1,12 @@
 //! The session of a call: a new one that ends at a random time, or one that outlives its calls, so
 //! that its end cannot clean up after them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join;
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::coordination::{
     Coordinator, FencingToken, ReleaseError, Session, SessionEnd, SessionOptions,
@@ -23,7 +23,7 @@ use crate::common::{CONFIRMED_HOLDS, Checks as _, Mutex, ensure, is_unexpected, 
 const POOL_LEN: usize = 2;
 
 /// The long-lived sessions of each coordinator. Each call that uses one holds a reference.
-type Pools = Mutex<SortedMap<(NodeId, Incarnation, Label), Vec<Arc<Session>>>>;
+type Pools = Mutex<BTreeMap<(NodeId, Incarnation, Label), Vec<Arc<Session>>>>;
 
 /// A session while a call uses it.
 pub(super) struct SessionUse {

@@ -1,6 +1,7 @@
 //! Counters and consensus, which need no session.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::coordination::{Consensus, ConsensusError, Counter, CounterError, Decision};
 use steadfast::store::Value;
 use steadfast_sim::__private::notes::ProposalAnswer;
@@ -21,7 +22,7 @@ struct Increments {
     /// The number that have begun, and have not failed with an error that rules out an effect.
     possible: i64,
     /// The values that the confirmed ones have returned.
-    confirmed: SortedSet<i64>,
+    confirmed: BTreeSet<i64>,
     /// The highest value that any call has returned.
     highest: i64,
 }
@@ -29,14 +30,14 @@ struct Increments {
 #[derive(Debug, Default)]
 struct Proposals {
     /// The number of proposals of each value that can be chosen.
-    possible: SortedMap<Value, u64>,
+    possible: BTreeMap<Value, u64>,
     decision: Option<Decision>,
 }
 
 impl Client {
     /// Passes the history of the call's primitive to `access`.
     fn history<H: Default + Send + 'static, T>(&self, access: impl FnOnce(&mut H) -> T) -> T {
-        let histories = self.runtime.shared_state::<Mutex<SortedMap<String, H>>>();
+        let histories = self.runtime.shared_state::<Mutex<BTreeMap<String, H>>>();
         access(histories.lock().entry(self.name.clone()).or_default())
     }
 

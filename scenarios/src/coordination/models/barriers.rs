@@ -1,10 +1,10 @@
 //! Barriers, counters and consensus over a store that loses responses and applies requests
 //! late.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::coordination::{
     Barrier, BarrierError, Consensus, Coordinator, Counter, CounterError, DoubleBarrier,
     DoubleBarrierGuard, Session, SessionError, SessionOptions,
@@ -49,7 +49,7 @@ struct Model {
     coordinator: Coordinator,
     sessions: Vec<Session>,
     count: i64,
-    decisions: SortedMap<u64, Value>,
+    decisions: BTreeMap<u64, Value>,
 }
 
 impl Model {
@@ -291,7 +291,7 @@ async fn run(world: World, context: Context) -> Checked {
         coordinator,
         sessions,
         count: 0,
-        decisions: SortedMap::new(),
+        decisions: BTreeMap::new(),
     };
     for (action, mut rng) in WORKLOAD.steps(&world) {
         model.store.arm_random_fault(&mut rng);

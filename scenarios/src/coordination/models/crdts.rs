@@ -2,10 +2,9 @@
 //! seen.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::coordination::{Causality, PnCounter, VectorClock};
 use steadfast_sim::{Scenario, World};
 
@@ -34,7 +33,7 @@ struct Replica {
     clock: VectorClock<usize>,
     counter: PnCounter<usize>,
     /// The origin replica, sequence number and amount of each update.
-    seen: SortedSet<(usize, u64, i64)>,
+    seen: BTreeSet<(usize, u64, i64)>,
 }
 
 fn run(world: &World) -> Checked {

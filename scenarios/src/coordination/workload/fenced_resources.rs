@@ -1,12 +1,12 @@
 //! The resources that the locks protect.
 
+use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::io::{self, Read as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use steadfast::__private::collections::SortedMap;
 use steadfast_sim::SimRuntime;
 use steadfast_sim::check::Use;
 
@@ -16,7 +16,7 @@ use crate::common::Mutex;
 /// the highest they have seen.
 #[derive(Default)]
 pub(crate) struct FencedResources {
-    highest: Mutex<SortedMap<String, u64>>,
+    highest: Mutex<BTreeMap<String, u64>>,
     closing: AtomicBool,
 }
 

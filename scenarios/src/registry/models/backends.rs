@@ -1,10 +1,10 @@
 //! Checks a registry against the exerciser's specification while it switches between all backends,
 //! with a replica on a second node. Without faults, every result is exact and every change is prompt.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::membership::Member;
 use steadfast::process::{Context, Node, ProcessId, ProcessSpec, Signal};
@@ -199,7 +199,7 @@ impl Model {
     fn compare(&self, exerciser: &Exerciser, rng: &mut Rng) -> Checked {
         let registry = &exerciser.registry;
         let missing = differences(&self.owner.registry, registry);
-        expect_eq!("missing or excess entries", missing, SortedMap::new())?;
+        expect_eq!("missing or excess entries", missing, BTreeMap::new())?;
         let count = self.owner.own_entries().len();
         expect_eq!(
             "entries",

@@ -1,8 +1,8 @@
 //! A proxy between a backend and its host that drops or alters notifications.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::RegistryEvent;
 use steadfast::process::{ExitReason, ProcessId};
@@ -23,9 +23,9 @@ pub(super) struct FilteringHost {
     bug: RegistryBug,
     silent: AtomicBool,
     changes: AtomicU64,
-    first_holders: Mutex<SortedMap<RegistryKey, ProcessId>>,
+    first_holders: Mutex<BTreeMap<RegistryKey, ProcessId>>,
     /// The loser of the latest conflict over each name.
-    pub(super) losers: Mutex<SortedMap<RegistryKey, ProcessId>>,
+    pub(super) losers: Mutex<BTreeMap<RegistryKey, ProcessId>>,
     pub(super) stale_rows: StaleRows,
 }
 

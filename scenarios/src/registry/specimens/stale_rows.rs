@@ -1,6 +1,7 @@
 //! Rows that remain visible on a node, because it has missed their update or removal.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::process::ProcessId;
 use steadfast::registry::{Cause, EntryParts, Query, RegistryChange, RegistryEntry, RegistryKey};
 use steadfast::runtime::NodeId;
@@ -17,7 +18,7 @@ const QUEUE_CAPACITY: usize = 2;
 pub(super) struct StaleRows {
     me: NodeId,
     bug: RegistryBug,
-    rows: Mutex<SortedMap<RegistryKey, RegistryEntry>>,
+    rows: Mutex<BTreeMap<RegistryKey, RegistryEntry>>,
 }
 
 impl StaleRows {

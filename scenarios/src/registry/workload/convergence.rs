@@ -1,10 +1,10 @@
 //! The settle phase of the registry scenarios, which runs after a quorum of nodes is
 //! healed.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::process::ProcessId;
 use steadfast::registry::{Metadata, Registry, RegistryKey};
 use steadfast::runtime::NodeId;
@@ -215,7 +215,7 @@ fn sees_all_clients(world: &World, clients: u64) -> bool {
     let Some(seen) = common_view(world) else {
         return false;
     };
-    let holders: SortedSet<_> = seen.iter().map(|(_, process, _)| *process).collect();
+    let holders: BTreeSet<_> = seen.iter().map(|(_, process, _)| *process).collect();
     let quorum = world.core().into_iter();
     quorum
         .flat_map(|node| (0..clients).map(move |client| (node, client)))

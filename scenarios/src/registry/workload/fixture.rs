@@ -1,8 +1,8 @@
 //! Shared state through which the workload finds the registry and the clients of a node.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::process::{Address, ProcessId};
 use steadfast::registry::Registry;
 use steadfast::runtime::NodeId;
@@ -19,7 +19,7 @@ pub(super) struct Fixture {
     pub(super) exerciser: Exerciser,
     pub(super) backends: Backends,
     /// The latest process of each client, and its address.
-    pub(super) clients: Mutex<SortedMap<u64, (ProcessId, Address<Request>)>>,
+    pub(super) clients: Mutex<BTreeMap<u64, (ProcessId, Address<Request>)>>,
 }
 
 impl Fixture {

@@ -1,10 +1,10 @@
 //! The building blocks that core provides to runtime adapters, used in ways that the
 //! simulator does not cover.
 
+use std::collections::BTreeSet;
 use std::future::pending;
 use std::sync::Arc;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::{
     EntropyStream, FileName, Inbox, Message, NodeId, Offer, TaskEnd, supervised_task,
 };
@@ -144,7 +144,7 @@ fn shuffle(rng: &mut Rng) -> Checked {
     });
     expect_eq!(
         "orders of three items",
-        SortedSet::from_iter(orders).len(),
+        BTreeSet::from_iter(orders).len(),
         6,
     )
 }

@@ -1,9 +1,9 @@
 //! A journal writer that acknowledges entries only after fsync, under disk faults.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::failure::{Failure, Severity};
 use steadfast::process::{Context, Node};
 use steadfast::runtime::{Clock as _, FileName, NodeId, Storage as _, StorageError};
@@ -32,7 +32,7 @@ pub(crate) enum Acknowledge {
 /// The last entry acknowledged on each node, and any data loss detected after a restart.
 #[derive(Default)]
 struct Ledger {
-    acknowledged: Mutex<SortedMap<NodeId, u64>>,
+    acknowledged: Mutex<BTreeMap<NodeId, u64>>,
     missing: Mutex<Option<String>>,
 }
 

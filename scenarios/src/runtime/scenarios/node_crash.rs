@@ -1,9 +1,9 @@
 //! Nodes crash and restart while other nodes send them requests.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::failure::{Failure, Severity};
 use steadfast::process::{Context, ExitReason, Node};
 use steadfast::runtime::{
@@ -20,7 +20,7 @@ const RESPONSES: Port = Port(2);
 
 /// The (client, server) pairs that completed a request since the set was last cleared.
 #[derive(Default)]
-struct Completed(Mutex<SortedSet<(NodeId, NodeId)>>);
+struct Completed(Mutex<BTreeSet<(NodeId, NodeId)>>);
 
 /// Echoes the payload of every request.
 async fn serve(context: Context<SimRuntime>) -> Result<(), Failure<BindError>> {

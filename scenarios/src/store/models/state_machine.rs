@@ -1,9 +1,9 @@
 //! The store's state machine with duplicate commands in the log, small limits, and snapshot
 //! restores.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::__private::machine::{
     Command, Machine, Proposal, Refusal, Response, SessionId, SnapshotError, Stamp,
 };
@@ -62,7 +62,7 @@ impl Version {
 
 struct Session {
     id: SessionId,
-    responses: SortedMap<u64, Result<Response, Refusal>>,
+    responses: BTreeMap<u64, Result<Response, Refusal>>,
     forgotten: u64,
 }
 
@@ -74,7 +74,7 @@ struct Model {
     revision: u64,
     compacted: u64,
     /// Each lease, with the sequence number of its grant.
-    leases: SortedMap<LeaseId, u64>,
+    leases: BTreeMap<LeaseId, u64>,
     grants: u64,
     /// Ordered from least to most recently used.
     sessions: Vec<Session>,
@@ -113,7 +113,7 @@ impl Model {
                 - now.iter().map(Version::bytes).sum::<usize>();
             let is_valid = kept().count() <= self.limits.history_len_max
                 && bytes <= self.limits.history_bytes_max;
-            match SortedSet::from_iter(kept().map(|version| version.revision))
+            match BTreeSet::from_iter(kept().map(|version| version.revision))
                 .into_iter()
                 .nth(1)
             {
@@ -228,7 +228,7 @@ impl Model {
         }
         self.sessions.push(Session {
             id,
-            responses: SortedMap::new(),
+            responses: BTreeMap::new(),
             forgotten: 0,
         });
         let result = self.machine.apply(Command::OpenSession.into()).answer;
@@ -408,7 +408,7 @@ fn run(world: &World) -> Checked {
         versions: Vec::new(),
         revision: 1,
         compacted: 0,
-        leases: SortedMap::new(),
+        leases: BTreeMap::new(),
         grants: 0,
         sessions: Vec::new(),
         opened: 0,

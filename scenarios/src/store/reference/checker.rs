@@ -4,7 +4,8 @@
     reason = "the other calls and responses do not refer to the history"
 )]
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::store::Limits;
 use steadfast_sim::__private::is_disruptive;
 use steadfast_sim::check::{Checker, Findings};
@@ -75,12 +76,12 @@ struct Invocation {
 pub(crate) struct StoreResponses {
     limits: Option<Limits>,
     /// The changes of each revision, and the time at which a watch first reported them.
-    reported: SortedMap<u64, (Vec<Change>, u64)>,
+    reported: BTreeMap<u64, (Vec<Change>, u64)>,
     /// The full state at each revision, without gaps since the last resync.
-    rows: SortedMap<u64, Rows>,
+    rows: BTreeMap<u64, Rows>,
     known: u64,
     /// The oldest revision that the history limits retain, by current revision.
-    kept: SortedMap<u64, u64>,
+    kept: BTreeMap<u64, u64>,
     newest: u64,
     /// The highest requested and the highest acknowledged compaction revision.
     compaction_requested: u64,
@@ -91,16 +92,16 @@ pub(crate) struct StoreResponses {
     /// sizes are unknown, so the history limits may have dropped anything older since then.
     gaps: Vec<(u64, u64)>,
     /// The invocation time of the call that created each revision, where known.
-    invoked_at: SortedMap<u64, u64>,
-    open: SortedMap<String, Invocation>,
-    waiting: SortedMap<(u64, String), (Invocation, Response, u64)>,
+    invoked_at: BTreeMap<u64, u64>,
+    open: BTreeMap<String, Invocation>,
+    waiting: BTreeMap<(u64, String), (Invocation, Response, u64)>,
     /// The events to check once all revisions up to their own are known.
     watch_events: Vec<WatchEvent>,
     /// The call that created each revision, where known.
-    causes: SortedMap<u64, String>,
+    causes: BTreeMap<u64, String>,
     /// The revisions that may be the end of a lease, and whether that end would be
     /// premature.
-    lease_ends: SortedMap<u64, bool>,
+    lease_ends: BTreeMap<u64, bool>,
     leases: Leases,
     /// The time of the first acknowledged change. Before it, the store may have had no leader.
     available_at: Option<u64>,
@@ -428,7 +429,8 @@ impl StoreResponses {
             let inside = changes.iter().filter(|change| keys.contains(change.key()));
             inside.cloned().collect()
         };
-        let mut since = self.reported.range(from..=revision);
+        // A faulty watch can deliver a revision before `from`, and a reversed range would panic.
+        let mut since = self.reported.range(from..);
         let first = since.find(|(_, (changes, _))| !inside(changes).is_empty());
         let is_valid = first.is_some_and(|(first, (reported, _))| {
             first == revision && without_before(&inside(reported)) == without_before(changes)
@@ -667,18 +669,18 @@ struct Matching<'a> {
     /// The calls that could have created each revision.
     candidates: Vec<Vec<&'a str>>,
     /// The revision of each assigned call, as an index into `candidates`.
-    assigned: SortedMap<&'a str, usize>,
+    assigned: BTreeMap<&'a str, usize>,
 }
 
 impl<'a> Matching<'a> {
     /// Adds a revision. Returns `false` if no assignment explains it and the earlier ones.
     fn add(&mut self, candidates: Vec<&'a str>) -> bool {
         self.candidates.push(candidates);
-        self.assign(self.candidates.len() - 1, &mut SortedSet::new())
+        self.assign(self.candidates.len() - 1, &mut BTreeSet::new())
     }
 
     /// Searches for an augmenting path.
-    fn assign(&mut self, revision: usize, visited: &mut SortedSet<&'a str>) -> bool {
+    fn assign(&mut self, revision: usize, visited: &mut BTreeSet<&'a str>) -> bool {
         for call in self.candidates[revision].clone() {
             let other = self.assigned.get(call).copied();
             if visited.insert(call) && other.is_none_or(|other| self.assign(other, visited)) {

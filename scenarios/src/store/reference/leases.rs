@@ -5,7 +5,8 @@
     reason = "the other responses do not refer to leases"
 )]
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::store::Limits;
 
 use super::call::{Rejection, Response};
@@ -29,15 +30,15 @@ struct Lease {
     /// it.
     is_uncertain: bool,
     /// The TTLs with which it may have been granted again.
-    others: SortedSet<u64>,
+    others: BTreeSet<u64>,
 }
 
 /// All granted leases.
 #[derive(Debug, Default)]
 pub(super) struct Leases {
-    known: SortedMap<u64, Lease>,
+    known: BTreeMap<u64, Lease>,
     /// The leases whose revocation was requested.
-    revoked: SortedSet<u64>,
+    revoked: BTreeSet<u64>,
 }
 
 /// A description of the error in a response, if there is one.
@@ -105,7 +106,7 @@ impl Leases {
             renewed: invoked_at,
             gone: None,
             is_uncertain,
-            others: SortedSet::new(),
+            others: BTreeSet::new(),
         };
         match response {
             Response::Granted {

@@ -1,8 +1,8 @@
 //! A pure reference model of a store: a map from keys to rows.
 
 use std::cmp::{Ordering, Reverse};
+use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::store::Limits;
 
 use super::call::{
@@ -11,7 +11,7 @@ use super::call::{
 };
 
 /// The full state at one revision.
-pub(crate) type Rows = SortedMap<String, Row>;
+pub(crate) type Rows = BTreeMap<String, Row>;
 
 fn in_range<'a>(rows: &'a Rows, keys: &'a Keys) -> impl Iterator<Item = &'a Row> {
     rows.values().filter(|row| keys.contains(&row.key))
@@ -198,7 +198,7 @@ fn is_valid_step(step: &Step, limits: &Limits) -> bool {
 
 /// Returns whether no key is put twice, or both put and deleted.
 pub(crate) fn writes_are_disjoint(steps: &[Step]) -> bool {
-    let mut puts = SortedSet::new();
+    let mut puts = BTreeSet::new();
     let once = steps.iter().all(|step| match step {
         Step::Put { key, .. } => puts.insert(key.clone()),
         Step::Delete(_) | Step::Read(_) => true,

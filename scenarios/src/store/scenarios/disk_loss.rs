@@ -1,9 +1,9 @@
 //! Voters lose their disks while the only voter with the latest data is unreachable.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::NodeId;
 use steadfast_sim::__private::is_disruptive;
 use steadfast_sim::fault::Episode;
@@ -104,7 +104,7 @@ async fn drive(world: World) -> Result<(), TestError> {
     script.cues[1].fire(&world);
     world.sleep(PARTITION_TIME).await;
     let clusters = VOTERS.map(|node| replicas.status(node).ok().and_then(|status| status.cluster));
-    if SortedSet::from_iter(clusters.into_iter().flatten()).len() > 1 {
+    if BTreeSet::from_iter(clusters.into_iter().flatten()).len() > 1 {
         return Err("the empty voters bootstrapped a second cluster".into());
     }
     if script.loses_quorum {

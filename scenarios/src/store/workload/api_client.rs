@@ -1,11 +1,11 @@
 //! Workload that exercises the whole store API and records each request and response.
 
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
-use steadfast::__private::collections::SortedMap;
 use steadfast::process::Context;
 use steadfast::runtime::{Clock as _, Entropy as _, EntropyStream, Identity as _, timeout};
 use steadfast::store::{Changes, KeepAlive, LeaseEnd, Limits, Read, Revision, Store, WatchError};
@@ -59,7 +59,7 @@ struct Client<'a> {
     rng: EntropyStream,
     calls: u64,
     /// The last row that the client read for each key.
-    seen: SortedMap<String, Row>,
+    seen: BTreeMap<String, Row>,
     leases: Vec<u64>,
     newest: u64,
 }
@@ -72,7 +72,7 @@ impl<'a> Client<'a> {
             rng: runtime.stream(&name),
             name,
             calls: 0,
-            seen: SortedMap::new(),
+            seen: BTreeMap::new(),
             leases: Vec::new(),
             newest: 1,
         }

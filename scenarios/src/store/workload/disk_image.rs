@@ -1,5 +1,6 @@
 //! Recovery of a Raft store from a copy of its files, without any effect on the run.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::future::pending;
 use std::pin::pin;
@@ -7,7 +8,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::__private::{Recovery, recover};
 use steadfast::Label;
 use steadfast::event::Event;
@@ -55,7 +55,7 @@ impl FileCopy {
 }
 
 /// The files of an image.
-pub(super) type Files = SortedMap<FileName, Arc<FileCopy>>;
+pub(super) type Files = BTreeMap<FileName, Arc<FileCopy>>;
 
 /// The copies of the synced contents of a store's files.
 #[derive(Default)]
@@ -87,7 +87,7 @@ impl Copies {
 /// The files on which the result of a recovery depends.
 #[derive(Default)]
 pub(super) struct Inputs {
-    read: SortedSet<FileName>,
+    read: BTreeSet<FileName>,
     listed: Vec<String>,
     pub(super) bytes_read: usize,
 }

@@ -1,11 +1,10 @@
 //! A checker that requires commits whenever a quorum is running and connected.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedMap;
 use steadfast::event::{Event, LogEntry, LogPosition, StoreEvent};
 use steadfast::runtime::NodeId;
 use steadfast_sim::check::{Checker, Findings};
@@ -64,11 +63,11 @@ pub(crate) struct QuorumProgress {
     limit: Duration,
     running: Nodes,
     /// The targets of the active cuts, by episode.
-    cuts: SortedMap<u32, Target>,
+    cuts: BTreeMap<u32, Target>,
     /// The voter sets of the last committed membership entry, and of those that may follow it.
-    memberships: SortedMap<LogPosition, Vec<Nodes>>,
+    memberships: BTreeMap<LogPosition, Vec<Nodes>>,
     /// The positions of the membership entries in each node's log, by index.
-    logs: SortedMap<NodeId, SortedMap<u64, LogPosition>>,
+    logs: BTreeMap<NodeId, BTreeMap<u64, LogPosition>>,
     committed: Option<LogPosition>,
     /// The quorum, and the time at which it formed or last committed.
     quorum: Option<(Nodes, u64)>,
@@ -82,9 +81,9 @@ impl QuorumProgress {
         Self {
             limit,
             running: Nodes::new(),
-            cuts: SortedMap::new(),
-            memberships: SortedMap::new(),
-            logs: SortedMap::new(),
+            cuts: BTreeMap::new(),
+            memberships: BTreeMap::new(),
+            logs: BTreeMap::new(),
             committed: None,
             quorum: None,
             elected: Nodes::new(),
@@ -136,7 +135,8 @@ impl QuorumProgress {
             return;
         }
         let log = self.logs.entry(node).or_default();
-        let applied = log.range(since..=last.index).map(|(_, position)| *position);
+        let applied = log.range(since..).map(|(_, position)| *position);
+        let applied = applied.take_while(|position| position.index <= last.index);
         let first = self.committed.and(self.memberships.keys().next().copied());
         let latest = applied.max().max(first);
         self.memberships

@@ -4,8 +4,9 @@
 //! Each file can keep or lose its unsynced changes independently, so the store's own recovery runs
 //! on several images of the disk. Each must yield all that the store's events reported as durable.
 
+use std::collections::BTreeMap;
+
 use steadfast::__private::Recovery;
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::{Event, LogPosition, StoreEvent};
 use steadfast::runtime::{FileName, NodeId};
@@ -33,7 +34,7 @@ const READ_BUDGET: usize = 1 << 20;
 
 /// The checker.
 #[derive(Default)]
-pub(crate) struct Recoverable(SortedMap<(NodeId, Label), Replica>);
+pub(crate) struct Recoverable(BTreeMap<(NodeId, Label), Replica>);
 
 /// One node's copy of a store.
 #[derive(Default)]
@@ -57,7 +58,7 @@ struct Replica {
     is_in_series: bool,
     deferred: Option<Deferred>,
     /// The number of replacements of each file since the store was opened.
-    replacements: SortedMap<FileName, u32>,
+    replacements: BTreeMap<FileName, u32>,
 }
 
 /// Describes the durable data that a recovery lacks. With `may_wait`, it may wait for a snapshot.

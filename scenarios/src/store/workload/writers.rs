@@ -1,10 +1,10 @@
 //! Clients that write unique keys and renew leases, and the record of acknowledged writes.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::process::Context;
 use steadfast::runtime::{Clock as _, Entropy as _};
 use steadfast::store::{
@@ -29,9 +29,9 @@ const AUDITED_LEASES: usize = 3;
 #[derive(Default)]
 pub(crate) struct Acknowledged {
     keys: AtomicU64,
-    writes: Mutex<SortedMap<Key, (Revision, Value)>>,
+    writes: Mutex<BTreeMap<Key, (Revision, Value)>>,
     /// The keys of the writes whose errors guarantee that they have no effect.
-    rejected: Mutex<SortedSet<Key>>,
+    rejected: Mutex<BTreeSet<Key>>,
 }
 
 impl Acknowledged {
@@ -54,7 +54,7 @@ impl Acknowledged {
         self.rejected.lock().contains(key)
     }
 
-    pub(super) fn all(&self) -> SortedMap<Key, (Revision, Value)> {
+    pub(super) fn all(&self) -> BTreeMap<Key, (Revision, Value)> {
         self.writes.lock().clone()
     }
 

@@ -1,9 +1,9 @@
 //! Services with dependencies fail to start, crash and fail their health checks.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::boot::{
     Boot as Services, BootRef, BootSpec, BootState, Health, HealthCheck, RestartServiceError,
@@ -84,7 +84,7 @@ enum Condition {
 
 /// The conditions that the plan has injected, for all nodes.
 #[derive(Default)]
-struct Conditions(Mutex<SortedMap<(NodeId, Label), Condition>>);
+struct Conditions(Mutex<BTreeMap<(NodeId, Label), Condition>>);
 
 type BootHandles = Handles<BootRef<SimRuntime>>;
 

@@ -1,10 +1,10 @@
 //! One agent fails repeatedly; its own restart limit stops it without affecting its
 //! siblings.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::{Node, ProcessId};
@@ -100,7 +100,7 @@ async fn boot(node: Node<SimRuntime>, limits: Limits) -> Result<(), TestError> {
 /// Checks that a child that never failed is not stopped because a sibling failed.
 #[derive(Default)]
 struct Bystanders {
-    failed: SortedMap<ProcessId, SortedSet<Label>>,
+    failed: BTreeMap<ProcessId, BTreeSet<Label>>,
     stopping: bool,
 }
 

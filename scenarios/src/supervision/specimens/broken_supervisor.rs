@@ -1,11 +1,10 @@
 //! A hand-written supervisor with one planted bug. It emits the same events as the real
 //! supervisor, and passes every check if no bug is selected.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::{Context, ExitReason, Node, ProcessId, ProcessSpec, Signal};
@@ -55,7 +54,7 @@ struct Child {
 struct BrokenSupervisor {
     context: Context<SimRuntime>,
     bug: Option<SupervisorBug>,
-    children: SortedMap<Label, Child>,
+    children: BTreeMap<Label, Child>,
     restarts: VecDeque<Timestamp>,
 }
 
@@ -64,7 +63,7 @@ async fn supervise(
     context: Context<SimRuntime>,
     bug: Option<SupervisorBug>,
 ) -> Result<ExitReason, ExitReason> {
-    let children = SortedMap::new();
+    let children = BTreeMap::new();
     let mut supervisor = BrokenSupervisor {
         context,
         bug,

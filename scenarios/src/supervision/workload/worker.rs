@@ -1,8 +1,8 @@
 //! Worker processes that execute a plan's commands, and the shared state that locates them.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::process::{Address, Context, ExitReason, FullPolicy, Next, Signal};
 use steadfast::runtime::{Clock as _, NodeId};
@@ -68,9 +68,9 @@ impl WorkerAction {
 /// The workers of one run.
 #[derive(Default)]
 pub(crate) struct Workers {
-    workers: Mutex<SortedMap<(NodeId, Label), Address<Command>>>,
+    workers: Mutex<BTreeMap<(NodeId, Label), Address<Command>>>,
     /// The number of upcoming starts that fail, per worker.
-    start_failures: Mutex<SortedMap<(NodeId, Label), u64>>,
+    start_failures: Mutex<BTreeMap<(NodeId, Label), u64>>,
 }
 
 impl Workers {

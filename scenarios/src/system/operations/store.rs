@@ -1,9 +1,9 @@
 //! Operations on the store, and its administration.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join;
-use steadfast::__private::collections::SortedMap;
 use steadfast::System;
 use steadfast::runtime::Clock as _;
 use steadfast::store::{
@@ -194,7 +194,7 @@ pub(super) async fn watch(caller: &mut Caller) -> Outcome {
 
 /// Follows the changes of all callers for a while, and compares the result with a read.
 pub(super) async fn mirror(caller: &mut Caller) -> Outcome {
-    let revisions = |entries: Vec<Entry>| -> SortedMap<_, _> {
+    let revisions = |entries: Vec<Entry>| -> BTreeMap<_, _> {
         let entries = entries.into_iter();
         entries
             .map(|entry| (entry.key, entry.mod_revision))

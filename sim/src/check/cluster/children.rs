@@ -1,12 +1,11 @@
 //! Checks that each cluster child runs exactly once.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use steadfast::__private::audit::{
     ClusterEvidence, CoordinationEvidence, Evidence, ExtendedEvidence,
 };
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::event::{CoordinationEvent, Event, ProcessEvent, SessionEvent};
 use steadfast::process::ProcessId;
@@ -49,26 +48,26 @@ const INSPECTION_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct ClusterChildren {
     /// The live processes with the path [`HOST`].
-    parents: SortedMap<ProcessId, ()>,
+    parents: BTreeMap<ProcessId, ()>,
     /// The child of each live instance.
-    instances: SortedMap<ProcessId, RegistryKey>,
+    instances: BTreeMap<ProcessId, RegistryKey>,
     /// The newest instance of each child, which may have exited.
-    newest: SortedMap<RegistryKey, ProcessId>,
+    newest: BTreeMap<RegistryKey, ProcessId>,
     /// Live instances that have a successor.
-    replaced: SortedMap<ProcessId, Successor>,
+    replaced: BTreeMap<ProcessId, Successor>,
     /// The newest known record of each child.
-    stored: SortedMap<RegistryKey, StoredChild>,
+    stored: BTreeMap<RegistryKey, StoredChild>,
     /// The wanted children that had no instance at the last inspection, and since when.
-    missing: SortedMap<RegistryKey, u64>,
+    missing: BTreeMap<RegistryKey, u64>,
     inspected_at: u64,
     /// The types of children that each live host can run.
-    hosts: SortedMap<ProcessId, Vec<Label>>,
+    hosts: BTreeMap<ProcessId, Vec<Label>>,
     /// The longest session TTL of any host.
     session_ttl: Duration,
     /// The open sessions.
-    sessions: SortedSet<LeaseId>,
+    sessions: BTreeSet<LeaseId>,
     /// The active episodes.
-    faults: SortedSet<u32>,
+    faults: BTreeSet<u32>,
     /// The nodes that are down, paused or stopping.
     down: BTreeSet<NodeId>,
     /// The sum of all drifts so far, healed or not.
@@ -98,17 +97,17 @@ impl ClusterChildren {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            parents: SortedMap::new(),
-            instances: SortedMap::new(),
-            newest: SortedMap::new(),
-            replaced: SortedMap::new(),
-            stored: SortedMap::new(),
-            missing: SortedMap::new(),
+            parents: BTreeMap::new(),
+            instances: BTreeMap::new(),
+            newest: BTreeMap::new(),
+            replaced: BTreeMap::new(),
+            stored: BTreeMap::new(),
+            missing: BTreeMap::new(),
             inspected_at: 0,
-            hosts: SortedMap::new(),
+            hosts: BTreeMap::new(),
             session_ttl: Duration::ZERO,
-            sessions: SortedSet::new(),
-            faults: SortedSet::new(),
+            sessions: BTreeSet::new(),
+            faults: BTreeSet::new(),
             down: BTreeSet::new(),
             drift_ppm: 0,
             is_disabled: false,

@@ -1,9 +1,8 @@
 //! Checks that each node's membership events are consistent.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, MembershipEvent, ProcessEvent};
 use steadfast::membership::Member;
 use steadfast::runtime::{Incarnation, NodeId};
@@ -50,23 +49,23 @@ pub struct Membership {
     agreeing: bool,
     punctual: bool,
     /// The active episodes.
-    faults: SortedSet<u32>,
+    faults: BTreeSet<u32>,
     /// The time of the last fault or deliberate change.
     disturbed_at: u64,
     down: BTreeSet<NodeId>,
     /// The latest incarnation of each node.
-    started: SortedMap<NodeId, Incarnation>,
+    started: BTreeMap<NodeId, Incarnation>,
     /// The healed quorum.
     core: Vec<NodeId>,
-    views: SortedMap<NodeId, View>,
+    views: BTreeMap<NodeId, View>,
 }
 
 /// The membership view of one incarnation of a node.
 #[derive(Debug, Default)]
 struct View {
-    up: SortedMap<NodeId, Up>,
+    up: BTreeMap<NodeId, Up>,
     /// The highest incarnation of each node that has ever been up in this view.
-    latest: SortedMap<NodeId, Incarnation>,
+    latest: BTreeMap<NodeId, Incarnation>,
 }
 
 #[derive(Debug, Clone, Copy)]

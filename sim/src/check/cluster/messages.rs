@@ -1,9 +1,8 @@
 //! Checks the delivery of messages between nodes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use steadfast::__private::audit::{ClusterEvidence, Evidence, FailureEvidence};
-use steadfast::__private::collections::SortedMap;
 use steadfast::event::{Event, FailureEvent};
 use steadfast::membership::Member;
 use steadfast::process::ProcessId;
@@ -38,10 +37,10 @@ const HISTORY_MAX: usize = 8_192;
 #[derive(Debug, Default)]
 pub struct RemoteMessages {
     /// The outcomes of each sender's recent requests.
-    requests: SortedMap<Member, SortedMap<u64, Outcome>>,
+    requests: BTreeMap<Member, BTreeMap<u64, Outcome>>,
     /// The last message of each sender that each live process has received.
-    last: SortedMap<ProcessId, SortedMap<Member, u64>>,
-    casts: SortedMap<Member, Casts>,
+    last: BTreeMap<ProcessId, BTreeMap<Member, u64>>,
+    casts: BTreeMap<Member, Casts>,
     /// The nodes that have emitted evidence, which a wrapped runtime does not.
     audited: BTreeSet<NodeId>,
     /// Whether a request went to a node without evidence, whose deliveries are unknown.
@@ -70,7 +69,7 @@ struct PendingViolation {
 #[derive(Debug, Default)]
 struct Casts {
     /// The most recent ones that no mailbox has accepted, each with its caller.
-    undelivered: SortedMap<u64, Option<ProcessId>>,
+    undelivered: BTreeMap<u64, Option<ProcessId>>,
     /// The number that incidents have reported as failed.
     reported: usize,
 }

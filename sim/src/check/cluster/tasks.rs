@@ -1,10 +1,10 @@
 //! Checks that a task does not outlive its caller on another node, and that monitors report only
 //! real exits.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use steadfast::__private::audit::{ClusterEvidence, Evidence};
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::membership::Member;
 use steadfast::process::ProcessId;
@@ -47,14 +47,14 @@ struct Running {
 /// The bound is extended by the pauses and clock faults of both nodes.
 #[derive(Debug)]
 pub struct RemoteTasks {
-    running: SortedMap<ProcessId, Running>,
+    running: BTreeMap<ProcessId, Running>,
     /// The requests whose callers have stopped waiting. The ID comes first, so that the lowest IDs
     /// are evicted.
-    released: SortedSet<(u64, Member)>,
+    released: BTreeSet<(u64, Member)>,
     /// The incarnations that have crashed or stopped.
-    down: SortedSet<Member>,
+    down: BTreeSet<Member>,
     /// All live processes.
-    live: SortedMap<ProcessId, ()>,
+    live: BTreeMap<ProcessId, ()>,
     /// A live process whose exit a monitor has reported. [`Checker::audit`] cannot report it, so it
     /// waits for the next record.
     misreported: Option<ProcessId>,
@@ -66,10 +66,10 @@ impl RemoteTasks {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            running: SortedMap::new(),
-            released: SortedSet::new(),
-            down: SortedSet::new(),
-            live: SortedMap::new(),
+            running: BTreeMap::new(),
+            released: BTreeSet::new(),
+            down: BTreeSet::new(),
+            live: BTreeMap::new(),
             misreported: None,
             clocks: ClockTolerance::new(),
         }

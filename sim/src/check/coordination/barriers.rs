@@ -1,6 +1,7 @@
 //! Checks that no waiter passes a held barrier.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::Label;
 use steadfast::event::{BarrierEvent, CoordinationEvent};
 use steadfast::runtime::NodeId;
@@ -42,7 +43,7 @@ struct Barrier {
 /// A crash lifts the node's barriers. Memory is bounded by one holder per barrier.
 #[derive(Debug, Default)]
 pub struct Barriers {
-    barriers: SortedMap<Label, Barrier>,
+    barriers: BTreeMap<Label, Barrier>,
 }
 
 impl Barriers {
@@ -50,7 +51,7 @@ impl Barriers {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            barriers: SortedMap::new(),
+            barriers: BTreeMap::new(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Checks that counter reads lie between the acknowledged and the attempted additions.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::Label;
 
 use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
@@ -69,9 +70,9 @@ enum Call {
 #[derive(Debug)]
 pub struct CounterBounds {
     history: &'static str,
-    totals: SortedMap<Label, Total>,
+    totals: BTreeMap<Label, Total>,
     /// The pending call of each process, with its counter.
-    calls: SortedMap<Label, (Label, Call)>,
+    calls: BTreeMap<Label, (Label, Call)>,
 }
 
 impl CounterBounds {
@@ -80,8 +81,8 @@ impl CounterBounds {
     pub const fn new(history: &'static str) -> Self {
         Self {
             history,
-            totals: SortedMap::new(),
-            calls: SortedMap::new(),
+            totals: BTreeMap::new(),
+            calls: BTreeMap::new(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Checks that every result of a counter call has a matching event.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::Label;
 use steadfast::event::{CoordinationEvent, CounterEvent, Event};
 use steadfast::runtime::NodeId;
@@ -29,11 +30,11 @@ invariants! {
 pub struct CounterFacts {
     history: &'static str,
     /// The pending invocation of each process.
-    calls: SortedMap<Label, Entry>,
+    calls: BTreeMap<Label, Entry>,
     /// Each node's last event for each counter.
-    last: SortedMap<(NodeId, Label), CounterEvent>,
+    last: BTreeMap<(NodeId, Label), CounterEvent>,
     /// The value of each counter at each revision.
-    values: SortedMap<(Label, u64), i64>,
+    values: BTreeMap<(Label, u64), i64>,
 }
 
 const fn counter(event: &CounterEvent) -> &Label {
@@ -81,9 +82,9 @@ impl CounterFacts {
     pub const fn new(history: &'static str) -> Self {
         Self {
             history,
-            calls: SortedMap::new(),
-            last: SortedMap::new(),
-            values: SortedMap::new(),
+            calls: BTreeMap::new(),
+            last: BTreeMap::new(),
+            values: BTreeMap::new(),
         }
     }
 

@@ -1,8 +1,8 @@
 //! Checks consensus: all nodes learn the same value, and that value was proposed.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::{ConsensusEvent, CoordinationEvent};
 use steadfast::runtime::NodeId;
@@ -60,7 +60,7 @@ struct Decision {
 #[derive(Debug, Default)]
 struct Instance {
     /// For each value, the number of proposals that may have been or may still be chosen.
-    proposals: SortedMap<Label, u64>,
+    proposals: BTreeMap<Label, u64>,
     decision: Option<Decision>,
 }
 
@@ -86,11 +86,11 @@ enum Announced {
 /// instances and proposed values.
 #[derive(Debug, Default)]
 pub struct Decisions {
-    instances: SortedMap<Label, Instance>,
+    instances: BTreeMap<Label, Instance>,
     /// The instance that was decided at each index.
-    indices: SortedMap<Revision, Label>,
+    indices: BTreeMap<Revision, Label>,
     /// The result that each node's last event for an instance has announced.
-    last: SortedMap<(NodeId, Label), Announced>,
+    last: BTreeMap<(NodeId, Label), Announced>,
 }
 
 impl Decisions {
@@ -98,9 +98,9 @@ impl Decisions {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            instances: SortedMap::new(),
-            indices: SortedMap::new(),
-            last: SortedMap::new(),
+            instances: BTreeMap::new(),
+            indices: BTreeMap::new(),
+            last: BTreeMap::new(),
         }
     }
 

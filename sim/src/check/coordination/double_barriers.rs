@@ -1,10 +1,10 @@
 //! Checks that no participant enters a double barrier before all have arrived, or leaves
 //! before all are leaving.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::{BarrierEvent, CoordinationEvent, SessionEvent};
 use steadfast::runtime::NodeId;
@@ -82,11 +82,11 @@ const GENERATIONS_MAX: usize = 1_024;
 /// of the run.
 #[derive(Debug, Default)]
 pub struct DoubleBarriers {
-    barriers: SortedMap<Label, SortedMap<Revision, Generation>>,
+    barriers: BTreeMap<Label, BTreeMap<Revision, Generation>>,
     /// The live sessions and their nodes.
-    sessions: SortedMap<LeaseId, NodeId>,
+    sessions: BTreeMap<LeaseId, NodeId>,
     /// Sessions that may have been counted without an event, and when each was last seen.
-    unconfirmed: SortedMap<LeaseId, u64>,
+    unconfirmed: BTreeMap<LeaseId, u64>,
     /// The time of the latest record.
     now: u64,
     workload: Workload,
@@ -107,9 +107,9 @@ impl DoubleBarriers {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            barriers: SortedMap::new(),
-            sessions: SortedMap::new(),
-            unconfirmed: SortedMap::new(),
+            barriers: BTreeMap::new(),
+            sessions: BTreeMap::new(),
+            unconfirmed: BTreeMap::new(),
             now: 0,
             workload: Workload::Known,
         }
@@ -163,7 +163,7 @@ impl DoubleBarriers {
             .barriers
             .get_mut(barrier)
             .into_iter()
-            .flat_map(SortedMap::values_mut);
+            .flat_map(BTreeMap::values_mut);
         generations.filter_map(move |generation| {
             let reset = generation.reset;
             let participant = generation.members.get_mut(&session)?;
@@ -335,7 +335,7 @@ impl DoubleBarriers {
             }
             SessionEvent::Ended { session, .. } => {
                 // A crash can still come before a waiter is notified of the session's end.
-                let mut generations = self.barriers.values().flat_map(SortedMap::values);
+                let mut generations = self.barriers.values().flat_map(BTreeMap::values);
                 if !generations.any(|generation| {
                     generation.members.get(session) == Some(&Participant::Waiting)
                 }) {
@@ -356,7 +356,7 @@ impl DoubleBarriers {
         for session in lost {
             self.unconfirmed.insert(session, now);
             let generations = self.barriers.values_mut();
-            for generation in generations.flat_map(SortedMap::values_mut) {
+            for generation in generations.flat_map(BTreeMap::values_mut) {
                 if let Some(participant) = generation.members.get_mut(&session) {
                     participant.node_crashed();
                 }
@@ -389,7 +389,7 @@ fn check_attendance(
     barrier: &Label,
     name: Revision,
     generation: &Generation,
-    unconfirmed: &SortedMap<LeaseId, u64>,
+    unconfirmed: &BTreeMap<LeaseId, u64>,
     workload: Workload,
     findings: &mut Findings,
 ) {

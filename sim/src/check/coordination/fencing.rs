@@ -1,8 +1,8 @@
 //! Checks that a guarded resource rejects stale fencing tokens.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::event::{CoordinationEvent, ElectionEvent, LockEvent};
 
@@ -50,9 +50,9 @@ impl<'a> Use<'a> {
 /// Memory is bounded by one token per name.
 #[derive(Debug, Default)]
 pub struct Fencing {
-    highest: SortedMap<String, u64>,
+    highest: BTreeMap<String, u64>,
     /// The names that have been granted, if only those are checked.
-    granted: Option<SortedSet<Label>>,
+    granted: Option<BTreeSet<Label>>,
 }
 
 impl Fencing {
@@ -60,7 +60,7 @@ impl Fencing {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            highest: SortedMap::new(),
+            highest: BTreeMap::new(),
             granted: None,
         }
     }
@@ -69,8 +69,8 @@ impl Fencing {
     /// an unrelated note is not taken for a [`Use`].
     pub(crate) const fn of_granted_names() -> Self {
         Self {
-            highest: SortedMap::new(),
-            granted: Some(SortedSet::new()),
+            highest: BTreeMap::new(),
+            granted: Some(BTreeSet::new()),
         }
     }
 }

@@ -1,8 +1,8 @@
 //! The state of one generation of a double barrier.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::store::LeaseId;
 
 /// The state of a participant that was counted.
@@ -78,7 +78,7 @@ impl fmt::Display for Participant {
 pub(super) struct Generation {
     pub(super) expected: u64,
     /// Every participant that was ever counted.
-    pub(super) members: SortedMap<LeaseId, Participant>,
+    pub(super) members: BTreeMap<LeaseId, Participant>,
     /// Number of calls that may have been counted besides the first of each session.
     pub(super) further_calls: u64,
     /// Number of participants that have passed, and the time of the last pass.
@@ -86,7 +86,7 @@ pub(super) struct Generation {
     pub(super) last_passed: Option<u64>,
     /// The participants that appeared to be waiting when another left, each with the
     /// violation to report if it passes.
-    pub(super) left_behind: SortedMap<LeaseId, String>,
+    pub(super) left_behind: BTreeMap<LeaseId, String>,
     /// The time of the reset, if any.
     pub(super) reset: Option<u64>,
 }

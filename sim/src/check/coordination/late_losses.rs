@@ -1,8 +1,8 @@
 //! Tolerance for holders that detect the loss of a lock late.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::input::Input;
@@ -18,7 +18,7 @@ use crate::trace::Record;
 pub(super) struct LateLosses<K> {
     is_allowed: bool,
     clocks: ClockTolerance,
-    expected: SortedMap<K, Expected>,
+    expected: BTreeMap<K, Expected>,
 }
 
 #[derive(Debug)]
@@ -39,7 +39,7 @@ impl<K> LateLosses<K> {
         Self {
             is_allowed: false,
             clocks: ClockTolerance::new(),
-            expected: SortedMap::new(),
+            expected: BTreeMap::new(),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Checks that an election has one leader at a time and that terms increase.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::Label;
 use steadfast::coordination::FencingToken;
 use steadfast::event::{CoordinationEvent, ElectionEvent};
@@ -33,7 +34,7 @@ struct Election {
     /// The highest term so far.
     term: Option<FencingToken>,
     /// Sessions whose leadership was resumed by another, and that have yet to emit its end.
-    succeeded: SortedSet<LeaseId>,
+    succeeded: BTreeSet<LeaseId>,
 }
 
 /// The way in which a leadership begins.
@@ -66,7 +67,7 @@ enum End {
 /// detect its loss late. Memory is bounded by one leader per election.
 #[derive(Debug, Default)]
 pub struct Leaderships {
-    elections: SortedMap<Label, Election>,
+    elections: BTreeMap<Label, Election>,
     late: LateLosses<(Label, LeaseId)>,
 }
 
@@ -75,7 +76,7 @@ impl Leaderships {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            elections: SortedMap::new(),
+            elections: BTreeMap::new(),
             late: LateLosses::new(),
         }
     }

@@ -1,6 +1,7 @@
 //! Checks mutual exclusion for each kind of lock.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::Label;
 use steadfast::coordination::{FencingToken, LockKind};
 use steadfast::event::{CoordinationEvent, LockEvent, SessionEvent};
@@ -45,7 +46,7 @@ struct Hold {
 /// A lock's holders by token, and its highest tokens so far.
 #[derive(Debug, Default)]
 struct Lock {
-    holders: SortedMap<FencingToken, Hold>,
+    holders: BTreeMap<FencingToken, Hold>,
     /// The highest token of an exclusive holder.
     exclusive: Option<FencingToken>,
     /// The highest token of any holder.
@@ -102,7 +103,7 @@ enum End {
 /// its loss late. Memory is bounded by the current holders and one token per lock.
 #[derive(Debug, Default)]
 pub struct LockHolders {
-    locks: SortedMap<(Family, Label), Lock>,
+    locks: BTreeMap<(Family, Label), Lock>,
     late: LateLosses<(Family, Label, FencingToken)>,
 }
 
@@ -111,7 +112,7 @@ impl LockHolders {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            locks: SortedMap::new(),
+            locks: BTreeMap::new(),
             late: LateLosses::new(),
         }
     }

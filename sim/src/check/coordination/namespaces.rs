@@ -1,7 +1,8 @@
 //! Applies a checker of mutual exclusion wherever its preconditions hold.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::__private::audit::{CoordinationEvidence, Evidence, Namespace};
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::coordination::{LossCause, SessionEnd};
 use steadfast::event::{CoordinationEvent, ElectionEvent, Event, LockEvent, SessionEvent};
 use steadfast::store::LeaseId;
@@ -25,7 +26,7 @@ pub(crate) struct PerNamespace<C> {
     new: fn() -> C,
     name: &'static str,
     /// The key is `None` for the events of runtimes that are not audited.
-    instances: SortedMap<Option<Namespace>, Instance<C>>,
+    instances: BTreeMap<Option<Namespace>, Instance<C>>,
     /// The namespace of the next coordination event. A session emits it as evidence immediately
     /// before each event, without yielding in between.
     next_namespace: Option<Namespace>,
@@ -40,9 +41,9 @@ struct Instance<C> {
     /// Whether the namespace has had a coordination event.
     is_used: bool,
     /// The open sessions.
-    live: SortedSet<LeaseId>,
+    live: BTreeSet<LeaseId>,
     /// All sessions of the run, if the store is unidentified.
-    seen: SortedSet<LeaseId>,
+    seen: BTreeSet<LeaseId>,
 }
 
 enum State {
@@ -98,8 +99,8 @@ impl<C: Checker> Instance<C> {
             checker,
             state: State::Checking,
             is_used: false,
-            live: SortedSet::new(),
-            seen: SortedSet::new(),
+            live: BTreeSet::new(),
+            seen: BTreeSet::new(),
         }
     }
 
@@ -173,7 +174,7 @@ impl<C: Checker> PerNamespace<C> {
         Self {
             new,
             name: checker.name(),
-            instances: SortedMap::from([(None, Instance::new(checker))]),
+            instances: BTreeMap::from([(None, Instance::new(checker))]),
             next_namespace: None,
             is_disturbed: false,
         }

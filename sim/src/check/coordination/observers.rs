@@ -1,6 +1,7 @@
 //! Checks that the observers of an election agree and that their views are monotonic.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::Label;
 use steadfast::coordination::FencingToken;
 use steadfast::event::{CoordinationEvent, ElectionEvent};
@@ -49,8 +50,8 @@ const COMPARED_MAX: usize = 1_024;
 /// Memory is bounded by the number of observers and 1,024 observations per election.
 #[derive(Debug, Default)]
 pub struct Observers {
-    observers: SortedMap<ObserverId, Observation>,
-    leaders: SortedMap<Label, SortedMap<Revision, Option<FencingToken>>>,
+    observers: BTreeMap<ObserverId, Observation>,
+    leaders: BTreeMap<Label, BTreeMap<Revision, Option<FencingToken>>>,
 }
 
 fn describe_leader(term: Option<FencingToken>) -> String {
@@ -62,8 +63,8 @@ impl Observers {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            observers: SortedMap::new(),
-            leaders: SortedMap::new(),
+            observers: BTreeMap::new(),
+            leaders: BTreeMap::new(),
         }
     }
 

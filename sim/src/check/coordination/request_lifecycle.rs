@@ -1,10 +1,10 @@
 //! Checks that the events of each lock request, candidacy and session form a valid
 //! lifecycle.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::coordination::FencingToken;
 use steadfast::event::{CoordinationEvent, ElectionEvent, LockEvent, SessionEvent};
@@ -170,12 +170,12 @@ impl Durations {
 /// Memory is bounded by the number of sessions, requests and queue entries in the run.
 #[derive(Debug, Default)]
 pub struct RequestLifecycle {
-    sessions: SortedMap<LeaseId, Session>,
+    sessions: BTreeMap<LeaseId, Session>,
     /// The time of each session's last request for a name.
-    requested: SortedMap<(Label, LeaseId), u64>,
-    entries: SortedMap<(Label, LeaseId, FencingToken), State>,
+    requested: BTreeMap<(Label, LeaseId), u64>,
+    entries: BTreeMap<(Label, LeaseId, FencingToken), State>,
     /// The last event for each name and session.
-    last: SortedMap<(Label, LeaseId), EntryEvent>,
+    last: BTreeMap<(Label, LeaseId), EntryEvent>,
     /// Whether events may be recorded later than the time that they report.
     is_real: bool,
 }
@@ -185,10 +185,10 @@ impl RequestLifecycle {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            sessions: SortedMap::new(),
-            requested: SortedMap::new(),
-            entries: SortedMap::new(),
-            last: SortedMap::new(),
+            sessions: BTreeMap::new(),
+            requested: BTreeMap::new(),
+            entries: BTreeMap::new(),
+            last: BTreeMap::new(),
             is_real: false,
         }
     }

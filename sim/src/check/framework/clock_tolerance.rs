@@ -9,9 +9,9 @@
 //! and concurrent events on different nodes are ordered only by the clock, so the bounds
 //! are wider.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use crate::fault::{AnyFault, Target};
@@ -92,7 +92,7 @@ struct Pauses {
 #[derive(Debug)]
 pub(crate) struct ClockTolerance {
     faults: Vec<ClockFault>,
-    pauses: SortedMap<NodeId, Pauses>,
+    pauses: BTreeMap<NodeId, Pauses>,
     /// Allowed lateness of a fault-free node.
     slack: Duration,
     /// Maximum delay between an event and its record.
@@ -104,7 +104,7 @@ impl ClockTolerance {
     pub(crate) const fn new() -> Self {
         Self {
             faults: Vec::new(),
-            pauses: SortedMap::new(),
+            pauses: BTreeMap::new(),
             slack: SLACK,
             delay: Duration::ZERO,
         }

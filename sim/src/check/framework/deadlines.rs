@@ -1,13 +1,13 @@
 //! A queue of deadlines.
 
-use steadfast::__private::collections::SortedSet;
+use std::collections::BTreeSet;
 
 /// Keys ordered by the world time after which they are overdue.
-pub(crate) struct Deadlines<K>(SortedSet<(u64, K)>);
+pub(crate) struct Deadlines<K>(BTreeSet<(u64, K)>);
 
 impl<K: Ord> Deadlines<K> {
     pub(crate) const fn new() -> Self {
-        Self(SortedSet::new())
+        Self(BTreeSet::new())
     }
 
     pub(crate) fn set(&mut self, time: u64, key: K) {

@@ -1,10 +1,10 @@
 //! Helpers for reading trace records and notes.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use steadfast::__private::collections::SortedMap;
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::ProcessId;
 use steadfast::runtime::NodeId;
@@ -13,7 +13,7 @@ use crate::trace::{NodeEvent, Record, TraceEvent};
 
 /// Removes the processes that a record terminates: one that exits, or all processes of a
 /// node that crashed or stopped.
-pub(crate) fn remove_terminated<T>(processes: &mut SortedMap<ProcessId, T>, record: &Record) {
+pub(crate) fn remove_terminated<T>(processes: &mut BTreeMap<ProcessId, T>, record: &Record) {
     if let TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, .. })) = &record.event {
         processes.remove(process);
     } else if let TraceEvent::Node(

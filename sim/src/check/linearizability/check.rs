@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 
 use super::bounds::Bounds;
@@ -29,7 +28,7 @@ const SWEEP_STEPS: u64 = 3_000_000;
 
 /// The operations of each object.
 type Objects<'a, M> =
-    SortedMap<Label, Vec<&'a Operation<<M as Vocabulary>::Call, <M as Vocabulary>::Answer>>>;
+    BTreeMap<Label, Vec<&'a Operation<<M as Vocabulary>::Call, <M as Vocabulary>::Answer>>>;
 
 /// Maximum number of non-linearizable keys that get a witness.
 const EXPLAINED_MAX: usize = 5;
@@ -126,7 +125,7 @@ pub(crate) fn overall_verdict(verdicts: impl Iterator<Item = Verdict>) -> Verdic
 
 /// Groups the operations of a history by their objects.
 pub(crate) fn objects<'a, M: Model>(model: &M, history: &'a HistoryOf<M>) -> Objects<'a, M> {
-    let mut objects: Objects<'_, M> = SortedMap::new();
+    let mut objects: Objects<'_, M> = BTreeMap::new();
     for operation in history.operations() {
         let object = model.partition(operation);
         objects.entry(object).or_default().push(operation);

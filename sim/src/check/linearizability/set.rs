@@ -1,9 +1,8 @@
 //! A checker that compares the additions to a set with its final reads.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 
 use super::recorded::Recorded;
@@ -189,7 +188,7 @@ pub(in crate::check) fn check(
     reader: Option<&str>,
     unit: &str,
 ) -> Vec<Violation> {
-    let mut sets = SortedMap::<&Label, Vec<&SetOperation>>::new();
+    let mut sets = BTreeMap::<&Label, Vec<&SetOperation>>::new();
     for operation in operations {
         sets.entry(&operation.key).or_default().push(operation);
     }
@@ -221,7 +220,7 @@ fn check_set(
     let mut additions = Vec::new();
     let mut reads = Vec::new();
     // The number of additions of each value that may have taken effect.
-    let mut possible = SortedMap::<&Value, usize>::new();
+    let mut possible = BTreeMap::<&Value, usize>::new();
     for operation in operations.iter().copied() {
         match (&operation.call, &operation.outcome) {
             (Call::Add(value), outcome) => {
@@ -242,7 +241,7 @@ fn check_set(
     });
     for (read, values) in reads {
         let is_final = is_final(read);
-        let mut counts = SortedMap::<&Value, usize>::new();
+        let mut counts = BTreeMap::<&Value, usize>::new();
         for value in values.iter() {
             let count = counts.entry(value).or_default();
             // A scan during additions may return a value twice.
@@ -283,7 +282,7 @@ fn check_set(
 
 /// Checks that `read`, which has returned `counts`, contains the values acknowledged before it.
 fn check_losses(
-    counts: &SortedMap<&Value, usize>,
+    counts: &BTreeMap<&Value, usize>,
     acknowledged: &[(&Value, &SetOperation)],
     read: &SetOperation,
     unit: &str,

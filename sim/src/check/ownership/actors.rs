@@ -1,7 +1,8 @@
 //! The user's actors and workers: the helpers that they leave behind, and their failures.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::__private::audit::{ActorEvidence, EncodedValue};
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::NodeId;
@@ -17,20 +18,20 @@ const ENCODED_BYTES_MAX: usize = 64 << 20;
 #[derive(Default)]
 pub(crate) struct Actors {
     /// The type of each running instance.
-    instances: SortedMap<ProcessId, &'static str>,
+    instances: BTreeMap<ProcessId, &'static str>,
     /// The path of each running process.
-    paths: SortedMap<ProcessId, Label>,
+    paths: BTreeMap<ProcessId, Label>,
     /// The number of failures without a fault, by node and by actor type or path.
-    failures: SortedMap<(NodeId, Site), u64>,
+    failures: BTreeMap<(NodeId, Site), u64>,
     /// The actors that processes have spawned, by node and number.
-    helpers: SortedMap<(NodeId, u64), Helper>,
+    helpers: BTreeMap<(NodeId, u64), Helper>,
     /// Those processes, each with its host once it has exited and has left its helpers behind.
-    spawners: SortedMap<ProcessId, Option<Source>>,
+    spawners: BTreeMap<ProcessId, Option<Source>>,
     /// The processes that have started after the workload of a census run. A repetition of the test's
     /// body may have started them, so their helpers are not counted.
-    repeated: SortedSet<ProcessId>,
+    repeated: BTreeSet<ProcessId>,
     /// The types of the actors that have registered a name, and so need no address.
-    named: SortedSet<&'static str>,
+    named: BTreeSet<&'static str>,
     /// The messages and replies that have yet to be decoded, with their nodes and actor types.
     pub(crate) encoded: Vec<(NodeId, &'static str, EncodedValue)>,
     encoded_bytes: usize,

@@ -1,7 +1,8 @@
 //! The number of tasks, actors and operating-system resources, by host and site.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::site::Site;
@@ -120,9 +121,9 @@ impl Kind {
 pub(crate) struct Counts {
     /// For each level up to the current count, the time since which the count has not been below it.
     /// A temporary peak therefore leaves no entry.
-    pub(super) rises: SortedMap<Group, Vec<u64>>,
+    pub(super) rises: BTreeMap<Group, Vec<u64>>,
     /// The resources at the last inventory, oldest first.
-    pub(super) holdings: SortedMap<Group, Holding>,
+    pub(super) holdings: BTreeMap<Group, Holding>,
     /// The changes that have yet to be annotated, if the run collects annotations.
     pub(crate) changes: Option<Vec<(Group, usize)>>,
 }

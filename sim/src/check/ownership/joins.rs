@@ -7,7 +7,7 @@
 //! Only polls are visible. The rule therefore omits a handle that a `select!` has never reached. It
 //! includes one that the owner polls for the first time just before it awaits the failing task.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Group;
 
@@ -38,11 +38,11 @@ struct Membership {
 /// The handles that have been awaited and still exist, by the numbers of their tasks.
 #[derive(Default)]
 pub(super) struct Joins {
-    handles: SortedMap<u64, Membership>,
+    handles: BTreeMap<u64, Membership>,
     /// The joins whose last result was an error.
-    failed: SortedSet<Join>,
+    failed: BTreeSet<Join>,
     /// The joins of the last error that each waiter has read, by the site of the failed task.
-    last_failures: SortedMap<(Option<u64>, Group), [Join; 2]>,
+    last_failures: BTreeMap<(Option<u64>, Group), [Join; 2]>,
     /// The number of timeouts and errors read, each of which separates two joins.
     pub(super) period: u64,
 }

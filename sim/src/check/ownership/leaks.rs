@@ -1,9 +1,9 @@
 //! Applies the rules of `growth` to the groups of a census run.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 
 use super::finding::{CUT_SHORT, duration_text};
@@ -52,7 +52,7 @@ impl Ownership {
         now: u64,
     ) -> Option<Survey<'a>> {
         let run = self.census_run.as_ref()?;
-        let mut tasks = SortedMap::<_, Vec<_>>::new();
+        let mut tasks = BTreeMap::<_, Vec<_>>::new();
         for task in self.tasks.running.values() {
             tasks.entry(task.group(Kind::Tasks)).or_default().push(task);
         }
@@ -158,7 +158,7 @@ impl Ownership {
         population: &mut Population,
     ) {
         let Sample { group, tasks, .. } = sample;
-        let spawners = SortedSet::from_iter(tasks.iter().map(|task| &task.spawned_by));
+        let spawners = BTreeSet::from_iter(tasks.iter().map(|task| &task.spawned_by));
         population.spawner_ran_at = self.ran_at(group, |code| spawners.contains(&code));
         population.spawns = tasks.iter().map(|task| task.spawned_at).collect();
         population.unowned = unowned(surroundings, tasks, run.has_faults);
@@ -204,7 +204,7 @@ impl Survey<'_> {
     }
 
     /// Returns the count of each group.
-    pub(crate) fn counts(&self) -> SortedMap<Group, usize> {
+    pub(crate) fn counts(&self) -> BTreeMap<Group, usize> {
         let count = |sample: &Sample<'_>| (sample.group.clone(), sample.population.rises.len());
         self.samples.iter().map(count).collect()
     }
@@ -227,7 +227,7 @@ impl Survey<'_> {
     }
 
     /// Returns the groups that are below their counts in `earlier`.
-    pub(crate) fn fallen(&self, earlier: &SortedMap<Group, usize>) -> Vec<Group> {
+    pub(crate) fn fallen(&self, earlier: &BTreeMap<Group, usize>) -> Vec<Group> {
         let counts = self.counts().into_iter();
         let fallen = counts.filter(|(group, count)| earlier.get(group) > Some(count));
         fallen.map(|(group, _)| group).collect()
@@ -432,7 +432,7 @@ impl Survey<'_> {
         let purposes = sample.tasks.iter().map(|task| &task.purpose);
         let ends = purposes.filter_map(|purpose| Some(purpose.link.or(purpose.origin)?.end));
         let ends =
-            SortedSet::from_iter(ends.filter(|end| self.surroundings.connection(*end).is_held));
+            BTreeSet::from_iter(ends.filter(|end| self.surroundings.connection(*end).is_held));
         // A single connection is more likely one that the spawner holds.
         if let count @ 2.. = ends.len()
             && let Some(peer) = ends.first().and_then(|end| self.surroundings.peer(*end))
@@ -453,7 +453,7 @@ impl Survey<'_> {
 
 /// Returns one of the most frequent texts. Their numbers are ignored.
 fn most_frequent(texts: Vec<&String>) -> Option<&String> {
-    let mut alike = SortedMap::<_, Vec<_>>::new();
+    let mut alike = BTreeMap::<_, Vec<_>>::new();
     for text in texts {
         alike
             .entry(text.replace(char::is_numeric, ""))
@@ -487,7 +487,7 @@ fn unowned(surroundings: &dyn Surroundings, tasks: &[&Task], has_faults: bool) -
             spawn.program.clone().map(Served::Client),
         ]
     };
-    let mut counts = SortedMap::<_, usize>::new();
+    let mut counts = BTreeMap::<_, usize>::new();
     for one in tasks.iter().flat_map(|task| served(task)).flatten() {
         *counts.entry(one).or_default() += 1;
     }

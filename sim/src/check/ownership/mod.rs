@@ -26,7 +26,8 @@ mod tasks;
 #[cfg(test)]
 mod tests;
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::runtime::NodeId;
 
 use crate::trace::annotation::Source;
@@ -62,7 +63,7 @@ pub(crate) struct Ownership {
     pub(crate) census_run: Option<CensusRun>,
     /// The patterns of the sites that the test allows. Scenarios have no list, and no findings.
     pub(crate) allowed: Option<Vec<&'static str>>,
-    found: SortedMap<(Problem, Site), Finding>,
+    found: BTreeMap<(Problem, Site), Finding>,
 }
 
 impl Ownership {

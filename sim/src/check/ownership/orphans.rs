@@ -5,10 +5,10 @@
 //! is still a suspect long after the faults and the clients, and does not behave like a worker that a
 //! request has started for later requests too. In doubt, it is not reported.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::{SortedMap, SortedSet};
 
 use super::finding::{CUT_SHORT, duration_text};
 use super::tasks::{Handle, SiteHistory, Spawner, Task};
@@ -265,8 +265,8 @@ impl Ownership {
     pub(crate) fn suspicions(
         &self,
         surroundings: &dyn Surroundings,
-    ) -> SortedMap<(Site, Suspicion), u64> {
-        let mut counts = SortedMap::new();
+    ) -> BTreeMap<(Site, Suspicion), u64> {
+        let mut counts = BTreeMap::new();
         let mut add = |site: &Site, suspicion| {
             if self.examines(site) {
                 *counts.entry((site.clone(), suspicion)).or_default() += 1;
@@ -308,7 +308,7 @@ impl Ownership {
         };
         // The task that reaches its deadline may end the others of its connection.
         let timed = self.tasks.running.values().filter(|it| has_deadline(it));
-        let timed: SortedSet<_> = timed
+        let timed: BTreeSet<_> = timed
             .filter_map(|task| Some(task.purpose.origin?.end))
             .collect();
         let judge = |suspect: Suspect<'_>| {
@@ -371,7 +371,7 @@ impl Ownership {
     /// Describes each distinct wait of the inspected tasks of a site, except for listening.
     pub(crate) fn waits(&self) -> Vec<(Source, String)> {
         let is_listening = |op: &Operation| matches!(op, Operation::Listen | Operation::Shutdown);
-        let mut waits = SortedMap::<_, Vec<&Source>>::new();
+        let mut waits = BTreeMap::<_, Vec<&Source>>::new();
         for (number, Task { spawn, wait, .. }) in &self.tasks.running {
             if let Some(wait) = wait
                 .as_ref()

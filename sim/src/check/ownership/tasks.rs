@@ -1,10 +1,9 @@
 //! The owner, the connection and the result of each tokio task.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
@@ -206,23 +205,23 @@ pub(super) struct SiteHistory {
     /// The number of times that the program has checked whether they have finished.
     checks: u64,
     /// The latest task that was spawned for a connection to each address.
-    latest: SortedMap<SocketAddr, u64>,
+    latest: BTreeMap<SocketAddr, u64>,
 }
 
 /// The tasks of a run, by number.
 #[derive(Default)]
 pub(crate) struct Tasks {
-    pub(super) running: SortedMap<u64, Task>,
-    pub(super) unread: SortedMap<u64, Unread>,
+    pub(super) running: BTreeMap<u64, Task>,
+    pub(super) unread: BTreeMap<u64, Unread>,
     /// The latest errors that can no longer be read, oldest first. They are not yet findings, which
     /// keep only their first message.
     swallowed: VecDeque<Unread>,
     /// The finished tasks in a `JoinSet`, with the times of their ends.
-    pub(super) unjoined: SortedMap<u64, (Group, u64)>,
+    pub(super) unjoined: BTreeMap<u64, (Group, u64)>,
     /// The spawner, the spawn time and the number of each running task, for range queries.
-    children: SortedSet<(u64, u64, u64)>,
-    pub(super) sites: SortedMap<Group, SiteHistory>,
-    pub(super) ran_at: SortedMap<(NodeId, Code), u64>,
+    children: BTreeSet<(u64, u64, u64)>,
+    pub(super) sites: BTreeMap<Group, SiteHistory>,
+    pub(super) ran_at: BTreeMap<(NodeId, Code), u64>,
     /// The host and the time of the latest entry for a library's use of a connection.
     last_library_use: Option<(NodeId, u64)>,
     /// The number of reported polls, and that at which a step of a wait ends.
@@ -234,12 +233,12 @@ pub(crate) struct Tasks {
     /// Whether the simulator is stopping all hosts at once, so that errors are expected.
     pub(crate) is_stopping: bool,
     /// The last accepted connection that an untracked task, such as one of axum, used on each host.
-    library_links: SortedMap<NodeId, Link>,
+    library_links: BTreeMap<NodeId, Link>,
     joins: Joins,
     /// The time of the last poll in which a task's error was read.
     error_read_at: Option<u64>,
     /// The first task of each host that failed before the final signal, and was joined after it.
-    joined_at_exit: SortedMap<NodeId, Unread>,
+    joined_at_exit: BTreeMap<NodeId, Unread>,
 }
 
 impl Tasks {

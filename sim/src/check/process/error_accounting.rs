@@ -1,7 +1,8 @@
 //! Error accounting: every failure is settled exactly once.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::__private::audit::{Evidence, FailureEvidence};
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::event::{Event, FailureEvent, ProcessEvent};
 use steadfast::failure::{FailureId, Settlement};
@@ -66,10 +67,10 @@ invariants! {
 #[derive(Default)]
 pub struct ErrorAccounting {
     /// The failures that were delivered, and are neither settled nor dropped.
-    open: SortedMap<FailureId, OpenFailure>,
+    open: BTreeMap<FailureId, OpenFailure>,
     /// All failures that were delivered, which distinguishes a closed one from an unknown one.
-    delivered: SortedMap<(NodeId, Incarnation), Ordinals>,
-    receipts: SortedMap<(NodeId, Incarnation), Receipts>,
+    delivered: BTreeMap<(NodeId, Incarnation), Ordinals>,
+    receipts: BTreeMap<(NodeId, Incarnation), Receipts>,
     /// The settler of the next `Settled` event, which has no field for it. The library emits this
     /// evidence immediately before the event. It stays `None` on a runtime that is not audited.
     next_settler: Option<Settler>,
@@ -88,7 +89,7 @@ struct OpenFailure {
 #[derive(Default)]
 struct Ordinals {
     contiguous: u64,
-    above: SortedSet<u64>,
+    above: BTreeSet<u64>,
 }
 
 impl ErrorAccounting {
@@ -191,7 +192,7 @@ impl ErrorAccounting {
         &mut self,
         node: NodeId,
         incarnation: Incarnation,
-    ) -> SortedMap<FailureId, OpenFailure> {
+    ) -> BTreeMap<FailureId, OpenFailure> {
         self.delivered.remove(&(node, incarnation));
         let id = |incarnation, ordinal| FailureId {
             node,
@@ -204,7 +205,7 @@ impl ErrorAccounting {
     }
 
     /// Reports the first of the `open` failures, with the number of the others.
-    fn report_open(open: &SortedMap<FailureId, OpenFailure>, when: &str, findings: &mut Findings) {
+    fn report_open(open: &BTreeMap<FailureId, OpenFailure>, when: &str, findings: &mut Findings) {
         let Some((failure, first)) = open.first_key_value() else {
             return;
         };

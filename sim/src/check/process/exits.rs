@@ -1,8 +1,8 @@
 //! Checks that every exit is final and is observed exactly once, by the right supervisor.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::event::{Event, FailureEvent, ProcessEvent, SupervisionEvent};
 use steadfast::process::{ExitReason, ProcessId};
@@ -42,7 +42,7 @@ invariants! {
 /// pauses. A supervisor that is killed, or whose node crashes, is exempt. Memory is bounded
 /// by the number of live processes.
 pub struct Exits {
-    nodes: SortedMap<(NodeId, Incarnation), NodeState>,
+    nodes: BTreeMap<(NodeId, Incarnation), NodeState>,
     pending: Deadlines<ProcessId>,
     clocks: ClockTolerance,
 }
@@ -51,11 +51,11 @@ pub struct Exits {
 struct NodeState {
     /// The highest local process ID so far. IDs ascend, so a lower one that is not alive has exited.
     last: u64,
-    alive: SortedMap<u64, LiveProcess>,
+    alive: BTreeMap<u64, LiveProcess>,
     /// The live processes that have started to supervise.
-    supervisors: SortedSet<u64>,
+    supervisors: BTreeSet<u64>,
     /// Exits that the supervisor has not observed yet.
-    pending: SortedMap<u64, PendingExit>,
+    pending: BTreeMap<u64, PendingExit>,
 }
 
 struct LiveProcess {
@@ -78,7 +78,7 @@ impl Exits {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            nodes: SortedMap::new(),
+            nodes: BTreeMap::new(),
             pending: Deadlines::new(),
             clocks: ClockTolerance::new(),
         }

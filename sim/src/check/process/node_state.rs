@@ -1,8 +1,8 @@
 //! The live processes and tasks of a node.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::runtime::Incarnation;
 
@@ -14,9 +14,9 @@ pub(super) struct NodeState {
     /// The last terminated incarnation, and how it terminated.
     pub(super) terminated: Option<(Incarnation, Termination)>,
     /// The live processes, by node-local ID.
-    pub(super) processes: SortedMap<u64, Process>,
+    pub(super) processes: BTreeMap<u64, Process>,
     /// The live tasks, by ordinal.
-    pub(super) tasks: SortedMap<u64, Task>,
+    pub(super) tasks: BTreeMap<u64, Task>,
     /// Processes whose task has not been spawned yet.
     pub(super) awaiting_task: Vec<(u64, Label)>,
 }
@@ -40,7 +40,7 @@ impl fmt::Display for Termination {
 pub(super) struct Process {
     pub(super) parent: Option<u64>,
     pub(super) path: Label,
-    pub(super) children: SortedSet<u64>,
+    pub(super) children: BTreeSet<u64>,
     pub(super) task: Option<u64>,
 }
 
@@ -50,7 +50,7 @@ pub(super) struct Task {
     /// The process that this task runs, while that process is alive.
     pub(super) process: Option<u64>,
     /// The live raw tasks that this task spawned.
-    pub(super) owned: SortedSet<u64>,
+    pub(super) owned: BTreeSet<u64>,
     pub(super) owner: Option<u64>,
     /// The time at which its owner or its process terminated.
     pub(super) orphaned_at: Option<u64>,

@@ -1,9 +1,9 @@
 //! Checks that no process or task outlives its parent or owner.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use steadfast::__private::audit::{Evidence, WorkEvidence};
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::event::{BootEvent, Event, FailureEvent, ProcessEvent};
 use steadfast::process::ProcessId;
@@ -55,7 +55,7 @@ invariants! {
 /// It therefore has a grace period of 50 ms of simulated time, extended on a slow or paused
 /// node. Memory is bounded by the number of live processes and tasks.
 pub struct Orphans {
-    nodes: SortedMap<NodeId, NodeState>,
+    nodes: BTreeMap<NodeId, NodeState>,
     /// The ends of the grace periods of raw tasks.
     grace: Deadlines<TaskId>,
     owners: Owners,
@@ -67,7 +67,7 @@ impl Orphans {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            nodes: SortedMap::new(),
+            nodes: BTreeMap::new(),
             grace: Deadlines::new(),
             owners: Owners::new(),
             clocks: ClockTolerance::new(),
@@ -123,7 +123,7 @@ impl Orphans {
         let entry = Process {
             parent: parent.map(|parent| parent.local),
             path: path.clone(),
-            children: SortedSet::new(),
+            children: BTreeSet::new(),
             task: None,
         };
         state.processes.insert(process.local, entry);
@@ -216,7 +216,7 @@ impl Orphans {
             name: name.clone(),
             place: place.clone(),
             process,
-            owned: SortedSet::new(),
+            owned: BTreeSet::new(),
             owner: owner.map(|owner| owner.ordinal),
             orphaned_at: None,
         };

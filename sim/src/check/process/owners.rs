@@ -1,9 +1,9 @@
 //! The part of the orphan checker that ties a process to the handle, wait or call that owns
 //! it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::ProcessId;
@@ -18,7 +18,7 @@ invariants! {
 
 /// The live processes that are not being stopped.
 pub(super) struct Owners {
-    running: SortedMap<ProcessId, Running>,
+    running: BTreeMap<ProcessId, Running>,
     due: Deadlines<ProcessId>,
 }
 
@@ -37,7 +37,7 @@ struct DroppedOwner {
 impl Owners {
     pub(super) const fn new() -> Self {
         Self {
-            running: SortedMap::new(),
+            running: BTreeMap::new(),
             due: Deadlines::new(),
         }
     }

@@ -6,8 +6,9 @@
 //! Exit reasons and incidents carry the message of a failure, but not the ID of the failure that
 //! caused them. A failure therefore counts as received by one whose text contains its message.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::__private::audit::FailureEvidence;
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::event::ProcessEvent;
 use steadfast::failure::{FailureId, Settlement};
@@ -34,21 +35,21 @@ invariants! {
 /// The failures of one incarnation that have yet to reach a receiver.
 #[derive(Default)]
 pub(super) struct Receipts {
-    processes: SortedMap<ProcessId, Process>,
+    processes: BTreeMap<ProcessId, Process>,
     /// Escalated failures that no exit reason has contained yet.
-    escalated: SortedMap<FailureId, Escalation>,
+    escalated: BTreeMap<FailureId, Escalation>,
     /// Failures that were returned to a caller that has yet to read them.
-    returned: SortedMap<FailureId, Label>,
+    returned: BTreeMap<FailureId, Label>,
     /// Failures that are about to be returned to such a caller.
-    in_transit: SortedSet<FailureId>,
+    in_transit: BTreeSet<FailureId>,
     /// Failures that are about to be escalated through the link of a process.
-    linked: SortedMap<FailureId, ProcessId>,
+    linked: BTreeMap<FailureId, ProcessId>,
     /// The processes whose abnormal exit a live link has received.
-    signalled_by: SortedSet<ProcessId>,
+    signalled_by: BTreeSet<ProcessId>,
     /// The processes that report their failed children without holding the failure.
-    reporters: SortedSet<ProcessId>,
+    reporters: BTreeSet<ProcessId>,
     /// Failed processes whose parent has not received the exit.
-    unreceived_exits: SortedMap<ProcessId, UnreceivedExit>,
+    unreceived_exits: BTreeMap<ProcessId, UnreceivedExit>,
     /// The process whose exit is being published.
     last_exited: Option<ProcessId>,
     /// The latest evidence, if that is the exit signal of a link.
@@ -86,7 +87,7 @@ struct Process {
     body_failures: Vec<Label>,
     /// The failed links whose exit signals it has yet to read, and their reasons unless an
     /// incident has named them.
-    unread_links: SortedMap<ProcessId, Option<String>>,
+    unread_links: BTreeMap<ProcessId, Option<String>>,
     /// For one of the library's supervisors, the failed children for which it has yet to
     /// create a failure, and their reasons.
     failed_children: Option<Vec<(ProcessId, String)>>,

@@ -1,8 +1,8 @@
 //! Checks that every shutdown completes within its timeout.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::ProcessId;
@@ -42,11 +42,11 @@ invariants! {
 /// request that emits no event, so its kills never count as early. Memory is bounded by the
 /// number of live processes.
 pub struct Shutdown {
-    alive: SortedMap<ProcessId, LiveProcess>,
-    stops: SortedMap<ProcessId, Stop>,
+    alive: BTreeMap<ProcessId, LiveProcess>,
+    stops: BTreeMap<ProcessId, Stop>,
     due: Deadlines<ProcessId>,
     /// The nodes that are stopping, and since when.
-    stopping_nodes: SortedMap<NodeId, u64>,
+    stopping_nodes: BTreeMap<NodeId, u64>,
     clocks: ClockTolerance,
     reached_stop_phase: bool,
 }
@@ -75,10 +75,10 @@ impl Shutdown {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            alive: SortedMap::new(),
-            stops: SortedMap::new(),
+            alive: BTreeMap::new(),
+            stops: BTreeMap::new(),
             due: Deadlines::new(),
-            stopping_nodes: SortedMap::new(),
+            stopping_nodes: BTreeMap::new(),
             clocks: ClockTolerance::new(),
             reached_stop_phase: false,
         }

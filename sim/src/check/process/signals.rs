@@ -1,11 +1,10 @@
 //! Checks the semantics of links, monitors and exit requests.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::{ExitReason, MonitorRef, ProcessId, Signal};
 use steadfast::runtime::NodeId;
@@ -208,9 +207,9 @@ impl fmt::Display for SignalNote {
 /// A process must receive its signals within half a second. Memory is bounded by the number
 /// of recording processes and their pending signals.
 pub struct Signals {
-    processes: SortedMap<ProcessId, Process>,
+    processes: BTreeMap<ProcessId, Process>,
     /// The exit reasons of the recording processes.
-    ended: SortedMap<ProcessId, ExitReason>,
+    ended: BTreeMap<ProcessId, ExitReason>,
     clocks: ClockTolerance,
     /// The healed nodes. Only these must be quiescent at the end of the run.
     core: Vec<NodeId>,
@@ -275,9 +274,9 @@ struct Process {
     /// Whether it has recorded [`SignalNote::Begins`]. Other processes are not checked.
     records_notes: bool,
     traps: bool,
-    links: SortedSet<ProcessId>,
+    links: BTreeSet<ProcessId>,
     /// The processes that monitor this one.
-    monitors: SortedMap<MonitorRef, ProcessId>,
+    monitors: BTreeMap<MonitorRef, ProcessId>,
     signals: VecDeque<PendingSignal>,
     /// The reason that its body returned.
     returned: Option<ExitReason>,
@@ -321,8 +320,8 @@ impl Signals {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            processes: SortedMap::new(),
-            ended: SortedMap::new(),
+            processes: BTreeMap::new(),
+            ended: BTreeMap::new(),
             clocks: ClockTolerance::new(),
             core: Vec::new(),
         }

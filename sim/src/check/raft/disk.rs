@@ -1,13 +1,14 @@
 //! A model of a node's durable log, built from its events.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::event::{LogEntry, LogPosition};
 
 /// One node's copy of a log.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Disk {
     /// The entries, including known ones that precede the snapshot.
-    entries: SortedMap<u64, LogEntry>,
+    entries: BTreeMap<u64, LogEntry>,
     /// The last entry covered by the snapshot.
     snapshot: Option<LogPosition>,
     /// The last entry that the node's current incarnation has applied.

@@ -1,8 +1,7 @@
 //! Checks log matching and the durability of committed entries.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::{LogEntry, LogPosition, StoreEvent};
 use steadfast::runtime::NodeId;
@@ -49,21 +48,21 @@ struct Written {
 /// The state of one store across all nodes.
 #[derive(Debug, Default)]
 struct Log {
-    disks: SortedMap<NodeId, Disk>,
+    disks: BTreeMap<NodeId, Disk>,
     /// The contents of wiped disks. A leader still counts entries that were acknowledged
     /// before the wipe.
-    lost: SortedMap<NodeId, Disk>,
+    lost: BTreeMap<NodeId, Disk>,
     /// The nodes whose files were corrupted. They may restart without some entries.
     corrupted: BTreeSet<NodeId>,
-    written: SortedMap<LogPosition, Written>,
+    written: BTreeMap<LogPosition, Written>,
     /// The entries that some node has treated as committed, without gaps.
-    committed: SortedMap<u64, LogEntry>,
+    committed: BTreeMap<u64, LogEntry>,
     /// For each of those entries, the latest leader that may have committed it.
-    committers: SortedMap<u64, Option<Author>>,
+    committers: BTreeMap<u64, Option<Author>>,
     /// The latest leader that has been elected or has committed.
     latest_leader: Option<Author>,
     /// Nodes that truncated a committed entry and must install a snapshot next.
-    truncated_committed: SortedMap<NodeId, LogEntry>,
+    truncated_committed: BTreeMap<NodeId, LogEntry>,
     /// The voters of the last committed configuration entry.
     voters: Voters,
 }
@@ -84,7 +83,7 @@ struct Log {
 /// Memory is bounded by the number of entries in the run.
 #[derive(Debug, Default)]
 pub struct RaftLogs {
-    logs: SortedMap<Label, Log>,
+    logs: BTreeMap<Label, Log>,
 }
 
 impl RaftLogs {
@@ -92,7 +91,7 @@ impl RaftLogs {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            logs: SortedMap::new(),
+            logs: BTreeMap::new(),
         }
     }
 }

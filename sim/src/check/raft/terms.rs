@@ -1,8 +1,7 @@
 //! Checks that every leader is elected by a majority and that no vote is retracted.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::{LogEntry, StoreEvent};
 use steadfast::runtime::NodeId;
@@ -29,19 +28,19 @@ struct Candidacy {
 #[derive(Debug, Default)]
 struct Votes {
     /// The nodes that voted for each candidacy.
-    voted: SortedMap<Candidacy, BTreeSet<NodeId>>,
+    voted: BTreeMap<Candidacy, BTreeSet<NodeId>>,
     /// The latest vote of each node.
-    last: SortedMap<NodeId, Candidacy>,
+    last: BTreeMap<NodeId, Candidacy>,
     /// The nodes whose files were corrupted. They may restart in an earlier term.
     corrupted: BTreeSet<NodeId>,
     /// The configuration changes in each node's log, by index.
-    changes: SortedMap<NodeId, SortedMap<u64, Voters>>,
+    changes: BTreeMap<NodeId, BTreeMap<u64, Voters>>,
     /// The changes that some node has applied.
-    committed: SortedMap<u64, Voters>,
+    committed: BTreeMap<u64, Voters>,
     /// The voters of each candidacy, according to the candidate's log when it started.
-    needed: SortedMap<Candidacy, Voters>,
+    needed: BTreeMap<Candidacy, Voters>,
     /// The last term in which each node became leader since it started.
-    led: SortedMap<NodeId, u64>,
+    led: BTreeMap<NodeId, u64>,
 }
 
 /// Checks Raft's election safety, in the variant where a term may have several successive
@@ -57,7 +56,7 @@ struct Votes {
 /// Memory is bounded by the number of votes and configuration changes in the run.
 #[derive(Debug, Default)]
 pub struct RaftTerms {
-    stores: SortedMap<Label, Votes>,
+    stores: BTreeMap<Label, Votes>,
 }
 
 impl RaftTerms {
@@ -65,7 +64,7 @@ impl RaftTerms {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            stores: SortedMap::new(),
+            stores: BTreeMap::new(),
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Checks that the healed quorum converges on one view of a registry, without stale
 //! entries.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::Label;
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::ProcessId;
@@ -38,8 +39,8 @@ invariants! {
 pub struct Agreement {
     registry: Label,
     views: Views,
-    up: SortedMap<NodeId, Incarnation>,
-    alive: SortedSet<ProcessId>,
+    up: BTreeMap<NodeId, Incarnation>,
+    alive: BTreeSet<ProcessId>,
     core: Vec<NodeId>,
 }
 
@@ -57,8 +58,8 @@ impl Agreement {
         Self {
             registry: registry.into(),
             views: Views::new(),
-            up: SortedMap::new(),
-            alive: SortedSet::new(),
+            up: BTreeMap::new(),
+            alive: BTreeSet::new(),
             core: Vec::new(),
         }
     }
@@ -140,7 +141,7 @@ impl Agreement {
     }
 
     /// Returns the names that a node outside the core competes for.
-    fn disputed(&self) -> SortedSet<RegistryKey> {
+    fn disputed(&self) -> BTreeSet<RegistryKey> {
         self.views
             .iter()
             .filter(|(_, registry, _)| **registry == self.registry)
@@ -151,7 +152,7 @@ impl Agreement {
     }
 
     /// Returns the registrations of a view on which the core must agree.
-    fn rows<'a>(&self, view: &'a View, disputed: &SortedSet<RegistryKey>) -> Vec<Row<'a>> {
+    fn rows<'a>(&self, view: &'a View, disputed: &BTreeSet<RegistryKey>) -> Vec<Row<'a>> {
         let rows = view
             .iter()
             .filter(|(key, held)| !disputed.contains(key) && !self.is_outside(held.process.node));

@@ -1,6 +1,7 @@
 //! Checks that registry query results match a scan of the model.
 
-use steadfast::__private::collections::SortedSet;
+use std::collections::BTreeSet;
+
 use steadfast::registry::{Metadata, RegistryKey};
 
 use super::query::Asked;
@@ -151,7 +152,7 @@ pub(super) fn list(rows: &[Row]) -> String {
         texts.push(format!("{more} more"));
     }
     // Include a count, or results that differ only after the cutoff would look the same.
-    let distinct: SortedSet<_> = rows.iter().map(|row| (&row.name, row.process)).collect();
+    let distinct: BTreeSet<_> = rows.iter().map(|row| (&row.name, row.process)).collect();
     format!("{} [{}]", distinct.len(), texts.join(", "))
 }
 

@@ -1,7 +1,8 @@
 //! Checks that when a name is held on both sides of a partition, exactly one holder keeps
 //! it.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::Label;
 use steadfast::event::{Event, ProcessEvent, RegistryEvent};
 use steadfast::process::ProcessId;
@@ -35,15 +36,15 @@ type Name = (Label, RegistryKey);
 /// is bounded by the number of live processes and of names that they hold or have lost.
 #[derive(Default)]
 pub struct Conflicts {
-    alive: SortedSet<ProcessId>,
+    alive: BTreeSet<ProcessId>,
     /// The live processes that have ever held each name.
-    claims: SortedMap<Name, SortedMap<ProcessId, Claimant>>,
+    claims: BTreeMap<Name, BTreeMap<ProcessId, Claimant>>,
     /// The names of each process in `claims`.
-    names: SortedMap<ProcessId, SortedSet<Name>>,
+    names: BTreeMap<ProcessId, BTreeSet<Name>>,
     /// Losses for which only one of the two events has been emitted.
-    unpaired: SortedSet<(ProcessId, Name)>,
+    unpaired: BTreeSet<(ProcessId, Name)>,
     /// Notified losses of processes that have not requested the name again.
-    lost: SortedSet<(ProcessId, Name)>,
+    lost: BTreeSet<(ProcessId, Name)>,
     /// Whether the workload records its requests. The library emits no event for them.
     knows_requests: bool,
 }
@@ -70,11 +71,11 @@ impl Conflicts {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            alive: SortedSet::new(),
-            claims: SortedMap::new(),
-            names: SortedMap::new(),
-            unpaired: SortedSet::new(),
-            lost: SortedSet::new(),
+            alive: BTreeSet::new(),
+            claims: BTreeMap::new(),
+            names: BTreeMap::new(),
+            unpaired: BTreeSet::new(),
+            lost: BTreeSet::new(),
             knows_requests: false,
         }
     }
@@ -209,7 +210,7 @@ impl Conflicts {
     /// process that could have kept the name.
     fn losing_chain(
         &self,
-        claims: &SortedMap<ProcessId, Claimant>,
+        claims: &BTreeMap<ProcessId, Claimant>,
         first: ProcessId,
     ) -> Option<Vec<ProcessId>> {
         let mut losers = Vec::new();

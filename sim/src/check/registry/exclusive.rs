@@ -1,6 +1,7 @@
 //! Checks that a name claimed in a store has one holder across all nodes.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::Label;
 use steadfast::event::{Event, RegistryEvent};
 use steadfast::process::ProcessId;
@@ -48,9 +49,9 @@ struct Claim {
 pub struct Exclusive {
     views: Views,
     /// The claims whose release has been announced.
-    leaving: SortedSet<Claim>,
+    leaving: BTreeSet<Claim>,
     /// The latest pause of each node.
-    paused: SortedMap<NodeId, Pause>,
+    paused: BTreeMap<NodeId, Pause>,
 }
 
 enum Pause {
@@ -74,8 +75,8 @@ impl Exclusive {
     pub const fn new() -> Self {
         Self {
             views: Views::new(),
-            leaving: SortedSet::new(),
-            paused: SortedMap::new(),
+            leaving: BTreeSet::new(),
+            paused: BTreeMap::new(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Checks that a restarted child's predecessor holds no names.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::Label;
 use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::ProcessId;
@@ -26,7 +27,7 @@ invariants! {
 pub struct Handover {
     views: Views,
     /// The latest process of each child, by supervisor and child ID.
-    latest: SortedMap<(ProcessId, Label), ProcessId>,
+    latest: BTreeMap<(ProcessId, Label), ProcessId>,
 }
 
 impl Handover {
@@ -35,7 +36,7 @@ impl Handover {
     pub const fn new() -> Self {
         Self {
             views: Views::new(),
-            latest: SortedMap::new(),
+            latest: BTreeMap::new(),
         }
     }
 

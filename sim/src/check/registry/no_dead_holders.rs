@@ -1,6 +1,7 @@
 //! Checks that no exited process is registered on its own node.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::event::{Event, ProcessEvent, RegistryEvent};
 use steadfast::process::ProcessId;
 use steadfast::registry::Cause;
@@ -32,10 +33,10 @@ invariants! {
 #[derive(Default)]
 pub struct NoDeadHolders {
     views: Views,
-    alive: SortedSet<ProcessId>,
+    alive: BTreeSet<ProcessId>,
     /// For each node, the process that was unregistered as exited and whose exit must
     /// follow.
-    exiting: SortedMap<NodeId, ProcessId>,
+    exiting: BTreeMap<NodeId, ProcessId>,
 }
 
 impl NoDeadHolders {
@@ -44,8 +45,8 @@ impl NoDeadHolders {
     pub const fn new() -> Self {
         Self {
             views: Views::new(),
-            alive: SortedSet::new(),
-            exiting: SortedMap::new(),
+            alive: BTreeSet::new(),
+            exiting: BTreeMap::new(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Checks that a rejected registration names the actual holder.
 
-use steadfast::__private::collections::SortedSet;
+use std::collections::BTreeSet;
+
 use steadfast::event::{Event, RegistryEvent};
 use steadfast::process::ProcessId;
 use steadfast::registry::RegistryKey;
@@ -27,7 +28,7 @@ invariants! {
 pub struct Refusals {
     views: Views,
     /// Every registration that a process has ever had on its own node.
-    held: SortedSet<(ProcessId, RegistryKey)>,
+    held: BTreeSet<(ProcessId, RegistryKey)>,
 }
 
 impl Refusals {
@@ -36,7 +37,7 @@ impl Refusals {
     pub const fn new() -> Self {
         Self {
             views: Views::new(),
-            held: SortedSet::new(),
+            held: BTreeSet::new(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Checks that a registry's events about its backend and peers match its view.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::Label;
 use steadfast::event::{Event, HealthStatus, RegistryEvent};
 use steadfast::runtime::NodeId;
@@ -31,7 +32,7 @@ invariants! {
 #[derive(Default)]
 pub struct Reports {
     views: Views,
-    health: SortedMap<(NodeId, Label), HealthStatus>,
+    health: BTreeMap<(NodeId, Label), HealthStatus>,
 }
 
 impl Reports {
@@ -40,7 +41,7 @@ impl Reports {
     pub const fn new() -> Self {
         Self {
             views: Views::new(),
-            health: SortedMap::new(),
+            health: BTreeMap::new(),
         }
     }
 

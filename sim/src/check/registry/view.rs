@@ -1,6 +1,7 @@
 //! One node's view of one registry, built from its events.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::Label;
 use steadfast::event::RegistryEvent;
 use steadfast::process::ProcessId;
@@ -46,13 +47,13 @@ fn inconsistency(invariant: &'static str, detail: String) -> Inconsistency {
 #[derive(Debug, Default)]
 pub(super) struct View {
     pub(super) backend: Option<Label>,
-    scopes: SortedMap<Label, Keys>,
+    scopes: BTreeMap<Label, Keys>,
     /// Registrations by scope and name, in insertion order.
-    names: SortedMap<RegistryKey, Vec<Registration>>,
+    names: BTreeMap<RegistryKey, Vec<Registration>>,
     /// Number of registrations per process.
-    counts: SortedMap<ProcessId, usize>,
+    counts: BTreeMap<ProcessId, usize>,
     /// The latest revision of each node's registrations.
-    revisions: SortedMap<NodeId, u64>,
+    revisions: BTreeMap<NodeId, u64>,
 }
 
 impl View {
@@ -303,7 +304,7 @@ impl View {
     }
 }
 
-fn decrement(counts: &mut SortedMap<ProcessId, usize>, process: ProcessId) {
+fn decrement(counts: &mut BTreeMap<ProcessId, usize>, process: ProcessId) {
     if let Some(count) = counts.get_mut(&process) {
         *count -= 1;
         if *count == 0 {

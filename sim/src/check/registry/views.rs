@@ -1,6 +1,7 @@
 //! The registry views of all nodes, built from their events.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::Label;
 use steadfast::event::{Event, RegistryEvent};
 use steadfast::runtime::NodeId;
@@ -12,11 +13,11 @@ use crate::trace::{Record, TraceEvent};
 /// The views of the current incarnations. Memory is bounded by the number of visible
 /// registrations.
 #[derive(Default)]
-pub(super) struct Views(SortedMap<(NodeId, Label), View>);
+pub(super) struct Views(BTreeMap<(NodeId, Label), View>);
 
 impl Views {
     pub(super) const fn new() -> Self {
-        Self(SortedMap::new())
+        Self(BTreeMap::new())
     }
 
     /// Applies a record and returns its inconsistencies.

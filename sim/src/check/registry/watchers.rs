@@ -1,8 +1,7 @@
 //! Checks that a subscriber receives every change exactly once and in order.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::{Event, RegistryEvent};
 use steadfast::process::ProcessId;
@@ -40,7 +39,7 @@ invariants! {
 pub struct Watchers {
     views: Views,
     /// The open subscriptions, by node and number.
-    watches: SortedMap<(NodeId, u64), Watch>,
+    watches: BTreeMap<(NodeId, u64), Watch>,
 }
 
 struct Watch {
@@ -57,7 +56,7 @@ impl Watchers {
     pub const fn new() -> Self {
         Self {
             views: Views::new(),
-            watches: SortedMap::new(),
+            watches: BTreeMap::new(),
         }
     }
 

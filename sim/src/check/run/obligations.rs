@@ -1,11 +1,11 @@
 //! The ledger of what a workload is owed, and by when.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::mem::take;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::ProcessId;
@@ -179,9 +179,9 @@ pub(crate) struct ObligationCounts {
 }
 
 pub(crate) struct Ledger {
-    open: SortedMap<Id, Open>,
+    open: BTreeMap<Id, Open>,
     /// Each text that was fulfilled, and whether its first obligation has yet to be recorded.
-    fulfilled: SortedMap<Label, bool>,
+    fulfilled: BTreeMap<Label, bool>,
     /// The time of the last entry.
     changed_at: Option<u64>,
     /// The earliest times at which obligations can be overdue. Of equal ones, the oldest is first.
@@ -198,8 +198,8 @@ fn after(time: u64, duration: Duration) -> u64 {
 impl Ledger {
     pub(crate) const fn new() -> Self {
         Self {
-            open: SortedMap::new(),
-            fulfilled: SortedMap::new(),
+            open: BTreeMap::new(),
+            fulfilled: BTreeMap::new(),
             changed_at: None,
             deadlines: Deadlines::new(),
             counts: ObligationCounts {

@@ -1,9 +1,9 @@
 //! Checks that services start after their dependencies and that boot events are accurate.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::{BootEvent, Event, HealthStatus, ProcessEvent, SupervisionEvent};
 use steadfast::process::{ExitReason, ProcessId};
@@ -172,7 +172,7 @@ impl fmt::Display for BootNote {
 /// Memory is bounded by the number of services on all nodes.
 #[derive(Default)]
 pub struct Boots {
-    boots: SortedMap<NodeId, Boot>,
+    boots: BTreeMap<NodeId, Boot>,
 }
 
 #[derive(Default)]
@@ -188,7 +188,7 @@ struct Boot {
     begun: Vec<Label>,
     /// The number of phases that have started.
     phases_begun: usize,
-    services: SortedMap<Label, Service>,
+    services: BTreeMap<Label, Service>,
     /// The boot event that must be emitted next.
     expected_event: Option<BootEvent>,
     /// The attribution of the next start, if one was reported.
@@ -224,7 +224,7 @@ impl Boots {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            boots: SortedMap::new(),
+            boots: BTreeMap::new(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Checks that supervisors report every child failure.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::Label;
 use steadfast::event::{Event, FailureEvent, SupervisionEvent};
 use steadfast::failure::{FailureId, Severity};
@@ -32,9 +33,9 @@ invariants! {
 /// requested. Memory is bounded by the number of supervised children.
 #[derive(Default)]
 pub struct ChildFailures {
-    supervisors: SortedMap<ProcessId, Supervisor>,
+    supervisors: BTreeMap<ProcessId, Supervisor>,
     /// The supervisor that holds each unsettled failure.
-    open: SortedMap<FailureId, ProcessId>,
+    open: BTreeMap<FailureId, ProcessId>,
 }
 
 #[derive(Default)]
@@ -42,8 +43,8 @@ struct Supervisor {
     /// Whether the children are tasks, which are killed on request and on timeout.
     supervises_tasks: bool,
     /// The children's processes that have completed their start.
-    started: SortedSet<ProcessId>,
-    stops: SortedMap<ProcessId, Stop>,
+    started: BTreeSet<ProcessId>,
+    stops: BTreeMap<ProcessId, Stop>,
     /// Numbers of child failures observed and of failures delivered.
     observed: u64,
     delivered: u64,
@@ -65,8 +66,8 @@ impl ChildFailures {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            supervisors: SortedMap::new(),
-            open: SortedMap::new(),
+            supervisors: BTreeMap::new(),
+            open: BTreeMap::new(),
         }
     }
 

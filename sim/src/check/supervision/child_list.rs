@@ -1,6 +1,7 @@
 //! A model of a supervisor's ordered child list.
 
-use steadfast::__private::collections::SortedSet;
+use std::collections::BTreeSet;
+
 use steadfast::Label;
 use steadfast::process::ProcessId;
 use steadfast::supervision::{Restart, Strategy};
@@ -69,7 +70,7 @@ struct GroupRestart {
 /// The progress of the starts of a restart.
 struct Starting {
     /// The children that have yet to start.
-    expected: SortedSet<Label>,
+    expected: BTreeSet<Label>,
     /// The child that started most recently.
     last: Label,
 }
@@ -338,7 +339,7 @@ impl ChildList {
     }
 
     /// Returns the children that start after the failed child in the same restart.
-    fn followers(&self, position: usize, group: &GroupRestart) -> SortedSet<Label> {
+    fn followers(&self, position: usize, group: &GroupRestart) -> BTreeSet<Label> {
         let later = self.children[position..].iter().skip(1);
         let follows = |child: &&Child| match self.strategy {
             Strategy::OneForOne => false,

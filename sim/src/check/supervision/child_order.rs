@@ -1,7 +1,8 @@
 //! Checks that children start in order, stop in reverse order, and restart only if
 //! required.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::ProcessId;
 
@@ -27,7 +28,7 @@ use crate::trace::{Record, TraceEvent};
 /// siblings are checked. Memory is bounded by the number of children of static supervisors.
 #[derive(Default)]
 pub struct ChildOrder {
-    supervisors: SortedMap<ProcessId, ChildList>,
+    supervisors: BTreeMap<ProcessId, ChildList>,
 }
 
 impl ChildOrder {

@@ -1,6 +1,7 @@
 //! Computes the causal past of a record.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::runtime::NodeId;
 
 use crate::trace::{MessageId, NetEvent, Record, TraceEvent};
@@ -9,14 +10,14 @@ use crate::trace::{MessageId, NetEvent, Record, TraceEvent};
 /// at `end`, through a message or a chain of messages. This takes one backward pass. The
 /// [clocks](crate::trace::Clocks) give the same information for every record, but are
 /// slower.
-pub(super) fn causal_past(records: &[Record], end: usize) -> SortedMap<NodeId, usize> {
-    let mut last = SortedMap::new();
+pub(super) fn causal_past(records: &[Record], end: usize) -> BTreeMap<NodeId, usize> {
+    let mut last = BTreeMap::new();
     let Some(node) = records.get(end).and_then(|record| record.node) else {
         return last;
     };
     last.insert(node, end);
     // The messages that were delivered within the past, and whose sends have yet to be found.
-    let mut arrived: SortedSet<MessageId> = SortedSet::new();
+    let mut arrived: BTreeSet<MessageId> = BTreeSet::new();
     for (position, record) in records[..=end].iter().enumerate().rev() {
         let (Some(node), TraceEvent::Net(event)) = (record.node, &record.event) else {
             continue;

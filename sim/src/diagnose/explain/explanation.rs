@@ -1,6 +1,7 @@
 //! Renders the records that led to a failure.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::Label;
 
 use super::relevance::{NAMED, Ranked};
@@ -30,7 +31,7 @@ pub struct Explanation {
     /// The index of each of them.
     indices: Vec<u64>,
     /// Number of records in the trace, by domain.
-    counts: SortedMap<Domain, u64>,
+    counts: BTreeMap<Domain, u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,7 +45,7 @@ impl Explanation {
     pub(super) fn new(
         records: &[Record],
         mut ranked: Vec<Ranked>,
-        remarks: &SortedMap<usize, String>,
+        remarks: &BTreeMap<usize, String>,
         ids: bool,
         names: &ProgramNames,
     ) -> Self {
@@ -58,7 +59,7 @@ impl Explanation {
         let mut renderer = Renderer::new(options).quoted().with_programs(names);
         let mut shown = Vec::new();
         let mut indices = Vec::new();
-        let mut counts = SortedMap::new();
+        let mut counts = BTreeMap::new();
         for (position, record) in records.iter().enumerate() {
             let domain = domain(&record.event);
             *counts.entry(domain).or_default() += 1;
@@ -176,7 +177,7 @@ fn printed_error(note: &str) -> Option<String> {
 }
 
 /// Summarizes the omitted records: their total and their most common domains.
-fn omitted_summary(left: &SortedMap<Domain, u64>) -> Option<String> {
+fn omitted_summary(left: &BTreeMap<Domain, u64>) -> Option<String> {
     let all: u64 = left.values().sum();
     if all == 0 {
         return None;

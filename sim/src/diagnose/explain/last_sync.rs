@@ -3,9 +3,9 @@
 //! A database loses many files in every crash, and recovers them from its log. A lost write is
 //! explained by when that log was last synced, which the list of losses does not show.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::{NodeId, StorageOperation};
 
 use crate::trace::{DiskEvent, NodeEvent, Record, TraceEvent};
@@ -50,7 +50,7 @@ impl Disk<'_> {
 
 /// Returns remarks, by position, on the last sync before a crash and on the loss in that file.
 pub(super) fn remarks(records: &[Record]) -> Vec<(usize, String)> {
-    let mut disks: SortedMap<Option<NodeId>, Disk<'_>> = SortedMap::new();
+    let mut disks: BTreeMap<Option<NodeId>, Disk<'_>> = BTreeMap::new();
     let mut crashes = Vec::new();
     for (position, record) in records.iter().enumerate() {
         if let TraceEvent::Disk(DiskEvent::Done {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::failure::FailureId;
 use steadfast::process::ProcessId;
 use steadfast::runtime::{Incarnation, NodeId};
@@ -39,20 +38,20 @@ mod weight {
 /// The names, numbers and records that a failure mentions.
 #[derive(Debug, Default)]
 pub(super) struct Mentions {
-    words: SortedSet<String>,
+    words: BTreeSet<String>,
     nodes: BTreeSet<NodeId>,
-    processes: SortedSet<ProcessId>,
-    tasks: SortedSet<TaskId>,
-    failures: SortedSet<FailureId>,
-    sessions: SortedSet<u64>,
+    processes: BTreeSet<ProcessId>,
+    tasks: BTreeSet<TaskId>,
+    failures: BTreeSet<FailureId>,
+    sessions: BTreeSet<u64>,
     /// Numbers that follow the word `token` or `term`.
-    tokens: SortedSet<u64>,
-    revisions: SortedSet<u64>,
-    entries: SortedSet<u64>,
+    tokens: BTreeSet<u64>,
+    revisions: BTreeSet<u64>,
+    entries: BTreeSet<u64>,
     /// All other numbers.
-    numbers: SortedSet<u64>,
+    numbers: BTreeSet<u64>,
     /// Indices of the mentioned records, which belong to conflicting operations.
-    pub(super) records: SortedSet<u64>,
+    pub(super) records: BTreeSet<u64>,
     /// Index of the record that follows the words `since record`.
     pub(super) since: Option<u64>,
     /// Whether the checker named the subjects, so that all others are irrelevant.

@@ -20,7 +20,7 @@ mod subject;
 #[cfg(test)]
 mod tests;
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
 
 use self::mentions::Mentions;
 use crate::history::history_of;
@@ -72,7 +72,7 @@ pub(crate) fn explain_named(
         | Outcome::Panicked { .. } => None,
     };
     let end = end.unwrap_or(last);
-    let mut remarks: SortedMap<usize, String> = SortedMap::new();
+    let mut remarks: BTreeMap<usize, String> = BTreeMap::new();
     let ranked = if matches!(outcome, Outcome::Stalled { .. }) {
         let unfinished = pending::pending_operations(records);
         let ranked = relevance::rank(records, end, &mentions, unfinished.keys().copied());
@@ -104,7 +104,7 @@ fn mark_invisible(
     records: &[Record],
     end: usize,
     ranked: &[relevance::Ranked],
-    remarks: &mut SortedMap<usize, String>,
+    remarks: &mut BTreeMap<usize, String>,
 ) {
     let Some(node) = records.get(end).and_then(|record| record.node) else {
         return;

@@ -1,6 +1,7 @@
 //! Finds the operations that were still pending when a run stalled.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::event::{
     BarrierEvent, ConsensusEvent, CoordinationEvent, ElectionEvent, Event, LockEvent, SessionEvent,
     SupervisionEvent,
@@ -46,7 +47,7 @@ enum Change<'a> {
 }
 
 /// The unfinished operations and states, each with its node and the position of its record.
-type Pending<'a> = SortedMap<(Option<NodeId>, Unfinished<'a>), usize>;
+type Pending<'a> = BTreeMap<(Option<NodeId>, Unfinished<'a>), usize>;
 
 impl<'a> Unfinished<'a> {
     /// Returns whether this operation is waiting for the state `other` to end.
@@ -111,11 +112,11 @@ impl<'a> Unfinished<'a> {
 
 /// Returns the positions of the records that started something unfinished, each with a
 /// remark.
-pub(super) fn pending_operations(records: &[Record]) -> SortedMap<usize, String> {
+pub(super) fn pending_operations(records: &[Record]) -> BTreeMap<usize, String> {
     let mut open = Pending::new();
-    let mut received: SortedMap<NodeId, usize> = SortedMap::new();
-    let mut lost: SortedMap<NodeId, usize> = SortedMap::new();
-    let mut last_events: SortedMap<&str, usize> = SortedMap::new();
+    let mut received: BTreeMap<NodeId, usize> = BTreeMap::new();
+    let mut lost: BTreeMap<NodeId, usize> = BTreeMap::new();
+    let mut last_events: BTreeMap<&str, usize> = BTreeMap::new();
     for (position, record) in records.iter().enumerate() {
         let node = record.node;
         match &record.event {
@@ -162,7 +163,7 @@ pub(super) fn pending_operations(records: &[Record]) -> SortedMap<usize, String>
             }
         }
     }
-    let mut remarks = SortedMap::new();
+    let mut remarks = BTreeMap::new();
     let end = records.last().map_or(0, |record| record.time);
     let silent = |position: &usize| end.saturating_sub(records[*position].time) > SILENCE;
     for position in received.into_values().filter(silent) {

@@ -8,9 +8,8 @@
 //! 3. Crashes, faults and other disruptions get a bonus.
 //! 4. Records that score far below the best are dropped as noise.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::event::{
     BootEvent, CoordinationEvent, ElectionEvent, Event, FailureEvent, LockEvent, ProcessEvent,
     RegistryEvent, SessionEvent, StoreEvent, SupervisionEvent,
@@ -94,7 +93,7 @@ struct Link {
 
 impl Subjects {
     fn collect(records: &[Record], mentions: &Mentions) -> Self {
-        let mut numbers: SortedMap<Subject<'_>, usize> = SortedMap::new();
+        let mut numbers: BTreeMap<Subject<'_>, usize> = BTreeMap::new();
         let mut all = Vec::new();
         let mut links = Vec::new();
         for (position, record) in records.iter().enumerate() {
@@ -150,7 +149,7 @@ pub(super) fn rank(
     if direct.get(end).is_some_and(|score| *score > 0) {
         direct[end] += NAMED;
     }
-    let direct_matches: SortedSet<usize> = best(&direct, SEEDS_MAX).into_iter().collect();
+    let direct_matches: BTreeSet<usize> = best(&direct, SEEDS_MAX).into_iter().collect();
     // If the failure identifies its records, there is no need to infer related subjects.
     if mentions.records.is_empty() {
         for Link { position, subject } in &subjects.links {
@@ -335,7 +334,7 @@ fn add_disruptions(
     mentions: &Mentions,
     score: &mut [u32],
 ) {
-    let effective: SortedSet<u32> = records
+    let effective: BTreeSet<u32> = records
         .iter()
         .filter_map(|record| {
             let TraceEvent::Fault(FaultEvent::Effective { episode }) = record.event else {
@@ -344,8 +343,8 @@ fn add_disruptions(
             Some(episode)
         })
         .collect();
-    let mut later: SortedMap<(Option<NodeId>, Disruption), u32> = SortedMap::new();
-    let mut healed: SortedMap<u32, usize> = SortedMap::new();
+    let mut later: BTreeMap<(Option<NodeId>, Disruption), u32> = BTreeMap::new();
+    let mut healed: BTreeMap<u32, usize> = BTreeMap::new();
     for (position, record) in records.iter().enumerate().rev() {
         let is_stop = matches!(record.event, TraceEvent::Node(NodeEvent::Stopping { .. }));
         let stop = (is_stop && mentions.are_exact).then_some(Disruption::Crash);
@@ -420,7 +419,7 @@ fn is_ordinary_result(reason: &str) -> bool {
     endings.iter().any(|ending| reason.ends_with(ending))
 }
 
-fn disruption(event: &TraceEvent, effective: &SortedSet<u32>) -> Option<Disruption> {
+fn disruption(event: &TraceEvent, effective: &BTreeSet<u32>) -> Option<Disruption> {
     match event {
         TraceEvent::Node(event) => match event {
             NodeEvent::Crashed { .. } => Some(Disruption::Crash),

@@ -2,7 +2,7 @@
 //!
 //! The panic message is all that is left of the values, so this compares their `Debug` output.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
 
 /// The length up to which a reader can compare the sides at a glance.
 const SHORT_MAX: usize = 60;
@@ -57,7 +57,7 @@ fn items(value: &str) -> Vec<&str> {
 
 /// Returns the items that remain after each of `others` has cancelled an equal one.
 fn surplus<'a>(items: &[&'a str], others: &[&'a str]) -> Vec<&'a str> {
-    let mut counts = SortedMap::<&str, isize>::new();
+    let mut counts = BTreeMap::<&str, isize>::new();
     for other in others {
         *counts.entry(other).or_default() += 1;
     }

@@ -1,9 +1,8 @@
 //! Short descriptions of plans and fault episodes.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
-
-use steadfast::__private::collections::SortedMap;
 
 use crate::fault::{Aim, Choice, Episode, Start, Target, Trigger};
 use crate::plan::{Limits, Plan, Topology};
@@ -20,7 +19,7 @@ pub fn describe_plan(plan: &Plan) -> String {
 pub(crate) fn describe_run(plan: &Plan, names: &ProgramNames, shows_duration: bool) -> String {
     let mut text = describe_machines(plan, names);
     if !plan.operations.is_empty() {
-        let mut actions: SortedMap<&str, u64> = SortedMap::new();
+        let mut actions: BTreeMap<&str, u64> = BTreeMap::new();
         for operation in &plan.operations {
             *actions.entry(&operation.action).or_default() += 1;
         }

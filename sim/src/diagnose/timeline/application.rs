@@ -3,7 +3,8 @@
 //! An assertion such as `left == right` names no subject. Its report therefore shows the outcomes of
 //! the application's calls, each once, without the library's steps towards them.
 
-use steadfast::__private::collections::SortedSet;
+use std::collections::BTreeSet;
+
 use steadfast::coordination::SessionEnd;
 use steadfast::event::{
     BootEvent, CoordinationEvent, ElectionEvent, Event, FailureEvent, LockEvent, MembershipEvent,
@@ -83,7 +84,7 @@ pub(super) fn steps<'a>(timeline: &Timeline<'a>, outcome: &Outcome) -> Vec<Step<
 
 /// Keeps the queue entry of a lock only if its caller is still waiting.
 fn remove_ended_waits(steps: &mut Vec<Step<'_>>) {
-    let mut ended = SortedSet::new();
+    let mut ended = BTreeSet::new();
     steps.reverse();
     steps.retain(|step| {
         let TraceEvent::Core(Event::Coordination(CoordinationEvent::Lock(event))) = &step.record.event else {
@@ -101,11 +102,11 @@ fn remove_ended_waits(steps: &mut Vec<Step<'_>>) {
 struct Filter<'a> {
     actor_types: Vec<&'a str>,
     /// The cluster children that are no actors, whose starts no annotation shows.
-    cluster_children: SortedSet<ProcessId>,
+    cluster_children: BTreeSet<ProcessId>,
     /// The library's own processes.
-    library: SortedSet<ProcessId>,
+    library: BTreeSet<ProcessId>,
     /// The processes whose exit a supervisor records.
-    supervised: SortedSet<ProcessId>,
+    supervised: BTreeSet<ProcessId>,
     has_leader: bool,
 }
 

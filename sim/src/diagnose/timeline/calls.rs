@@ -4,7 +4,8 @@
 //! The cause of a failure is usually next to a *change* of such an object: a new holder or host, a
 //! call of the former holder, a message that it handles twice, or a value that the failure quotes.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
@@ -46,17 +47,17 @@ enum Source {
 /// The relevance of the calls of a run. All keys are positions in its timeline.
 pub(super) struct Calls<'a> {
     catalog: Catalog<'a>,
-    named: SortedSet<Object<'a>>,
-    related: SortedSet<Object<'a>>,
+    named: BTreeSet<Object<'a>>,
+    related: BTreeSet<Object<'a>>,
     /// The class of each call, and its lane. Distances are counted within a lane, so that a busy
     /// object does not displace a quiet one.
-    pub(super) classes: SortedMap<usize, (Class, usize)>,
+    pub(super) classes: BTreeMap<usize, (Class, usize)>,
     /// The calls whose neighbours are relevant, if they are themselves.
-    pub(super) anchors: SortedSet<usize>,
+    pub(super) anchors: BTreeSet<usize>,
     /// The messages that an actor has handled before.
-    pub(super) repeats: SortedSet<usize>,
+    pub(super) repeats: BTreeSet<usize>,
     /// The calls that show a named or related object on a node.
-    pub(super) hosts: SortedMap<usize, (Object<'a>, NodeId)>,
+    pub(super) hosts: BTreeMap<usize, (Object<'a>, NodeId)>,
 }
 
 impl<'a> Calls<'a> {
@@ -67,12 +68,12 @@ impl<'a> Calls<'a> {
         steps: &'a [Step<'a>],
         end: usize,
         message: &str,
-        keys: &SortedSet<Label>,
+        keys: &BTreeSet<Label>,
     ) -> Self {
         let catalog = Catalog::new(timeline);
         let entries = &timeline.entries[..end];
         let objects = entries.iter().flat_map(|entry| catalog.objects(*entry));
-        let mut objects: SortedSet<_> = objects.collect();
+        let mut objects: BTreeSet<_> = objects.collect();
         let message = Text::new(message);
         let named = if keys.is_empty() {
             catalog.named(&objects, &message)
@@ -86,10 +87,10 @@ impl<'a> Calls<'a> {
             related: related(&calls, &changes, &named),
             catalog,
             named,
-            classes: SortedMap::new(),
-            anchors: SortedSet::new(),
-            repeats: SortedSet::new(),
-            hosts: SortedMap::new(),
+            classes: BTreeMap::new(),
+            anchors: BTreeSet::new(),
+            repeats: BTreeSet::new(),
+            hosts: BTreeMap::new(),
         };
         let turns = stale_calls(&calls)
             .into_iter()
@@ -253,12 +254,12 @@ enum Change {
     Repeat,
 }
 
-fn changes(calls: &[Call<'_>]) -> SortedMap<usize, Change> {
-    let mut changes = SortedMap::new();
-    let mut holders = SortedMap::<_, &Call<'_>>::new();
+fn changes(calls: &[Call<'_>]) -> BTreeMap<usize, Change> {
+    let mut changes = BTreeMap::new();
+    let mut holders = BTreeMap::<_, &Call<'_>>::new();
     let mut last_failure = None;
     // The positions of each message, and of the last failure before each of them.
-    let mut messages = SortedMap::<_, Vec<(usize, Option<usize>)>>::new();
+    let mut messages = BTreeMap::<_, Vec<(usize, Option<usize>)>>::new();
     for call in calls {
         let Some(&object) = call.objects.first() else {
             continue;
@@ -302,7 +303,7 @@ fn changes(calls: &[Call<'_>]) -> SortedMap<usize, Change> {
 
 /// Returns the first store calls of each process on a node that has lost a lock or an election.
 fn stale_calls(calls: &[Call<'_>]) -> Vec<usize> {
-    let mut callers = SortedMap::<_, Vec<_>>::new();
+    let mut callers = BTreeMap::<_, Vec<_>>::new();
     let mut positions = Vec::new();
     for call in calls {
         let is_on_guard = call.objects.first().is_some_and(|object| object.is_guard());
@@ -325,9 +326,9 @@ fn stale_calls(calls: &[Call<'_>]) -> Vec<usize> {
 /// Returns the objects that may have affected the `named` ones, or else the failed assertion.
 fn related<'a>(
     calls: &[Call<'a>],
-    changes: &SortedMap<usize, Change>,
-    named: &SortedSet<Object<'a>>,
-) -> SortedSet<Object<'a>> {
+    changes: &BTreeMap<usize, Change>,
+    named: &BTreeSet<Object<'a>>,
+) -> BTreeSet<Object<'a>> {
     let is_data = |object: &Object<'_>| {
         matches!(object, Object::Key(_) | Object::Primitive(Kind::Counter, _))
     };
@@ -337,7 +338,7 @@ fn related<'a>(
     };
     let suspects_guard = names_guard || named.is_empty() && calls.iter().any(is_takeover);
     let names_data = named.iter().any(is_data);
-    let mut related = SortedSet::new();
+    let mut related = BTreeSet::new();
     for call in calls.iter().filter(|call| call.source != Source::Internal) {
         let has_named = call.objects.iter().any(|object| named.contains(object));
         related.extend(call.objects.iter().filter(|object| {

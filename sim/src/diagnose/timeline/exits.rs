@@ -1,6 +1,7 @@
 //! Finds the exits after which a host or a child stays down.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::event::{Event, SupervisionEvent};
 use steadfast::supervision::Restart;
 
@@ -24,7 +25,7 @@ pub(super) fn fatal_errors(entries: &[Entry<'_>]) -> Vec<Candidate> {
     };
     let start =
         entries.partition_point(|entry| entry.time() < exit.time.saturating_sub(EXIT_WINDOW));
-    let mut kinds = SortedSet::new();
+    let mut kinds = BTreeSet::new();
     let mut errors = Vec::new();
     for (position, entry) in entries.iter().enumerate().skip(start) {
         if let Entry::Record(record) = entry
@@ -32,7 +33,7 @@ pub(super) fn fatal_errors(entries: &[Entry<'_>]) -> Vec<Candidate> {
             && record.node == exit.node
         {
             // The errors of an earlier incarnation did not end this one.
-            kinds = SortedSet::new();
+            kinds = BTreeSet::new();
             errors.clear();
         } else if let Entry::Annotation(annotation) = entry
             && let ProgramEvent::Output { line } = &annotation.event
@@ -69,10 +70,10 @@ fn last_exit<'a>(entries: &[Entry<'a>]) -> Option<&'a Record> {
 
 /// Returns a remark for each exit after which a child's restart type keeps it down, by the index of
 /// its record. No event shows the absence of a restart.
-pub(super) fn final_exits(records: &[Record]) -> SortedMap<u64, &'static str> {
+pub(super) fn final_exits(records: &[Record]) -> BTreeMap<u64, &'static str> {
     use SupervisionEvent::{ChildAdded, ChildExited};
-    let mut restarts = SortedMap::new();
-    let mut remarks = SortedMap::new();
+    let mut restarts = BTreeMap::new();
+    let mut remarks = BTreeMap::new();
     for record in records {
         let TraceEvent::Core(Event::Supervision(event)) = &record.event else {
             continue;

@@ -1,8 +1,8 @@
 //! Orders the faults of a run by their relevance to a failure.
 
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::runtime::NodeId;
 
 use super::Entry;
@@ -18,7 +18,7 @@ const END_PENALTY: usize = 3;
 pub(super) fn rank_faults(
     entries: &[Entry<'_>],
     anchors: &[usize],
-    hosts: &SortedMap<usize, (Object<'_>, NodeId)>,
+    hosts: &BTreeMap<usize, (Object<'_>, NodeId)>,
 ) -> Vec<usize> {
     let faults = faults(entries);
     let interruptions = interruptions(entries, &faults, hosts);
@@ -56,11 +56,11 @@ const fn is_end(entry: Entry<'_>) -> bool {
 fn interruptions(
     entries: &[Entry<'_>],
     faults: &[usize],
-    hosts: &SortedMap<usize, (Object<'_>, NodeId)>,
-) -> SortedSet<usize> {
+    hosts: &BTreeMap<usize, (Object<'_>, NodeId)>,
+) -> BTreeSet<usize> {
     let mut calls = hosts.iter().peekable();
-    let mut current = SortedMap::new();
-    let mut positions = SortedSet::new();
+    let mut current = BTreeMap::new();
+    let mut positions = BTreeSet::new();
     for position in faults {
         while let Some((_, (object, node))) = calls.next_if(|(call, _)| *call < position) {
             current.insert(object, node);
@@ -83,8 +83,8 @@ fn interruptions(
 
 /// Returns the positions at which effective faults start and end.
 fn faults(entries: &[Entry<'_>]) -> Vec<usize> {
-    let mut starts = SortedMap::new();
-    let mut shown = SortedSet::new();
+    let mut starts = BTreeMap::new();
+    let mut shown = BTreeSet::new();
     let mut positions = Vec::new();
     for (position, entry) in entries.iter().enumerate() {
         let Entry::Record(record) = entry else {

@@ -1,6 +1,7 @@
 //! Ranks the losses of crashes by how likely they are to have caused a failure.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::runtime::StorageOperation;
 
 use super::Entry;
@@ -26,10 +27,10 @@ enum Use {
 }
 
 /// Returns the effect of each loss, by its position in `entries`.
-pub(super) fn rank_losses(entries: &[Entry<'_>]) -> SortedMap<usize, Effect> {
-    let mut next_uses = SortedMap::new();
+pub(super) fn rank_losses(entries: &[Entry<'_>]) -> BTreeMap<usize, Effect> {
+    let mut next_uses = BTreeMap::new();
     let mut names_undone_changes = false;
-    let mut effects = SortedMap::new();
+    let mut effects = BTreeMap::new();
     for (position, entry) in entries.iter().enumerate().rev() {
         match entry {
             Entry::Record(record) => {

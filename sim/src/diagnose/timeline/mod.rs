@@ -14,10 +14,9 @@ mod spelling;
 #[cfg(test)]
 mod tests;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{self, Write};
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 
 use self::exits::final_exits;
@@ -61,11 +60,11 @@ pub(crate) struct Timeline<'a> {
     pub(crate) entries: Vec<Entry<'a>>,
     pub(crate) names: ProgramNames,
     /// The position of each TCP write, and of the read that returned its first byte.
-    pub(crate) reads: SortedMap<usize, usize>,
+    pub(crate) reads: BTreeMap<usize, usize>,
     /// The consequences that records do not state, by their indexes.
-    remarks: SortedMap<u64, &'static str>,
+    remarks: BTreeMap<u64, &'static str>,
     /// The `NAME` of each cluster actor, by its Rust type.
-    actor_types: SortedMap<&'a str, &'a str>,
+    actor_types: BTreeMap<&'a str, &'a str>,
 }
 
 impl<'a> Timeline<'a> {
@@ -76,7 +75,7 @@ impl<'a> Timeline<'a> {
             .collect();
         let mut entries = Vec::new();
         let mut pending = annotations.iter().copied().peekable();
-        let mut tokio_tasks = SortedSet::new();
+        let mut tokio_tasks = BTreeSet::new();
         for record in records {
             let mut is_replaced = false;
             while let Some(annotation) = pending.next_if(|next| next.index <= record.index) {
@@ -98,7 +97,7 @@ impl<'a> Timeline<'a> {
         }
         entries.extend(pending.map(Entry::Annotation));
         let mut remarks = final_exits(records);
-        let mut actor_types = SortedMap::new();
+        let mut actor_types = BTreeMap::new();
         for annotation in all {
             if let ProgramEvent::Crashed(kind) = annotation.event {
                 let remark = match kind {
@@ -185,13 +184,13 @@ impl<'a> Timeline<'a> {
     }
 
     /// Returns the names of all hosts and clients, unless none has logged or printed anything.
-    pub(crate) fn log_names(&self) -> SortedSet<&'a Label> {
+    pub(crate) fn log_names(&self) -> BTreeSet<&'a Label> {
         let annotations = self.annotations.iter().copied();
         if !annotations
             .clone()
             .any(|annotation| is_log(&annotation.event))
         {
-            return SortedSet::new();
+            return BTreeSet::new();
         }
         annotations
             .filter(|annotation| {
@@ -233,9 +232,9 @@ struct Stream {
     unread: VecDeque<(u64, usize)>,
 }
 
-fn match_reads(entries: &[Entry<'_>]) -> SortedMap<usize, usize> {
-    let mut streams = SortedMap::<u64, Stream>::new();
-    let mut reads = SortedMap::new();
+fn match_reads(entries: &[Entry<'_>]) -> BTreeMap<usize, usize> {
+    let mut streams = BTreeMap::<u64, Stream>::new();
+    let mut reads = BTreeMap::new();
     for (position, entry) in entries.iter().enumerate() {
         let Entry::Annotation(annotation) = entry else {
             continue;

@@ -1,7 +1,8 @@
 //! The objects of a run, such as actors, locks and store keys, and the events that concern them.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::__private::audit::Callee;
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::coordination::LockKind;
 use steadfast::event::{
     CoordinationEvent, CounterEvent, ElectionEvent, Event, LockEvent, ProcessEvent, RegistryEvent,
@@ -102,14 +103,14 @@ fn take_part(bytes: &[u8]) -> Option<(&str, &[u8])> {
 
 /// The objects that the entries of a timeline refer to indirectly.
 pub(super) struct Catalog<'a> {
-    paths: SortedMap<ProcessId, &'a str>,
+    paths: BTreeMap<ProcessId, &'a str>,
     /// The `NAME` of each cluster actor, by its Rust type.
-    actor_types: &'a SortedMap<&'a str, &'a str>,
+    actor_types: &'a BTreeMap<&'a str, &'a str>,
 }
 
 impl<'a> Catalog<'a> {
     pub(super) fn new(timeline: &'a Timeline<'a>) -> Self {
-        let mut paths = SortedMap::new();
+        let mut paths = BTreeMap::new();
         for record in timeline.records {
             if let TraceEvent::Core(Event::Process(event)) = &record.event
                 && let ProcessEvent::Spawned { process, path, .. } = event
@@ -194,9 +195,9 @@ impl<'a> Catalog<'a> {
     /// Returns those of the `objects` that a message names, also by the ID of a process.
     pub(super) fn named(
         &self,
-        objects: &SortedSet<Object<'a>>,
+        objects: &BTreeSet<Object<'a>>,
         message: &Text<'_>,
-    ) -> SortedSet<Object<'a>> {
+    ) -> BTreeSet<Object<'a>> {
         let spellings = objects
             .iter()
             .map(|object| (*object, self.spelling(*object)));

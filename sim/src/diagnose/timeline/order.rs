@@ -1,8 +1,8 @@
 //! The classes of a timeline's entries, and the order within a class.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 
 use crate::trace::annotation::{Annotation, ProgramEvent};
@@ -118,7 +118,7 @@ pub(super) type Lane<'a> = Vec<(usize, Kind<'a>)>;
 /// Orders the members of a class, most relevant first.
 pub(super) fn order(
     class: Class,
-    lanes: &SortedMap<usize, Lane<'_>>,
+    lanes: &BTreeMap<usize, Lane<'_>>,
     anchors: &[usize],
 ) -> Vec<Candidate> {
     let costs = lanes.values().flat_map(|lane| costs(class, lane, anchors));
@@ -134,7 +134,7 @@ fn costs(class: Class, members: &Lane<'_>, anchors: &[usize]) -> Vec<(usize, Can
         .iter()
         .map(|anchor| members.partition_point(|(position, _)| position < anchor))
         .collect();
-    let mut kinds = SortedMap::<_, Vec<Member>>::new();
+    let mut kinds = BTreeMap::<_, Vec<Member>>::new();
     for (number, (position, kind)) in members.iter().enumerate() {
         let distances = splits
             .iter()

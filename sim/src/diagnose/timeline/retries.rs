@@ -1,6 +1,6 @@
 //! Finds the requests that a program may have executed twice, whatever their protocol.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
 
 use super::{Entry, Timeline};
 use crate::trace::annotation::ProgramEvent;
@@ -34,9 +34,9 @@ pub(super) fn retries(timeline: &Timeline<'_>, end: usize) -> Vec<Retry> {
         })
     };
     // By endpoint: the position of its last read, the endpoint that reads from it, and its writes.
-    let mut last_reads = SortedMap::new();
-    let mut readers = SortedMap::new();
-    let mut writes = SortedMap::<u64, Vec<usize>>::new();
+    let mut last_reads = BTreeMap::new();
+    let mut readers = BTreeMap::new();
+    let mut writes = BTreeMap::<u64, Vec<usize>>::new();
     for (position, annotation) in events() {
         if let ProgramEvent::Read {
             endpoint, sender, ..
@@ -55,7 +55,7 @@ pub(super) fn retries(timeline: &Timeline<'_>, end: usize) -> Vec<Retry> {
         let next = writes.get(writes.partition_point(|write| write < read));
         next.copied().filter(|position| *position < end)
     };
-    let mut unanswered = SortedMap::new();
+    let mut unanswered = BTreeMap::new();
     let mut retries = Vec::new();
     for (position, annotation) in events().take_while(|(position, _)| *position < end) {
         let ProgramEvent::Wrote {

@@ -6,8 +6,8 @@
 //! their [effect](super::losses). Classes then take turns, in proportion to their weights.
 
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::event::{Event, FailureEvent, StoreEvent};
 use steadfast::failure::Severity;
@@ -40,7 +40,7 @@ const UNRELATED_MAX: usize = 3;
 const REMARKED_MAX: usize = 155;
 
 /// The lanes of each class.
-type Members<'a> = SortedMap<Class, SortedMap<usize, Lane<'a>>>;
+type Members<'a> = BTreeMap<Class, BTreeMap<usize, Lane<'a>>>;
 
 /// The parts of a run that a failure is about.
 struct Focus {
@@ -49,9 +49,9 @@ struct Focus {
     anchors: Vec<usize>,
     task: Option<u64>,
     /// The keys of the conflicting operations.
-    keys: SortedSet<Label>,
+    keys: BTreeSet<Label>,
     /// The clients of the conflicting operations.
-    clients: SortedSet<String>,
+    clients: BTreeSet<String>,
 }
 
 /// Returns the positions of at most `max` relevant entries, in order.
@@ -86,7 +86,7 @@ pub(crate) fn relevant_lines(
     if max == 0 {
         return explanation.lines(max);
     }
-    let explained: SortedMap<_, _> = explanation
+    let explained: BTreeMap<_, _> = explanation
         .ranked()
         .map(|(index, line, _)| (index, line))
         .collect();
@@ -96,7 +96,7 @@ pub(crate) fn relevant_lines(
     let mut renderer = Renderer::new(Options::STORY.only(Domains::ALL))
         .quoted()
         .with_programs(&timeline.names);
-    let mut omitted = SortedSet::new();
+    let mut omitted = BTreeSet::new();
     let mut lines = Vec::new();
     for (position, entry) in timeline.entries.iter().enumerate() {
         match (entry, selected.next_if(|next| next.position == position)) {
@@ -234,8 +234,8 @@ fn explained<'a>(
     explanation: &Explanation,
     calls: &Calls<'a>,
     hides_library: bool,
-) -> SortedMap<Class, Vec<Candidate>> {
-    let mut classes = SortedMap::<_, Vec<_>>::new();
+) -> BTreeMap<Class, Vec<Candidate>> {
+    let mut classes = BTreeMap::<_, Vec<_>>::new();
     for (index, _, is_subject) in explanation.ranked() {
         if let Some(position) = timeline.position(index)
             && (is_subject || is_unclassified(timeline.entries[position], hides_library))
@@ -283,7 +283,7 @@ fn call_anchors(members: &Members<'_>, calls: &Calls<'_>, anchors: &[usize]) -> 
 }
 
 /// Returns the `max` candidates with the highest scores, in the order of the timeline.
-fn take_turns(classes: SortedMap<Class, Vec<Candidate>>, max: usize) -> Vec<Candidate> {
+fn take_turns(classes: BTreeMap<Class, Vec<Candidate>>, max: usize) -> Vec<Candidate> {
     let mut scored = Vec::new();
     for (class, candidates) in classes {
         let ranked = candidates.into_iter().take(max).enumerate();
@@ -291,7 +291,7 @@ fn take_turns(classes: SortedMap<Class, Vec<Candidate>>, max: usize) -> Vec<Cand
     }
     scored.sort_by_key(|(score, _)| Reverse(*score));
     // A record can be both a step and a part of the explanation.
-    let mut positions = SortedSet::new();
+    let mut positions = BTreeSet::new();
     let mut selected: Vec<_> = scored
         .into_iter()
         .filter(|(_, candidate)| positions.insert(candidate.position))
@@ -334,9 +334,9 @@ const fn is_unclassified(entry: Entry<'_>, hides_library: bool) -> bool {
 
 /// Returns the positions of the store calls that equal both the previous and the next call on their
 /// key, as those of a polling loop do.
-fn polls(entries: &[Entry<'_>]) -> SortedSet<usize> {
-    let mut last_calls = SortedMap::new();
-    let mut polls = SortedSet::new();
+fn polls(entries: &[Entry<'_>]) -> BTreeSet<usize> {
+    let mut last_calls = BTreeMap::new();
+    let mut polls = BTreeSet::new();
     for (position, entry) in entries.iter().enumerate() {
         if let Entry::Annotation(annotation) = entry
             && let ProgramEvent::StoreCall(call) = &annotation.event
@@ -363,8 +363,8 @@ impl Focus {
             end: timeline.entries.len(),
             anchors: Vec::new(),
             task: reported_task(timeline),
-            keys: SortedSet::new(),
-            clients: SortedSet::new(),
+            keys: BTreeSet::new(),
+            clients: BTreeSet::new(),
         };
         for (index, ..) in explanation.ranked().filter(|(.., is_subject)| *is_subject) {
             if let Some(position) = timeline.position(index)
@@ -394,7 +394,7 @@ impl Focus {
         timeline: &Timeline<'a>,
         steps: &[Step<'a>],
         calls: &Calls<'_>,
-        taken: &SortedSet<usize>,
+        taken: &BTreeSet<usize>,
     ) -> Members<'a> {
         let polls = polls(&timeline.entries[..self.end]);
         let mut steps = steps.iter().peekable();

@@ -1,8 +1,7 @@
 //! Finds the names of objects in a text, whatever the punctuation around and inside them.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
-
-use steadfast::__private::collections::SortedSet;
 
 use crate::diagnose::explain::{COMMON, TEXT_MAX};
 
@@ -26,7 +25,7 @@ impl<'a> Text<'a> {
         Self { text, words }
     }
 
-    pub(super) fn numbers(&self) -> SortedSet<&str> {
+    pub(super) fn numbers(&self) -> BTreeSet<&str> {
         let words = self.words.iter().map(String::as_str);
         words.filter(|word| word.parse::<u64>().is_ok()).collect()
     }

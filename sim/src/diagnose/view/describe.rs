@@ -1,6 +1,7 @@
 //! Event descriptions for diagrams.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::Label;
 
 use super::chart::call;
@@ -13,14 +14,14 @@ use crate::trace::render::{Options, Renderer, Style};
 pub(super) struct Describer {
     renderer: Renderer,
     /// The latest invocation of each client in each history.
-    invocations: SortedMap<(Label, Label), Entry>,
+    invocations: BTreeMap<(Label, Label), Entry>,
 }
 
 impl Describer {
     pub(super) fn new(options: Options) -> Self {
         Self {
             renderer: Renderer::new(options),
-            invocations: SortedMap::new(),
+            invocations: BTreeMap::new(),
         }
     }
 

@@ -1,9 +1,8 @@
 //! Renders a run as a Mermaid sequence diagram.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::runtime::NodeId;
 
 use super::chart::{Chart, Delivery, Message, Point};
@@ -99,7 +98,7 @@ pub(super) fn write(out: &mut dyn Write, diagram: &Diagram<'_>) -> io::Result<()
 }
 
 /// Returns the messages, keyed by the position of their end record.
-fn arrows(chart: &Chart) -> SortedMap<usize, Message> {
+fn arrows(chart: &Chart) -> BTreeMap<usize, Message> {
     chart
         .messages
         .iter()
@@ -116,7 +115,7 @@ fn relevant_positions(diagram: &Diagram<'_>, chart: &Chart, focus: Point) -> Vec
         position.ok()
     };
     let explanation = explain(records, diagram.outcome);
-    let mut positions: SortedSet<usize> =
+    let mut positions: BTreeSet<usize> =
         explanation.records().iter().filter_map(position).collect();
     positions.extend(position(&focus.record));
     positions.extend(leading_messages(records, chart, focus));
@@ -174,7 +173,7 @@ impl Line {
 
 struct SequenceDiagram<'a> {
     records: &'a [Record],
-    arrows: SortedMap<usize, Message>,
+    arrows: BTreeMap<usize, Message>,
 }
 
 impl SequenceDiagram<'_> {

@@ -1,9 +1,9 @@
 //! Exports a run as trace events for Perfetto.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use serde::Serialize;
-use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::chart::{Bar, Chart, Delivery, Group, Row};
@@ -212,7 +212,7 @@ struct Arrow {
 
 /// The slices of each track, sorted in track order.
 #[derive(Debug, Default)]
-struct Tracks(SortedMap<(TrackGroup, String), Vec<Slice>>);
+struct Tracks(BTreeMap<(TrackGroup, String), Vec<Slice>>);
 
 impl Tracks {
     fn add_bar(&mut self, row: &Row, bar: &Bar, end: u64) {

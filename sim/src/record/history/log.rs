@@ -1,6 +1,7 @@
 //! Incremental construction of a history.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::Label;
 
 use super::error::EventError;
@@ -22,7 +23,7 @@ pub enum Completion<A> {
 pub struct History<C, A> {
     operations: Vec<Operation<C, A>>,
     /// The pending operation of each process.
-    open: SortedMap<Label, usize>,
+    open: BTreeMap<Label, usize>,
     /// The position of the last event.
     last: Option<u64>,
     operations_max: usize,
@@ -34,7 +35,7 @@ impl<C, A> History<C, A> {
     pub const fn new(operations_max: usize) -> Self {
         Self {
             operations: Vec::new(),
-            open: SortedMap::new(),
+            open: BTreeMap::new(),
             last: None,
             operations_max,
         }

@@ -1,8 +1,8 @@
 //! Reading history files.
 
+use std::collections::BTreeMap;
 use std::io::BufRead;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 
 use super::entry::{Entry, Kind};
@@ -91,7 +91,7 @@ impl<V: Vocabulary> HistoryFile<V> {
             vocabulary,
             history: History::new(limits.operations),
             lines: Vec::new(),
-            arguments: SortedMap::new(),
+            arguments: BTreeMap::new(),
             repeated: Some(Vec::new()),
             times: TimestampCheck::default(),
         };
@@ -194,7 +194,7 @@ struct Reader<'a, V: Vocabulary> {
     history: HistoryOf<V>,
     /// The line of each event.
     lines: Vec<u64>,
-    arguments: SortedMap<Label, Argument>,
+    arguments: BTreeMap<Label, Argument>,
     /// Operations whose results may merely echo their arguments. `None` once such a result
     /// differs from its argument.
     repeated: Option<Vec<usize>>,

@@ -3,11 +3,11 @@
 //! They are collected in a replay of the run, beside its records. They therefore change no digest,
 //! and cost a passing run nothing.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use steadfast::__private::audit::Callee;
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::process::ProcessId;
 use steadfast::runtime::NodeId;
@@ -556,7 +556,7 @@ impl fmt::Display for Fields {
 /// The names of the hosts and clients of a run.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ProgramNames {
-    pub(crate) hosts: SortedMap<NodeId, Label>,
+    pub(crate) hosts: BTreeMap<NodeId, Label>,
     pub(crate) clients: Vec<Label>,
     /// Whether a node without a host runs any code.
     pub(crate) has_other_nodes: bool,

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::Record;
@@ -42,9 +41,9 @@ impl VectorClock {
 /// simulator's actions.
 #[derive(Debug, Default)]
 pub struct Clocks {
-    nodes: SortedMap<NodeId, VectorClock>,
+    nodes: BTreeMap<NodeId, VectorClock>,
     // Never pruned, because a duplicate may arrive at any time.
-    sent: SortedMap<MessageId, VectorClock>,
+    sent: BTreeMap<MessageId, VectorClock>,
 }
 
 impl Clocks {

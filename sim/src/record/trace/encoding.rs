@@ -135,7 +135,8 @@ impl Flavor for Appending<'_> {
 
 #[cfg(test)]
 mod tests {
-    use steadfast::__private::collections::SortedSet;
+    use std::collections::BTreeSet;
+
     use steadfast::runtime::Port;
 
     use super::*;
@@ -175,7 +176,7 @@ mod tests {
             (1, 1, Some(NodeId(0))),
             (1, 1, None),
         ];
-        let mut seen = SortedSet::new();
+        let mut seen = BTreeSet::new();
         let mut records = 0;
         for (index, time, node) in heads {
             let other = TraceEvent::Run(RunEvent::Finished);

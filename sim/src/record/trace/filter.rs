@@ -1,9 +1,9 @@
 //! Selects records from a trace.
 
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
@@ -32,7 +32,7 @@ const NAMES_MAX: usize = 12;
 /// ```
 #[derive(Debug, Clone, Default)]
 pub struct Filter {
-    nodes: Option<SortedSet<Origin>>,
+    nodes: Option<BTreeSet<Origin>>,
     time: Option<(u64, u64)>,
     domains: Option<Domains>,
     subjects: Vec<String>,
@@ -175,7 +175,7 @@ impl Filter {
 
     fn check(&self, records: &[Record]) -> Result<(), FilterError> {
         if let Some(nodes) = &self.nodes {
-            let known: SortedSet<Origin> = records.iter().map(|record| record.node).collect();
+            let known: BTreeSet<Origin> = records.iter().map(|record| record.node).collect();
             if let Some(node) = nodes.difference(&known).next() {
                 let node = origin_name(*node);
                 let known = known.iter().copied().map(origin_name).collect();
@@ -236,14 +236,14 @@ impl Filter {
 struct Names {
     renderer: Renderer,
     /// The key of each client's latest invocation, by history and client.
-    invoked_keys: SortedMap<(Label, Label), Label>,
+    invoked_keys: BTreeMap<(Label, Label), Label>,
 }
 
 impl Default for Names {
     fn default() -> Self {
         Self {
             renderer: Renderer::new(Options::FULL),
-            invoked_keys: SortedMap::new(),
+            invoked_keys: BTreeMap::new(),
         }
     }
 }
@@ -271,7 +271,7 @@ impl Names {
     }
 
     fn unknown(mut self, records: &[Record], subject: &str) -> FilterError {
-        let mut names = SortedSet::new();
+        let mut names = BTreeSet::new();
         for record in records {
             self.each(record, |name| {
                 if !names.contains(name) {
@@ -285,7 +285,7 @@ impl Names {
 
 impl FilterError {
     /// Returns the error for a subject that matches none of `names`.
-    pub(super) fn unknown(subject: &str, names: SortedSet<String>) -> Self {
+    pub(super) fn unknown(subject: &str, names: BTreeSet<String>) -> Self {
         let mut known: Vec<String> = names.into_iter().collect();
         known.sort_by_key(|name| Reverse(similarity(subject, name)));
         let more = known.len().saturating_sub(NAMES_MAX);

@@ -1,8 +1,8 @@
 //! Exports a trace for ShiViz, a viewer for distributed logs.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::Record;
@@ -33,7 +33,7 @@ pub fn shiviz_of(
     let mut clocks = Clocks::new();
     // ShiViz requires each host's clock to count its shown events without gaps. These are the
     // original counts of the shown events, so the position of one is its new count.
-    let mut shown = SortedMap::<NodeId, Vec<u64>>::new();
+    let mut shown = BTreeMap::<NodeId, Vec<u64>>::new();
     let mut world = 0_u64;
     let mut text = String::new();
     for (position, record) in records.iter().enumerate() {

@@ -11,9 +11,9 @@ pub(crate) mod flags;
 mod mirror;
 pub(crate) mod operation;
 
+use std::collections::BTreeMap;
 use std::task::Waker;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::FileName;
 
 use self::file_content::{Crashed, FileContent, Survivors};
@@ -75,9 +75,9 @@ pub(crate) struct Disk {
     pub(crate) has_failed: bool,
     /// The tasks that wait for the end of a stall.
     pub(crate) waiting: Vec<Waker>,
-    files: SortedMap<FileName, File>,
+    files: BTreeMap<FileName, File>,
     /// Operation counts for listings, by prefix, and for paths.
-    lists: SortedMap<String, u64>,
+    lists: BTreeMap<String, u64>,
     /// The path-based file system.
     pub(crate) tree: FileTree,
     /// The time until which a limited throughput is reserved, in nanoseconds.
@@ -91,8 +91,8 @@ impl Disk {
         Self {
             has_failed: false,
             waiting: Vec::new(),
-            files: SortedMap::new(),
-            lists: SortedMap::new(),
+            files: BTreeMap::new(),
+            lists: BTreeMap::new(),
             tree: FileTree::new(behaviors),
             busy_until: 0,
             damages: 0,
@@ -205,7 +205,7 @@ impl Disk {
 
 #[cfg(test)]
 mod tests {
-    use steadfast::__private::collections::SortedSet;
+    use std::collections::BTreeSet;
 
     use super::LossReport::Detailed;
     use super::*;
@@ -302,7 +302,7 @@ mod tests {
 
     #[test]
     fn torn_tail_is_a_prefix_of_the_changes() {
-        let mut seen = SortedSet::new();
+        let mut seen = BTreeSet::new();
         for seed in 0..400 {
             let (mut disk, file) = empty_disk("a");
             disk.content(&file).replace(b"old");

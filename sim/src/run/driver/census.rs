@@ -1,10 +1,10 @@
 //! The end of a census run: repeats the workload and lets time pass, to see which counts keep growing.
 
+use std::collections::BTreeMap;
 use std::task::Waker;
 use std::time::Duration;
 
 use futures_util::future::poll_fn;
-use steadfast::__private::collections::SortedMap;
 
 use super::director::{Aborted, Director, INSPECTION_TIME};
 use crate::check::ownership::{CensusRun, Group, INSPECTED_MAX, Survey, WAIT_MAX};
@@ -150,7 +150,7 @@ impl Director<'_> {
     /// leak before they could end.
     async fn test_for_bound(
         &self,
-        peaks: &SortedMap<Group, usize>,
+        peaks: &BTreeMap<Group, usize>,
         events_max: u64,
     ) -> Result<bool, Aborted> {
         let record = |run: &mut CensusRun, end| run.late.push(end);
@@ -203,7 +203,7 @@ impl Director<'_> {
     /// whenever it evicts an idle member.
     async fn repeat_after_pauses(
         &self,
-        mut counts: SortedMap<Group, usize>,
+        mut counts: BTreeMap<Group, usize>,
         pause_events: u64,
     ) -> Result<(), Aborted> {
         let failure = self.update(|run| run.failure.clone());

@@ -1,9 +1,9 @@
 //! Tests of run execution and outcomes.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::failure::Severity;
 use steadfast::process::{Node, ProcessSpec};
 use steadfast::runtime::{Clock, Identity, Network, NodeId, Port, Timestamp};
@@ -236,7 +236,7 @@ fn seed_chooses_the_healed_quorum() {
         });
         script.run(&plan).report.violations[0].detail.clone()
     };
-    let cores: SortedSet<_> = (0..40).map(|seed| core_of(seed, 3)).collect();
+    let cores: BTreeSet<_> = (0..40).map(|seed| core_of(seed, 3)).collect();
     assert_eq!(Vec::from_iter(cores), ["n1 n2", "n1 n3", "n2 n3"]);
     assert_eq!(core_of(1, 1), "n1");
     assert_eq!(core_of(1, 4).split(' ').count(), 3);
@@ -268,7 +268,7 @@ fn panic_of_a_foreign_task_ends_the_run() {
 
 #[test]
 fn each_incarnation_has_its_own_clock_epoch() {
-    let readings = Arc::new(Mutex::new(SortedSet::new()));
+    let readings = Arc::new(Mutex::new(BTreeSet::new()));
     let seen = readings.clone();
     let script = script().boot(move |node, _| {
         seen.lock().unwrap().insert(node.runtime().now());
@@ -312,7 +312,7 @@ fn current_returns_the_runtime_of_the_running_node() {
     });
     script.run_passing(&plan(2));
     note("outside");
-    let seen = SortedSet::from_iter(SEEN.lock().unwrap().clone());
+    let seen = BTreeSet::from_iter(SEEN.lock().unwrap().clone());
     let expected = [
         ("boot", Some(1)),
         ("boot", Some(2)),
@@ -321,5 +321,5 @@ fn current_returns_the_runtime_of_the_running_node() {
         ("process", Some(2)),
         ("workload", Some(3)),
     ];
-    assert_eq!(seen, SortedSet::from(expected));
+    assert_eq!(seen, BTreeSet::from(expected));
 }

@@ -1,8 +1,8 @@
 //! A member's client state: connections, the requests seen on each, and open watches.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::runtime::Timestamp;
 
 use super::rpc::{ConnectionId, WatchId};
@@ -37,10 +37,10 @@ struct Slot<W> {
 }
 
 struct Connection<W> {
-    serials: SortedSet<u64>,
+    serials: BTreeSet<u64>,
     /// Serials up to this one are treated as duplicates.
     floor: u64,
-    watches: SortedMap<WatchId, Slot<W>>,
+    watches: BTreeMap<WatchId, Slot<W>>,
     /// The auth revision (number of user changes) when the connection was opened.
     users: u64,
     used: Timestamp,
@@ -49,13 +49,13 @@ struct Connection<W> {
 /// The connections of one incarnation of a member.
 pub(super) struct Connections<W> {
     next: u64,
-    open: SortedMap<ConnectionId, Connection<W>>,
+    open: BTreeMap<ConnectionId, Connection<W>>,
 }
 
 impl<W> Connections<W> {
     /// Creates an empty table. `first` must exceed every ID that this member has used.
     pub(super) const fn new(first: u64) -> Self {
-        let open = SortedMap::new();
+        let open = BTreeMap::new();
         Self { next: first, open }
     }
 
@@ -72,9 +72,9 @@ impl<W> Connections<W> {
         let id = ConnectionId(self.next);
         self.next += 1;
         let connection = Connection {
-            serials: SortedSet::new(),
+            serials: BTreeSet::new(),
             floor: 0,
-            watches: SortedMap::new(),
+            watches: BTreeMap::new(),
             users,
             used: now,
         };

@@ -1,5 +1,6 @@
 //! The client side: the etcd engine's transport to simulated members.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
@@ -8,7 +9,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::{
     BindError, NodeId, Port, RequestError, RequestLimits, Requester, Runtime,
 };
@@ -40,9 +40,9 @@ struct Transport<R: Runtime> {
     requester: Requester<R>,
     members: Vec<NodeId>,
     port: Port,
-    connections: Mutex<SortedMap<usize, ConnectionId>>,
+    connections: Mutex<BTreeMap<usize, ConnectionId>>,
     /// The open watches by endpoint, each with the task that last polled it.
-    watches: Mutex<SortedMap<(usize, WatchId), Option<Waker>>>,
+    watches: Mutex<BTreeMap<(usize, WatchId), Option<Waker>>>,
     serials: AtomicU64,
 }
 

@@ -3,9 +3,9 @@
 //! They are numbered after those of the plan, and are never armed. The plan does not contain them,
 //! because every run of it makes the calls again.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::NodeId;
 
 use super::{Effect, EpisodeState, Healed, Injector, Stage};
@@ -58,7 +58,7 @@ impl Injector {
     }
 
     /// Returns the hosts that calls have crashed at or after `time`.
-    pub(crate) fn crashed_by_calls(&self, time: u64) -> SortedSet<NodeId> {
+    pub(crate) fn crashed_by_calls(&self, time: u64) -> BTreeSet<NodeId> {
         (self.episodes[self.planned..].iter())
             .filter(|state| state.episode.fault.ends_program() && state.stage.fired() >= Some(time))
             .flat_map(|state| state.episode.target.nodes())

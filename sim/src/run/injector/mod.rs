@@ -14,10 +14,9 @@ mod pattern;
 mod selection;
 mod traffic;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use self::traffic::Traffic;
@@ -154,7 +153,7 @@ pub(crate) struct Injector {
 
 impl Injector {
     pub(crate) fn new(plan: &Plan) -> Self {
-        let mut counts: SortedMap<u64, u64> = SortedMap::new();
+        let mut counts: BTreeMap<u64, u64> = BTreeMap::new();
         let episodes = plan.episodes.iter().map(|episode| {
             // This makes the `Debug` output of `Target` a stored format.
             let identity = Key::new(plan.seed, episode.fault.word())

@@ -12,6 +12,7 @@
 
 use std::backtrace::Backtrace;
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::Deref;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
@@ -22,7 +23,6 @@ use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::libc::ino_t;
 use nix::sys::stat::fstat;
 use slab::Slab;
-use steadfast::__private::collections::SortedMap;
 
 use super::real_io::{unmonitored, warn_once};
 use crate::record::Outcome;
@@ -57,7 +57,7 @@ pub(super) struct Twin {
 thread_local! {
     static OPEN: RefCell<Slab<Arc<Socket>>> = const { RefCell::new(Slab::new()) };
     /// A new twin replaces that of a closed socket with the same descriptor, which bounds the map.
-    static TWINS: RefCell<SortedMap<RawFd, Twin>> = const { RefCell::new(SortedMap::new()) };
+    static TWINS: RefCell<BTreeMap<RawFd, Twin>> = const { RefCell::new(BTreeMap::new()) };
 }
 
 pub(super) fn open(socket: Arc<Socket>) -> RawFd {

@@ -1,7 +1,8 @@
 //! Possible causes of a failure. They depend on the real machine, so they are not in the trace.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedMap;
 
 use crate::run::os::SharedList;
 
@@ -49,7 +50,7 @@ impl Hints {
         let hints = list.read().unwrap_or_default();
         // After a failure, a report also has the hints of other runs.
         drop(list.truncate(0));
-        let mut lists = SortedMap::<String, Vec<String>>::new();
+        let mut lists = BTreeMap::<String, Vec<String>>::new();
         for Hint { sentence, item } in hints {
             let items = lists.entry(sentence).or_default();
             items.retain(|known| *known != item);

@@ -15,6 +15,7 @@
 use std::any::type_name;
 use std::backtrace::Backtrace;
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::io::{self, PipeReader, Write as _};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
@@ -26,7 +27,6 @@ use std::{env, thread};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use steadfast::__private::collections::SortedSet;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::child::{ForkError, end_with_parent, fork_beside_waiting_main};
@@ -376,7 +376,7 @@ struct Inner {
     printed: PipeReader,
     output: Output,
     /// The positions of the outer process's calls that it has reached.
-    reached: SortedSet<usize>,
+    reached: BTreeSet<usize>,
     /// The calls that it has executed before the outer process made them.
     ahead: Vec<Executed>,
     /// Whether it has sent a result, and is waiting for the signal to continue.
@@ -401,7 +401,7 @@ impl Inner {
             socket,
             printed,
             output: Output::new(test),
-            reached: SortedSet::new(),
+            reached: BTreeSet::new(),
             ahead: Vec::new(),
             is_paused: false,
         })

@@ -1,8 +1,8 @@
 //! Socket bindings: address matching and conflicts.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::options::{Options, SocketOption};
@@ -75,7 +75,7 @@ impl Binding {
 /// Returns the bindings that receive packets for `to`, either exactly or by wildcard.
 pub(super) fn bound_at<T>(
     behaviors: Behaviors,
-    bindings: &SortedMap<Binding, T>,
+    bindings: &BTreeMap<Binding, T>,
     to: SocketAddr,
 ) -> impl Iterator<Item = Binding> {
     let address = match to.ip().to_canonical() {
@@ -101,12 +101,12 @@ pub(crate) fn reported(behaviors: Behaviors, bound: Binding, address: SocketAddr
 }
 
 /// Returns whether any socket is bound to the port.
-pub(crate) fn has_port<T>(bindings: &SortedMap<Binding, T>, port: u16) -> bool {
+pub(crate) fn has_port<T>(bindings: &BTreeMap<Binding, T>, port: u16) -> bool {
     on_port(bindings, port).next().is_some()
 }
 
 pub(super) fn on_port<T>(
-    bindings: &SortedMap<Binding, T>,
+    bindings: &BTreeMap<Binding, T>,
     port: u16,
 ) -> impl Iterator<Item = Binding> {
     let first = Binding::new(SocketAddr::new(ANY_V4, port), 0, &Options::default());

@@ -3,10 +3,9 @@
 //! Its inputs are the program's calls, incoming segments and the current time; its output
 //! is the segments to send. It has no access to links, tasks or clocks.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use nix::errno::Errno;
-use steadfast::__private::collections::SortedMap;
 
 use super::readiness::Readiness;
 use super::variation::TcpVariation;
@@ -248,7 +247,7 @@ pub(crate) struct Connection {
     /// The offset up to which a peek has returned data. Reads do not stop short of it.
     peeked: u64,
     /// Segments received out of order.
-    out_of_order: SortedMap<u64, Vec<u8>>,
+    out_of_order: BTreeMap<u64, Vec<u8>>,
     /// The end offset of the peer's stream, once known.
     end: Option<u64>,
     /// The most recently advertised end of the receive window.

@@ -1,10 +1,10 @@
 //! The options of a socket, with the defaults and limits of Linux.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use nix::errno::Errno;
-use steadfast::__private::collections::SortedMap;
 
 use super::connection::PeerTimeouts;
 
@@ -89,7 +89,7 @@ pub(crate) enum Interface {
 /// The options that a program has set on a socket.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Options {
-    pub(crate) values: SortedMap<SocketOption, u32>,
+    pub(crate) values: BTreeMap<SocketOption, u32>,
     pub(crate) linger: Option<Duration>,
     pub(crate) multicast_interface: Option<Interface>,
     /// The multicast groups that it has joined.

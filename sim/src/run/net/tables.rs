@@ -1,11 +1,10 @@
 //! The tables of sockets and ports, and the queries that reports and checks make of them.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::task::Waker;
 
 use slab::Slab;
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
@@ -23,7 +22,7 @@ use crate::plan::Behaviors;
 /// The sockets of all hosts.
 pub(crate) struct Sockets {
     /// Hosts by registered name.
-    pub(crate) names: SortedMap<String, NodeId>,
+    pub(crate) names: BTreeMap<String, NodeId>,
     pub(crate) hosts: Vec<HostSockets>,
     pub(crate) ends: Slab<Endpoint>,
     /// The number of sockets created, used to assign unique numbers.
@@ -53,11 +52,11 @@ pub(super) enum Vacancy {
 pub(crate) struct HostSockets {
     pub(super) vacancy: Vacancy,
     /// The TCP sockets that were bound explicitly, and do not listen.
-    pub(crate) reserved: SortedMap<Binding, ()>,
-    pub(crate) listeners: SortedMap<Binding, Listener>,
-    pub(crate) udp: SortedMap<Binding, BoundUdp>,
+    pub(crate) reserved: BTreeMap<Binding, ()>,
+    pub(crate) listeners: BTreeMap<Binding, Listener>,
+    pub(crate) udp: BTreeMap<Binding, BoundUdp>,
     /// The peers of outgoing connections, by local port.
-    pub(super) ports: SortedMap<u16, Vec<SocketAddr>>,
+    pub(super) ports: BTreeMap<u16, Vec<SocketAddr>>,
     pub(super) last_port: u16,
 }
 
@@ -155,7 +154,7 @@ impl Endpoint {
 impl Sockets {
     pub(crate) fn new(hosts: usize, behaviors: Behaviors) -> Self {
         Self {
-            names: SortedMap::new(),
+            names: BTreeMap::new(),
             hosts: std::iter::repeat_with(HostSockets::default)
                 .take(hosts)
                 .collect(),

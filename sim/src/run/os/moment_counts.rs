@@ -1,9 +1,9 @@
 //! The kinds of moment that process hosts have reached, and those at which they were crashed.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedMap;
 
 /// The number of kinds after which further ones are omitted.
 const KINDS_MAX: usize = 1_000;
@@ -22,7 +22,7 @@ pub(crate) struct MomentCount {
 /// The counts of each kind of moment, by a name such as `db after truncate of /data/state`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct MomentCounts(SortedMap<String, MomentCount>);
+pub struct MomentCounts(BTreeMap<String, MomentCount>);
 
 impl MomentCounts {
     pub(crate) fn add(&mut self, kind: String, count: MomentCount) {
@@ -42,7 +42,7 @@ impl MomentCounts {
 
     /// Returns whether no moment was seen.
     #[must_use]
-    pub const fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 

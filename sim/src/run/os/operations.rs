@@ -1,12 +1,12 @@
 //! Collects the numbers of a workload's operations and moments from the processes of many runs.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::AddAssign;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedMap;
 
 use super::moment_counts::MomentCounts;
 use super::shared_file::SharedList;
@@ -85,7 +85,7 @@ pub(crate) fn publish_counts(seed: u64, moments: MomentCounts) {
 pub struct OperationLog {
     entries: Option<Arc<Entries>>,
     offset: u64,
-    by_seed: SortedMap<u64, RunCounts>,
+    by_seed: BTreeMap<u64, RunCounts>,
 }
 
 impl OperationLog {
@@ -97,7 +97,7 @@ impl OperationLog {
         Self {
             entries,
             offset: 0,
-            by_seed: SortedMap::new(),
+            by_seed: BTreeMap::new(),
         }
     }
 

@@ -1,12 +1,11 @@
 //! Collects the results of reachability assertions from the processes of many runs.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write as _;
 use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
-
-use steadfast::__private::collections::SortedMap;
 
 use super::shared_file::shared_file;
 use crate::sync::Mutex;
@@ -20,7 +19,7 @@ static COLLECTION: Mutex<Option<Arc<File>>> = Mutex::new(None);
 
 thread_local! {
     /// The results that the run on this thread has already passed on.
-    static KNOWN: RefCell<SortedMap<&'static str, bool>> = const { RefCell::new(SortedMap::new()) };
+    static KNOWN: RefCell<BTreeMap<&'static str, bool>> = const { RefCell::new(BTreeMap::new()) };
 }
 
 /// The results of [reachability assertions](steadfast::runtime::Observer::sometimes) in all runs
@@ -50,11 +49,11 @@ impl Reachability {
     }
 }
 
-fn read(file: &File) -> SortedMap<String, bool> {
+fn read(file: &File) -> BTreeMap<String, bool> {
     let len = file.metadata().map_or(0, |metadata| metadata.len());
     let mut bytes = vec![0; len.min(FILE_LEN_MAX) as usize];
     let len = file.read_at(&mut bytes, 0).unwrap_or(0);
-    let mut results = SortedMap::new();
+    let mut results = BTreeMap::new();
     for entry in String::from_utf8_lossy(&bytes[..len]).split_inclusive('\0') {
         if let Some(entry) = entry.strip_suffix('\0')
             && let Some((sign, name)) = entry.split_at_checked(1)

@@ -1,11 +1,11 @@
 //! The controller: drives a run on operating-system processes through its phases.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::NodeId;
 
 use super::figures::Figures;
@@ -103,7 +103,7 @@ pub fn play(
         injector: Injector::new(&plan),
         journal: Journal::new(capture, plan.limits.records_max, scenario.checkers()),
         merge: Merge::default(),
-        due: SortedSet::new(),
+        due: BTreeSet::new(),
         figures: Figures {
             left_out,
             ..Figures::default()
@@ -143,7 +143,7 @@ pub(super) struct Controller<'a> {
     pub(super) injector: Injector,
     journal: Journal,
     merge: Merge,
-    pub(super) due: SortedSet<(u64, Transition)>,
+    pub(super) due: BTreeSet<(u64, Transition)>,
     figures: Figures,
     tasks: u64,
     next_sample: u64,

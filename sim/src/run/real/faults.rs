@@ -1,9 +1,9 @@
 //! Applies faults to processes, network paths and disks.
 
+use std::collections::BTreeSet;
 use std::fs;
 
 use nix::sys::signal::Signal;
-use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::{Incarnation, NodeId};
 
 use super::controller::Controller;
@@ -46,7 +46,7 @@ pub(super) fn remove_unsupported(plan: &mut Plan, loses_packets: bool) -> Vec<St
     left_out
         .iter()
         .map(|episode: &Episode| episode.fault.word())
-        .collect::<SortedSet<_>>()
+        .collect::<BTreeSet<_>>()
         .into_iter()
         .map(str::to_owned)
         .collect()

@@ -4,9 +4,8 @@
 //! An event caused by a message is stamped later than the send, so time order respects
 //! causality.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use crate::check::EncodedFact;
@@ -32,7 +31,7 @@ struct Source {
 #[derive(Debug, Default)]
 pub(super) struct Merge {
     /// The sources by node. `None` is the controller.
-    sources: SortedMap<Option<NodeId>, Source>,
+    sources: BTreeMap<Option<NodeId>, Source>,
     waiting: usize,
 }
 

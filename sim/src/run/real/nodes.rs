@@ -1,11 +1,11 @@
 //! The controller's view of the nodes of a run.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::sync::mpsc::SyncSender;
 use std::{fs, io};
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::{Incarnation, NodeId};
 
 use super::figures::Resources;
@@ -77,7 +77,7 @@ impl NodeState {
 
 /// All nodes, their processes and their files.
 pub(super) struct Nodes {
-    pub(super) states: SortedMap<NodeId, NodeState>,
+    pub(super) states: BTreeMap<NodeId, NodeState>,
     /// The arguments that start this program as a node.
     arguments: Vec<String>,
     folder: TempDir,

@@ -3,12 +3,12 @@
 //! The filter is only used in a network whose only device is the loopback, so it cannot
 //! affect anything but the run.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::NodeId;
 
 /// Whether this process created its network namespace. Only then is the packet filter used:
@@ -63,7 +63,7 @@ pub(super) struct Loss {
 pub(super) struct PacketFilter {
     losses: Vec<Loss>,
     /// The links that have dropped packets since the last query.
-    hit: SortedSet<(NodeId, NodeId)>,
+    hit: BTreeSet<(NodeId, NodeId)>,
 }
 
 impl PacketFilter {
@@ -72,7 +72,7 @@ impl PacketFilter {
     pub(super) fn open() -> Option<Self> {
         let filter = Self {
             losses: Vec::new(),
-            hit: SortedSet::new(),
+            hit: BTreeSet::new(),
         };
         let is_own = HAS_OWN_NAMESPACE.load(Ordering::Relaxed);
         (is_own && filter.write().is_ok()).then_some(filter)
@@ -102,7 +102,7 @@ impl PacketFilter {
         Ok(())
     }
 
-    pub(super) fn take_hit(&mut self) -> SortedSet<(NodeId, NodeId)> {
+    pub(super) fn take_hit(&mut self) -> BTreeSet<(NodeId, NodeId)> {
         std::mem::take(&mut self.hit)
     }
 

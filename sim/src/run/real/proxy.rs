@@ -5,6 +5,7 @@
 //! first packet had been lost.
 #![expect(clippy::disallowed_methods, reason = "this code runs in real time")]
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener as StdListener};
@@ -14,7 +15,6 @@ use std::task::Poll;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::runtime::NodeId;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -39,12 +39,12 @@ const CONNECTIONS_MAX: usize = 64;
 /// The delay before a failed bind or accept is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-type Paths = SortedMap<(NodeId, NodeId), Arc<Path>>;
+type Paths = BTreeMap<(NodeId, NodeId), Arc<Path>>;
 
 /// All paths of a run, and the thread that forwards their traffic.
 pub(super) struct Proxy {
     paths: Paths,
-    addresses: SortedMap<NodeId, SocketAddr>,
+    addresses: BTreeMap<NodeId, SocketAddr>,
     /// If present, cut paths drop packets and their connections stay open.
     filter: Option<PacketFilter>,
     /// Stops the thread when dropped.
@@ -56,7 +56,7 @@ impl Proxy {
     pub(super) fn start(plan: &Plan) -> io::Result<Self> {
         let mut addresses = own_addresses()?;
         let mut next = || addresses.next().ok_or(io::ErrorKind::AddrNotAvailable);
-        let mut nodes = SortedMap::new();
+        let mut nodes = BTreeMap::new();
         for node in plan.topology.ids() {
             nodes.insert(node, next()?);
         }
@@ -151,7 +151,7 @@ impl Proxy {
     }
 
     /// Returns the paths that faults have affected since the last call.
-    pub(super) fn take_hit(&mut self) -> SortedSet<(NodeId, NodeId)> {
+    pub(super) fn take_hit(&mut self) -> BTreeSet<(NodeId, NodeId)> {
         let filter = self.filter.as_mut();
         let mut hit = filter.map(PacketFilter::take_hit).unwrap_or_default();
         let paths = self.paths.iter().filter(|(_, path)| path.take_hit());

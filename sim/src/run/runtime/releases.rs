@@ -1,10 +1,10 @@
 //! The release of each node in a rolling upgrade, and the evidence of their incompatibilities.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
 use steadfast::__private::audit::{ActorFact, UpgradeEvidence};
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::process::ProcessId;
 use steadfast::registry::RegistryKey;
@@ -77,29 +77,29 @@ pub(crate) struct Handler {
 #[derive(Default)]
 pub(crate) struct ReleaseLog {
     /// The release of each node's last start.
-    nodes: SortedMap<NodeId, Release>,
+    nodes: BTreeMap<NodeId, Release>,
     has_upgraded: bool,
     /// The last release that could not read each actor's state, unless it has started since.
-    unreadable: SortedMap<RegistryKey, Release>,
+    unreadable: BTreeMap<RegistryKey, Release>,
     /// The release of each actor's last successful start.
-    pub(crate) started: SortedMap<RegistryKey, Release>,
+    pub(crate) started: BTreeMap<RegistryKey, Release>,
     /// The last release under which each actor has handled a message.
-    handled: SortedMap<RegistryKey, Release>,
+    handled: BTreeMap<RegistryKey, Release>,
     /// By the `NAME` of the type, and the release.
-    pub(crate) results: SortedMap<(Label, Release), Results>,
+    pub(crate) results: BTreeMap<(Label, Release), Results>,
     /// The same for reminders, which successful calls would otherwise outweigh.
-    pub(crate) reminders: SortedMap<(Label, Release), Results>,
+    pub(crate) reminders: BTreeMap<(Label, Release), Results>,
     /// The actors that are handling a reminder, which must not count as a successful call.
-    reminding: SortedSet<RegistryKey>,
-    pub(crate) handlers: SortedMap<RegistryKey, Handler>,
+    reminding: BTreeSet<RegistryKey>,
+    pub(crate) handlers: BTreeMap<RegistryKey, Handler>,
     /// The actors whose states `Cluster::check_states` has found.
-    pub(crate) stored: SortedSet<RegistryKey>,
+    pub(crate) stored: BTreeSet<RegistryKey>,
     /// The `NAME` of each actor type, with each of its Rust types.
-    pub(crate) rust_types: SortedSet<(Label, &'static str)>,
+    pub(crate) rust_types: BTreeSet<(Label, &'static str)>,
     /// The actor types for which an upgraded node has found no host.
-    pub(crate) unhosted: SortedSet<Label>,
+    pub(crate) unhosted: BTreeSet<Label>,
     /// By the `NAME` of their type.
-    pub(crate) failures: SortedMap<Label, Failures>,
+    pub(crate) failures: BTreeMap<Label, Failures>,
 }
 
 impl ReleaseLog {

@@ -1,13 +1,13 @@
 //! The state shared by all parts of a simulated world.
 
 use std::any::{Any, TypeId};
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use serde::Serialize;
-use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::backend::Backend;
@@ -227,7 +227,7 @@ impl Shared {
 /// workload. It survives crashes and is unaffected by faults, so code under test must not
 /// rely on it.
 #[derive(Default)]
-pub(crate) struct TypeMap(Mutex<SortedMap<TypeId, Arc<dyn Any + Send + Sync>>>);
+pub(crate) struct TypeMap(Mutex<BTreeMap<TypeId, Arc<dyn Any + Send + Sync>>>);
 
 impl TypeMap {
     pub(crate) fn get<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {

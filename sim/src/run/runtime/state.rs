@@ -1,5 +1,6 @@
 //! The mutable state of a simulated world, and the recording of its events.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Waker;
@@ -7,7 +8,6 @@ use std::time::Duration;
 
 use madsim::task::NodeId as MadsimId;
 use madsim::time::TimeHandle;
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::Node;
@@ -42,8 +42,8 @@ pub(crate) struct NodeState {
     /// The most recently started incarnation, or 0 before the first start.
     pub(crate) incarnation: u32,
     pub(crate) clock: NodeClock,
-    pub(crate) ports: SortedMap<Port, InboxSender>,
-    pub(crate) tasks: SortedMap<u64, LiveTask>,
+    pub(crate) ports: BTreeMap<Port, InboxSender>,
+    pub(crate) tasks: BTreeMap<u64, LiveTask>,
     pub(crate) tasks_started: u64,
     pub(crate) booting: bool,
     pub(crate) disk: Disk,
@@ -51,9 +51,9 @@ pub(crate) struct NodeState {
     pub(crate) clock_waiting: Vec<Waker>,
     pub(crate) faults: NodeFaults,
     /// The visits of each fault point while any were on.
-    pub(crate) points_reached: SortedMap<&'static str, u64>,
+    pub(crate) points_reached: BTreeMap<&'static str, u64>,
     /// The fault points that have fired, with their episodes.
-    pub(crate) points_fired: SortedSet<(u32, &'static str)>,
+    pub(crate) points_fired: BTreeSet<(u32, &'static str)>,
     pub(crate) program: Program,
     /// The programs of earlier incarnations, which own wakers and systems. The director drops them
     /// outside the lock.
@@ -66,7 +66,7 @@ pub(crate) struct NodeState {
 #[expect(dead_code, reason = "held only to be dropped")]
 pub(crate) struct DeadIncarnation {
     pub(crate) processes: Option<Node<SimRuntime>>,
-    pub(crate) ports: SortedMap<Port, InboxSender>,
+    pub(crate) ports: BTreeMap<Port, InboxSender>,
     pub(crate) wakers: Vec<Waker>,
 }
 
@@ -112,15 +112,15 @@ impl State {
             processes: None,
             incarnation: 0,
             clock: NodeClock::new(0, 0),
-            ports: SortedMap::new(),
-            tasks: SortedMap::new(),
+            ports: BTreeMap::new(),
+            tasks: BTreeMap::new(),
             tasks_started: 0,
             booting: false,
             disk: Disk::new(behaviors),
             clock_waiting: Vec::new(),
             faults: NodeFaults::default(),
-            points_reached: SortedMap::new(),
-            points_fired: SortedSet::new(),
+            points_reached: BTreeMap::new(),
+            points_fired: BTreeSet::new(),
             program: Program::default(),
             retired: Vec::new(),
             madsim: *madsim,

@@ -1,9 +1,9 @@
 //! Ties the start of a timed fault to the events before it, which move with the program.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use crate::fault::{Start, Target};
@@ -70,7 +70,7 @@ impl Anchor {
     /// Returns the last event, and then ever rarer ones, because a frequent one may be a heartbeat.
     fn before(trace: &[Record], fired: u64, fault_at: Duration, node: Option<NodeId>) -> Vec<Self> {
         let events = Vec::from_iter(events(trace, node));
-        let mut counts = SortedMap::<&str, usize>::new();
+        let mut counts = BTreeMap::<&str, usize>::new();
         for (event, _) in &events {
             *counts.entry(event).or_default() += 1;
         }

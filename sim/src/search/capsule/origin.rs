@@ -1,7 +1,8 @@
 //! The part of a capsule that keeps a shrunk failure useful after the program changes.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedSet;
 
 use super::anchor::{Anchor, pattern};
 use crate::explain::explain;
@@ -26,7 +27,7 @@ const PRECONDITIONS_MAX: usize = 32;
 pub struct CapsuleOrigin {
     pub(crate) plan: Plan,
     /// The [`preconditions`] among the events that led to the shrunk failure.
-    pub(crate) depends_on: SortedSet<String>,
+    pub(crate) depends_on: BTreeSet<String>,
     #[serde(default, skip_serializing_if = "InstalledFiles::is_empty")]
     pub(crate) installed_files: InstalledFiles,
     /// The names of the first nodes.
@@ -83,7 +84,7 @@ impl CapsuleOrigin {
         let hosts = premises.unwrap_or_default().hosts;
         Self {
             plan,
-            depends_on: SortedSet::new(),
+            depends_on: BTreeSet::new(),
             installed_files: InstalledFiles::default(),
             hosts: hosts.into_iter().map(str::to_owned).collect(),
             anchors: Vec::new(),
@@ -143,10 +144,10 @@ pub(crate) fn wording(message: &str) -> String {
 pub(crate) fn preconditions(
     PlannedRun { plan, run }: &PlannedRun,
     is_relevant: impl Fn(&Record) -> bool,
-) -> SortedSet<String> {
-    let mut kinds = SortedSet::new();
-    let mut notes = SortedSet::new();
-    let mut preconditions = SortedSet::new();
+) -> BTreeSet<String> {
+    let mut kinds = BTreeSet::new();
+    let mut notes = BTreeSet::new();
+    let mut preconditions = BTreeSet::new();
     for record in &run.trace {
         if let TraceEvent::Fault(FaultEvent::Fired { episode, .. }) = record.event {
             let aim = plan

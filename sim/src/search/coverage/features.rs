@@ -1,6 +1,7 @@
 //! Trace features, used to detect runs with new coverage.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::runtime::NodeId;
 
 use crate::plan::Key;
@@ -15,16 +16,16 @@ pub(super) struct Features {
     /// A bit set of the observed features.
     seen: Vec<u64>,
     /// The index of the last event kind on each node.
-    last: SortedMap<NodeId, u64>,
-    counts: SortedMap<EventKind, u32>,
+    last: BTreeMap<NodeId, u64>,
+    counts: BTreeMap<EventKind, u32>,
 }
 
 impl Features {
     pub(super) fn new() -> Self {
         Self {
             seen: vec![0; FEATURES / 64],
-            last: SortedMap::new(),
-            counts: SortedMap::new(),
+            last: BTreeMap::new(),
+            counts: BTreeMap::new(),
         }
     }
 

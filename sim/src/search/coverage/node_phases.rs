@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::Label;
 use steadfast::event::{
     CoordinationEvent, ElectionEvent as E, Event, LockEvent as L, MembershipEvent as M, StoreEvent,
@@ -34,12 +33,12 @@ pub(super) struct NodePhases {
     stored: u64,
     applied: u64,
     /// The files with unsynced appends and replacements.
-    appended: SortedSet<Label>,
-    replaced: SortedSet<Label>,
+    appended: BTreeSet<Label>,
+    replaced: BTreeSet<Label>,
     /// The numbers of locks and leaderships that it holds, and whose entries it has yet to remove.
     held: u32,
     releasing: u32,
-    restarting: SortedSet<(ProcessId, Label)>,
+    restarting: BTreeSet<(ProcessId, Label)>,
     suspected: BTreeSet<NodeId>,
     stopping: u32,
 }

@@ -1,9 +1,8 @@
 //! The coverage of one run.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::features::Features;
@@ -48,9 +47,9 @@ impl RunCoverage {
         let mut reader = Reader {
             coverage: Self::default(),
             features: Features::new(),
-            nodes: SortedMap::new(),
-            active: SortedMap::new(),
-            fault_classes: SortedMap::new(),
+            nodes: BTreeMap::new(),
+            active: BTreeMap::new(),
+            fault_classes: BTreeMap::new(),
             is_healed: false,
         };
         let mut events = BTreeSet::new();
@@ -76,10 +75,10 @@ impl RunCoverage {
 struct Reader {
     coverage: RunCoverage,
     features: Features,
-    nodes: SortedMap<NodeId, NodePhases>,
-    active: SortedMap<u32, ActiveEpisode>,
+    nodes: BTreeMap<NodeId, NodePhases>,
+    active: BTreeMap<u32, ActiveEpisode>,
     /// The bit set of active fault classes for each node.
-    fault_classes: SortedMap<NodeId, u64>,
+    fault_classes: BTreeMap<NodeId, u64>,
     is_healed: bool,
 }
 
@@ -162,7 +161,7 @@ impl Reader {
 }
 
 /// Returns the phases of the nodes that a fault targets.
-fn phases_of(target: &Target, nodes: &SortedMap<NodeId, NodePhases>) -> BTreeSet<ProtocolPhase> {
+fn phases_of(target: &Target, nodes: &BTreeMap<NodeId, NodePhases>) -> BTreeSet<ProtocolPhase> {
     let named = target.nodes();
     let struck = nodes
         .iter()
@@ -171,7 +170,7 @@ fn phases_of(target: &Target, nodes: &SortedMap<NodeId, NodePhases>) -> BTreeSet
 }
 
 /// Returns a bit set of the fault classes that are active on a node.
-fn faults_on(node: NodeId, active: &SortedMap<u32, ActiveEpisode>) -> u64 {
+fn faults_on(node: NodeId, active: &BTreeMap<u32, ActiveEpisode>) -> u64 {
     let on_node = active.values().filter(|episode_state| {
         episode_state.target == Target::All || episode_state.target.nodes().contains(&node)
     });

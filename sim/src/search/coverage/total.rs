@@ -1,7 +1,8 @@
 //! The combined coverage of many runs.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::Serialize;
-use steadfast::__private::collections::{SortedMap, SortedSet};
 
 use super::protocol_phase::ProtocolPhase;
 use super::run_coverage::RunCoverage;
@@ -12,17 +13,17 @@ use crate::trace::EventKind;
 /// occurred.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Coverage {
-    scenarios: SortedMap<String, ScenarioCoverage>,
-    events: SortedSet<String>,
+    scenarios: BTreeMap<String, ScenarioCoverage>,
+    events: BTreeSet<String>,
     runs: u64,
 }
 
 /// The coverage of one scenario's runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct ScenarioCoverage {
-    planned: SortedSet<String>,
-    phases: SortedSet<ProtocolPhase>,
-    struck: SortedMap<(String, ProtocolPhase), u64>,
+    planned: BTreeSet<String>,
+    phases: BTreeSet<ProtocolPhase>,
+    struck: BTreeMap<(String, ProtocolPhase), u64>,
 }
 
 /// The coverage of one combination of fault and phase.
@@ -69,7 +70,7 @@ impl Coverage {
     /// phase.
     #[must_use]
     pub fn cells(&self) -> Vec<Cell> {
-        let faults: SortedSet<_> = self.scenarios.values().flat_map(|of| &of.planned).collect();
+        let faults: BTreeSet<_> = self.scenarios.values().flat_map(|of| &of.planned).collect();
         let cells = faults.into_iter().flat_map(|fault| {
             let phases = ProtocolPhase::ALL.into_iter();
             phases.map(|phase| self.cell(fault, phase))

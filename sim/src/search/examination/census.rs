@@ -1,8 +1,8 @@
 //! Selects and runs the census runs of a test, which find its leaks.
 
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::runtime::NodeId;
 
 use super::{Examination, Examiner, observations};
@@ -127,7 +127,7 @@ impl Examiner<'_> {
         let others = plans
             .filter(|other| *other != calm)
             .map(|plan| self.take_census(&plan));
-        let mut gaps = SortedMap::new();
+        let mut gaps = BTreeMap::new();
         for census in [first].into_iter().chain(others) {
             match census? {
                 Census::Level => {}
@@ -176,7 +176,7 @@ impl Examiner<'_> {
         if matches!(result, Census::Leaks | Census::Failed(_)) || protected_host(plan).is_some() {
             return Ok(result);
         }
-        let mut hosts = SortedSet::new();
+        let mut hosts = BTreeSet::new();
         for (seed, observation) in observations(self.policy)? {
             if let Observation::CountsReset(host) = observation
                 && seed == plan.seed
@@ -251,7 +251,7 @@ impl Examiner<'_> {
 
     /// Returns the seeds in which faults have raised a count of a process the most, each with its host.
     fn seeds_with_excess(&self) -> Result<Vec<(u64, NodeId)>, String> {
-        let mut calm = SortedMap::new();
+        let mut calm = BTreeMap::new();
         let (mut faulty, mut at_disk_errors) = (Vec::new(), Vec::new());
         for (seed, observation) in observations(self.policy)? {
             match observation {
@@ -283,14 +283,14 @@ impl Examiner<'_> {
         }
         faulty.sort_by_key(|(seed, (_, excess))| (Reverse(*excess), *seed));
         // A count that faults always raise, such as that of a pool, must not take all the runs.
-        let (mut levels, mut seeds) = (SortedSet::new(), SortedSet::new());
+        let (mut levels, mut seeds) = (BTreeSet::new(), BTreeSet::new());
         faulty.retain(|(seed, (group, excess))| {
             *excess > 0
                 && !self.policy.allows(&group.site)
                 && levels.insert((group.site.clone(), *excess))
                 && seeds.insert(*seed)
         });
-        let mut sites = SortedSet::new();
+        let mut sites = BTreeSet::new();
         let further =
             Vec::from_iter(faulty.extract_if(.., |(_, (it, _))| !sites.insert(it.site.clone())));
         faulty.extend(further);

@@ -1,9 +1,8 @@
 //! Turns the findings of a test's runs into one warning per site.
 
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
-
-use steadfast::__private::collections::{SortedMap, SortedSet};
 
 use super::{Examiner, observations};
 use crate::check::ownership::{Finding, Problem, Site};
@@ -21,10 +20,10 @@ impl Examiner<'_> {
     pub(super) fn confirm_suspects(&self) -> Result<Option<String>, String> {
         let policy = self.policy;
         let queue = replay_order(by_seed(policy)?);
-        let seeds: SortedSet<u64> = queue.iter().map(|replay| replay.seed).collect();
+        let seeds: BTreeSet<u64> = queue.iter().map(|replay| replay.seed).collect();
         let budget = (seeds.len() / SEEDS_PER_REPLAY).clamp(REPLAYS_MIN, REPLAYS_MAX);
         policy.is_confirming.store(true, Ordering::Relaxed);
-        let mut replayed = SortedSet::new();
+        let mut replayed = BTreeSet::new();
         let mut confirmed = leaking_sites(&first_findings(policy, |_| true)?);
         for Replay { seed, site, .. } in queue {
             if replayed.len() == budget || confirmed.contains(&site) || !replayed.insert(seed) {
@@ -51,7 +50,7 @@ impl Examiner<'_> {
     /// note if there are too many.
     pub(super) fn confirm_errors(&self) -> Result<Option<String>, String> {
         let mut unread = Vec::new();
-        let mut repeats = SortedMap::<_, usize>::new();
+        let mut repeats = BTreeMap::<_, usize>::new();
         for (seed, observation) in by_seed(self.policy)? {
             if let Observation::UnreadError(Finding { site, detail, .. }) = observation {
                 let repeat = repeats.entry((site.clone(), detail)).or_default();
@@ -62,7 +61,7 @@ impl Examiner<'_> {
         // A new message is the most likely to come from a path that logs nothing.
         unread.sort();
         self.policy.reads_logs.store(true, Ordering::Relaxed);
-        let (mut replayed, mut confirmed) = (SortedSet::new(), SortedSet::new());
+        let (mut replayed, mut confirmed) = (BTreeSet::new(), BTreeSet::new());
         for (_, seed, site) in unread {
             if confirmed.contains(&site) || !replayed.insert(seed) {
                 continue;
@@ -115,7 +114,7 @@ struct Replay {
 /// Orders the seeds with suspects. The kinds of suspects take turns, and each starts with its highest
 /// counts. Seeds that look like an earlier one come last.
 fn replay_order(observations: Vec<(u64, Observation)>) -> Vec<Replay> {
-    let mut kinds = SortedMap::<_, SortedMap<Reverse<u64>, Vec<u64>>>::new();
+    let mut kinds = BTreeMap::<_, BTreeMap<Reverse<u64>, Vec<u64>>>::new();
     for (seed, observation) in observations {
         if let Observation::Suspects(site, reason, count) = observation {
             kinds
@@ -156,7 +155,7 @@ pub(crate) fn first_findings(
         }
     }
     let logged = found.extract_if(.., |(_, finding)| finding.problem == Problem::LoggedError);
-    let mut logged = SortedSet::from_iter(logged.map(|(_, finding)| finding.site));
+    let mut logged = BTreeSet::from_iter(logged.map(|(_, finding)| finding.site));
     let possibly = found
         .iter()
         .filter(|(_, finding)| finding.problem == Problem::PossiblyLoggedError);

@@ -8,8 +8,9 @@ mod generated;
 mod neighbourhood;
 mod recording;
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedSet;
 
 use self::changes::{changed_inputs, missing_premises};
 pub(crate) use self::generated::{plan_of_seed, plans_of};
@@ -170,7 +171,7 @@ struct Search<'a> {
     /// The recorded [`Outcome::key`].
     key: &'a str,
     /// The preconditions of the failure that no run has met.
-    missing: SortedSet<String>,
+    missing: BTreeSet<String>,
     reports: Vec<RunReport>,
     /// The number of random neighbours that have passed.
     samples: u32,
@@ -340,7 +341,7 @@ fn weak_evidence(rate: FailureRate, passed: u32) -> Option<String> {
     ))
 }
 
-fn missing_events(missing: &SortedSet<String>) -> String {
+fn missing_events(missing: &BTreeSet<String>) -> String {
     let mut events: Vec<_> = missing.iter().take(LISTED_MAX).cloned().collect();
     if missing.len() > LISTED_MAX {
         events.push(format!("{} more", missing.len() - LISTED_MAX));

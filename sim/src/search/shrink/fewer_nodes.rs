@@ -1,6 +1,7 @@
 //! Reduces the number of nodes in a plan.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::runtime::NodeId;
 
 use crate::plan::Plan;
@@ -41,8 +42,8 @@ pub(super) fn with_nodes(plan: &Plan, count: u32) -> Plan {
 }
 
 /// Returns the nodes to keep, mapped to their new ids.
-fn kept(plan: &Plan, count: u32) -> SortedMap<NodeId, NodeId> {
-    let mut references: SortedMap<NodeId, u64> = SortedMap::new();
+fn kept(plan: &Plan, count: u32) -> BTreeMap<NodeId, NodeId> {
+    let mut references: BTreeMap<NodeId, u64> = BTreeMap::new();
     let operations = plan.operations.iter().map(|operation| operation.node);
     let targets = plan
         .episodes

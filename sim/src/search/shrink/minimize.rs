@@ -1,10 +1,9 @@
 //! The search loop, generic over how plans are run.
 
 use std::cell::RefCell;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::ControlFlow;
 
-use steadfast::__private::collections::SortedSet;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::search::{Candidate, Search};
@@ -57,7 +56,7 @@ pub(super) fn minimize<A: Oracle>(
     let can_be_run = |plan: &Plan| plan.topology.nodes >= nodes_min && plan.validate().is_ok();
     let mut search = Search::new(&smallest.plan, premises);
     // Never run a plan twice, which would waste time or cause a cycle.
-    let mut seen = SortedSet::from([digest(&smallest.plan)]);
+    let mut seen = BTreeSet::from([digest(&smallest.plan)]);
     loop {
         // Generate candidates speculatively, assuming that the pending ones will be
         // rejected.

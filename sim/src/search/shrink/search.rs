@@ -1,7 +1,7 @@
 //! Chooses the next candidate. The search is pure: the caller runs the plans and reports
 //! which fail.
 
-use steadfast::__private::collections::SortedSet;
+use std::collections::BTreeSet;
 
 use super::deletion::Deletion;
 use super::variants;
@@ -129,7 +129,7 @@ pub(super) struct Search<'a> {
 impl<'a> Search<'a> {
     /// Starts a search from this plan.
     pub(super) fn new(plan: &Plan, premises: Option<&'a Premises>) -> Self {
-        let values: SortedSet<_> = plan
+        let values: BTreeSet<_> = plan
             .operations
             .iter()
             .map(|operation| operation.value)

@@ -1,6 +1,6 @@
 //! A pool of pre-forked workers that process jobs one at a time.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, PipeReader, PipeWriter};
 use std::marker::PhantomData;
 use std::mem;
@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use steadfast::__private::collections::SortedMap;
 
 use crate::run::isolation::{Child, ForkError, STACK_BYTES, fork, on_lone_thread};
 use crate::run::{FrameError, FrameReader, read_frame, wait_readable, write_frame};
@@ -140,7 +139,7 @@ where
         mut take: impl FnMut(T) -> ControlFlow<()>,
     ) -> Result<(), PoolError> {
         let mut jobs = (0_u64..).zip(jobs).fuse().peekable();
-        let mut waiting: SortedMap<u64, JobResult<T>> = SortedMap::new();
+        let mut waiting: BTreeMap<u64, JobResult<T>> = BTreeMap::new();
         let mut next = 0;
         let window = (self.workers.len() * WAITING_MAX) as u64;
         while !self.stop.load(Ordering::Relaxed) {

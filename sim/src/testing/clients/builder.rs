@@ -1,10 +1,10 @@
 //! The builder for test clients.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 
 use super::call::{Client, ClientCall};
@@ -88,7 +88,7 @@ pub struct Clients<S> {
     validate: Arc<ValidateCall>,
     check: Check,
     connect: Connect<S>,
-    operations: SortedMap<&'static str, RunOperation<S>>,
+    operations: BTreeMap<&'static str, RunOperation<S>>,
     keys: Option<Vec<Label>>,
     clients: Option<u16>,
     count: u32,
@@ -123,7 +123,7 @@ impl<S: Send + Sync + 'static> Clients<S> {
                 let connecting = connect(client);
                 Box::pin(async move { connecting.await.map(Arc::new) })
             }),
-            operations: SortedMap::new(),
+            operations: BTreeMap::new(),
             keys: None,
             clients: None,
             count: OPERATIONS,

@@ -7,7 +7,6 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::future::maybe_done;
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::runtime::{Incarnation, NodeId};
 
@@ -32,7 +31,7 @@ const STARTUP: Duration = Duration::from_secs(3);
 pub(super) struct Driver<S> {
     pub(super) validate: Arc<ValidateCall>,
     pub(super) connect: Connect<S>,
-    pub(super) operations: SortedMap<&'static str, RunOperation<S>>,
+    pub(super) operations: BTreeMap<&'static str, RunOperation<S>>,
     pub(super) clients: u16,
     pub(super) timeout: Duration,
     pub(super) reuses_connections: bool,

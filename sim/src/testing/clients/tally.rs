@@ -3,8 +3,9 @@
 //! Each run has its own process and returns only a report, which has no field for these
 //! counts. Each run therefore appends them to a shared list.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedMap;
 
 use crate::run::SharedList;
 
@@ -31,7 +32,7 @@ impl OperationCounts {
 }
 
 /// The counts of each operation, by its name.
-pub(in crate::testing) type CountsByName = SortedMap<String, OperationCounts>;
+pub(in crate::testing) type CountsByName = BTreeMap<String, OperationCounts>;
 
 /// Totals accumulated across processes.
 pub(in crate::testing) struct Tally(SharedList<Vec<(String, OperationCounts)>>);

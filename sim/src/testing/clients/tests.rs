@@ -1,10 +1,8 @@
 //! Clients issue the planned requests and record the results in their histories.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-
-use steadfast::__private::collections::SortedMap;
 
 use super::tally::CountsByName;
 use super::{ClientCall, Clients, NotDone, OperationCounts, OperationMix, Tally};
@@ -15,7 +13,7 @@ use crate::testing::test;
 use crate::testing::tests::{SECOND, assert_contains, crash, failure};
 
 /// A minimal store: a map outside the nodes.
-type Map = Mutex<SortedMap<String, String>>;
+type Map = Mutex<BTreeMap<String, String>>;
 
 /// A client's handle to the map.
 struct Handle(Arc<Map>);

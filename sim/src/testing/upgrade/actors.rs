@@ -1,10 +1,10 @@
 //! Starts and calls the stored actors at the end of an upgrade.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use steadfast::__private::collections::SortedMap;
 use steadfast::__private::system::activate;
 use steadfast::actor::ActorError;
 use steadfast::cluster::{ReceiverError, Rejection};
@@ -39,7 +39,7 @@ pub(super) struct ActorCheck<'a> {
     pub(super) probe: Option<Probe>,
     pub(super) call_limit: Duration,
     /// The actors that have yet to pass, each with its most specific error.
-    pub(super) pending: Mutex<SortedMap<RegistryKey, Option<String>>>,
+    pub(super) pending: Mutex<BTreeMap<RegistryKey, Option<String>>>,
 }
 
 impl ActorCheck<'_> {

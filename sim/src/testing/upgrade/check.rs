@@ -1,10 +1,10 @@
 //! The check at the end of an upgrade. The workload alone would not show a broken release, because
 //! an error is always linearizable.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::__private::system::actor_types;
 use steadfast::cluster::{ChildError, ChildLocation, Cluster, ClusterChild};
 use steadfast::registry::RegistryKey;
@@ -79,8 +79,8 @@ async fn check_release(world: &World, nodes: &[NodeId], release: Release) -> Opt
         release,
         limit: limit / 3,
         last_error: "no node responds".to_owned(),
-        given_up: SortedMap::new(),
-        actors: SortedSet::new(),
+        given_up: BTreeMap::new(),
+        actors: BTreeSet::new(),
     };
     let surveyed = world.within(limit, Box::pin(survey.run(nodes))).await;
     if let Some(runtime) = SimRuntime::current() {
@@ -126,9 +126,9 @@ struct Survey<'a> {
     limit: Duration,
     last_error: String,
     /// The children that any attempt has found given up, with their failures.
-    given_up: SortedMap<RegistryKey, Label>,
+    given_up: BTreeMap<RegistryKey, Label>,
     /// The stored actors of the release's types.
-    actors: SortedSet<RegistryKey>,
+    actors: BTreeSet<RegistryKey>,
 }
 
 impl Survey<'_> {

@@ -1,9 +1,9 @@
 //! Compares the results of the two releases' handlers. This needs no message of its own, so it also
 //! covers a workload that ignores its errors.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 
 use super::{RETRY_DELAY, is_allowed, with_log};
@@ -46,7 +46,7 @@ fn compare<'a>(
     }
     // Reasons often contain amounts, times or keys.
     let pattern = |call: &FailedCall| without_numbers(&call.reason);
-    let mut by_reason = SortedMap::<_, Vec<_>>::new();
+    let mut by_reason = BTreeMap::<_, Vec<_>>::new();
     for call in failed {
         by_reason.entry(pattern(call)).or_default().push(call);
     }
@@ -85,10 +85,7 @@ pub(super) fn find_failing_type(world: &World) -> Option<String> {
     problem
 }
 
-fn find_regression(
-    world: &World,
-    results: &SortedMap<(Label, Release), Results>,
-) -> Option<String> {
+fn find_regression(world: &World, results: &BTreeMap<(Label, Release), Results>) -> Option<String> {
     let shared = world.shared();
     results.iter().find_map(|((name, release), own)| {
         let other = results.get(&(name.clone(), release.other()))?;

@@ -1,18 +1,18 @@
 //! The scalars of a value by their places, which show where it differs from its decoded copy.
 
 use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
 use super::{Container, DEPTH_MAX, Walk, Walker, mix};
 use crate::cluster::message::catch_errors;
-use crate::collections::{SortedMap, SortedSet};
 
 /// Identifies a field of one kind of struct.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::cluster::encoding) struct FieldId(u64);
 
-pub(in crate::cluster::encoding) type FieldIds = SortedSet<FieldId>;
+pub(in crate::cluster::encoding) type FieldIds = BTreeSet<FieldId>;
 
 impl FieldId {
     /// `struct_kind` is the sum of the digests of all names in the struct.
@@ -23,7 +23,7 @@ impl FieldId {
 
 /// The scalars of a value by their places, which shows where two values differ. A place is a hash of
 /// the way from the root, in which all elements of a sequence are alike.
-pub(in crate::cluster::encoding) type Places = SortedMap<u64, Scalars>;
+pub(in crate::cluster::encoding) type Places = BTreeMap<u64, Scalars>;
 
 /// The sums of the digests of some scalars.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]

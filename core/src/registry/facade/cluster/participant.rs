@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::agent::{Agent, FOLLOW_LIMIT};
 use super::peers::{POLL_INTERVAL, TTL};
-use super::records::{NodeBackend, Progress, Stage, Switch};
+use super::records::{NodeBackend, Progress, Records, Stage, Switch};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::ProcessId;
@@ -253,16 +253,7 @@ impl Participant<'_> {
         self.holders = holders(&*self.old);
         self.check_holders()?;
         let records = agent.known.lock().records.clone();
-        // Values from two backends have no order, so any merge could undo a confirmed write.
-        let differs = |node: &&NodeId| {
-            **node != agent.node
-                && records
-                    .progress(self.switch, **node)
-                    .is_some_and(|peer| peer.values != values())
-        };
-        if let Some(node) = self.switch.nodes.keys().find(differs) {
-            return Err(format!("the registry-wide values differ from those of {node}: make them equal with `put_meta` and `delete_meta`").into());
-        }
+        self.check_equal_values(&records, values())?;
         if self.changes_backend() {
             self.claim().await?;
             let is_unused = records
@@ -305,6 +296,19 @@ impl Participant<'_> {
         let mut nodes = self.holders.iter().map(|holder| holder.node);
         match nodes.find(|node| !self.switch.nodes.contains_key(node)) {
             Some(node) => Err(format!("{node} has names, but does not take part").into()),
+            None => Ok(()),
+        }
+    }
+
+    /// Fails if a peer's registry-wide values do not have the hash `own`. Values from two backends
+    /// have no order, so any merge could undo a confirmed write.
+    fn check_equal_values(&self, records: &Records, own: u64) -> Result<(), Failure> {
+        let differs = |node: &&NodeId| {
+            let progress = records.progress(self.switch, **node);
+            **node != self.agent.node && progress.is_some_and(|peer| peer.values != own)
+        };
+        match self.switch.nodes.keys().find(differs) {
+            Some(node) => Err(format!("the registry-wide values differ from those of {node}: make them equal with `put_meta` and `delete_meta`").into()),
             None => Ok(()),
         }
     }

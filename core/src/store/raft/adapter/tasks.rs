@@ -4,14 +4,13 @@
 //! openraft spawns several tasks per read, which would be expensive as separate processes.
 //! Tasks are polled only when woken, in wake-up order.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 
 use super::current_runtime::Work;
-use crate::collections::SortedMap;
 use crate::sync::Mutex;
 
 /// The number of polls after which the runner yields to other tasks on its thread.
@@ -97,7 +96,7 @@ impl Tasks {
         Runner {
             budget: POLL_BUDGET,
             tasks: self.clone(),
-            running: SortedMap::new(),
+            running: BTreeMap::new(),
         }
     }
 }
@@ -113,7 +112,7 @@ pub(crate) struct Runner {
     tasks: Tasks,
     /// See [`POLL_BUDGET`].
     pub(crate) budget: usize,
-    running: SortedMap<u64, Task>,
+    running: BTreeMap<u64, Task>,
 }
 
 impl Runner {

@@ -4,7 +4,8 @@
 //! The store caches a bounded number of responses per session, and rejects a proposal that precedes
 //! all of them. A proposal is therefore sent only within that distance of the oldest pending one.
 
-use crate::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use crate::runtime::Timestamp;
 use crate::store::machine::{SessionId, Stamp};
 use crate::sync::{Mutex, Notify};
@@ -20,7 +21,7 @@ struct Session {
     id: SessionId,
     last_serial: u64,
     /// The proposals that may still be retried, by serial number.
-    pending: SortedMap<u64, Pending>,
+    pending: BTreeMap<u64, Pending>,
 }
 
 /// The node's current session, if it has one.
@@ -37,7 +38,7 @@ impl Dedup {
         self.session.lock().get_or_insert_with(|| Session {
             id,
             last_serial: 0,
-            pending: SortedMap::new(),
+            pending: BTreeMap::new(),
         });
     }
 
@@ -82,7 +83,7 @@ pub(super) struct StampGuard<'a> {
 
 impl StampGuard<'_> {
     /// Calls `f` with the pending proposals of this one's session, unless that has ended.
-    fn with_pending<T>(&self, f: impl FnOnce(&mut SortedMap<u64, Pending>) -> T) -> Option<T> {
+    fn with_pending<T>(&self, f: impl FnOnce(&mut BTreeMap<u64, Pending>) -> T) -> Option<T> {
         let mut session = self.dedup.session.lock();
         // A later session uses the same serial numbers for other proposals.
         let is_own = |session: &&mut Session| session.id == self.stamp.session;

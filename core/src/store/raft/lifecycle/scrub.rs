@@ -5,10 +5,10 @@
 //!
 //! Reads pass through the page cache. It hides damage to the medium until the pages are evicted.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::runtime::audit::Concern;
@@ -43,7 +43,7 @@ struct Scrubber {
     options: RaftOptions,
     log: SharedLog,
     /// The files that the previous pass could not read, with the number of such passes in a row.
-    unreadable: SortedMap<FileName, u32>,
+    unreadable: BTreeMap<FileName, u32>,
 }
 
 /// Verifies the files periodically.
@@ -52,7 +52,7 @@ pub(crate) async fn run(replica: Arc<Replica>, options: RaftOptions, log: Shared
         replica: replica.clone(),
         options,
         log,
-        unreadable: SortedMap::new(),
+        unreadable: BTreeMap::new(),
     };
     loop {
         let interval = scrubber.options.scrub_interval;

@@ -7,13 +7,12 @@
 //! without them, because a voter may start late. Any data that the rest hold then belongs
 //! to a different cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_util::future::join_all;
 use openraft::error::RaftError;
 
-use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::runtime::audit::Concern;
@@ -51,7 +50,7 @@ enum Decision {
 /// cluster exists, and `waited` if the others have had enough time to respond.
 fn decide(
     (voters, id): (&BTreeSet<u32>, u32),
-    statuses: &SortedMap<u32, VoterStatus>,
+    statuses: &BTreeMap<u32, VoterStatus>,
     must_join: bool,
     waited: bool,
 ) -> Decision {
@@ -205,7 +204,7 @@ async fn bootstrap(replica: &Replica, without: BTreeSet<u32>) -> Option<ExitReas
 
 /// Returns a warning that explains why a node without data cannot participate, if one
 /// applies.
-fn warning(replica: &Replica, statuses: SortedMap<u32, VoterStatus>) -> Option<BootstrapWarning> {
+fn warning(replica: &Replica, statuses: BTreeMap<u32, VoterStatus>) -> Option<BootstrapWarning> {
     let Affiliation::New { must_join, .. } = replica.identity.get() else {
         return None;
     };
@@ -236,7 +235,7 @@ fn warning(replica: &Replica, statuses: SortedMap<u32, VoterStatus>) -> Option<B
 }
 
 /// Queries all other voters concurrently.
-async fn query_all(replica: &Replica) -> SortedMap<u32, VoterStatus> {
+async fn query_all(replica: &Replica) -> BTreeMap<u32, VoterStatus> {
     let others = replica.initial_voters.iter().copied();
     let others = others.filter(|voter| *voter != replica.id());
     let statuses = join_all(others.map(|voter| query(replica, voter))).await;

@@ -10,10 +10,10 @@
 //! If the others have no quorum without the node, it waits: it may have been the only one
 //! that knew of a committed entry.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::ready;
 
-use crate::collections::SortedMap;
 use crate::process::ExitReason;
 use crate::runtime::{BoxFuture, Clock, NodeId};
 use crate::store::raft::adapter::Batch;
@@ -26,7 +26,7 @@ use crate::store::raft::transport::{PieceStatus, Request, Response};
 /// concurrently, because a starting node gives up if its own does not begin.
 pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
     let replica = &*replica;
-    let mut repairs: SortedMap<NodeId, BoxFuture<'_, ()>> = SortedMap::new();
+    let mut repairs: BTreeMap<NodeId, BoxFuture<'_, ()>> = BTreeMap::new();
     std::future::poll_fn(|task| {
         loop {
             repairs.retain(|_, repair| repair.as_mut().poll(task).is_pending());

@@ -1,11 +1,10 @@
 //! The state of joins, on the joining node and on the leader. The protocol is in
 //! `membership/join.rs` and `membership/admission.rs`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::run::Replica;
-use crate::collections::SortedMap;
 use crate::runtime::{NodeId, Timestamp};
 use crate::store::raft::identity::{Affiliation, ClusterId};
 use crate::store::raft::options::RaftOptions;
@@ -21,7 +20,7 @@ pub(crate) struct Joining {
     /// Whether this node has requested its own removal, in order to return as a learner.
     is_resigning: AtomicBool,
     /// The affiliations that the seeds reported.
-    pub(crate) affiliations: Mutex<SortedMap<u32, Affiliation>>,
+    pub(crate) affiliations: Mutex<BTreeMap<u32, Affiliation>>,
 }
 
 impl Joining {
@@ -126,7 +125,7 @@ pub(crate) fn problem(replica: &Replica) -> Option<JoinProblem> {
 pub(crate) struct Candidates {
     pub(crate) voters_max: usize,
     /// The time of each learner's last request.
-    pub(crate) last_request: Mutex<SortedMap<u32, Timestamp>>,
+    pub(crate) last_request: Mutex<BTreeMap<u32, Timestamp>>,
     /// Held during a promotion. A second one that was chosen meanwhile would remove the voters
     /// that the first has added.
     pub(crate) promotion: Semaphore,

@@ -7,7 +7,7 @@
 //! Behind a backlog of large proposals, every other entry takes small ones first. Otherwise
 //! one client's upload would make the writes of all locks and registries time out.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -15,7 +15,6 @@ use std::task::{Context, Poll, Waker};
 use openraft::error::RaftError;
 
 use super::run::Replica;
-use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
@@ -102,7 +101,7 @@ struct Queue {
     open: bool,
     waiting: VecDeque<QueuedStep>,
     /// The large proposals in flight, each with the receivers of its retries.
-    in_flight: SortedMap<Id, Vec<ReplySender<Outcome>>>,
+    in_flight: BTreeMap<Id, Vec<ReplySender<Outcome>>>,
     /// Whether this run has reported that the store is full.
     is_full_reported: bool,
     /// Whether the last entry has taken small proposals first.
@@ -137,7 +136,7 @@ impl Proposals {
         Self(Arc::new(Mutex::new(Queue {
             open: true,
             waiting: VecDeque::new(),
-            in_flight: SortedMap::new(),
+            in_flight: BTreeMap::new(),
             is_full_reported: false,
             has_overtaken: false,
             writer: None,

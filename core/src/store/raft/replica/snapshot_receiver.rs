@@ -1,12 +1,12 @@
 //! Receiving a snapshot. Each piece is decoded and written to disk as it arrives.
 
+use std::collections::BTreeMap;
 use std::io::Cursor;
 use std::sync::Arc;
 
 use openraft::Snapshot;
 
 use super::run::Replica;
-use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::runtime::{Clock, Timestamp};
 use crate::store::Value;
@@ -49,7 +49,7 @@ struct State {
     unfinished: Option<Unfinished>,
     progress: Option<Progress>,
     /// By transfer. The snapshot data that passes through openraft is only that number.
-    complete: SortedMap<u64, Complete>,
+    complete: BTreeMap<u64, Complete>,
     /// The last transfer that succeeded. Its sender repeats the last piece if the installation
     /// outlasts the request, and would otherwise start again with a newer snapshot.
     installed: Option<u64>,

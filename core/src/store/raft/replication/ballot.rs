@@ -9,17 +9,16 @@
 //! votes still intersect every majority without any one suspect. With three voters, that
 //! requires two nodes that are not suspect, or all three.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 
-use crate::collections::SortedMap;
 use crate::store::raft::adapter::Vote;
 use crate::store::raft::quorum::is_majority;
 use crate::sync::Mutex;
 
 /// The nodes that have granted a vote, and whether each is suspect.
-pub(crate) type Grants = SortedMap<u32, bool>;
+pub(crate) type Grants = BTreeMap<u32, bool>;
 
 /// Returns `true` if the grants elect a candidate that has all committed entries.
 pub(crate) fn is_safe(voters: &[BTreeSet<u32>], grants: &Grants) -> bool {
@@ -37,7 +36,7 @@ pub(crate) fn is_safe(voters: &[BTreeSet<u32>], grants: &Grants) -> bool {
 struct Tally {
     vote: Option<Vote>,
     grants: Grants,
-    waiting: SortedMap<u32, Waker>,
+    waiting: BTreeMap<u32, Waker>,
 }
 
 /// The votes for this node's latest candidacy. openraft counts any majority, so it receives

@@ -1,11 +1,10 @@
 //! A leader's knowledge of its followers, beyond openraft's replication progress.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use openraft::raft::AppendEntriesResponse;
 
-use crate::collections::SortedMap;
 use crate::runtime::Timestamp;
 use crate::store::raft::adapter::Vote;
 use crate::sync::Mutex;
@@ -38,7 +37,7 @@ struct Follower {
 #[derive(Default)]
 struct State {
     vote: Option<Vote>,
-    followers: SortedMap<u32, Follower>,
+    followers: BTreeMap<u32, Follower>,
 }
 
 /// The followers in this node's latest term as leader. Shared by the processes of one run.
@@ -51,7 +50,7 @@ impl Followers {
         let mut state = self.0.lock();
         if state.vote < Some(vote) {
             state.vote = Some(vote);
-            state.followers = SortedMap::new();
+            state.followers = BTreeMap::new();
         }
         (state.vote == Some(vote)).then(|| f(state.followers.entry(node).or_default()))
     }

@@ -1,5 +1,6 @@
 //! openraft's RPCs to other nodes.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -20,7 +21,6 @@ use super::disk_delay::DiskDelay;
 use super::followers::Followers;
 use super::leadership::Leadership;
 use super::snapshot_sender::SnapshotTransfer;
-use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::Node;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
@@ -75,7 +75,7 @@ pub(crate) struct Peers {
     pub(crate) disk_delay: DiskDelay,
     /// The peers with a reported send failure since their last response, each with the term of the
     /// report. A client cannot keep this, because openraft creates new ones for every read.
-    pub(crate) reported: Arc<Mutex<SortedMap<NodeId, u64>>>,
+    pub(crate) reported: Arc<Mutex<BTreeMap<NodeId, u64>>>,
     /// The size of the pieces of a snapshot, in bytes.
     pub(crate) piece_len: usize,
 }

@@ -1,8 +1,8 @@
 //! The process that serves requests from other nodes.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::runtime::{
@@ -43,7 +43,7 @@ pub(crate) async fn run(replica: Arc<Replica>, port: Port, in_flight_max: usize)
         Ok(responder) => responder,
         Err(failure) => return failure.escalate(),
     };
-    let mut peers = SortedMap::<NodeId, Permits>::new();
+    let mut peers = BTreeMap::<NodeId, Permits>::new();
     while let Some(request) = responder.receive().await {
         let permits = peers.entry(request.from).or_default();
         let permit = permits.try_acquire(client_work_max);

@@ -1,10 +1,10 @@
 //! State shared by a store's processes on one node: the state machine and its waiters.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard};
 use std::task::{Poll, Waker};
 
 use super::divergence::{Halt, StateHashes};
-use crate::collections::SortedMap;
 use crate::runtime::Timestamp;
 use crate::store::lease_clock::LeaseClock;
 use crate::store::machine::{LeaseChange, Machine};
@@ -39,7 +39,7 @@ pub(crate) struct ReplicaState {
     /// The reason why this node has stopped serving.
     pub(crate) halted: Option<Halt>,
     /// The waiters by number.
-    waiting: SortedMap<u64, Waiter>,
+    waiting: BTreeMap<u64, Waiter>,
     last_waiter: u64,
     /// The task that waits for deadlines to change.
     pub(crate) expiry_waker: Option<Waker>,
@@ -59,7 +59,7 @@ impl ReplicaState {
             is_departing: false,
             hashes: StateHashes::default(),
             halted: None,
-            waiting: SortedMap::new(),
+            waiting: BTreeMap::new(),
             last_waiter: 0,
             expiry_waker: None,
         }

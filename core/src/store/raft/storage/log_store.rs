@@ -1,5 +1,6 @@
 //! The log and the vote, on disk and in memory.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use openraft::entry::RaftPayload as _;
@@ -9,7 +10,6 @@ use super::mark::MarkWriter;
 use super::record::{LogContent, Record, SegmentKind};
 use super::segments::{Obsolete, RecoveredLog, Segments};
 use super::snapshot_progress::SavedSnapshots;
-use crate::collections::SortedMap;
 use crate::runtime::{AnyRuntime, Clock, FileName, Observer as _, StorageError};
 use crate::store::raft::adapter::{Entry, LogId, Vote, Weight, discard};
 use crate::store::raft::log_events::{LogEvents, log_entry};
@@ -143,10 +143,10 @@ impl LogStore {
     }
 
     /// Returns the files of this log with their lengths, which are unknown after a failed write.
-    pub(crate) fn files(&self) -> Result<SortedMap<FileName, usize>, StorageError> {
+    pub(crate) fn files(&self) -> Result<BTreeMap<FileName, usize>, StorageError> {
         self.check_intact()?;
         if self.is_blank {
-            return Ok(SortedMap::new());
+            return Ok(BTreeMap::new());
         }
         Ok(self.segments.lens())
     }

@@ -12,6 +12,7 @@
 //! The log consists of segment files. In format 2, each begins with [`Record::Begin`], and each
 //! write ends with [`Record::Written`]. Format 1 is a single file without these records.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use openraft::EntryPayload;
@@ -19,7 +20,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::collections::SortedMap;
 use crate::store::raft::adapter::{Entry, LogId, Vote};
 use crate::store::raft::codec::encoded_len;
 
@@ -72,7 +72,7 @@ pub(crate) struct LogContent {
     pub(crate) vote: Option<Vote>,
     pub(crate) committed: Option<LogId>,
     pub(crate) purged: Option<LogId>,
-    pub(crate) entries: SortedMap<u64, StoredEntry>,
+    pub(crate) entries: BTreeMap<u64, StoredEntry>,
     /// The number of the last complete write; 0 in format 1.
     pub(crate) writes: u64,
     /// Set if the node may have lost entries that it acknowledged to leaders up to this one.
@@ -120,7 +120,7 @@ impl LogContent {
     }
 
     /// Removes and returns the entries up to `log_id`.
-    pub(crate) fn purge(&mut self, log_id: LogId) -> SortedMap<u64, StoredEntry> {
+    pub(crate) fn purge(&mut self, log_id: LogId) -> BTreeMap<u64, StoredEntry> {
         self.purged = self.purged.max(Some(log_id));
         let kept = self.entries.split_off(&log_id.index.saturating_add(1));
         std::mem::replace(&mut self.entries, kept)

@@ -6,11 +6,11 @@
 //! A segment is also started before each snapshot, which then includes all entries of the earlier
 //! ones. Its first write repeats the rest of the log's state, so recovery needs nothing from them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::files::Files;
 use super::record::{LogContent, Replayed, Tail};
-use crate::collections::SortedMap;
 use crate::runtime::{FileName, Storage, StorageError};
 use crate::sync::Mutex;
 
@@ -112,7 +112,7 @@ impl Segments {
     }
 
     /// Returns the name and the length of each segment.
-    pub(crate) fn lens(&self) -> SortedMap<FileName, usize> {
+    pub(crate) fn lens(&self) -> BTreeMap<FileName, usize> {
         let segments = self.list.iter();
         segments
             .map(|segment| (segment.file.clone(), segment.len))

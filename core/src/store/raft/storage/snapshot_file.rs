@@ -6,7 +6,7 @@
 //!
 //! In format 1, the file holds a checksum, the metadata and [`Machine::snapshot`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,6 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::files::{Condition, Files};
 use super::snapshot_progress::{SavedSnapshots, SnapshotProgress};
-use crate::collections::SortedMap;
 use crate::runtime::file_format::{self, FormatError};
 use crate::runtime::{FileName, Storage, StorageError};
 use crate::store::Value;
@@ -64,7 +63,7 @@ pub(crate) struct LoadedSnapshot {
 struct State {
     current: Option<Meta>,
     /// The checksums of the files of the current snapshot.
-    checksums: SortedMap<FileName, u64>,
+    checksums: BTreeMap<FileName, u64>,
     /// The highest ID in use, once the part files have been listed.
     last_id: Option<u64>,
     /// The IDs of snapshots that are being written.
@@ -223,7 +222,7 @@ impl SnapshotFiles {
         self.state.lock().finished.insert(manifest.id);
         let bytes = file_format::encode(VERSION, manifest);
         self.files.write(&file, &bytes).await?;
-        let mut checksums = SortedMap::from([(file.clone(), xxh3_64(&bytes))]);
+        let mut checksums = BTreeMap::from([(file.clone(), xxh3_64(&bytes))]);
         for (number, checksum) in manifest.parts.iter().enumerate() {
             checksums.insert(self.part(manifest.id, number)?, *checksum);
         }

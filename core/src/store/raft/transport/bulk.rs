@@ -3,6 +3,7 @@
 //! A message is identified by its hash, so that a retry resumes it. A second connection would not
 //! protect heartbeats, because it shares the queue at the bottleneck.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -12,7 +13,6 @@ use super::endpoint::{Envelope, Transport};
 use super::reassembly::Partial;
 use super::rpc::{MessageId, Metadata, Request, Response};
 use super::window::{Bounds, Window};
-use crate::collections::SortedMap;
 use crate::runtime::{BoxFuture, Clock, NodeId, RequestError};
 use crate::store::raft::codec::{encode, encoded_len};
 use crate::store::raft::semaphore::{Semaphore, SemaphorePermit};
@@ -34,7 +34,7 @@ struct Link {
 #[derive(Clone)]
 pub(crate) struct Links {
     bounds: Bounds,
-    links: Arc<Mutex<SortedMap<NodeId, Link>>>,
+    links: Arc<Mutex<BTreeMap<NodeId, Link>>>,
 }
 
 impl Links {

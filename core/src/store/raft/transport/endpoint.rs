@@ -8,7 +8,7 @@
 //! | | the message; in the first protocol, empty if a request was rejected |
 //! | | [`Metadata`], unless the sender uses the first protocol |
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, MutexGuard};
 use std::task::{Poll, Waker};
 use std::time::Duration;
@@ -17,7 +17,6 @@ use super::bulk::Links;
 use super::reassembly::MessageBuffers;
 use super::rpc::{Metadata, Request, Response, decode_with_metadata};
 use super::window::Bounds;
-use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::Node;
 use crate::runtime::audit::Concern;
@@ -79,11 +78,11 @@ pub(crate) struct Envelope {
 #[derive(Default)]
 struct PeerTable {
     /// The latest known affiliations of other nodes.
-    peers: SortedMap<NodeId, Affiliation>,
+    peers: BTreeMap<NodeId, Affiliation>,
     /// Whether the last message of each peer had metadata.
-    uses_protocol_2: SortedMap<NodeId, bool>,
+    uses_protocol_2: BTreeMap<NodeId, bool>,
     /// The last mismatch reported for each peer.
-    reported: SortedMap<NodeId, PeerMismatch>,
+    reported: BTreeMap<NodeId, PeerMismatch>,
     /// The task that waits for nodes without data.
     waiting: Option<Waker>,
 }

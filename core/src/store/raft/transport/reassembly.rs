@@ -1,11 +1,11 @@
 //! The large messages that a node is receiving in chunks, or that wait to be fetched.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::rpc::MessageId;
-use crate::collections::SortedMap;
 use crate::runtime::{NodeId, Timestamp};
 use crate::store::Value;
 
@@ -27,7 +27,7 @@ impl MessageId {
 pub(crate) struct Partial {
     start: Arc<Vec<u8>>,
     /// Chunks that do not adjoin `start` yet, by offset.
-    ahead: SortedMap<usize, Value>,
+    ahead: BTreeMap<usize, Value>,
 }
 
 impl Partial {
@@ -65,7 +65,7 @@ struct Buffer {
 
 /// Large messages by peer. A complete one is kept for a while, because requests are retried.
 #[derive(Default)]
-pub(crate) struct MessageBuffers(SortedMap<(NodeId, MessageId), Buffer>);
+pub(crate) struct MessageBuffers(BTreeMap<(NodeId, MessageId), Buffer>);
 
 impl MessageBuffers {
     /// Returns a message, creating it if necessary.

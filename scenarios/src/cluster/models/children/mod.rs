@@ -3,10 +3,10 @@
 mod herd;
 mod model;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::cluster::{ChildError, ChildLocation, ChildType, Cluster, Rejection, RemoteError};
 use steadfast::process::Context;
 use steadfast::registry::RegistryKey as Key;
@@ -68,7 +68,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 struct Client {
     world: World,
     store: Store,
-    nodes: SortedMap<NodeId, (Host, System)>,
+    nodes: BTreeMap<NodeId, (Host, System)>,
     starts: Arc<Mutex<Starts>>,
     /// Whether the nodes have a registry.
     has_names: bool,
@@ -381,7 +381,7 @@ async fn run(world: World, context: Context) -> Checked {
     let mut rng = Rng::new(world.plan().seed, "cluster");
     let mut client = Client {
         store: LocalStore::start(context.node(), "store", LocalOptions::default())?,
-        nodes: SortedMap::new(),
+        nodes: BTreeMap::new(),
         starts: world.shared_state(),
         has_names: Rng::new(world.plan().seed, "names").chance(0.3),
         model: Model {

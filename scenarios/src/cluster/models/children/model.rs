@@ -1,6 +1,7 @@
 //! The nodes and states that the manual specifies for cluster children.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::runtime::NodeId;
 
 use super::super::cell::{Start, Starts};
@@ -26,10 +27,10 @@ pub(super) struct Cell {
 #[derive(Default)]
 pub(super) struct Model {
     pub(super) rebalances: bool,
-    pub(super) running: SortedSet<NodeId>,
-    pub(super) drained: SortedSet<NodeId>,
+    pub(super) running: BTreeSet<NodeId>,
+    pub(super) drained: BTreeSet<NodeId>,
     pub(super) isolated: Option<NodeId>,
-    pub(super) cells: SortedMap<&'static str, Cell>,
+    pub(super) cells: BTreeMap<&'static str, Cell>,
     pub(super) starts: Starts,
 }
 

@@ -7,7 +7,6 @@ use std::task::Waker;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedMap;
 use steadfast::actor::{
     Actor, ActorContext, ActorResult, ClusterActor, ReminderError, ReplyTo, StoredState,
 };
@@ -92,7 +91,7 @@ pub(super) struct Journal {
     /// An actor that stops while a reminder is due may be activated only a second later.
     held_until: Duration,
     /// The number of attempts to handle each reminder, and the time of the last.
-    attempts: SortedMap<u64, (u32, Duration)>,
+    attempts: BTreeMap<u64, (u32, Duration)>,
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

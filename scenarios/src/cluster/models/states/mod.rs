@@ -4,11 +4,11 @@
 mod model;
 mod releases;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join, try_join_all};
-use steadfast::__private::collections::SortedMap;
 use steadfast::__private::system::delete_state;
 use steadfast::System;
 use steadfast::actor::ActorError;
@@ -547,8 +547,8 @@ async fn run(world: World, context: Context) -> Checked {
                 Adoption::FirstNode,
                 Adoption::All,
             ]),
-            stored: SortedMap::new(),
-            active: SortedMap::new(),
+            stored: BTreeMap::new(),
+            active: BTreeMap::new(),
         },
         world: world.clone(),
     };

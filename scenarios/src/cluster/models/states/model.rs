@@ -1,6 +1,7 @@
 //! The behavior that the manual specifies for the stored states of a type of actors.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::cluster::StateReport;
 
 use super::super::sample::Sample;
@@ -39,8 +40,8 @@ pub(super) struct Instance {
 pub(super) struct Model {
     pub(super) release: Release,
     pub(super) adoption: Adoption,
-    pub(super) stored: SortedMap<String, Stored>,
-    pub(super) active: SortedMap<String, Instance>,
+    pub(super) stored: BTreeMap<String, Stored>,
+    pub(super) active: BTreeMap<String, Instance>,
 }
 
 impl Model {

@@ -1,9 +1,9 @@
 //! A checker that relates what a replica sees to the history of the owner's node.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, RegistryEvent};
 use steadfast::process::ProcessId;
 use steadfast::registry::{Cause, Metadata, RegistryKey, Rule};
@@ -43,7 +43,7 @@ struct Version {
 struct Claim {
     versions: Vec<Version>,
     /// The positions of its node at the first of them.
-    seen: SortedMap<NodeId, u64>,
+    seen: BTreeMap<NodeId, u64>,
     /// The record of the latest one, if its node had discovered a peer.
     stamped: Option<u64>,
 }
@@ -57,10 +57,10 @@ impl Claim {
 /// Follows the first scope, whose names are always unique.
 #[derive(Default)]
 pub(super) struct History {
-    claims: SortedMap<(RegistryKey, ProcessId), Claim>,
+    claims: BTreeMap<(RegistryKey, ProcessId), Claim>,
     /// For each replica, a record of each peer up to which it has certainly applied all changes.
-    positions: SortedMap<NodeId, SortedMap<NodeId, u64>>,
-    has_peer: SortedSet<NodeId>,
+    positions: BTreeMap<NodeId, BTreeMap<NodeId, u64>>,
+    has_peer: BTreeSet<NodeId>,
     may_lose_names: bool,
 }
 
@@ -113,7 +113,7 @@ impl History {
         self.has_peer.remove(&node);
         self.positions.remove(&node);
         if kind == "replicated" {
-            self.positions.insert(node, SortedMap::new());
+            self.positions.insert(node, BTreeMap::new());
         } else {
             // Other backends do not store stamps.
             let own = self.claims.iter_mut().filter(|(key, _)| key.1.node == node);

@@ -6,10 +6,10 @@
 mod history;
 mod tap;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::event::HealthStatus;
 use steadfast::process::{Context, Node, ProcessId, ProcessSpec};
 use steadfast::registry::consistent::{Consistent, ConsistentConfig, OnLoss};
@@ -160,7 +160,7 @@ struct Model {
     /// A panic during a switch, which no fault explains.
     switch_panic: Arc<Mutex<Option<String>>>,
     /// The last write of each node to each field since the nodes converged, unless one may be lost.
-    fields: Option<SortedMap<(&'static str, usize), Option<MetadataValue>>>,
+    fields: Option<BTreeMap<(&'static str, usize), Option<MetadataValue>>>,
 }
 
 impl Model {
@@ -443,7 +443,7 @@ impl Model {
                 expect_eq!(
                     "converged entries",
                     differences(owner, observer),
-                    SortedMap::new()
+                    BTreeMap::new()
                 )?;
                 expect_eq!(
                     "converged fields",
@@ -470,7 +470,7 @@ impl Model {
 
     /// Checks that each field has the value of a last write.
     fn check_fields(&mut self) -> Checked {
-        let writes = self.fields.replace(SortedMap::new()).unwrap_or_default();
+        let writes = self.fields.replace(BTreeMap::new()).unwrap_or_default();
         for (field, index) in writes.keys() {
             let value = self.replicas[*index].handle.registry.meta(field);
             let last = writes.iter().filter(|(key, _)| key.0 == *field);
@@ -581,7 +581,7 @@ async fn run(world: World, context: Context) -> Checked {
         may_have_anomalies: false,
         may_be_drained: [false; 3],
         switch_panic: Arc::default(),
-        fields: Some(SortedMap::new()),
+        fields: Some(BTreeMap::new()),
     };
     for index in 0..NODES.len() {
         let replica = model.start(index, &mut rng).await?;

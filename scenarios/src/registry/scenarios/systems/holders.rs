@@ -1,9 +1,9 @@
 //! A checker that compares the holders on all nodes, whichever backend each node uses.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedMap;
 use steadfast::event::{Event, RegistryEvent};
 use steadfast::process::ProcessId;
 use steadfast::registry::{Cause, RegistryKey};
@@ -49,11 +49,11 @@ impl fmt::Display for Promises {
 pub(super) struct Holders {
     promises: Promises,
     /// The holders of each name according to their own nodes, with the time of their claims.
-    held: SortedMap<RegistryKey, SortedMap<ProcessId, u64>>,
+    held: BTreeMap<RegistryKey, BTreeMap<ProcessId, u64>>,
     /// The time of each holder's exit, while its node has not crashed.
-    exited: SortedMap<ProcessId, u64>,
+    exited: BTreeMap<ProcessId, u64>,
     /// The time until which a node cannot detect the end of its session.
-    paused: SortedMap<NodeId, u64>,
+    paused: BTreeMap<NodeId, u64>,
 }
 
 impl Holders {

@@ -18,10 +18,10 @@ mod request;
 mod subscriber;
 mod writes;
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::process::{
     Address, Context, ExitReason, FullPolicy, Mailbox, ProcessId, ProcessSpec, mailbox,
 };
@@ -64,7 +64,7 @@ const SHUTDOWN: Duration = ms(10);
 
 /// The registrations that any node of the run has requested.
 #[derive(Default)]
-struct Requested(Mutex<SortedMap<(RegistryKey, ProcessId), Vec<Stored>>>);
+struct Requested(Mutex<BTreeMap<(RegistryKey, ProcessId), Vec<Stored>>>);
 
 /// The workload of one node. Any number of its steps may run concurrently.
 pub(crate) struct Exerciser {
@@ -81,10 +81,10 @@ pub(crate) struct Exerciser {
 struct State {
     holders: [Option<ProcessId>; SLOTS],
     /// The processes of the scenario that take the place of the holders, by its own index.
-    adopted: SortedMap<u64, ProcessId>,
+    adopted: BTreeMap<u64, ProcessId>,
     /// The mailboxes stay here, so that a sender can see at once which has received its message.
-    mailboxes: SortedMap<ProcessId, (Address<()>, Mailbox<()>)>,
-    vias: SortedMap<RegistryKey, Via<AnyRuntime, ()>>,
+    mailboxes: BTreeMap<ProcessId, (Address<()>, Mailbox<()>)>,
+    vias: BTreeMap<RegistryKey, Via<AnyRuntime, ()>>,
     subscribers: [Option<Subscriber>; SLOTS],
 }
 

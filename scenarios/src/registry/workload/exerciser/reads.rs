@@ -1,6 +1,7 @@
 //! Calls that change no registration. The standard checkers compare queries with the events.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::process::ProcessId;
 use steadfast::registry::{
     Keys, Outcome, Registry, RegistryEntry, RegistryError, RegistryKey, ViaError,
@@ -40,9 +41,9 @@ fn named(key: &RegistryKey) -> Asked {
 
 /// Returns the registrations of `owner`'s node that `observer` lacks, with a positive count, or has
 /// in excess. Ignores the scopes that `observer` has closed.
-pub(crate) fn differences(owner: &Registry, observer: &Registry) -> SortedMap<Stored, i64> {
+pub(crate) fn differences(owner: &Registry, observer: &Registry) -> BTreeMap<Stored, i64> {
     let node = owner.node().runtime().node();
-    let mut counts = SortedMap::new();
+    let mut counts = BTreeMap::new();
     for open in observer.scopes() {
         let is_exercised = SCOPES.iter().any(|(scope, _)| open.0 == *scope);
         for (registry, count) in [(owner, 1), (observer, -1)] {

@@ -4,10 +4,10 @@
 //! a failure that the library wrongly considers read. Each failure has a message of its own, which
 //! is all that exit reasons and incidents carry.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::event::{Event, FailureEvent, ProcessEvent};
 use steadfast::failure::{FailureId, Settlement};
@@ -68,7 +68,7 @@ struct Process {
     parent: Option<ProcessId>,
     /// `None` unless it runs a program.
     traps: Option<bool>,
-    links: SortedSet<ProcessId>,
+    links: BTreeSet<ProcessId>,
     terminated_by: Option<ProcessId>,
     /// One of its tasks whose result preceded its exit, which only a kill of this process explains.
     early_result: Option<ProcessId>,
@@ -95,9 +95,9 @@ struct Unread {
 
 #[derive(Default)]
 struct Incarnation {
-    processes: SortedMap<ProcessId, Process>,
+    processes: BTreeMap<ProcessId, Process>,
     unread: Vec<Unread>,
-    unsettled: SortedMap<FailureId, Label>,
+    unsettled: BTreeMap<FailureId, Label>,
 }
 
 impl Incarnation {
@@ -198,7 +198,7 @@ impl Incarnation {
 
 /// Checks the [`Fact`]s of all programs.
 #[derive(Default)]
-pub(crate) struct Outcomes(SortedMap<NodeId, Incarnation>);
+pub(crate) struct Outcomes(BTreeMap<NodeId, Incarnation>);
 
 impl Checker for Outcomes {
     checker_metadata!(name: "programs", reads_traffic: false);

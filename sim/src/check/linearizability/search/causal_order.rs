@@ -11,8 +11,7 @@
 //! The result is only a candidate, which is then validated against the model.
 
 use std::cell::Cell;
-
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
 
 use super::problem::{NEVER, Operations, end_position};
 use super::stale_reads::{COMPARED_MAX, Changes, comparison_cost};
@@ -56,7 +55,7 @@ enum Cause {
 }
 
 /// Operations that observed a state, keyed by its cause.
-type Observers = SortedMap<Cause, Vec<usize>>;
+type Observers = BTreeMap<Cause, Vec<usize>>;
 
 /// Returns `true` if a linearization was found from the causes of the results. `false` is
 /// inconclusive.

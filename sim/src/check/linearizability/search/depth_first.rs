@@ -4,7 +4,7 @@
 //! the remaining ones, and backtracks if none is valid. A memo of the visited configurations keeps
 //! it from exploring the same remainder twice.
 
-use steadfast::__private::collections::SortedSet;
+use std::collections::BTreeSet;
 
 use super::SearchResult;
 use super::memo::{Full, Memo};
@@ -100,7 +100,7 @@ struct Watch {
     /// The watched operation, as an index in invocation order.
     operation: u32,
     end: u64,
-    states: SortedSet<u32>,
+    states: BTreeSet<u32>,
     path: Option<Vec<(usize, u32)>>,
 }
 
@@ -168,7 +168,7 @@ impl<'a, M: Model> Search<'a, M> {
         self.watch = operation.map(|operation| Watch {
             operation: operation as u32,
             end: self.items[item].ended,
-            states: SortedSet::new(),
+            states: BTreeSet::new(),
             path: None,
         });
     }
@@ -205,7 +205,7 @@ impl<'a, M: Model> Search<'a, M> {
     pub(crate) fn observed(self) -> Observed<M::State> {
         let (states, path) = self
             .watch
-            .map_or((SortedSet::new(), None), |watch| (watch.states, watch.path));
+            .map_or((BTreeSet::new(), None), |watch| (watch.states, watch.path));
         let state = |number: u32| self.states.get(number).clone();
         let mut states: Vec<_> = states.into_iter().map(state).collect();
         states.sort();

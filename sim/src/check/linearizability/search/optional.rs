@@ -1,8 +1,7 @@
 //! Optional operations: those that need not take effect.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
-
-use steadfast::__private::collections::SortedMap;
 
 use super::problem::{Item, NEVER};
 use crate::check::linearizability::Model;
@@ -41,7 +40,7 @@ pub(crate) struct Optional {
 impl Optional {
     pub(crate) fn new<M: Model>(items: &[Item<'_, M>]) -> Self {
         let mut expiring = Vec::new();
-        let mut calls: SortedMap<&M::Call, Vec<usize>> = SortedMap::new();
+        let mut calls: BTreeMap<&M::Call, Vec<usize>> = BTreeMap::new();
         for (index, item) in items.iter().enumerate().filter(|(_, item)| !item.required) {
             if item.ended == NEVER {
                 calls.entry(item.call).or_default().push(index);

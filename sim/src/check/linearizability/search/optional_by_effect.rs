@@ -7,7 +7,7 @@
 //! Operations with the same call have the same effect, so the sweep need not try each of them. See
 //! [`OptionalByEffect::candidates`].
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
 
 use super::problem::{Item, NEVER};
 use super::states::States;
@@ -81,7 +81,7 @@ impl OptionalByEffect {
 
         // An operation that never expires would keep `max_ended` at its maximum for all later
         // members, so such operations form kinds of their own.
-        let mut groups: SortedMap<_, Vec<u32>> = SortedMap::new();
+        let mut groups: BTreeMap<_, Vec<u32>> = BTreeMap::new();
         for (number, operation) in (0..).zip(&operations) {
             let never_expires = operation.ended == NEVER;
             let key = (items[operation.item].call, never_expires);

@@ -1,6 +1,6 @@
 //! The input of a search: the operations of one object, some of them weakened.
 
-use steadfast::__private::collections::SortedSet;
+use std::collections::BTreeSet;
 
 use crate::check::linearizability::{Fits, Model};
 use crate::history::{Operation, Outcome};
@@ -98,7 +98,7 @@ pub(crate) fn items_until<'a, M: Model>(
 /// linearizability.
 pub(crate) fn prune_optional<'a, M: Model>(model: &M, items: Vec<Item<'a, M>>) -> Vec<Item<'a, M>> {
     let mut is_useful: Vec<bool> = items.iter().map(|item| item.required).collect();
-    let mut wanted: SortedSet<M::State> = SortedSet::new();
+    let mut wanted: BTreeSet<M::State> = BTreeSet::new();
     for item in items.iter().filter(|item| item.required) {
         match model.fits(item.call, item.answer) {
             Fits::Everywhere => {}

@@ -3,7 +3,7 @@
 //! A [`Violation`](crate::Violation) is exhaustive and stored, so a diagram has only its message. This
 //! is the inverse of the `Display` of [`Fact`](super::Fact) and of [`Witness`](super::Witness).
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The operations that a witness lists, each identified by the position of its invocation.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -11,9 +11,9 @@ pub(crate) struct WitnessPositions {
     /// The operation that cannot be linearized.
     pub(crate) culprit: Option<Span>,
     /// The operations outside the linearization, including the culprit.
-    pub(crate) conflicting: SortedSet<u64>,
+    pub(crate) conflicting: BTreeSet<u64>,
     /// The rank of each operation in the linearization, starting at 1.
-    pub(crate) ranks: SortedMap<u64, u64>,
+    pub(crate) ranks: BTreeMap<u64, u64>,
 }
 
 /// The positions of an operation's invocation and completion.

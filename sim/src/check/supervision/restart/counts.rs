@@ -1,9 +1,8 @@
 //! Counts the restarts in a supervisor's window.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::{ExitReason, ProcessId};
@@ -24,7 +23,7 @@ invariants! {
 
 /// Counts restarts independently and checks them against each supervisor's intensity.
 pub(super) struct RestartCounts {
-    supervisors: SortedMap<ProcessId, Window>,
+    supervisors: BTreeMap<ProcessId, Window>,
     due: Deadlines<ProcessId>,
 }
 
@@ -33,7 +32,7 @@ struct Window {
     period: Duration,
     restarts: VecDeque<Restarted>,
     /// The children whose latest exit was due to a lost or unavailable name.
-    nameless: SortedSet<Label>,
+    nameless: BTreeSet<Label>,
     /// The time at which the intensity was exceeded.
     exceeded: Option<u64>,
     /// Whether the supervisor has begun to stop, for any reason.
@@ -60,7 +59,7 @@ impl RestartCounts {
 
     pub(super) const fn new() -> Self {
         Self {
-            supervisors: SortedMap::new(),
+            supervisors: BTreeMap::new(),
             due: Deadlines::new(),
         }
     }
@@ -189,7 +188,7 @@ impl Window {
             intensity,
             period,
             restarts: VecDeque::new(),
-            nameless: SortedSet::new(),
+            nameless: BTreeSet::new(),
             exceeded: None,
             stopping: false,
         }

@@ -1,8 +1,8 @@
 //! Restarts that supervisors still have to perform.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::{ExitReason, ProcessId};
@@ -25,21 +25,21 @@ invariants! {
 /// static supervisor works sequentially, so time counts only while none of its children is
 /// starting or stopping.
 pub(super) struct PendingRestarts {
-    supervisors: SortedMap<ProcessId, Supervisor>,
+    supervisors: BTreeMap<ProcessId, Supervisor>,
     due: Deadlines<(ProcessId, Label)>,
 }
 
 struct Supervisor {
     strategy: Strategy,
     dynamic: bool,
-    children: SortedMap<Label, Child>,
+    children: BTreeMap<Label, Child>,
     /// Counter that assigns the children their order.
     added: u64,
     /// Processes that are starting or stopping.
-    busy: SortedSet<ProcessId>,
+    busy: BTreeSet<ProcessId>,
     /// The time at which `busy` last became empty.
     idle_since: u64,
-    pending: SortedMap<Label, PendingRestart>,
+    pending: BTreeMap<Label, PendingRestart>,
     restart: Option<ScheduledRestart>,
     /// Whether it has decided to stop, after which it restarts nothing.
     stopping: bool,
@@ -83,7 +83,7 @@ impl PendingRestarts {
 
     pub(super) const fn new() -> Self {
         Self {
-            supervisors: SortedMap::new(),
+            supervisors: BTreeMap::new(),
             due: Deadlines::new(),
         }
     }
@@ -165,11 +165,11 @@ impl Supervisor {
         Self {
             strategy,
             dynamic,
-            children: SortedMap::new(),
+            children: BTreeMap::new(),
             added: 0,
-            busy: SortedSet::new(),
+            busy: BTreeSet::new(),
             idle_since: time,
-            pending: SortedMap::new(),
+            pending: BTreeMap::new(),
             restart: None,
             stopping: false,
         }

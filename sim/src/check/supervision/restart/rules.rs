@@ -1,6 +1,7 @@
 //! The rules for which exits require a restart.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::Label;
 use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::{ExitReason, ProcessId};
@@ -19,7 +20,7 @@ invariants! {
 /// Checks that supervisors restart only children that require it.
 #[derive(Default)]
 pub(super) struct RestartRules {
-    supervisors: SortedMap<ProcessId, SortedMap<Label, Child>>,
+    supervisors: BTreeMap<ProcessId, BTreeMap<Label, Child>>,
 }
 
 struct Child {
@@ -50,7 +51,7 @@ enum State {
 impl RestartRules {
     pub(super) const fn new() -> Self {
         Self {
-            supervisors: SortedMap::new(),
+            supervisors: BTreeMap::new(),
         }
     }
 
@@ -67,7 +68,7 @@ impl RestartRules {
         use SupervisionEvent as E;
         let (id, child) = subject(event);
         if let E::SupervisorStarted { .. } = event {
-            self.supervisors.insert(id, SortedMap::new());
+            self.supervisors.insert(id, BTreeMap::new());
         }
         let (Some(children), Some(label)) = (self.supervisors.get_mut(&id), child) else {
             return;

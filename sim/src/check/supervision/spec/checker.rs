@@ -1,8 +1,7 @@
 //! The checker for supervisor specs and responses.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::ProcessId;
@@ -50,11 +49,11 @@ invariants! {
 /// of the checked supervisors and their events during a call.
 pub struct Supervisors {
     /// The recorded specs, by node and path.
-    rules: SortedMap<(NodeId, Label), SupervisorRules>,
+    rules: BTreeMap<(NodeId, Label), SupervisorRules>,
     /// A supervisor stays here after its exit until all its calls have a response.
-    supervisors: SortedMap<ProcessId, Supervisor>,
+    supervisors: BTreeMap<ProcessId, Supervisor>,
     /// The supervisor of each pending call.
-    calls: SortedMap<u64, ProcessId>,
+    calls: BTreeMap<u64, ProcessId>,
     clocks: ClockTolerance,
     stopping_nodes: BTreeSet<NodeId>,
     /// Whether a fault has lowered the limits, so that a few calls can overload a supervisor.
@@ -66,9 +65,9 @@ impl Supervisors {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            rules: SortedMap::new(),
-            supervisors: SortedMap::new(),
-            calls: SortedMap::new(),
+            rules: BTreeMap::new(),
+            supervisors: BTreeMap::new(),
+            calls: BTreeMap::new(),
             clocks: ClockTolerance::new(),
             stopping_nodes: BTreeSet::new(),
             may_overload: false,

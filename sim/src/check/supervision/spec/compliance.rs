@@ -1,8 +1,8 @@
 //! Checks the parts of a supervisor's spec that do not appear in events.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::Label;
 use steadfast::event::SupervisionEvent;
 use steadfast::process::ProcessId;
@@ -41,7 +41,7 @@ const TIME_SLACK: u64 = 100_000;
 struct ChildHistory {
     /// The possible numbers of consecutive restarts. There are several if clock faults make
     /// it unclear whether the child ran long enough to reset its backoff.
-    consecutive: SortedSet<u32>,
+    consecutive: BTreeSet<u32>,
     /// The start time of its last process; `None` if that start failed.
     started: Option<u64>,
     /// The times of the restarts that count towards its own limit.
@@ -84,7 +84,7 @@ pub(super) struct Context<'a> {
     pub(super) clocks: &'a ClockTolerance,
     pub(super) rules: &'a SupervisorRules,
     /// Children that callers are starting.
-    pub(super) requested_starts: SortedSet<Label>,
+    pub(super) requested_starts: BTreeSet<Label>,
     /// Whether a group restart call is pending.
     pub(super) group_restart_requested: bool,
 }
@@ -92,8 +92,8 @@ pub(super) struct Context<'a> {
 /// Tracks one supervisor's compliance with its spec.
 #[derive(Default)]
 pub(super) struct Compliance {
-    children: SortedMap<Label, ChildHistory>,
-    ready: SortedSet<ProcessId>,
+    children: BTreeMap<Label, ChildHistory>,
+    ready: BTreeSet<ProcessId>,
     scheduled: Option<ScheduledRestart>,
 }
 
@@ -413,7 +413,7 @@ impl ChildHistory {
         let (min, max) = ran.unwrap_or_default();
         let slack = Duration::from_nanos(if ran.is_some() { TIME_SLACK } else { 0 });
         // The uptime is known only within bounds, so the backoff may both reset and continue.
-        let mut next = SortedSet::new();
+        let mut next = BTreeSet::new();
         if max.saturating_add(slack) >= backoff.reset_after {
             next.insert(1);
         }

@@ -1,9 +1,9 @@
 //! Checks that a supervisor stops if and only if it must, and that peers exit together.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::{ExitReason, ProcessId};
@@ -59,7 +59,7 @@ pub(super) struct Lifecycle {
     /// The strongest cause so far. A cause can arise in any phase.
     stop_cause: Option<StopCause>,
     /// Processes whose peer has exited permanently, with the time of that exit.
-    without_peer: SortedMap<ProcessId, u64>,
+    without_peer: BTreeMap<ProcessId, u64>,
 }
 
 impl Lifecycle {
@@ -69,7 +69,7 @@ impl Lifecycle {
             path,
             phase: Phase::Starting,
             stop_cause: None,
-            without_peer: SortedMap::new(),
+            without_peer: BTreeMap::new(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Checks that a supervisor's response was valid at some instant during the call.
 
-use steadfast::__private::collections::SortedSet;
+use std::collections::BTreeSet;
+
 use steadfast::Label;
 use steadfast::event::SupervisionEvent;
 use steadfast::process::{ExitReason, ProcessId};
@@ -211,7 +212,7 @@ impl CompletedCall<'_> {
                 | SupervisionEvent::ChildRemoved { child, .. } if child == id)
         });
         // The strategy may have changed during the call.
-        let strategies: SortedSet<_> = self.steps.iter().map(|step| step.view.strategy).collect();
+        let strategies: BTreeSet<_> = self.steps.iter().map(|step| step.view.strategy).collect();
         let group = |strategy| restart_group(last, strategy, self.rules, id);
         let old = |id: &Label| {
             let child = last.child(id);

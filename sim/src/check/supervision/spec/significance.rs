@@ -1,6 +1,7 @@
 //! Checks that only the exits of significant children trigger auto-shutdown.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::Label;
 use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::ProcessId;
@@ -32,13 +33,13 @@ invariants! {
 /// children of static supervisors.
 #[derive(Default)]
 pub struct Significance {
-    supervisors: SortedMap<ProcessId, Supervisor>,
+    supervisors: BTreeMap<ProcessId, Supervisor>,
 }
 
 struct Supervisor {
     view: View,
     /// Processes that are starting or stopping.
-    busy: SortedSet<ProcessId>,
+    busy: BTreeSet<ProcessId>,
     /// The exit to which the supervisor's next event must react.
     last_exit: Option<PermanentExit>,
 }
@@ -55,7 +56,7 @@ impl Significance {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            supervisors: SortedMap::new(),
+            supervisors: BTreeMap::new(),
         }
     }
 
@@ -64,7 +65,7 @@ impl Significance {
         if let Some(view) = View::from_started_event(event).filter(|view| !view.dynamic) {
             let supervisor = Supervisor {
                 view,
-                busy: SortedSet::new(),
+                busy: BTreeSet::new(),
                 last_exit: None,
             };
             self.supervisors.insert(id, supervisor);

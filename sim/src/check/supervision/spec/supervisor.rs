@@ -1,8 +1,8 @@
 //! One supervisor that has a recorded spec, with its pending calls.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::SupervisionEvent;
 use steadfast::process::ProcessId;
@@ -49,7 +49,7 @@ pub(super) struct Supervisor {
     pub(super) lifecycle: Lifecycle,
     /// The steps since the start of the oldest pending call.
     steps: Vec<Step>,
-    calls: SortedMap<u64, Call>,
+    calls: BTreeMap<u64, Call>,
 }
 
 impl Supervisor {
@@ -63,12 +63,12 @@ impl Supervisor {
             view: View::new(),
             compliance: Compliance::default(),
             steps: Vec::new(),
-            calls: SortedMap::new(),
+            calls: BTreeMap::new(),
         }
     }
 
     /// Returns `true` if the supervisor has exited and no response remains to be checked.
-    pub(super) const fn is_finished(&self) -> bool {
+    pub(super) fn is_finished(&self) -> bool {
         self.lifecycle.exit_reason().is_some() && self.calls.is_empty()
     }
 
@@ -281,7 +281,7 @@ impl Call {
 fn context<'a>(
     supervisor: ProcessId,
     rules: &'a SupervisorRules,
-    calls: &SortedMap<u64, Call>,
+    calls: &BTreeMap<u64, Call>,
     record: &Record,
     clocks: &'a ClockTolerance,
 ) -> Context<'a> {

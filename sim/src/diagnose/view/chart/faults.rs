@@ -1,6 +1,7 @@
 //! Rows for fault episodes: their target, duration and effectiveness.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::runtime::NodeId;
 
 use super::rows::{Bar, Group, OpenBars, Point, Row, Rows, Style};
@@ -14,8 +15,8 @@ const NO_EFFECT: &str = "no effect";
 
 pub(super) fn draw(plan: &Plan, records: &[Record], names: &ProgramNames, rows: &mut Rows) {
     let mut open: OpenBars<u32> = OpenBars::new();
-    let mut effective = SortedSet::new();
-    let mut unfired: SortedMap<usize, &Episode> = plan.episodes.iter().enumerate().collect();
+    let mut effective = BTreeSet::new();
+    let mut unfired: BTreeMap<usize, &Episode> = plan.episodes.iter().enumerate().collect();
     for record in records {
         let TraceEvent::Fault(event) = &record.event else {
             continue;

@@ -1,6 +1,7 @@
 //! Rows for the holders of leaderships, locks and names.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::Label;
 use steadfast::event::{
     CoordinationEvent, ElectionEvent, Event, LockEvent, LogEntry, ProcessEvent, RegistryEvent,
@@ -31,7 +32,7 @@ struct Holders<'a> {
     rows: &'a mut Rows,
     at: Point,
     node: NodeId,
-    paths: SortedMap<ProcessId, Label>,
+    paths: BTreeMap<ProcessId, Label>,
 }
 
 pub(super) fn draw(records: &[Record], rows: &mut Rows) {
@@ -40,7 +41,7 @@ pub(super) fn draw(records: &[Record], rows: &mut Rows) {
         rows,
         at: Point::START,
         node: NodeId(0),
-        paths: SortedMap::new(),
+        paths: BTreeMap::new(),
     };
     for record in records {
         let Some(node) = record.node else {

@@ -1,6 +1,7 @@
 //! Computes linearizations of client histories for display.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::Label;
 
 use crate::check::linearizability::{Bounds, Counter, Kv, Lock, Model, Register, check_every_key};
@@ -16,15 +17,15 @@ const STEPS_MAX: u64 = 300_000;
 /// Returns each operation's position in the linearization of its key, starting at 1 and
 /// keyed by its invocation record. Omits histories that no built-in model can parse, and
 /// the keys of the operations in `culprits`.
-pub(super) fn ranks(records: &[Record], culprits: &SortedSet<u64>) -> SortedMap<u64, u64> {
-    let mut histories: SortedMap<&str, Vec<(Moment, Entry)>> = SortedMap::new();
+pub(super) fn ranks(records: &[Record], culprits: &BTreeSet<u64>) -> BTreeMap<u64, u64> {
+    let mut histories: BTreeMap<&str, Vec<(Moment, Entry)>> = BTreeMap::new();
     for record in records {
         if let Some((history, entry)) = record.history_entry() {
             let moment = Moment::at(record.index);
             histories.entry(history).or_default().push((moment, entry));
         }
     }
-    let mut ranks = SortedMap::new();
+    let mut ranks = BTreeMap::new();
     for entries in histories.into_values() {
         let entries = without_illegal_keys(entries, culprits);
         // A trace does not name the model of a history, so use the first that parses it.
@@ -42,15 +43,15 @@ pub(super) fn ranks(records: &[Record], culprits: &SortedSet<u64>) -> SortedMap<
 /// Removes the keys that are known to be non-linearizable, to avoid searching them again.
 fn without_illegal_keys(
     mut entries: Vec<(Moment, Entry)>,
-    culprits: &SortedSet<u64>,
+    culprits: &BTreeSet<u64>,
 ) -> Vec<(Moment, Entry)> {
-    let keys: SortedSet<Option<Label>> = entries
+    let keys: BTreeSet<Option<Label>> = entries
         .iter()
         .filter(|(moment, _)| culprits.contains(&moment.position))
         .map(|(_, entry)| entry.key.clone())
         .collect();
     // A completion belongs to the client's most recent invocation.
-    let mut omitted = SortedSet::new();
+    let mut omitted = BTreeSet::new();
     entries.retain(|(_, entry)| {
         if entry.is_invocation() {
             if keys.contains(&entry.key) {

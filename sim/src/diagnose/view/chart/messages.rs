@@ -1,6 +1,6 @@
 //! Matches each sent message with its delivery or loss.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
 
 use crate::plan::Plan;
 use crate::trace::{DropCause, MessageId, NetEvent, Record, TraceEvent};
@@ -35,7 +35,7 @@ pub(crate) struct Message {
 /// record. Messages that are still in flight have no arrow.
 pub(super) fn collect(plan: &Plan, records: &[Record]) -> Vec<Message> {
     let healthy = u64::try_from(plan.topology.delay_max.as_nanos()).unwrap_or(u64::MAX);
-    let mut sent: SortedMap<MessageId, usize> = SortedMap::new();
+    let mut sent: BTreeMap<MessageId, usize> = BTreeMap::new();
     let mut messages = Vec::new();
     for (position, record) in records.iter().enumerate() {
         let TraceEvent::Net(event) = &record.event else {

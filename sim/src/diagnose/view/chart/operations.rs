@@ -1,6 +1,7 @@
 //! Rows for the client operations recorded in [histories](crate::history).
 
-use steadfast::__private::collections::SortedSet;
+use std::collections::BTreeSet;
+
 use steadfast::Label;
 
 use super::failure::Failure;
@@ -18,7 +19,7 @@ pub(super) fn draw(records: &[Record], failure: Option<&Failure>, rows: &mut Row
     let witness = failure
         .map(|failure| failure.witness.clone())
         .unwrap_or_default();
-    let culprits: SortedSet<u64> = witness.culprit.iter().map(|span| span.invoked).collect();
+    let culprits: BTreeSet<u64> = witness.culprit.iter().map(|span| span.invoked).collect();
     let ranks = linearization::ranks(records, &culprits);
     for record in records {
         let Some((history, entry)) = record.history_entry() else {

@@ -1,6 +1,7 @@
 //! The process tree: one row per path and node, and one bar per process.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::ProcessId;
 use steadfast::runtime::NodeId;
@@ -51,9 +52,9 @@ pub(super) fn draw(records: &[Record], rows: &mut Rows) {
 /// Assigns rows to processes. A restarted process reuses the row of its path.
 #[derive(Default)]
 struct Tree {
-    rows: SortedMap<ProcessId, Row>,
+    rows: BTreeMap<ProcessId, Row>,
     /// The record index of the first process with each path.
-    first: SortedMap<(NodeId, Vec<String>), u64>,
+    first: BTreeMap<(NodeId, Vec<String>), u64>,
 }
 
 impl Tree {

@@ -1,7 +1,8 @@
 //! The rows of a chart and their bars.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
-use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use crate::trace::Record;
@@ -161,7 +162,7 @@ impl Bar {
 
 /// All rows, in drawing order.
 #[derive(Debug, Default)]
-pub(crate) struct Rows(SortedMap<Row, Vec<Bar>>);
+pub(crate) struct Rows(BTreeMap<Row, Vec<Bar>>);
 
 impl Rows {
     pub(crate) fn add(&mut self, row: Row, bar: Bar) {
@@ -188,11 +189,11 @@ impl Rows {
 }
 
 /// Bars that have started but not ended, by key.
-pub(super) struct OpenBars<K>(SortedMap<K, (Row, Bar)>);
+pub(super) struct OpenBars<K>(BTreeMap<K, (Row, Bar)>);
 
 impl<K: Ord> OpenBars<K> {
     pub(super) const fn new() -> Self {
-        Self(SortedMap::new())
+        Self(BTreeMap::new())
     }
 
     /// Starts a bar, ending any open bar with the same key.

@@ -1,9 +1,9 @@
 //! The data for the plot of live tasks over time.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use serde::Serialize;
-use steadfast::__private::collections::SortedMap;
 
 use crate::trace::annotation::{Annotation, ProgramEvent};
 use crate::trace::{Phase, Record, RunEvent, TraceEvent};
@@ -47,7 +47,7 @@ impl<'a> Census<'a> {
         let stop = records.iter().find(|record| record.event == stop);
         let mut end = stop.or(records.last()).map_or(0, |record| record.time);
         let mut unit = None;
-        let mut sites = SortedMap::new();
+        let mut sites = BTreeMap::new();
         for annotation in annotations {
             if let ProgramEvent::Count { site, count } = &annotation.event
                 && stop.is_none_or(|stop| annotation.index <= stop.index)

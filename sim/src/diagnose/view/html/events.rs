@@ -1,7 +1,8 @@
 //! A compact encoding of events that stores repeated text only once.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
-use steadfast::__private::collections::SortedMap;
 
 use super::lanes::Lanes;
 use crate::diagnose::timeline::{Entry, Timeline};
@@ -51,7 +52,7 @@ pub(super) struct Events {
 
 /// Returns the index of `value` in `values`, to which it is added if it is new.
 fn intern<T: Ord + Clone>(
-    indexes: &mut SortedMap<T, usize>,
+    indexes: &mut BTreeMap<T, usize>,
     values: &mut Vec<T>,
     value: T,
 ) -> usize {
@@ -72,8 +73,8 @@ struct Template(&'static str, String);
 /// The indexes of the places and templates so far.
 #[derive(Default)]
 struct Interned {
-    places: SortedMap<Place, usize>,
-    templates: SortedMap<Template, usize>,
+    places: BTreeMap<Place, usize>,
+    templates: BTreeMap<Template, usize>,
 }
 
 impl Events {

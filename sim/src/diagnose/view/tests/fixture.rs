@@ -1,9 +1,9 @@
 //! Runs for diagrams: a short one that fails and has names that need escaping in browsers
 //! and diagrams, and a long one.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::coordination::{FencingToken, LockKind};
 use steadfast::event::{CoordinationEvent, Event, LockEvent, ProcessEvent, StoreEvent};
@@ -119,8 +119,7 @@ impl SampleRun {
 }
 
 fn line(fields: &[(&str, &str)]) -> String {
-    let fields: SortedMap<&str, &str> =
-        fields.iter().map(|(name, value)| (*name, *value)).collect();
+    let fields: BTreeMap<&str, &str> = fields.iter().map(|(name, value)| (*name, *value)).collect();
     let json = serde_json::to_string(&fields).expect("strings always serialize");
     format!("history registers {json}")
 }

@@ -1,7 +1,8 @@
 //! Diagrams for issues, and files for Perfetto.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde_json::Value;
-use steadfast::__private::collections::{SortedMap, SortedSet};
 
 use super::fixture::{SampleRun, failed, long};
 use crate::view::{Diagram, mermaid, perfetto};
@@ -31,11 +32,11 @@ fn sequence_diagram_is_bounded_and_reports_omissions() {
 }
 
 /// Returns the events of a file, grouped by kind.
-fn events(run: &SampleRun) -> SortedMap<String, Vec<Value>> {
+fn events(run: &SampleRun) -> BTreeMap<String, Vec<Value>> {
     let mut file = Vec::new();
     perfetto(&mut file, &run.plan, &run.records, &run.outcome).unwrap();
     let file: Value = serde_json::from_slice(&file).unwrap();
-    let mut events: SortedMap<String, Vec<Value>> = SortedMap::new();
+    let mut events: BTreeMap<String, Vec<Value>> = BTreeMap::new();
     for event in file["traceEvents"].as_array().unwrap() {
         let kind = event["ph"].as_str().unwrap().to_owned();
         events.entry(kind).or_default().push(event.clone());
@@ -51,8 +52,8 @@ fn track(event: &Value) -> (u64, u64) {
 #[test]
 fn slices_of_a_track_do_not_overlap_and_arrows_begin_and_end_at_slices() {
     let events = events(&long(3_000));
-    let mut ends: SortedMap<(u64, u64), f64> = SortedMap::new();
-    let mut starts = SortedSet::new();
+    let mut ends: BTreeMap<(u64, u64), f64> = BTreeMap::new();
+    let mut starts = BTreeSet::new();
     for slice in &events["X"] {
         let from = slice["ts"].as_f64().unwrap();
         let took = slice["dur"].as_f64().unwrap();

@@ -1,8 +1,8 @@
 //! Tests of swarms.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::NodeId;
 
 use super::config::Swarm;
@@ -33,8 +33,8 @@ fn draw_valid(swarm: &Swarm, seed: u64) -> Vec<Episode> {
     plan.episodes
 }
 
-fn words(episodes: &[Episode]) -> SortedSet<&'static str> {
-    SortedSet::from_iter(episodes.iter().map(|episode| episode.fault.word()))
+fn words(episodes: &[Episode]) -> BTreeSet<&'static str> {
+    BTreeSet::from_iter(episodes.iter().map(|episode| episode.fault.word()))
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn generated_episodes_are_valid() {
 
 #[test]
 fn episodes_depend_only_on_the_seed() {
-    let swarms: SortedSet<_> = (0..SEEDS)
+    let swarms: BTreeSet<_> = (0..SEEDS)
         .map(|seed| {
             let episodes = draw(&everything(), seed);
             assert_eq!(episodes, draw(&everything(), seed));
@@ -65,7 +65,7 @@ fn episodes_depend_only_on_the_seed() {
 #[test]
 fn each_kind_occurs_in_some_seeds_and_not_in_others() {
     let swarms: Vec<_> = (0..SEEDS).map(|seed| draw(&everything(), seed)).collect();
-    let all: SortedSet<_> = swarms.iter().flat_map(|swarm| words(swarm)).collect();
+    let all: BTreeSet<_> = swarms.iter().flat_map(|swarm| words(swarm)).collect();
     assert_eq!(all.len(), 17, "{all:?}");
     for word in all {
         let has_word = |swarm: &&Vec<Episode>| words(swarm).contains(word);
@@ -151,7 +151,7 @@ fn episodes_are_permanent_only_on_request_and_nothing_else_changes() {
 fn extended_faults_are_valid_and_leave_the_other_episodes_unchanged() {
     let swarm = everything().on_events(1.0, ["disk.sync"]);
     let extended = swarm.clone().extended(2.0, ExtendedFaultKind::ALL);
-    let mut faults = SortedSet::new();
+    let mut faults = BTreeSet::new();
     let mut crashes = 0;
     for seed in 0..SEEDS {
         let mut usual = draw(&swarm, seed).into_iter().peekable();
@@ -178,7 +178,7 @@ fn extended_faults_are_valid_and_leave_the_other_episodes_unchanged() {
 #[test]
 fn slow_disks_leave_the_other_episodes_unchanged() {
     let is_of_disk = |episode: &Episode| episode.target.is_disk();
-    let mut faults = SortedSet::new();
+    let mut faults = BTreeSet::new();
     for seed in 0..SEEDS {
         let mut episodes = draw_valid(&everything().slow_disks(2.0), seed);
         let disks = episodes.iter().filter(|episode| is_of_disk(episode));
@@ -228,10 +228,10 @@ fn triggered_episodes_and_sequences_leave_the_other_episodes_unchanged() {
 #[test]
 fn sequence_across_nodes_heals_in_varying_order() {
     let swarm = Swarm::of(&[FaultKind::Cut]).calm(1.0).sequences(0.5);
-    let mut orders = SortedSet::new();
+    let mut orders = BTreeSet::new();
     for seed in 0..SEEDS {
         let episodes = draw(&swarm, seed);
-        let nodes: SortedSet<_> = episodes.iter().flat_map(|e| e.target.nodes()).collect();
+        let nodes: BTreeSet<_> = episodes.iter().flat_map(|e| e.target.nodes()).collect();
         if nodes.len() < 4 || episodes.len() != 4 {
             continue;
         }
@@ -264,8 +264,7 @@ fn rolling_restart_stops_each_node_after_the_previous_one_is_back() {
     let rolling = Vec::from_iter(plans.filter(|episodes| episodes.len() > 1));
     assert!(!rolling.is_empty());
     for episodes in rolling {
-        let nodes =
-            SortedSet::from_iter(episodes.iter().flat_map(|episode| episode.target.nodes()));
+        let nodes = BTreeSet::from_iter(episodes.iter().flat_map(|episode| episode.target.nodes()));
         assert_eq!((nodes.len(), episodes.len()), (5, 5));
         for pair in episodes.windows(2) {
             let (Start::At(first), Start::At(second)) = (&pair[0].start, &pair[1].start) else {
@@ -280,7 +279,7 @@ fn rolling_restart_stops_each_node_after_the_previous_one_is_back() {
 fn each_episode_of_a_chain_waits_for_the_events_of_the_previous_one() {
     let swarm = everything().calm(1.0).chains(0.5);
     let swarm = swarm.on_events(0.0, ["store.led", "disk.sync"]);
-    let mut lens = SortedSet::new();
+    let mut lens = BTreeSet::new();
     for seed in 0..SEEDS {
         let episodes = draw_valid(&swarm, seed);
         lens.insert(episodes.len());

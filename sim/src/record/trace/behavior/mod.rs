@@ -10,8 +10,9 @@ mod outline;
 mod reader;
 mod retries;
 
+use std::collections::BTreeSet;
+
 use regex_lite::Regex;
-use steadfast::__private::collections::SortedSet;
 
 use self::outline::Kind;
 use self::reader::Reader;
@@ -99,7 +100,7 @@ impl Selection {
 
         let sections = std::mem::take(&mut reader.outline.sections);
         let objects = sections.keys().filter(|(kind, _)| *kind != Kind::Logs);
-        let names: SortedSet<String> = objects.map(|(_, name)| name.clone()).collect();
+        let names: BTreeSet<String> = objects.map(|(_, name)| name.clone()).collect();
         let is_unknown = |subject: &&String| !names.iter().any(|name| is_part(subject, name));
         if let Some(subject) = self.subjects.iter().find(is_unknown) {
             return Err(SelectionError::Subject(FilterError::unknown(

@@ -1,7 +1,8 @@
 //! Recognizes the steps by which a cluster child is rebalanced. The order in which the nodes have
 //! started decides whether that happens, so a snapshot shows the child as if it had stayed.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::Label;
 use steadfast::process::ProcessId;
 
@@ -22,9 +23,9 @@ enum Stage {
 #[derive(Default)]
 pub(super) struct Moves {
     /// The moves in progress, by the path of their child.
-    stages: SortedMap<Label, Stage>,
+    stages: BTreeMap<Label, Stage>,
     /// The instances that have ended in a move.
-    pub(super) departed: SortedSet<ProcessId>,
+    pub(super) departed: BTreeSet<ProcessId>,
 }
 
 impl Moves {

@@ -1,6 +1,7 @@
 //! The structure of a snapshot: a section per object, and in it an entry per request or process.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::Label;
 use steadfast::coordination::LockKind;
 use steadfast::process::ProcessId;
@@ -127,7 +128,7 @@ pub(super) struct Section {
     /// The number of calls of [`Outline::next_epoch`] since the first entry.
     epoch: u64,
     /// The positions of the entries that later events can continue.
-    pub(super) open: SortedMap<EntryKey, usize>,
+    pub(super) open: BTreeMap<EntryKey, usize>,
     /// The positions of the lock requests without a token. A session can have several.
     unqueued: Vec<(LeaseId, LockKind, usize)>,
     /// The largest number of simultaneous holders, which the separate entries would hide.
@@ -234,7 +235,7 @@ impl Section {
     /// Reduces each worker's retries to its first attempt, and gives a failed attempt without an order
     /// that of the worker's next success.
     fn fold_retries(&mut self) {
-        let mut streaks = SortedMap::<Worker, Vec<usize>>::new();
+        let mut streaks = BTreeMap::<Worker, Vec<usize>>::new();
         for position in 0..self.entries.len() {
             let entry = &self.entries[position];
             let Some(worker) = entry.owner.worker() else {
@@ -333,7 +334,7 @@ impl Section {
 
 #[derive(Default)]
 pub(super) struct Outline {
-    pub(super) sections: SortedMap<(Kind, String), Section>,
+    pub(super) sections: BTreeMap<(Kind, String), Section>,
 }
 
 impl Outline {

@@ -1,6 +1,7 @@
 //! Attributes events to the user's processes, and translates those of names, actors and restarts.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::Label;
 use steadfast::event::{
     CoordinationEvent, Event, ProcessEvent, RegistryEvent, SessionEvent, SupervisionEvent,
@@ -37,16 +38,16 @@ pub(super) struct Reader {
     shows_waits: bool,
     pub(super) retries: Retries,
     moves: Moves,
-    running: SortedSet<NodeId>,
-    paths: SortedMap<ProcessId, Label>,
+    running: BTreeSet<NodeId>,
+    paths: BTreeMap<ProcessId, Label>,
     /// The registries and scopes whose names can have several holders.
-    groups: SortedSet<(Label, Label)>,
+    groups: BTreeSet<(Label, Label)>,
     /// The sections of cluster actors by Rust type and key, which are all that a failed request has.
-    actors: SortedMap<String, String>,
+    actors: BTreeMap<String, String>,
     /// The paths of the supervisors that add no counter to the names of their children.
-    static_supervisors: SortedSet<String>,
-    stopping_supervisors: SortedSet<ProcessId>,
-    stopping_nodes: SortedSet<NodeId>,
+    static_supervisors: BTreeSet<String>,
+    stopping_supervisors: BTreeSet<ProcessId>,
+    stopping_nodes: BTreeSet<NodeId>,
 }
 
 impl Reader {

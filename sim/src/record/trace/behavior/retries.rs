@@ -1,7 +1,8 @@
 //! Recognizes the restarts that only repeat an attempt. Their number depends on how long a failover
 //! takes, so a snapshot shows the first failure and one restart.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use steadfast::Label;
 use steadfast::process::ErrorCause;
 use steadfast::runtime::NodeId;
@@ -13,11 +14,11 @@ pub(super) type Worker = (Option<NodeId>, Label);
 #[derive(Default)]
 pub(super) struct Instance {
     /// The failures of the earlier instances, back to the last one that has achieved something.
-    earlier_failures: SortedSet<String>,
+    earlier_failures: BTreeSet<String>,
     follows_retry: bool,
     /// The registrations of the previous instance. Repeating one of them is no progress.
-    earlier_names: SortedSet<String>,
-    pub(super) names: SortedSet<String>,
+    earlier_names: BTreeSet<String>,
+    pub(super) names: BTreeSet<String>,
     /// Whether it has done something else that the snapshot shows, and not only tried to.
     pub(super) has_acted: bool,
     /// Whether it was refused, or a request of its node has failed while it ran.
@@ -28,9 +29,9 @@ pub(super) struct Instance {
 
 #[derive(Default)]
 pub(super) struct Retries {
-    instances: SortedMap<Worker, Instance>,
+    instances: BTreeMap<Worker, Instance>,
     /// The errors of the library's requests so far.
-    request_errors: SortedSet<String>,
+    request_errors: BTreeSet<String>,
     pub(super) has_met_fault: bool,
 }
 

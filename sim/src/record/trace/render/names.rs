@@ -1,6 +1,7 @@
 //! Logical names of processes, tasks and faults, collected from the records.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::Label;
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::ProcessId;
@@ -19,11 +20,11 @@ struct ProcessName {
 /// The names defined by the records so far.
 #[derive(Default)]
 pub(super) struct Names {
-    processes: SortedMap<ProcessId, ProcessName>,
-    occurrences: SortedMap<(NodeId, Incarnation, Label), u64>,
-    tasks: SortedMap<TaskId, Label>,
-    faults: SortedMap<u32, &'static str>,
-    incarnations: SortedMap<NodeId, Incarnation>,
+    processes: BTreeMap<ProcessId, ProcessName>,
+    occurrences: BTreeMap<(NodeId, Incarnation, Label), u64>,
+    tasks: BTreeMap<TaskId, Label>,
+    faults: BTreeMap<u32, &'static str>,
+    incarnations: BTreeMap<NodeId, Incarnation>,
     pub(super) programs: ProgramNames,
 }
 

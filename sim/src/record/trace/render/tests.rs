@@ -1,8 +1,8 @@
 //! Tests of event rendering and of the options that filter it.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::event::SupervisionEvent;
 use steadfast::process::ExitReason;
 use steadfast::supervision::{AutoShutdown, Restart, ShutdownPolicy, Strategy};
@@ -110,7 +110,7 @@ fn every_event_renders_as_one_distinct_line() {
     let text = render(&records, Options::FULL.without_times());
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(lines.len(), records.len());
-    let distinct: SortedSet<_> = lines.iter().collect();
+    let distinct: BTreeSet<_> = lines.iter().collect();
     assert_eq!(distinct.len(), lines.len());
     insta::assert_snapshot!("render__every_event", text);
 }

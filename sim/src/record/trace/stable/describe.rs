@@ -3,12 +3,12 @@
 //! Events are read through their serialized form. Its variant and field names are a stored
 //! format, so the text is as stable as trace files are.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::failure::FailureId;
@@ -160,16 +160,16 @@ pub(super) struct Line {
     pub(super) text: String,
 }
 
-type Fields = SortedMap<String, Value>;
+type Fields = BTreeMap<String, Value>;
 
 /// Turns records into lines, naming processes by their paths.
 pub(super) struct Describer<'a> {
-    paths: SortedMap<ProcessId, &'a Label>,
+    paths: BTreeMap<ProcessId, &'a Label>,
 }
 
 impl<'a> Describer<'a> {
     pub(super) fn new(records: &'a [Record]) -> Self {
-        let mut paths = SortedMap::new();
+        let mut paths = BTreeMap::new();
         for Record { event, .. } in records {
             if let TraceEvent::Core(Event::Process(ProcessEvent::Spawned {
                 process, path, ..
@@ -304,7 +304,7 @@ impl<'a> Describer<'a> {
                 Ok(duration) => format!("{duration:?}"),
                 Err(_) => {
                     // `serde_json` keeps insertion order if any crate enables that feature.
-                    let sorted: SortedMap<_, _> = fields.iter().collect();
+                    let sorted: BTreeMap<_, _> = fields.iter().collect();
                     let field = |(name, value): (&String, &Value)| {
                         let inner = if is_variant(name) { "" } else { name };
                         format!("{} {}", words(name), self.value(inner, value, node))

@@ -1,7 +1,7 @@
 //! Renumbers the identifiers in a text. Error messages and notes contain them too, so they
 //! are found by their `Display` forms and not by the fields of events.
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
@@ -35,16 +35,16 @@ struct Id {
 
 /// The numbers assigned so far, counted from 1 for each kind.
 pub(super) struct Numbering {
-    numbers: SortedMap<Id, usize>,
-    counts: SortedMap<Kind, usize>,
+    numbers: BTreeMap<Id, usize>,
+    counts: BTreeMap<Kind, usize>,
     keeps_node_names: bool,
 }
 
 impl Numbering {
     pub(super) const fn new(keeps_node_names: bool) -> Self {
         Self {
-            numbers: SortedMap::new(),
-            counts: SortedMap::new(),
+            numbers: BTreeMap::new(),
+            counts: BTreeMap::new(),
             keeps_node_names,
         }
     }
@@ -54,7 +54,7 @@ impl Numbering {
     pub(super) fn rank<'a>(&mut self, texts: impl Iterator<Item = &'a str>) {
         let ids = texts.flat_map(pieces).filter_map(|(_, id)| id);
         let ordered = ids.filter(|id| matches!(id.kind, Kind::Token | Kind::Revision));
-        for id in ordered.collect::<SortedSet<_>>() {
+        for id in ordered.collect::<BTreeSet<_>>() {
             self.assign(id);
         }
     }

@@ -1,6 +1,7 @@
 //! The section of a stable trace that shows the program's `tracing` events.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::runtime::NodeId;
 
 use super::identifiers::Numbering;
@@ -17,7 +18,7 @@ pub(super) struct Selection {
 impl Selection {
     /// Returns the selected events by host. The program's text is not renumbered.
     pub(super) fn render(&self, annotations: &[Annotation], numbering: &mut Numbering) -> String {
-        let mut groups = SortedMap::<(&str, bool), String>::new();
+        let mut groups = BTreeMap::<(&str, bool), String>::new();
         for Annotation { source, event, .. } in annotations {
             if let ProgramEvent::Log(log) = event
                 && self.targets.iter().any(|target| log.is_within(target))

@@ -9,11 +9,10 @@ mod logs;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::ops::Range;
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, FailureEvent};
 use steadfast::failure::Settlement;
 use steadfast::runtime::NodeId;
@@ -158,7 +157,7 @@ impl StableTrace {
         let describer = Describer::new(records);
         selected.retain(|position| !describer.is_backend_agent(&records[*position]));
         let race_start = shutdown_race(records).unwrap_or(records.len());
-        let mut sections = SortedMap::<Section, Groups>::new();
+        let mut sections = BTreeMap::<Section, Groups>::new();
         for position in selected {
             let record = &records[position];
             if position < race_start || !RACING_DOMAINS.contains(&domain(&record.event)) {
@@ -195,9 +194,9 @@ impl StableTrace {
 
 /// Returns the positions of the failures that belong to no process and were returned to a caller.
 /// Most are requests between nodes, such as those that the store repeats while its peers start.
-fn failed_requests(records: &[Record]) -> SortedSet<usize> {
-    let mut deliveries = SortedMap::new();
-    let mut positions = SortedSet::new();
+fn failed_requests(records: &[Record]) -> BTreeSet<usize> {
+    let mut deliveries = BTreeMap::new();
+    let mut positions = BTreeSet::new();
     for (position, record) in records.iter().enumerate() {
         let TraceEvent::Core(Event::Failure(event)) = &record.event else {
             continue;
@@ -233,8 +232,8 @@ fn shutdown_race(records: &[Record]) -> Option<usize> {
 
 /// Ranks the nodes by their events in all sections. Groups with equal texts follow this order,
 /// so that a node's letter depends on its role and not on its real number.
-fn node_ranks(sections: &[(Section, Vec<Group>)], blank: &Numbering) -> SortedMap<u64, usize> {
-    let mut roles = SortedMap::<u64, Vec<_>>::new();
+fn node_ranks(sections: &[(Section, Vec<Group>)], blank: &Numbering) -> BTreeMap<u64, usize> {
+    let mut roles = BTreeMap::<u64, Vec<_>>::new();
     for (section, groups) in sections {
         for group in groups {
             let text = blank.masked(&group.text);
@@ -261,7 +260,7 @@ struct Group {
 
 /// The events of one section, split into groups whose internal order is meaningful.
 #[derive(Default)]
-struct Groups(SortedMap<(Option<NodeId>, Thread), Vec<Line>>);
+struct Groups(BTreeMap<(Option<NodeId>, Thread), Vec<Line>>);
 
 impl Groups {
     fn add(&mut self, line: Line) {
@@ -281,7 +280,7 @@ impl Groups {
     }
 
     fn into_text(self, records: &[Record]) -> Vec<Group> {
-        let holds: SortedMap<u64, Range<usize>> = self
+        let holds: BTreeMap<u64, Range<usize>> = self
             .0
             .iter()
             .filter_map(|((_, thread), lines)| Some((thread.token()?, hold(lines, records)?)))
@@ -321,7 +320,7 @@ fn hold(lines: &[Line], records: &[Record]) -> Option<Range<usize>> {
 
 /// Describes how a hold departs from "one at a time, in token order". Grouping by request
 /// would otherwise hide that.
-fn relations(token: u64, holds: &SortedMap<u64, Range<usize>>) -> String {
+fn relations(token: u64, holds: &BTreeMap<u64, Range<usize>>) -> String {
     let own = &holds[&token];
     let others = holds.iter().filter(|(other, _)| **other != token);
     let relation = |(other, other_hold): (&u64, &Range<usize>)| {

@@ -1,8 +1,8 @@
 //! The state in which a crash leaves the file system, and the losses that it reports.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::runtime::FileName;
 
 use super::journal::Step;
@@ -18,12 +18,12 @@ struct Crash {
     /// The entries before the crash.
     before: Names,
     /// The contents of the files with unsynced data before the crash.
-    unsynced_files: SortedMap<PathBuf, Vec<u8>>,
+    unsynced_files: BTreeMap<PathBuf, Vec<u8>>,
     /// The paths at which part of the unsynced changes survived.
-    torn_paths: SortedSet<PathBuf>,
+    torn_paths: BTreeSet<PathBuf>,
     uncommitted: Uncommitted,
     /// Whether ext4 could have lost the unsynced data of a file, by inode.
-    data_on_ext4: SortedMap<u64, OnExt4>,
+    data_on_ext4: BTreeMap<u64, OnExt4>,
 }
 
 impl FileTree {
@@ -72,7 +72,7 @@ impl FileTree {
     }
 
     /// Commits a pseudorandom prefix of the journal, and returns the inodes of its records.
-    fn commit_early(&mut self, key: Key) -> SortedSet<u64> {
+    fn commit_early(&mut self, key: Key) -> BTreeSet<u64> {
         let end = self.journal.early_end(key.with_text("journal"));
         let inodes = self.journal.inodes(end).collect();
         self.journal.skip_last_flush(end);
@@ -95,7 +95,7 @@ impl FileTree {
     fn crash_names(
         &mut self,
         torn: Option<Key>,
-        unsynced_files: SortedMap<PathBuf, Vec<u8>>,
+        unsynced_files: BTreeMap<PathBuf, Vec<u8>>,
     ) -> Crash {
         let survivors = self.unordered_survivors(torn, "/");
         let unsynced = self.log.unsynced();
@@ -131,7 +131,7 @@ impl FileTree {
             torn_paths: if self.behaviors.reorders_writes {
                 recovered.created
             } else {
-                SortedSet::new()
+                BTreeSet::new()
             },
             uncommitted,
         }
@@ -189,8 +189,8 @@ impl FileTree {
     }
 
     /// Returns the contents of the files that a crash can change.
-    fn unsynced_files(&self) -> SortedMap<PathBuf, Vec<u8>> {
-        let mut files = SortedMap::new();
+    fn unsynced_files(&self) -> BTreeMap<PathBuf, Vec<u8>> {
+        let mut files = BTreeMap::new();
         for (path, entry) in &self.names {
             if let Ok(mut content) = entry.content() {
                 content.collect_mapped(0..usize::MAX);

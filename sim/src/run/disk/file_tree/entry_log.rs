@@ -7,10 +7,9 @@
 //! - A directory is removed only after it became empty.
 //! - An entry moves to another directory only after that directory became reachable.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-
-use steadfast::__private::collections::{SortedMap, SortedSet};
 
 use super::{DirectoryId, Entry, Names, ROOT};
 
@@ -55,7 +54,7 @@ impl Change {
         self.from.iter().chain(&self.to).map(|name| &name.link)
     }
 
-    fn apply(self, links: &mut SortedMap<Link, Entry>) {
+    fn apply(self, links: &mut BTreeMap<Link, Entry>) {
         if let Some(Name { link, .. }) = self.from {
             links.remove(&link);
         }
@@ -70,7 +69,7 @@ pub(super) struct Recovered {
     /// All remaining entries.
     pub(super) names: Names,
     /// The paths that surviving unsynced changes created.
-    pub(super) created: SortedSet<PathBuf>,
+    pub(super) created: BTreeSet<PathBuf>,
     /// The position after the last of those changes, if there is one.
     pub(super) end: Option<u64>,
     /// The other unsynced changes, by position.
@@ -80,17 +79,17 @@ pub(super) struct Recovered {
 /// The directory entries that survive a crash, and the changes since.
 #[derive(Debug)]
 pub(super) struct EntryLog {
-    durable: SortedMap<Link, Entry>,
+    durable: BTreeMap<Link, Entry>,
     /// The unsynced changes by position.
-    pending: SortedMap<u64, Change>,
+    pending: BTreeMap<u64, Change>,
     end: u64,
 }
 
 impl EntryLog {
     pub(super) const fn new() -> Self {
         Self {
-            durable: SortedMap::new(),
-            pending: SortedMap::new(),
+            durable: BTreeMap::new(),
+            pending: BTreeMap::new(),
             end: 0,
         }
     }
@@ -133,25 +132,25 @@ impl EntryLog {
 
     /// Makes the changes to one directory before `end` durable, with their dependencies.
     pub(super) fn sync_folder(&mut self, folder: DirectoryId, end: u64) {
-        self.sync_selected(SortedSet::from([folder]), SortedSet::new(), end);
+        self.sync_selected(BTreeSet::from([folder]), BTreeSet::new(), end);
     }
 
     /// Makes the changes from `start` on durable, with their dependencies.
     pub(super) fn sync_since(&mut self, start: u64) {
         let changes = self.pending.range(start..);
         let links = changes.flat_map(|(_, change)| change.links().cloned());
-        self.sync_selected(SortedSet::new(), links.collect(), self.end);
+        self.sync_selected(BTreeSet::new(), links.collect(), self.end);
     }
 
     /// Makes the changes before `end` that touch `folders` or `links` durable. The backward scan
     /// adds the dependencies of each selected change, which always precede it.
     fn sync_selected(
         &mut self,
-        mut folders: SortedSet<DirectoryId>,
-        mut links: SortedSet<Link>,
+        mut folders: BTreeSet<DirectoryId>,
+        mut links: BTreeSet<Link>,
         end: u64,
     ) {
-        let mut covered = SortedSet::new();
+        let mut covered = BTreeSet::new();
         for (position, change) in self.pending.range(..end).rev() {
             let is_needed = |link: &Link| folders.contains(&link.folder) || links.contains(link);
             if change.links().any(is_needed) {
@@ -169,12 +168,12 @@ impl EntryLog {
     /// Applies a crash. The unsynced change with index `i` survives if `persists(i)` and all
     /// of its dependencies survive.
     pub(super) fn crash(&mut self, persists: impl Fn(u64) -> bool) -> Recovered {
-        let mut created = SortedSet::new();
+        let mut created = BTreeSet::new();
         let mut end = None;
         let mut lost = Vec::new();
         // The directories and names that lost a change. Later changes that depend on them are lost too.
-        let mut folders = SortedSet::new();
-        let mut links = SortedSet::new();
+        let mut folders = BTreeSet::new();
+        let mut links = BTreeSet::new();
         for (index, (position, change)) in (0..).zip(std::mem::take(&mut self.pending)) {
             let is_lost = |link: &Link| links.contains(link);
             let is_blocked = change.links().chain(&change.route).any(is_lost)

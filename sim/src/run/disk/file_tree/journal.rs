@@ -13,11 +13,9 @@
 //! A POSIX disk keeps a journal too. Its commits make nothing durable, and only determine whether
 //! ext4 could have lost a change.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Weak};
-
-use steadfast::__private::collections::SortedMap;
 
 use super::{Entry, FileTree, SyncPoint};
 use crate::plan::Key;
@@ -137,10 +135,10 @@ impl Journal {
 
     /// Discards the running records. Returns the point after the first of each file's changes
     /// among them, by inode.
-    pub(super) fn abort(&mut self) -> SortedMap<u64, SyncPoint> {
+    pub(super) fn abort(&mut self) -> BTreeMap<u64, SyncPoint> {
         self.truncated.clear();
         self.in_flight.clear();
-        let mut first_changes = SortedMap::new();
+        let mut first_changes = BTreeMap::new();
         for Record { entry, step, .. } in self.take(self.end()) {
             if let Step::Length(point) = step {
                 first_changes.entry(entry.inode()).or_insert(point);
@@ -255,7 +253,7 @@ impl FileTree {
     pub(super) fn commit(&mut self, end: u64) {
         let is_ext4 = self.is_ext4();
         // The last length of a file supersedes the others.
-        let mut lengths = SortedMap::new();
+        let mut lengths = BTreeMap::new();
         for Record { entry, step, .. } in self.journal.take(end) {
             match step {
                 Step::Names(end) => self.journal.names_end = end,

@@ -10,18 +10,18 @@ mod tests;
 mod undone;
 mod writeback;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::ops::{Bound, Range};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard};
 
 use nix::errno::Errno;
-use steadfast::__private::collections::{SortedMap, SortedSet};
 
 use self::background::Background;
 use self::entry_log::{Change, EntryLog, Link, Name};
 use self::journal::{Journal, Step};
-use self::paths::{compare, is_root};
+use self::paths::is_root;
 use self::writeback::Writeback;
 use super::file_content::{FileContent, SyncPoint};
 use super::flags::{FileSystem, OpenFlags};
@@ -32,7 +32,7 @@ pub(crate) use self::background::Write;
 pub(crate) use self::paths::absolute;
 pub use self::paths::is_normal;
 
-type Names = SortedMap<PathBuf, Entry>;
+type Names = BTreeMap<PathBuf, Entry>;
 
 /// The identity of a directory, like an inode number.
 type DirectoryId = u64;
@@ -118,11 +118,11 @@ pub(crate) struct FileTree {
     writeback: Writeback,
     /// The targets of symbolic links, by inode. Such a link is an empty file to the tree, and
     /// the caller follows it.
-    pub(crate) link_targets: SortedMap<u64, PathBuf>,
+    pub(crate) link_targets: BTreeMap<u64, PathBuf>,
     /// The inodes that have ever had several names.
-    hard_linked: SortedSet<u64>,
+    hard_linked: BTreeSet<u64>,
     /// The paths that disappeared in a crash and have not been created since.
-    undone: SortedSet<PathBuf>,
+    undone: BTreeSet<PathBuf>,
     /// The last ID of a directory or an open file.
     last_id: u64,
     /// The number of files created.
@@ -141,14 +141,14 @@ pub(crate) struct FileTree {
 impl FileTree {
     pub(crate) const fn new(behaviors: Behaviors) -> Self {
         Self {
-            names: SortedMap::new(),
+            names: BTreeMap::new(),
             log: EntryLog::new(),
             journal: Journal::new(),
             background: Background::new(),
             writeback: Writeback::new(),
-            link_targets: SortedMap::new(),
-            hard_linked: SortedSet::new(),
-            undone: SortedSet::new(),
+            link_targets: BTreeMap::new(),
+            hard_linked: BTreeSet::new(),
+            undone: BTreeSet::new(),
             last_id: ROOT,
             files: 0,
             behaviors,
@@ -182,7 +182,7 @@ impl FileTree {
         if is_root(path) {
             return Some(Entry::Folder(ROOT));
         }
-        self.names.get_by(|name| compare(name, path)).cloned()
+        self.names.get(path).cloned()
     }
 
     /// Like [`get`](Self::get), and searches the ancestors of a missing path for its error.

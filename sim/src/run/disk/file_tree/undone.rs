@@ -1,8 +1,7 @@
 //! Describes the changes to directories that a crash has undone.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-
-use steadfast::__private::collections::{SortedMap, SortedSet};
 
 use super::entry_log::Change;
 use super::{Entry, Names};
@@ -14,14 +13,14 @@ const DESCRIBED_MAX: usize = 8;
 
 /// The entries with a change that ext4 would not have committed at a crash.
 pub(super) struct Uncommitted {
-    inodes: SortedSet<u64>,
-    paths: SortedSet<PathBuf>,
+    inodes: BTreeSet<u64>,
+    paths: BTreeSet<PathBuf>,
 }
 
 impl Uncommitted {
     pub(super) fn new<'a>(changes: impl Iterator<Item = &'a Change>) -> Self {
-        let mut inodes = SortedSet::new();
-        let mut paths = SortedSet::new();
+        let mut inodes = BTreeSet::new();
+        let mut paths = BTreeSet::new();
         for change in changes {
             inodes.insert(change.entry.inode());
             paths.extend(
@@ -100,7 +99,7 @@ pub(super) fn describe(
 }
 
 /// Returns the paths that the crash has affected, by inode. A file can have other names too.
-fn changed_paths(names: &Names, is_unchanged: impl Fn(&Path) -> bool) -> SortedMap<u64, &PathBuf> {
+fn changed_paths(names: &Names, is_unchanged: impl Fn(&Path) -> bool) -> BTreeMap<u64, &PathBuf> {
     let changed = names.iter().filter(|(path, _)| !is_unchanged(path));
     changed.map(|(path, entry)| (entry.inode(), path)).collect()
 }

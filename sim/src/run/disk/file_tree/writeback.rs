@@ -4,10 +4,8 @@
 //! No task stands in for those threads. Each access to the disk first catches up with them, so
 //! they add no task or trace event.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};
-
-use steadfast::__private::collections::SortedMap;
 
 use super::journal::COMMIT_INTERVAL;
 use super::{Entry, FileContent, FileSystem, FileTree, SyncPoint};
@@ -57,7 +55,7 @@ pub(super) struct Writeback {
     pub(super) waiting: VecDeque<(u64, DiskPoint)>,
     /// The bytes of the changes that count towards [`DIRTY_MAX`], and their files by number.
     dirty_len: usize,
-    dirty_files: SortedMap<u64, Weak<Mutex<FileContent>>>,
+    dirty_files: BTreeMap<u64, Weak<Mutex<FileContent>>>,
 }
 
 impl Writeback {
@@ -66,7 +64,7 @@ impl Writeback {
             interval_end: INTERVAL,
             waiting: VecDeque::new(),
             dirty_len: 0,
-            dirty_files: SortedMap::new(),
+            dirty_files: BTreeMap::new(),
         }
     }
 }

@@ -2,10 +2,9 @@
 //!
 //! Capsules store these names, so a released one must not change.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
-
-use steadfast::__private::collections::SortedSet;
 
 use crate::trace::render::without_numbers;
 
@@ -65,7 +64,7 @@ pub(super) struct Classifier {
     last_change: Option<String>,
     /// The start of the reply that has followed it.
     replied_at: Option<u64>,
-    patterns: SortedSet<String>,
+    patterns: BTreeSet<String>,
 }
 
 impl Classifier {

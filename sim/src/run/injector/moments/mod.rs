@@ -12,10 +12,10 @@ mod steps;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use self::kind::{Classifier, Kind};
@@ -44,7 +44,7 @@ pub(crate) struct Moments {
     seed: u64,
     /// The time from which windows count. `None` while no faults are injected.
     origin: Option<u64>,
-    hosts: SortedMap<NodeId, Host>,
+    hosts: BTreeMap<NodeId, Host>,
     /// `None` while nothing waits for a step.
     steps: Option<Steps>,
     waiting: Vec<Waiting>,
@@ -56,7 +56,7 @@ pub(crate) struct Moments {
 struct Host {
     name: String,
     classifier: Classifier,
-    kinds: SortedMap<Kind, MomentCount>,
+    kinds: BTreeMap<Kind, MomentCount>,
 }
 
 impl Host {
@@ -89,7 +89,7 @@ struct Waiting {
     ends_program: bool,
     /// The number of moments in its window so far.
     seen: u32,
-    kinds: SortedMap<Kind, InWindow>,
+    kinds: BTreeMap<Kind, InWindow>,
 }
 
 /// The moments of one kind in the window of an episode so far.
@@ -151,7 +151,7 @@ impl Moments {
                 aim: Aim::of(&episode.start)?,
                 ends_program: episode.fault.ends_program(),
                 seen: 0,
-                kinds: SortedMap::new(),
+                kinds: BTreeMap::new(),
             })
         });
         let waiting = Vec::from_iter(waiting);

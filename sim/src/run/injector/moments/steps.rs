@@ -3,9 +3,9 @@
 //! A run has hundreds of kinds of step, and the rare ones come in bursts, such as a failover. Each gets
 //! a small probability, so that the last step of a burst has almost the same chance as the first.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::kind::Kind;
@@ -23,7 +23,7 @@ const PARTS: f64 = 6.0;
 
 /// The number of occurrences of each kind on each node.
 #[derive(Default)]
-pub(super) struct Steps(SortedMap<(NodeId, Kind), u64>);
+pub(super) struct Steps(BTreeMap<(NodeId, Kind), u64>);
 
 /// The result of a step.
 pub(crate) struct Stepped {

@@ -52,7 +52,7 @@ fn kinds(incarnation: u32, moments: impl IntoIterator<Item = Moment>) -> Vec<Str
 
 #[test]
 fn rare_kind_is_hit_about_as_often_as_a_frequent_one() {
-    let mut hits = SortedMap::<Kind, u64>::new();
+    let mut hits = BTreeMap::<Kind, u64>::new();
     for seed in 0..100 {
         for (kind, count) in &serve(&aimed_plan(seed)).hosts[&DB.node].kinds {
             *hits.entry(kind.clone()).or_default() += count.hit;

@@ -5,10 +5,10 @@ pub(super) mod library;
 mod subscriber;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::NodeId;
 use tracing::Dispatch;
 use tracing::dispatcher::{DefaultGuard, set_default};
@@ -74,7 +74,7 @@ pub(crate) struct Annotator {
     bytes: usize,
     scope: Scope,
     /// The Rust types of the cluster actors that have an annotation with their `NAME`.
-    actor_types: SortedSet<&'static str>,
+    actor_types: BTreeSet<&'static str>,
 }
 
 impl Annotator {
@@ -83,7 +83,7 @@ impl Annotator {
             list,
             bytes: 0,
             scope: Scope::All,
-            actor_types: SortedSet::new(),
+            actor_types: BTreeSet::new(),
         }
     }
 

@@ -3,11 +3,11 @@
 //! It does not use the registry of `tracing-subscriber`, whose hash maps would advance the thread's
 //! hash keys, and so change the iteration order of the program's own maps.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt;
 
 use steadfast::__private::audit::STEPS_TARGET;
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 use tracing::field::{Field, Visit};
@@ -35,7 +35,7 @@ pub(super) struct LogSubscriber {
 
 #[derive(Default)]
 struct Spans {
-    open: SortedMap<u64, Span>,
+    open: BTreeMap<u64, Span>,
     created: u64,
     entered: Vec<Entered>,
 }

@@ -1,6 +1,7 @@
 //! Limited bandwidth: the queues in front of slow links and uplinks.
 
-use steadfast::__private::collections::SortedMap;
+use std::collections::BTreeMap;
+
 use steadfast::runtime::NodeId;
 
 use crate::fault::{AnyFault, ExtendedFault};
@@ -21,9 +22,9 @@ struct QueueId {
 #[derive(Debug, Default)]
 pub(crate) struct Bandwidth {
     /// The time at which each queue will have transmitted its last byte.
-    busy_until: SortedMap<QueueId, u64>,
+    busy_until: BTreeMap<QueueId, u64>,
     /// The latest arrival time on each limited link.
-    last_arrival: SortedMap<(NodeId, NodeId), u64>,
+    last_arrival: BTreeMap<(NodeId, NodeId), u64>,
 }
 
 /// Returns the time that `len` bytes take at a nonzero rate, in nanoseconds.

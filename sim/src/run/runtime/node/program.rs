@@ -1,11 +1,11 @@
 //! The lifecycle of programs on simulated nodes: start, termination signal and exit.
 
+use std::collections::BTreeMap;
 use std::future::{Future, poll_fn};
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
@@ -75,7 +75,7 @@ pub(crate) struct Program {
     /// Whether its system is stopping because a supervision tree has given up.
     pub(crate) has_given_up: bool,
     /// The names of the host or the clients, by the ordinals of their main tasks.
-    pub(crate) main_tasks: SortedMap<u64, Label>,
+    pub(crate) main_tasks: BTreeMap<u64, Label>,
 }
 
 impl Program {

@@ -4,9 +4,8 @@
 //! finding. Resolving a backtrace is slow, so that happens only for the task of a finding.
 
 use std::backtrace::Backtrace;
+use std::collections::BTreeMap;
 use std::sync::Arc;
-
-use steadfast::__private::collections::SortedMap;
 
 use crate::run::call_site::caller_of_library;
 use crate::sync::Mutex;
@@ -19,7 +18,7 @@ const TASKS_MAX: usize = 1_000;
 
 /// For each task of a library, the backtraces of its ancestors' spawns and then of its own.
 #[derive(Default)]
-pub(crate) struct Callers(Mutex<SortedMap<u64, Vec<Arc<Backtrace>>>>);
+pub(crate) struct Callers(Mutex<BTreeMap<u64, Vec<Arc<Backtrace>>>>);
 
 impl Callers {
     /// Records that the running code of a library spawns the task `number`.

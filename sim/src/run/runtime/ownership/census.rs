@@ -1,8 +1,8 @@
 //! The number of live tasks and spawned actors, by host and site.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::Label;
 
 use crate::check::ownership::{Kind, Site};
@@ -89,7 +89,7 @@ impl Census {
 
 impl fmt::Display for Census {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut lines = SortedMap::<_, usize>::new();
+        let mut lines = BTreeMap::<_, usize>::new();
         for (host, site, count) in &self.counts {
             *lines.entry((host, &site.function)).or_default() += count;
         }

@@ -4,12 +4,11 @@
 //! host passes it to [`ProcessTasks`] without ending the thread's turn, so the run stays the same.
 
 use std::cell::Cell;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicIsize, AtomicU64, Ordering};
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::collections::SortedMap;
 
 use super::tracked::{CURRENT, with_state};
 use super::{Site, current_task, new_task, on_spawn, on_task};
@@ -145,10 +144,10 @@ impl<T> Unmatched<T> {
 pub struct ProcessTasks {
     runtime: SimRuntime,
     /// The checker's numbers of the running tasks, and of those whose handles exist.
-    running: SortedMap<u64, u64>,
-    handles: SortedMap<u64, u64>,
+    running: BTreeMap<u64, u64>,
+    handles: BTreeMap<u64, u64>,
     /// The address of [`CURRENT`] in each thread that runs tasks.
-    threads: SortedMap<i32, u64>,
+    threads: BTreeMap<i32, u64>,
     /// Any other thread may write the log. Each of its lines accounts for one error.
     lines: Unmatched<LogLine>,
     errors: Unmatched<TaskError>,
@@ -165,9 +164,9 @@ impl ProcessTasks {
     pub fn new(runtime: &SimRuntime) -> Self {
         Self {
             runtime: runtime.clone(),
-            running: SortedMap::new(),
-            handles: SortedMap::new(),
-            threads: SortedMap::new(),
+            running: BTreeMap::new(),
+            handles: BTreeMap::new(),
+            threads: BTreeMap::new(),
             lines: Unmatched(VecDeque::new()),
             errors: Unmatched(VecDeque::new()),
             panics: Vec::new(),

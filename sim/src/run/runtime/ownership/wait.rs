@@ -8,12 +8,11 @@
 #![expect(unsafe_code, reason = "only a raw waker can observe that it is cloned")]
 
 use std::backtrace::Backtrace;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{RawWaker, RawWakerVTable, Wake, Waker};
-
-use steadfast::__private::collections::{SortedMap, SortedSet};
 
 use crate::check::ownership::{Operation, Wait};
 use crate::run::call_site::library_call;
@@ -64,9 +63,9 @@ const THREADS_CHECKED_MAX: usize = 3;
 /// The means to make tasks determine what they are waiting for.
 #[derive(Default)]
 pub(crate) struct Inspections {
-    pub(super) wakers: Mutex<SortedMap<u64, Waker>>,
+    pub(super) wakers: Mutex<BTreeMap<u64, Waker>>,
     /// The tasks whose next poll is inspected. Ordinary polls only read `has_begun`.
-    due: Mutex<SortedSet<u64>>,
+    due: Mutex<BTreeSet<u64>>,
     has_begun: AtomicBool,
 }
 
@@ -84,7 +83,7 @@ pub(crate) fn inspect(shared: &Shared, mut numbers: Vec<u64>, per_site_max: usiz
         has_begun,
     } = &shared.inspections;
     has_begun.store(true, Ordering::Relaxed);
-    let mut counts = SortedMap::<_, usize>::new();
+    let mut counts = BTreeMap::<_, usize>::new();
     numbers.retain(|number| {
         let state = shared.lock();
         let task = state.journal.ownership.tasks.get(Some(*number));

@@ -11,6 +11,7 @@ mod park;
 mod tokio_runtime;
 mod tokio_task;
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, Location};
 use std::pin::Pin;
@@ -19,7 +20,6 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 
 use steadfast::__private::audit::{Evidence, WorkEvidence};
-use steadfast::__private::collections::SortedMap;
 use steadfast::__private::with_marker;
 use steadfast::Label;
 use steadfast::runtime::{NodeId, TaskEnd, TaskHandle};
@@ -280,7 +280,7 @@ impl<F, S: Fn() -> bool + Send + 'static> Drop for SimTask<F, S> {
 
 /// A cache of source locations as machine-independent labels.
 #[derive(Default)]
-pub(crate) struct LocationLabels(SortedMap<(&'static str, u32), Label>);
+pub(crate) struct LocationLabels(BTreeMap<(&'static str, u32), Label>);
 
 impl LocationLabels {
     pub(crate) fn label(&mut self, place: &'static Location<'static>) -> Label {

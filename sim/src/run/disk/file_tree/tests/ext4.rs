@@ -170,7 +170,7 @@ impl Litmus {
         state(&tree)
     }
 
-    fn torn_states(&self, model: SimulationModel, program: &[Op]) -> SortedSet<String> {
+    fn torn_states(&self, model: SimulationModel, program: &[Op]) -> BTreeSet<String> {
         let keys = (0..SEEDS).map(|seed| Some(Key::new(seed, "crash").with(program.len() as u64)));
         let keys = keys.chain([None]);
         keys.map(|torn| self.crash(model, program, torn)).collect()
@@ -182,7 +182,7 @@ fn torn_crashes_leave_exactly_the_listed_states() {
     for litmus in Litmus::with("torn") {
         let program = litmus.program();
         for model in [SimulationModel::V3, SimulationModel::V4] {
-            let found: SortedSet<_> = (1..=program.len())
+            let found: BTreeSet<_> = (1..=program.len())
                 .flat_map(|end| litmus.torn_states(model, &program[..end]))
                 .collect();
             let allowed = litmus.states("torn", model).into_iter().collect();

@@ -2,8 +2,9 @@
 
 mod ext4;
 
+use std::collections::BTreeSet;
+
 use nix::errno::Errno::{EEXIST, EINVAL, EISDIR, ENOENT, ENOTDIR, ENOTEMPTY};
-use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::FileName;
 
 use super::crash::trace_name;
@@ -67,7 +68,7 @@ fn v1_sync_of_the_file_or_its_directory_makes_a_rename_durable() {
 
 #[test]
 fn v1_torn_crash_may_keep_a_rename_without_the_data() {
-    let mut seen = SortedSet::new();
+    let mut seen = BTreeSet::new();
     for seed in 0..200 {
         let mut tree = v1_with_replacement();
         tree.rename(Path::new("/new"), Path::new("/state")).unwrap();
@@ -124,7 +125,7 @@ fn outcomes<T: Ord>(prepare: impl Fn(&mut FileTree), state: impl Fn(&FileTree) -
         tree.crash(Some(Key::new(seed, "crash")), Detailed);
         state(&tree)
     });
-    states.collect::<SortedSet<_>>().into_iter().collect()
+    states.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 #[test]

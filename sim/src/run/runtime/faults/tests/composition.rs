@@ -1,8 +1,8 @@
 //! Tests of overlapping episodes and healing.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::NodeId;
 
 use super::observed::chatter;
@@ -123,7 +123,7 @@ fn random_faults_are_deterministic_and_pass_the_standard_checkers() {
         .triggers([Trigger::AbnormalExit, Trigger::NodeStarted(NodeId(2))])
         .intensity(12.0);
     let script = chatter().checkers(standard);
-    let mut effective = SortedSet::new();
+    let mut effective = BTreeSet::new();
     for seed in 0..60 {
         let mut plan = seeded(seed, []);
         plan.scheduler_seed = seed;

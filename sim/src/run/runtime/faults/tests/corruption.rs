@@ -1,8 +1,8 @@
 //! Corruption of synced data, through both interfaces to a disk.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::{FileName, Storage};
 
 use super::{CRASH, episode, ms, node, plan, runtime, seeded};
@@ -146,7 +146,7 @@ fn zeroing_clears_one_aligned_page() {
 fn truncation_leaves_a_prefix_at_or_between_syncs() {
     for damages in damages(Corruption::Truncate) {
         let contents = damages.into_iter().map(|(_, content)| content.unwrap());
-        let lens: SortedSet<_> = contents
+        let lens: BTreeSet<_> = contents
             .inspect(|content| assert!(content.iter().all(|byte| *byte == 0xff)))
             .map(|content| content.len())
             .collect();

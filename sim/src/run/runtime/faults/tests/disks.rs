@@ -1,8 +1,8 @@
 //! Faults on disks.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::{Clock, FileName, Identity, NodeId, Storage, StorageError, timeout};
 
 use super::{MILLISECOND, episode, ms, node, plan, runtime, seeded};
@@ -68,7 +68,7 @@ fn wiping_crash_deletes_synced_data() {
 #[test]
 fn torn_tail_leaves_a_seeded_prefix_or_zeros() {
     let torn = || episode(Fault::TornTail, node(1), 100, 900);
-    let mut seen = SortedSet::new();
+    let mut seen = BTreeSet::new();
     for seed in 0..40 {
         let (run, left) = survivors(vec![torn(), crash(false)], seed);
         let left = left.expect("the synced part is there");

@@ -1,6 +1,7 @@
 //! Episodes that begin and end with events.
 
-use steadfast::__private::collections::SortedSet;
+use std::collections::BTreeSet;
+
 use steadfast::runtime::{FileName, NodeId, Storage};
 
 use super::observed::chatter;
@@ -102,7 +103,7 @@ fn event_peer_is_the_named_node_or_a_random_other() {
     };
     let run = chatter().run(&plan([on(event, 4, cut, to_peer.clone())]));
     assert_eq!(timeline(&run).0, Some(link(3, 1)));
-    let mut peers = SortedSet::new();
+    let mut peers = BTreeSet::new();
     for seed in 0..20 {
         let started = Trigger::NodeStarted(NodeId(2));
         let plan = seeded(seed, [on(started, 1, cut, to_peer.clone())]);

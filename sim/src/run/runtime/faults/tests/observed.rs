@@ -1,8 +1,8 @@
 //! The observed outcome of each message in a run.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
-use steadfast::__private::collections::SortedMap;
 use steadfast::failure::Severity;
 use steadfast::runtime::{Clock, Identity, Network, NodeId, Port};
 
@@ -23,8 +23,8 @@ pub(super) enum Effect {
 
 /// The send time and outcomes of every message, in arrival order.
 pub(super) struct Observed {
-    pub(super) sent: SortedMap<MessageId, u64>,
-    pub(super) effects: SortedMap<MessageId, Vec<Effect>>,
+    pub(super) sent: BTreeMap<MessageId, u64>,
+    pub(super) effects: BTreeMap<MessageId, Vec<Effect>>,
     /// All arrivals in order.
     pub(super) arrivals: Vec<MessageId>,
 }
@@ -32,15 +32,15 @@ pub(super) struct Observed {
 impl Observed {
     pub(super) fn new(run: &Run) -> Self {
         let mut observed = Self {
-            sent: SortedMap::new(),
-            effects: SortedMap::new(),
+            sent: BTreeMap::new(),
+            effects: BTreeMap::new(),
             arrivals: Vec::new(),
         };
         for record in &run.trace {
             let TraceEvent::Net(event) = &record.event else {
                 continue;
             };
-            let after = |sent: &SortedMap<MessageId, u64>, id| record.time - sent[id];
+            let after = |sent: &BTreeMap<MessageId, u64>, id| record.time - sent[id];
             let (id, effect) = match event {
                 NetEvent::Sent { message, .. } => {
                     observed.sent.insert(*message, record.time);

@@ -1,8 +1,8 @@
 //! Faults inside a program, and those that end it while its machine stays up.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
-use steadfast::__private::collections::SortedSet;
 use steadfast::runtime::{Clock, FileName, Identity, NodeId, Observer, Storage};
 use steadfast::store::{KeyRange, LocalOptions, LocalStore, TransactError, WatchError};
 
@@ -97,7 +97,7 @@ fn some_fault_points_fire_on_the_target_during_the_episode() {
     let points = ExtendedFault::FaultPoints.into();
     let plan = plan([episode(points, node(2), 200, 700)]);
     let (run, fired) = run_workload(&plan, |world| async move {
-        let mut fired = SortedSet::new();
+        let mut fired = BTreeSet::new();
         for time in (5..900).step_by(10) {
             world.sleep_until(ms(time)).await;
             for node in [1, 2].map(|id| runtime(&world, id)) {
@@ -152,7 +152,7 @@ fn store_errors_are_those_that_an_engine_may_return() {
         assert_eq!(is_applied, !["unavailable", "lost"].contains(&word));
         Ok(word)
     };
-    let mut seen = SortedSet::new();
+    let mut seen = BTreeSet::new();
     for seed in 0..200 {
         let errors = ExtendedFault::StoreErrors.into();
         let plan = seeded(seed, [episode(errors, node(1), 200, 600)]);
@@ -183,5 +183,5 @@ fn low_limits_refuse_requests_only_during_their_episode() {
     let expected = [1, 3, 5]
         .into_iter()
         .flat_map(|len| [(len, false), (len, true)]);
-    assert_eq!(SortedSet::from_iter(seen), SortedSet::from_iter(expected));
+    assert_eq!(BTreeSet::from_iter(seen), BTreeSet::from_iter(expected));
 }

@@ -1,8 +1,8 @@
 //! Episodes that start at a step, and the delay of some ports.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use steadfast::__private::collections::{SortedMap, SortedSet};
 use steadfast::runtime::{Network as _, NodeId, Observer as _, Port};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorSpec};
 
@@ -74,7 +74,7 @@ fn each_step_of_a_rare_procedure_is_hit_and_its_name_repeats_the_run() {
     let swarm = swarm
         .between(Duration::ZERO, ms(1_000))
         .lengths(ms(1), ms(5));
-    let mut hits = SortedSet::new();
+    let mut hits = BTreeSet::new();
     for seed in 0..60 {
         let (run, named) = run_procedure(seeded(seed, swarm.draw(seed, &plan([]).topology)));
         let aims = named
@@ -127,8 +127,8 @@ fn port_delay_affects_all_messages_to_some_ports() {
     });
     let delay = ExtendedFault::PortDelay { milliseconds: 300 };
     let run = script.run(&plan([episode(delay.into(), link(1, 2), 0, 200)]));
-    let mut ports = SortedMap::new();
-    let mut arrivals = SortedSet::new();
+    let mut ports = BTreeMap::new();
+    let mut arrivals = BTreeSet::new();
     for record in &run.trace {
         if let TraceEvent::Net(NetEvent::Sent { message, port, .. }) = record.event {
             ports.insert(message.ordinal, port);
@@ -138,6 +138,6 @@ fn port_delay_affects_all_messages_to_some_ports() {
         }
     }
     assert_eq!(arrivals.len(), 16);
-    let times = SortedSet::from_iter(arrivals.iter().map(|(time, _)| *time));
+    let times = BTreeSet::from_iter(arrivals.iter().map(|(time, _)| *time));
     assert_eq!(Vec::from_iter(times), [1, 4]);
 }
