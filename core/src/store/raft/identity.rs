@@ -253,6 +253,7 @@ impl Identity {
         }
         let _writer = self.inner.writer.acquire().await;
         self.write(to).await?;
+        // Messages carry the affiliation in memory, so it changes only once a crash cannot undo it.
         *self.inner.current.lock() = to;
         Ok(())
     }

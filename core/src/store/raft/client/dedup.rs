@@ -44,6 +44,7 @@ impl Dedup {
 
     /// Ends a session that the store has evicted.
     pub(super) fn forget(&self, id: SessionId) {
+        // A late rejection from an evicted session must not end the session that replaced it.
         self.session.lock().take_if(|session| session.id == id);
     }
 

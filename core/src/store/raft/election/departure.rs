@@ -79,6 +79,7 @@ pub(crate) async fn probe_voters(replica: &Replica, limit: Duration) -> Responde
 ///
 /// The timeout for finding that voter counts from `began`, the start of the store's stop.
 pub(crate) async fn step_down(replica: &Replica, began: Timestamp) {
+    // Followers depart too, so that a leader that is also stopping does not transfer to them.
     replica.shared.lock().is_departing = true;
     let limit = replica.timeouts.election.min(PHASE_MAX);
     let remaining = (began + limit).since(replica.runtime().now());

@@ -190,6 +190,7 @@ async fn waits_for_disks(replica: &Replica) -> bool {
 async fn pre_vote(replica: &Replica) -> PreVote {
     let voters = replica.membership().membership().get_joint_config().clone();
     let others: BTreeSet<u32> = voters.iter().flatten().copied().collect();
+    // A halted node serves no requests, so as the leader it would block the cluster.
     if !others.contains(&replica.id()) || replica.shared.lock().halted.is_some() {
         return PreVote::NoQuorum;
     }

@@ -267,6 +267,7 @@ pub(crate) async fn timeout_now(replica: &Replica, leader: Vote) -> Option<Respo
         return None;
     }
     let followed = replica.raft.server_metrics().borrow().vote;
+    // A delayed request from a former leader must not depose its successor.
     if followed == leader && leader.committed && replica.is_voter(replica.id()) {
         let until = replica.runtime().now() + replica.timeouts.election;
         replica.leadership.replace(leader, until);
@@ -283,6 +284,7 @@ pub(crate) fn release_leader(replica: &Replica, rpc: &VoteRequest<u32>, leader: 
         let metrics = metrics.borrow();
         (metrics.vote, metrics.last_log_index)
     };
+    // A delayed request, or a candidate whose log is too short to win, must not end the lease.
     let next = leader.committed && rpc.vote.leader_id.term == leader.leader_id.term + 1;
     let behind = rpc.last_log_id.map(|log_id| log_id.index) < last;
     if followed != leader || !next || behind {

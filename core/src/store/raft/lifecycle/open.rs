@@ -84,6 +84,7 @@ pub(crate) async fn open(node: &Node, engine: &RaftEngine) -> Result<Opened, Ope
         } => {
             let own = runtime.node();
             let mut configured = options.voters.iter().chain(&options.seeds);
+            // Without another member, no snapshot can arrive, and the node would wait forever.
             if !has_peers && configured.all(|other| *other == own) {
                 return Err(OpenError::Damaged(Problem::Unrepairable {
                     node: own,
@@ -136,6 +137,7 @@ async fn resume(
             Severity::Warning,
         );
     } else if data.affiliation.is_some() {
+        // If an earlier run failed to sync the file, it may be readable but not durable.
         identity.sync().await?;
         node.runtime()
             .reached("steadfast.store.recovered_cluster_id_is_synced");
@@ -159,6 +161,7 @@ async fn resume(
     {
         vote.committed = false;
     }
+    // The snapshot is adopted first, because opening the log may purge up to it, and marks it.
     if let Some(loaded) = data.snapshot {
         machine.files.adopt(&loaded).await?;
         let last = loaded.meta.last_log_id;

@@ -93,6 +93,7 @@ pub(crate) async fn admit(replica: &Replica, request: JoinRequest) -> Result<Joi
     }
     let now = runtime.now();
     replica.candidates.last_request.lock().insert(node, now);
+    // During a change, `voter_ids` includes the outgoing voters, which a promotion would keep.
     if let Some(_exclusive) = replica.candidates.promotion.try_acquire(1)
         && changing_to(replica.membership().membership()).is_none()
     {
@@ -122,6 +123,8 @@ pub(crate) async fn remove(replica: &Replica, node: u32) -> Result<Result<(), St
     let _exclusive = exclusive.ok_or(RpcError::Busy)?;
     let members = replica.membership();
     let is_committed = replica.shared.lock().membership.log_id() >= members.log_id();
+    // A node's absence from an uncommitted entry is not final, and during a change, `voter_ids`
+    // includes the outgoing voters.
     if !is_committed || changing_to(members.membership()).is_some() {
         return Err(RpcError::Busy);
     }

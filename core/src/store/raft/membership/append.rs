@@ -27,6 +27,7 @@ pub(crate) async fn commit(
     if !applied.map_err(|_| Unknown::TimedOut { limit })? {
         return Err(Unknown::Stopped.into());
     }
+    // Another leader may have replaced the entry, so reaching its index does not show success.
     let last = replica.shared.lock().applied;
     let is_same_leader = last.is_some_and(|last| last.leader_id == entry.leader_id);
     if is_same_leader || replica.log.contains(entry) {

@@ -59,6 +59,7 @@ fn decide(
         return Decision::Join;
     }
     let is_missing = |voter: &u32| match statuses.get(voter) {
+        // A voter with other initial voters would bootstrap a different membership.
         Some(VoterStatus::Empty(theirs)) => theirs != voters,
         Some(VoterStatus::Waiting | VoterStatus::Established(_)) => false,
         None => *voter != id,
@@ -174,6 +175,8 @@ async fn bootstrap(replica: &Replica, without: BTreeSet<u32>) -> Option<ExitReas
     }
     let mut entropy = replica.runtime().stream("store: cluster");
     let affiliation = Affiliation::Bootstrapping(ClusterId::random(&mut entropy));
+    // The ID is stored before the first entry. After a crash, a vote without an ID would pass for
+    // the data of a release without cluster IDs.
     if let Err(error) = replica.identity.set(affiliation).await {
         return Some(replica.node.failure(error).escalate());
     }

@@ -154,6 +154,7 @@ async fn request_join(
         may_vote: joining.is_some_and(|joining| joining.may_vote),
     });
     let limit = replica.timeouts.election * 2;
+    // Read before the request, so that the response cannot confirm a change that began later.
     let membership = replica.membership();
     let envelope = replica.transport.try_call(target, &request, limit).await?;
     if let Some(joining) = joining {

@@ -81,6 +81,7 @@ pub(crate) async fn receive_part(
     };
     // Damaged data is replaced only by that of its own cluster.
     let damaged_cluster = replica.health.damaged_cluster();
+    // The barrier in a snapshot for an earlier run may precede this node's latest loss of data.
     if own != run
         || !theirs.is_established()
         || damaged_cluster.is_some_and(|cluster| Some(cluster) != theirs.cluster())
@@ -122,6 +123,8 @@ pub(crate) async fn receive_part(
         return None;
     };
     if is_last {
+        // The node votes as soon as it has the affiliation, so openraft must first have the
+        // sender's vote and the barrier entry.
         let complete = replica.raft.with_raft_state(move |state| {
             *state.vote_ref() == vote && state.committed.as_ref() >= last.as_ref()
         });

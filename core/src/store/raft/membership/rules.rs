@@ -87,6 +87,8 @@ impl Leader {
         if !self.has_committed {
             return Err(Refusal::NewLeader);
         }
+        // The quorums of successive entries are certain to intersect only if each entry is
+        // committed before the next one is appended.
         if !self.is_settled {
             return Err(changing_to
                 .cloned()
@@ -97,6 +99,7 @@ impl Leader {
                 Err(Refusal::IsVoter(NodeId(*node)))
             }
             Edit::AddLearner(_) | Edit::RemoveLearner(_) => Ok(()),
+            // If the change was reverted or replaced, this entry would begin it again.
             Edit::Complete(target) if changing_to != Some(target) => Err(Refusal::Replaced),
             Edit::Voters(target) | Edit::Complete(target) => self.check_voters(target),
         }

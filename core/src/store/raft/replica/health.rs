@@ -172,6 +172,8 @@ pub(crate) async fn check_append(
     }
     replica.peers.marks.set_degraded(metadata.is_degraded);
     let last = replica.log.last().map(|log_id| log_id.index);
+    // The leader counts the acknowledged entries toward commits. A node that no longer has them
+    // could help to elect a leader that lacks a committed entry.
     if metadata.acknowledged > last
         && let Some(acknowledged) = metadata.acknowledged
     {

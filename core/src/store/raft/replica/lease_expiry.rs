@@ -43,6 +43,7 @@ impl Checkpoints {
         self.next = Some(now + now.since(self.began));
         // Queued under the lock, so that they precede the commands of later renewals.
         let mut state = replica.shared.lock();
+        // A replica of an earlier release would not understand the command.
         if !state.machine.is_upgraded() {
             return;
         }
@@ -98,6 +99,8 @@ pub(crate) async fn run(replica: Arc<Replica>, delay: Duration) -> ExitReason {
         let is_leader = replica.is_leader();
         let term = is_leader.then_some(vote.leader_id.term);
         if term != active.as_ref().map(|active| active.term) {
+            // The deadlines of an earlier term lack the renewals at other leaders, and would expire
+            // leases that are still held.
             replica.shared.lock().clock = None;
             active = None;
             if let Some(term) = term {

@@ -259,6 +259,8 @@ impl Proposals {
         };
         // These entries may still commit. Their dropped senders yield `RpcError::Unknown`.
         drop(in_flight);
+        // Queued proposals have not reached the log, so their error can state that they had no
+        // effect.
         let senders = waiting
             .into_iter()
             .map(|QueuedStep { sender, .. }| Proposer { sender, id: None })

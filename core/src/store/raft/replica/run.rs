@@ -344,9 +344,12 @@ impl Replica {
             (metrics.vote, metrics.last_log_index, members)
         };
         let is_leader = vote.is_committed() && vote.leader_id().voted_for() == Some(self.id());
+        // The metrics show a new vote only after it is persisted, whereas the log has it at once.
         if !is_leader || self.log.vote() != Some(vote) {
             return None;
         }
+        // The metrics can lag behind the log, and the latest membership may be uncommitted. A
+        // quorum of any of these memberships could elect another leader.
         let mut voters = self.log.voters_since(last.map_or(0, |last| last + 1));
         voters.push(members.membership().get_joint_config().clone());
         let applied = self.shared.lock().membership.clone();

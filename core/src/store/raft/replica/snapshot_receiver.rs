@@ -102,6 +102,7 @@ impl Incoming {
 /// Stores a piece, and installs the snapshot after the last one. Returns `None` if the sender
 /// must start again.
 pub(crate) async fn receive(replica: &Replica, piece: Piece) -> Option<PieceStatus> {
+    // A deposed leader's first piece would otherwise discard the transfer of its successor.
     if let Some(own) = replica.log.vote().filter(|own| *own > piece.vote) {
         return Some(PieceStatus::HigherVote(own));
     }

@@ -53,6 +53,7 @@ impl Ballot {
                 tally.vote = Some(vote);
                 tally.grants = Grants::new();
             }
+            // A late grant for an earlier candidacy must not count as a spare vote in this one.
             if tally.vote == Some(vote) {
                 tally.grants.extend(grants);
             }

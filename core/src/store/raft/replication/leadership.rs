@@ -94,6 +94,7 @@ impl Leadership {
     /// Records a message from the leader with this vote.
     pub(crate) fn observe(&self, vote: Vote, now: Timestamp) {
         let mut state = self.0.state.lock();
+        // A deposed leader's messages must not hide the silence of its successor.
         if state.observed.is_none_or(|observed| vote >= observed) {
             state.observed = Some(vote);
             state.last_contact = Some(now);

@@ -27,6 +27,8 @@ impl Replica {
         request: Request,
         metadata: Option<Metadata>,
     ) -> Option<Response> {
+        // The data of a halted node may differ from the cluster's, so it must not count toward a
+        // quorum.
         self.shared.lock().check_halted().ok()?;
         if matches!(request, Request::InitialVoters) {
             // `probe_voters` counts each node that responds to this request, so a node that
@@ -87,6 +89,7 @@ impl Replica {
                 self.serve(request).await
             }
             Relation::Unready => {
+                // The sender shows that a cluster exists, so this node must not bootstrap another.
                 if theirs.is_established()
                     && let Some(_change) = self.identity.begin_change()
                 {

@@ -124,6 +124,8 @@ impl LogStore {
                 log.segments.release(purged.index);
             }
         }
+        // The mark is written last: after a crash, a mark ahead of the log would indicate data
+        // loss.
         let marks = &log.context.marks;
         marks
             .begin(content.writes, content.vote, index(snapshot))

@@ -60,6 +60,7 @@ pub(crate) struct Mark {
 
 /// Returns the last valid mark of a file, and whether the file ends with it.
 pub(crate) fn last_mark(bytes: &[u8]) -> Option<(Mark, bool)> {
+    // The search starts at the end, so damage to an earlier mark does not hide a later one.
     (0..bytes.len()).rev().find_map(|at| {
         let (mark, len) = record::decode(&bytes[at..])?;
         Some((mark, at + len == bytes.len()))
@@ -319,6 +320,7 @@ impl MarkWriter {
 
     /// Makes the current mark durable.
     pub(crate) async fn flush(&self) -> Result<(), StorageError> {
+        // The mark is read under this lock, so an older one is never written after a newer one.
         let _writer = self.writer.acquire().await;
         let affiliation = self.identity.get();
         let (mark, file_len) = {

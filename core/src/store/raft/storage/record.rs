@@ -94,6 +94,8 @@ impl LogContent {
             Record::Committed(log_id) => self.committed = Some(log_id),
             Record::Begin(None) => *self = Self::default(),
             Record::Begin(Some((writes, last))) => {
+                // The previous segment is missing or incomplete, so the replayed records do not
+                // lead up to this one. Recovery checks that a snapshot covers the gap.
                 if writes != self.writes {
                     let missing = last.map(|last| last.index);
                     *self = Self::default();
@@ -185,6 +187,7 @@ impl LogContent {
         while let Some((record, record_len)) = decode::<Record>(&bytes[len..]) {
             let ends_write = matches!(record, Record::Written(_));
             self.apply(record);
+            // Format 1 has no `Written` records, so each complete record counts as a whole write.
             is_whole = ends_write || self.writes == 0;
             len += record_len;
         }

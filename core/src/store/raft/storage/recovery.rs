@@ -88,6 +88,7 @@ fn check_log(
     snapshot: Option<LogId>,
 ) -> Result<Option<Vote>, Loss> {
     let index = |log_id: Option<LogId>| log_id.map(|log_id| log_id.index);
+    // Purged entries exist only in a snapshot, so an older snapshot would leave a gap in the state.
     let needed = index(log.purged).max(mark.and_then(|(mark, _)| mark.snapshot));
     if needed > index(snapshot)
         && let Some(needed) = needed
@@ -101,6 +102,8 @@ fn check_log(
     }
     let vote = Some(log.vote.unwrap_or_default());
     match (mark, tail) {
+        // A write is marked only once it is durable, so a crash cannot put the mark ahead of the
+        // log.
         (Some((mark, _)), _) if mark.writes > log.writes => Err(Loss::Writes {
             found: log.writes,
             expected: mark.writes,
@@ -146,6 +149,7 @@ pub(crate) async fn load(
         Err(error) => return Err(error.into()),
     };
     let content = &mut log.content;
+    // A node that lost its latest vote could vote for two leaders, so the mark's copy counts too.
     if let Some(vote) = mark.and_then(|(mark, _)| mark.vote)
         && content.vote.is_none_or(|own| own < vote)
     {
@@ -168,6 +172,8 @@ pub(crate) async fn load(
     let loss = match verdict {
         Ok(_) if has_voted && content.vote.is_none() => Loss::Log,
         Ok(suspect) => {
+            // An earlier suspicion stays: that run removed the torn end, but the entries may still
+            // be missing.
             if suspect > content.suspect {
                 content.suspect = suspect;
             }

@@ -173,6 +173,7 @@ impl Segments {
     /// Releases the oldest segments, as far as all their entries are at or before `purged`.
     pub(crate) fn release(&mut self, purged: u64) {
         let sealed = self.list.iter().take(self.list.len().saturating_sub(1));
+        // Only a prefix is released, because replay discards everything before a missing segment.
         let count = sealed.take_while(|segment| segment.end <= purged).count();
         let released = self.list.drain(..count).map(|segment| segment.file);
         self.obsolete.0.lock().extend(released);

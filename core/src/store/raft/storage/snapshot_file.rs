@@ -209,6 +209,8 @@ impl SnapshotFiles {
     async fn commit(&self, manifest: &Manifest) -> Result<(), StorageError> {
         let _exclusive = self.manifests.acquire().await;
         let last = manifest.meta.last_log_id;
+        // A local snapshot can finish after a newer one was installed. Its commit would remove the
+        // newer manifest, on which the purged log depends.
         if self
             .current()
             .is_some_and(|current| current.last_log_id > last)
@@ -228,6 +230,7 @@ impl SnapshotFiles {
         }
         self.state.lock().checksums = checksums;
         self.state.lock().current = Some(manifest.meta.clone());
+        // This allows the log to be purged, so it must follow the durable write of the manifest.
         if let Some(last) = last {
             self.progress.advance(last);
         }
