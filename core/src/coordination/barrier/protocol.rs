@@ -100,6 +100,7 @@ impl BarrierClient {
         let Some(generation) = reading.into_first().map(|entry| entry.create_revision) else {
             return Ok(None);
         };
+        // The transaction names the generation, so that a retry cannot end the next one.
         let mut retry = IdempotentRetry::default();
         let end = self.keys.end(generation);
         let done = retry.transact(&mut backoff, end, operation).await;
@@ -123,6 +124,7 @@ impl BarrierClient {
         let read = Read::new(range.clone());
         let reading = backoff.read("reading a barrier", read).await;
         let reading = reading.map_err(|error| self.error(QueueError::Read(error)))?;
+        // Local participants whose entries are gone are notified before this one acts on the state.
         let held_entries = &self.session.coordinator().held_entries;
         held_entries.detect_losses(&range, &reading.entries, reading.revision);
         self.parse_state(Some(&reading))
@@ -420,6 +422,8 @@ impl EnterRequest {
         match &error {
             TransactError::Unknown(unknown) if unknown.is_settled() => {
                 let state = self.barrier.read_state(backoff).await?;
+                // No request is in flight any more, so this read shows whether the attempt
+                // succeeded.
                 if let Admission::Entered(..) = self.apply_state(&state) {
                     return Ok(Some(state));
                 }
@@ -536,6 +540,7 @@ impl EnterRequest {
         let keys = &self.barrier.keys;
         let key = keys.generation();
         let read = Read::new(keys.range());
+        // Once the last participant has counted this entry, the others pass, so it must stay.
         let compares = [
             Compare::create_revision(entry, token.0),
             Compare::create_revision(&key, generation),

@@ -110,6 +110,7 @@ impl BarrierState {
                 });
             }
         }
+        // A truncated read could omit a participant that is still inside, and let the others leave.
         (!reading.more).then_some(Self {
             revision: reading.revision,
             current,
@@ -149,6 +150,7 @@ impl BarrierState {
         id: ParticipantId,
         expected: u64,
     ) -> Admission {
+        // An attempt whose response was lost may have entered, and must not be counted twice.
         let own = |member: &&Member| member.key == keys.participant(member.generation, id);
         if let Some(own) = self.members.iter().find(own) {
             return if self.is_current(own.generation) {

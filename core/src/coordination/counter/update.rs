@@ -128,6 +128,7 @@ impl<'a> Update<'a> {
             }
             if !self.budget.should_retry(UPDATING, &error).await {
                 let counter = self.counter.clone();
+                // A rejection of the last attempt does not show that an earlier one had no effect.
                 return Err(match unknown {
                     Some(source) => CounterError::Unknown { counter, source },
                     None => CounterError::Refused {

@@ -209,6 +209,7 @@ impl<'a> Candidate<'a> {
                 cause: None,
             };
             let range = self.keyspace().range();
+            // The record of another election would move that leadership, and report it as this one.
             if !range.contains(&record.key) {
                 return Err(not_leader());
             }

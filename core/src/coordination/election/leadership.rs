@@ -191,6 +191,8 @@ impl LeadershipState {
     ) -> BoxFuture<'_, Result<Transacted, ElectionError>> {
         Box::pin(async move {
             self.check("transact")?;
+            // The local check cannot detect a revocation, or a delay of this request, so the store
+            // checks too.
             let guarded = Transaction::when(self.grant.still_held()).then(operations);
             let session = self.grant.session();
             let result = session.client().application_store.transact(guarded).await;

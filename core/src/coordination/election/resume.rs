@@ -48,6 +48,8 @@ impl Resume<'_> {
             token: None,
             resource: resource.clone(),
         };
+        // The guard exists before the request is sent, so that a cancelled move cannot leave a
+        // leadership without a holder.
         let mut removal = WithdrawOnDrop::new(slot, withdrawal);
         let within = session.store().limit();
         let moved = with_timeout(session, within, self.take_over()).await??;

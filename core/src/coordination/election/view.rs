@@ -37,6 +37,7 @@ impl View {
     /// Replaces the view with a read of all candidates. Returns the leader change to
     /// report, if any.
     pub(super) fn read(&mut self, reading: &Reading) -> Option<LeaderChange> {
+        // An older read would report a former leader after its successor.
         if reading.revision < self.revision {
             return None;
         }
@@ -51,6 +52,7 @@ impl View {
 
     /// Applies changes. Returns the leader change to report, if any.
     pub(super) fn change(&mut self, changes: &Changes) -> Option<LeaderChange> {
+        // Changes that the view already includes could bring back a candidate that has left.
         if changes.revision <= self.revision {
             return None;
         }

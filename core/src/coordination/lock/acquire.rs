@@ -134,6 +134,8 @@ pub(super) fn request_revocation<'a>(
             let key = entries.rebase(&holder.key, &revocations);
             let lease = holder.lease.unwrap_or(session.id());
             let put = Operation::put_leased(key, Value::from(""), lease);
+            // If the holder has released meanwhile, no deletion would follow, and the key would
+            // remain.
             let same = Compare::create_revision(&holder.key, holder.create_revision);
             let put = Transaction::when([same, Compare::exists(session.fence_key())])
                 .then([put])

@@ -68,6 +68,7 @@ impl Grant {
 
     /// Returns how the hold ended, if it is known to have ended.
     pub(crate) fn ended(&self) -> Option<HoldEnd> {
+        // After a pause, the deadline may have passed before the session's process has noticed.
         self.session.end_if_due();
         self.hold.ended.get()
     }
@@ -85,6 +86,7 @@ impl Grant {
     pub(crate) fn still_held(&self) -> Vec<Compare> {
         let session = self.session.id();
         let token = self.token();
+        // A resumed leadership keeps its token, so only the lease identifies its current session.
         let compares = self.entries.iter().flat_map(|entry| {
             let lease = Operand::Lease(Some(session));
             let own = Compare::new(KeyRange::key(&entry.key), Relation::Equal, lease);
@@ -154,6 +156,7 @@ impl Grant {
         };
         let session = &self.session;
         let mut backoff = session.backoff();
+        // The watch starts at the acquisition, so that it includes changes made before this call.
         let mut from = self.since.next();
         loop {
             let error = match session.store().watch_from(KeyRange::key(key), from).await {
@@ -189,7 +192,10 @@ impl Grant {
 
     async fn release_and_confirm(&self) -> Result<(), ReleaseError> {
         let session = &self.session;
+        // The hold ends before its entries are deleted, because the deletion grants the next
+        // waiter.
         self.end_hold()?;
+        // If this call fails or is cancelled, the guard deletes the entries in the background.
         let mut removal = self.removal().ok_or(ReleaseError::NotHeld)?;
         let entries = self
             .entries

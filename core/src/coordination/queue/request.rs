@@ -189,6 +189,8 @@ impl Request {
         });
         match hold {
             Ok(hold) => {
+                // From here on the grant removes the entries, so the destructor of this request
+                // must not.
                 self.entered = Entered::No;
                 let since = hold.token().0;
                 let entries = std::mem::take(&mut self.entries);
@@ -233,6 +235,8 @@ impl Request {
         session.emit_all(self.resource.requested(session.id()));
         let mut backoff = session.backoff();
         let empty = |entry: &EntryKeys| Compare::empty(entry.queue.clone());
+        // The store checks that the request fits, so a failed attempt leaves no entry that delays
+        // others.
         let mut conditions: Vec<_> = self.entries.iter().map(empty).collect();
         let permits = self.options.permits;
         loop {
@@ -292,6 +296,7 @@ impl Request {
             };
             let range = blocker.range(entry.queue.clone());
             let operation = "watching a queue";
+            // The watch starts right after the read, so that a removal in between is not missed.
             let after = reading.revision;
             backoff
                 .wait_for_change(operation, range, after, |_| true)
@@ -303,6 +308,7 @@ impl Request {
     fn read_queue(&self, entry: &EntryKeys, until: Option<FencingToken>) -> Read {
         let mut read = Read::new(entry.queue.clone()).order(Order::CreateRevision);
         if let Some(until) = until {
+            // Without this bound, the limit below would return later waiters instead of this entry.
             read = read.created_until(until.0);
         }
         if self.options.is_exclusive() {
@@ -312,6 +318,7 @@ impl Request {
     }
 
     fn queue(&self, reading: &Reading) -> Result<Queue, QueueError> {
+        // A truncated read can omit this entry, or others whose permits count against the capacity.
         if reading.more && !self.options.is_exclusive() {
             let limit = reading.entries.len();
             return Err(QueueError::TooLong { limit });
@@ -377,7 +384,9 @@ impl Request {
         let value = encode(self.options.permits, &self.options.payload);
         let put = |entry: &EntryKeys| Operation::put_leased(&entry.key, &value, session.id());
         let read = |entry: &EntryKeys| Operation::Read(self.read_queue(entry, None));
+        // The fence rejects a delayed request after its withdrawal.
         let mut compares = vec![session.fence()];
+        // A retry must find the entries of an earlier attempt, whose revision is the token.
         compares.extend(
             self.entries
                 .iter()
@@ -390,6 +399,8 @@ impl Request {
             match self.capacity {
                 Capacity::Same => compares.push(Compare::value(key, capacity)),
                 Capacity::ToBeSet => {
+                    // The capacity changes only in an empty queue, so that all entries are granted
+                    // by one rule.
                     let queues = self.entries.iter().map(|entry| entry.queue.clone());
                     compares.extend(queues.map(Compare::empty));
                     first.push(Operation::put(key, capacity));
@@ -437,6 +448,7 @@ impl Request {
         let Some(fence) = fence else {
             return Err(QueueError::Session(session.mark_gone()));
         };
+        // Another request of the session may have raised the fence, which the retry must compare.
         session.observe_fence(fence.mod_revision);
         self.check_capacity(found.next().flatten().as_ref(), &queues)?;
         Ok(Attempt::Rejected(queues))

@@ -63,6 +63,7 @@ pub(super) async fn watch_sessions(coordinator: &CoordinatorState) -> Infallible
                 is_reported = true;
                 client.report(Severity::Error, "watching sessions", restored);
             }
+            // A restored store may lack the sessions' entries, and may issue their tokens again.
             for session in coordinator.sessions.all() {
                 session.mark_gone();
             }

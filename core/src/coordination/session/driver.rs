@@ -61,6 +61,7 @@ pub(crate) async fn run_session(
     let ended = renew(&context, &session, keep_alive).await;
     let stopping = || Evidence::Work(WorkEvidence::Stopping(context.id()));
     context.runtime().attest(stopping);
+    // The holders are notified before the lease is revoked, which grants the next waiter.
     session.end(ended.end);
     if ended.end == SessionEnd::Closed {
         let removed = revoke(&context, &session, &ended).await;
@@ -80,6 +81,8 @@ async fn open(
     let clock = context.runtime().clone();
     let SessionOptions { ttl, delay, .. } = options;
     let store = coordinator.client.store_for_session(options.uses_reserve);
+    // The store keeps the lease for `delay` longer than the holder relies on it, so that the holder
+    // stops before the next one starts.
     let keep_alive = KeepAlive::grant_beyond(&store, clock, ttl, delay).await?;
     let lease = keep_alive.handle();
     let id = lease.lease();
@@ -210,6 +213,7 @@ async fn revoke(
     let revoking = async {
         loop {
             match session.store().revoke(session.id()).await {
+                // An earlier attempt whose response was lost may have revoked the lease.
                 Ok(_) | Err(LeaseError::NotFound { .. }) => return true,
                 Err(error) => {
                     last = Some(error.clone());

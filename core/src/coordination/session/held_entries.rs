@@ -95,6 +95,8 @@ impl HeldEntries {
                 let is_held = |entry: &&Entry| {
                     entry.lease == Some(holder.lease) || entry.mod_revision < holder.since
                 };
+                // An entry created after `until` may be absent from the read, and a key that was
+                // created again is a different entry.
                 created <= until && !found.get(&(*key, created)).is_some_and(is_held)
             });
             lost.map(|(_, holder)| holder.clone()).collect()

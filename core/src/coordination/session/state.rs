@@ -160,6 +160,8 @@ impl SessionState {
     pub(crate) fn check(&self) -> Result<(), SessionEnd> {
         if self.ended.get().is_none() {
             match (self.until(), self.lease.state()) {
+                // The clock is read on each call: after a pause, the session's timer may not have
+                // fired yet.
                 (Some(until), _) if self.runtime().now() < until => return Ok(()),
                 // The session's process is about to detect the same.
                 (_, LeaseState::Ended(end)) => self.end(end.into()),
@@ -240,6 +242,8 @@ impl SessionState {
         hold: Hold,
         granted: Vec<CoordinationEvent>,
     ) -> Result<Arc<Hold>, SessionEnd> {
+        // A grant that arrives after the deadline is void, because the next waiter may already hold
+        // it.
         self.check()?;
         let mut holds = self.holds.lock();
         if let Some(end) = self.ended.get() {
@@ -328,6 +332,8 @@ impl SessionState {
 
     /// Records the observed revision of the fence key, which later requests compare.
     pub(crate) fn observe_fence(&self, revision: Revision) {
+        // Responses can arrive out of order, and an older revision would fail every later
+        // comparison.
         self.fence_revision.fetch_max(revision.0, Ordering::AcqRel);
     }
 
@@ -336,12 +342,15 @@ impl SessionState {
     pub(crate) async fn fence_late_requests(&self) {
         let mut backoff = self.backoff();
         let raise = Operation::put_leased(&self.fence, &self.owner, self.id());
+        // The comparison keeps this from recreating a key whose deletion has revoked the session.
         let raise = Transaction::when([Compare::exists(&self.fence)]).then([raise]);
         loop {
             match self.store().transact(raise.clone()).await {
                 Ok(done) if done.succeeded => return self.observe_fence(done.revision),
                 Ok(_) | Err(TransactError::LeaseNotFound { .. }) => {
                     self.end(SessionEnd::Gone);
+                    // The key is gone, so the caller's `unless_ended` returns the end of the
+                    // session.
                     return std::future::pending().await;
                 }
                 Err(error) => backoff.sleep("fencing late requests", error).await,
