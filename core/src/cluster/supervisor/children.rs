@@ -239,6 +239,7 @@ impl<'a> Children<'a> {
         };
         let snapshot = settings.directory.view.lock().snapshot(key);
         let own = self.parent.session.id();
+        // The view can change during a turn, and a host whose key is gone must not start a child.
         if snapshot.hosts_at >= self.joined_at && !snapshot.hosts.is_alive(own) {
             mode.abandon();
         }

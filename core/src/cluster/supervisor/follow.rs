@@ -132,6 +132,8 @@ async fn load(directory: &Directory) -> Result<Revision, ReadError> {
         view.mails.clear();
         if let Some(changed) = &mut view.changed {
             changed.hosts = true;
+            // Deleted records are absent from the read, so the host must review every child that it
+            // knew.
             changed.children.extend(before.keys().cloned());
             changed.children.extend(view.records.ahead.keys().cloned());
         }
@@ -232,6 +234,7 @@ async fn follow(directory: &Directory) -> Infallible {
             directory.changed.notify_all();
         }
         if matches!(error, DirectoryError::Watch(WatchError::Compacted { .. })) {
+            // The missed changes are gone, so only a reload can make the view complete again.
             next = None;
         } else if reported != Some(next) {
             // An outage is reported once, because the position of the watch stays the same.

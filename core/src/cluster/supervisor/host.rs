@@ -141,6 +141,7 @@ impl<'a> Host<'a> {
             if closed.is_some() && !directory.is_stopping() {
                 self.leave(Cause::Suspension, now);
             }
+            // After a pause, the lease can be past its deadline before the session reports its end.
             let has_lease = ended.as_mut().poll(task).is_pending() && session.is_alive();
             if !has_lease || self.turn(now, joined_at, task).is_err() {
                 self.mode.abandon();
@@ -385,6 +386,7 @@ impl<'a> Host<'a> {
         };
         let changed = view.changed.replace(next).unwrap_or_default();
         let (hosts_at, hosts) = view.newest_hosts();
+        // Hosts that are older than this host's key lack it too, which does not show a lost lease.
         if hosts_at >= joined_at && !hosts.is_alive(self.session.id()) {
             return Err(Fenced);
         }

@@ -88,6 +88,8 @@ impl Instance {
             activity: activity.clone(),
             cluster: settings.cluster.clone(),
             name: key.name.clone(),
+            // Each start follows a write of the record, so this exceeds the token of every earlier
+            // one.
             token: FencingToken(stored.modified),
             directory: settings.directory.clone(),
             fence: Fence::of_instance(key, stored),

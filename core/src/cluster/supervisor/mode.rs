@@ -148,11 +148,13 @@ impl Mode {
         }
         if let Self::Emptying(leaving, at) = self
             && leaving.cause == Cause::Lag
+            // The view has caught up only once it includes this host's own withdrawal.
             && facts.followed_at >= Some(*at)
         {
             *self = Self::Serving;
             return facts.now;
         }
+        // Until the host knows all records as of its withdrawal, one of them may still name it.
         let is_empty =
             !facts.has_children && matches!(self, Self::Emptying(_, at) if facts.known_at >= *at);
         let (Self::Withdrawing(leaving) | Self::Emptying(leaving, _)) = self else {

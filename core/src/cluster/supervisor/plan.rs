@@ -204,6 +204,7 @@ pub(super) fn step(record: &Record, conditions: &Conditions<'_>) -> Step {
         .is_some_and(|owner| conditions.hosts.is_alive(owner));
     let is_running = conditions.is_started && conditions.termination.is_none();
     match record.phase {
+        // It may be from a later release, and another host may be running the child.
         Phase::Unreadable => Step::Wait,
         // Another live host decides about its own children, and a leaving host claims none.
         _ if !is_own && (is_owned || conditions.is_leaving) => Step::Wait,
@@ -418,11 +419,14 @@ fn tries_another_host(record: &Record, conditions: &Conditions<'_>) -> bool {
 
 /// Records that the child's host is gone, and gives the child up if it seems to be the cause.
 fn count_lost_node(record: &mut Record, owner: LeaseId, conditions: &Conditions<'_>) {
+    // The state of the lost instance was never handed over, which its successor must know.
     record.extension.was_interrupted = true;
     record.extension.lost_start = Some(record.starts);
+    // The lost instance may have handled the mail, and a message is delivered at most once.
     record.extension.mail = None;
     let lost = &mut record.extension.lost;
     lost.push(owner);
+    // A node that has outlived its lease was not crashed by this child.
     lost.retain(|host| !conditions.hosts.has_survived(*host));
     // Each crash clears about nine in ten of the other suspects.
     let lost_max = LOST_NODES_MIN.max(4 + conditions.children.max(1).ilog10()) as usize;
@@ -437,6 +441,7 @@ fn count_lost_node(record: &mut Record, owner: LeaseId, conditions: &Conditions<
 fn assigned(mut record: Record, owner: Option<LeaseId>) -> Record {
     record.owner = owner.filter(|_| record.phase == Phase::Active);
     if record.owner.is_some() {
+        // A new number invalidates the fence of the previous instance, even on the same host.
         record.starts += 1;
     }
     record.extension.is_recalled = false;

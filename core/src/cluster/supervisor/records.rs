@@ -57,6 +57,7 @@ impl Records {
         // The watch reaches the revision of a change, but not that of every transaction.
         let at = stored.as_ref().map_or(revision, |stored| stored.modified);
         let (known_at, known) = self.newest(key);
+        // An older record could make a host act again on a start that has already been replaced.
         if at <= known_at || known.is_none() && stored.is_none() {
             return false;
         }

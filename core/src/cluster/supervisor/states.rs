@@ -111,6 +111,7 @@ impl Fence {
     /// fence no longer holds.
     pub(crate) fn refresh(&mut self, record: Option<&Entry>) -> bool {
         let stored = record.map(StoredRecord::read);
+        // The start is compared, not the owner: the same host may have started a later instance.
         let holds = stored.as_ref().map(StoredRecord::start) == self.start;
         if holds && let Some(stored) = stored {
             self.revision = stored.modified;

@@ -81,6 +81,8 @@ pub(super) async fn resume_at_start(directory: &Directory, voter: &dyn Voter) {
 /// Deletes the key if the quorum remains. After an error, its lease ends the suspension.
 async fn resume(directory: &Directory, voter: &dyn Voter, limit: Duration) {
     let store = directory.store().within(limit);
+    // The key is read before the probe: a voter that departs after that writes it again, which
+    // fails the deletion.
     let Ok(Some(key)) = store.get(SUSPENDED).await else {
         return;
     };
@@ -295,6 +297,7 @@ async fn read_marks(
         store.read(marks.consistency(Consistency::Local)).await
     };
     let marks = marks.await.map_err(store_error)?.entries;
+    // An older mark belongs to an earlier drain or suspension, and is no loss of this stop.
     let marks = marks.iter().filter(|mark| mark.mod_revision > suspended_at);
     Ok(marks
         .map(|mark| record::parse_child_key(&mark.value))

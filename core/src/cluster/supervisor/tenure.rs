@@ -72,6 +72,7 @@ pub(crate) async fn run_host(context: Context, settings: Arc<HostSettings>) -> E
             return reason;
         }
         lagged = (left.cause == Some(Cause::Lag)).then_some(lease);
+        // Other hosts must not count the end of this lease as a crash that a child has caused.
         let survived = &mut record.extension.survived;
         survived.insert(0, lease);
         survived.truncate(SURVIVED_MAX);
@@ -101,6 +102,7 @@ async fn join(
             let session = directory.coordinator.session(options).await?;
             let mut host = host.clone();
             host.extension.is_starting = !directory.view.lock().has_started;
+            // A node that is stopping must not be assigned new children under its next lease.
             if directory.view.lock().closing.began_at().is_some() {
                 host.child_types.clear();
             }

@@ -200,6 +200,7 @@ impl<'a> Writes<'a> {
             transaction.success.extend(change);
             let key = record::child_key(key);
             let record = write.record.as_ref();
+            // A delayed or repeated write must not undo a later change of the record.
             transaction
                 .compares
                 .push(Compare::mod_revision(&key, write.over));
@@ -327,6 +328,7 @@ impl<'a> Writes<'a> {
                 record: record.clone(),
                 outcome: self.put_host(record, delay),
             });
+            // The key is unknown until the response, so an earlier withdrawal must no longer count.
             self.offer.record = None;
             let writing = self.offer.writing.insert(writing);
             let Poll::Ready(outcome) = writing.outcome.as_mut().poll(task) else {

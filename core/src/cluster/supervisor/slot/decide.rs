@@ -69,6 +69,8 @@ impl Slot {
         };
         let record = &stored.record;
         let is_current = env.hosts_at >= stored.modified;
+        // A killed instance must exit before a write lets another one start. With hosts that are
+        // older than the record, a new owner would look like a lost one.
         if matches!(self.state, State::Killed { .. }) || !is_current && env.owned().is_none() {
             return Timestamp::MAX;
         }
@@ -101,7 +103,10 @@ impl Slot {
                 return self.write(None, env, fx);
             }
             Step::Claim(claimed) => self.claim(claimed, env, stored, &candidates, fx),
+            // A write in doubt could still release the child, and let another host start a second
+            // instance.
             Step::Start | Step::Flush if is_in_doubt || !is_current => Timestamp::MAX,
+            // A start without the mail would remove the reference to it, and lose the messages.
             Step::Start | Step::Flush if env.mail_place == MailPlace::Unknown => Timestamp::MAX,
             Step::Start => self.start(env, stored, false, fx),
             Step::Flush => self.start(env, stored, true, fx),
@@ -140,6 +145,7 @@ impl Slot {
         let is_serving = *env.mode == Mode::Serving;
         let empty = || (is_wanted && env.kind.is_on_demand).then(|| Vec::new().into());
         let state = env.initial.filter(|_| is_serving).cloned().or_else(empty);
+        // A new record would let a successor start before the previous instance has exited.
         match state.filter(|_| self.instance().is_none()) {
             Some(state) => self.write(Some(Record::new(state)), env, fx),
             None => Timestamp::MAX,
@@ -262,6 +268,8 @@ impl Slot {
         if !candidates.contains(&env.node) && !nodes.contains(&env.node) {
             return Timestamp::MAX;
         }
+        // Any candidate claims it eventually, in case the selected node has another view or is
+        // stuck.
         if (env.place)(&claimed, &nodes) != Some(env.node) {
             claim_at = claim_at + (env.time_limit)("steadfast.limit.placement", PLACEMENT_LIMIT);
         }
@@ -350,6 +358,7 @@ impl Slot {
             });
         if let Some(record) = &mut record {
             let lost_start = lost.map(|lost| lost.start);
+            // The loss is part of this write, so that no caller sees the child leave without it.
             record.extension.lost_start = record.extension.lost_start.max(lost_start);
             if let State::Exited(_, exited) = &mut self.state
                 && let (Termination::Failed(_), None) = (&exited.termination, exited.restart_at)
@@ -371,6 +380,7 @@ impl Slot {
         self.write = Some(LastWrite {
             over: env.revision(),
             retry_at: Timestamp::MAX,
+            // An earlier write over this revision can still take effect, whatever this one returns.
             is_in_doubt: self.write.is_some_and(|write| write.is_in_doubt),
             must_fence: false,
         });

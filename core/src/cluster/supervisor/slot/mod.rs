@@ -479,6 +479,8 @@ impl Slot {
         retry_at: Timestamp,
         env: &Env<'_>,
     ) {
+        // A result for a replaced revision must not end the wait for a later write that is in
+        // flight.
         let Some(write) = self.write.as_mut().filter(|write| write.over == over) else {
             return;
         };
@@ -486,6 +488,7 @@ impl Slot {
         match (outcome, &mut self.inherited) {
             // A late creation assigns the child to no host.
             (WriteOutcome::InDoubt, _) => write.is_in_doubt |= over != Revision::NONE,
+            // The mail must not change while an earlier write can still store all of it.
             (WriteOutcome::MailRejected, _) if write.is_in_doubt => write.must_fence = true,
             (WriteOutcome::MailRejected, Some(inherited)) => {
                 let mail = inherited.mail.take();
@@ -564,6 +567,7 @@ impl Slot {
         );
         self.kill(None, fx);
         let state = std::mem::replace(self, Self::VACANT).state;
+        // The slot stays until the process has exited, so that the loss of that exit is reported.
         if let State::Killed { .. } = state {
             self.state = state;
         }
@@ -593,6 +597,7 @@ impl Slot {
         self.lost.take_if(|lost| {
             owned.is_none_or(|stored| stored.record.extension.lost_start >= Some(lost.start))
         });
+        // The record no longer names this start, so another instance may already be running.
         if self.instance().is_some_and(|it| Some(it.start) != start) {
             self.kill(None, fx);
             if let State::Exited(_, exited) = &self.state {
@@ -643,6 +648,7 @@ impl Slot {
         }
         let has_failed = matches!(termination, Termination::Failed(_));
         let is_interrupted = has_failed || termination == Termination::Interrupted;
+        // An abandoned host writes nothing, so even a state that was returned is lost.
         let loss = exit.loss(!is_interrupted && !is_abandoned);
         let unhandled = (exit.unhandled > 0).then_some(Problem::Unhandled(exit.unhandled));
         fx.extend(unhandled.into_iter().chain(problem).map(Effect::Report));
