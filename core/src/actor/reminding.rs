@@ -123,6 +123,7 @@ impl<A: ClusterActor> ActorContext<A> {
         if self.identity.is_none() {
             return Err(ReminderError::Local);
         } else if self.save == Save::Delete {
+            // The deletion clears all reminders, so this one would be dropped without an error.
             return Err(ReminderError::Deleted);
         }
         let encoded = wire::encode_named(&message, 0);

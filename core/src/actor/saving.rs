@@ -123,6 +123,7 @@ impl<A: ClusterActor> ActorContext<A> {
         }
         let _saving = Saving(&activity);
         let result = match write {
+            // A stale instance must not acknowledge a checkpoint, even one that needs no write.
             Write::Unchanged => self.storage().slot.confirm().await.map(|()| None),
             Write::Put {
                 value,

@@ -176,8 +176,11 @@ impl Slot {
             .as_ref()
             .map_or(deployment.is_external, |value| value[0] == MOVING);
         let value = match row {
+            // Without the database, this node would start from a missing or outdated state.
             None if is_external => Err(SlotError::External),
             None => Ok(value),
+            // The state stays in the store, so that a host without the database can still run the
+            // actor.
             Some(None) if !is_external && deployment.has_host_without_database => Ok(value),
             Some(row) => Box::pin(self.move_to_database(row, value, &deployment)).await,
         }?;
@@ -212,6 +215,8 @@ impl Slot {
     }
 
     async fn write_alarm(&mut self, urgency: Urgency) -> Result<(), SlotError> {
+        // A failed or cancelled write may still take effect, so the stored alarm is unknown
+        // meanwhile.
         self.alarm = None;
         Box::pin(self.write(Destination::Alarm, self.first_due.encode(), urgency)).await?;
         self.alarm = Some(self.first_due);
@@ -300,6 +305,8 @@ impl Slot {
         value: Option<Value>,
         deployment: &Deployment,
     ) -> Result<Option<Value>, SlotError> {
+        // The mark precedes the deletion of the key. Otherwise a node without the database would
+        // take the actor for a new one.
         if !deployment.is_external {
             let _permit = self.directory.loads.acquire().await;
             Deployment::mark_external(&self.directory, &self.saver.actor_type).await?;
@@ -373,6 +380,8 @@ impl Slot {
             self.alarm = Some(due);
         }
         self.first_due = due;
+        // The alarm is delayed only now, because the previous value may have had an earlier
+        // reminder.
         self.delay_alarm().await;
         Ok(())
     }
@@ -447,6 +456,8 @@ impl Slot {
                 Outcome::Rejected(problem) => problem,
                 Outcome::Failed(problem) => {
                     if self.revision == Revision::NONE {
+                        // The attempt may still create the key, so a later deletion must leave an
+                        // empty value.
                         self.may_be_created = true;
                     }
                     problem

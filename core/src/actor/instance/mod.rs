@@ -320,6 +320,8 @@ impl<A: ClusterActor> Instance<A> {
         if !self.storage().is_stored(started) {
             self.activity.report(Report::Changed);
         }
+        // The requested save precedes the replies, so that no caller sees a state that a crash
+        // undoes.
         self.save_as_requested().await?;
         self.storage().reminders.succeed();
         self.runner.context.send_replies();

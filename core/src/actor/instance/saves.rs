@@ -193,6 +193,7 @@ impl<A: ClusterActor> Instance<A> {
         self.storage().awaited = 0;
         self.storage().has_caller = false;
         self.actor.stop(&mut self.runner.context).await?;
+        // The hook may have changed the state, so a failure of the next save must count as a loss.
         self.activity.report(Report::Changed);
         match self.runner.context.save {
             Save::Nothing => {}
