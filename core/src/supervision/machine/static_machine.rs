@@ -91,6 +91,7 @@ impl<F: Clone> StaticMachine<F> {
 
     /// Interrupts the current operation, stops all children and exits.
     pub(super) fn shut_down(&mut self, reason: ExitReason, fx: &mut Vec<Effect<F>>) {
+        // A second request must not replace the reason, or interrupt the stops that have begun.
         if self.is_stopping() {
             return;
         }
@@ -101,6 +102,7 @@ impl<F: Clone> StaticMachine<F> {
         let reason = error.as_ref().map_or(reason, |error| {
             ExitReason::Shutdown(Some(error.to_string().into()))
         });
+        // The callers are rejected now, because no operation runs after the shutdown.
         let abandoned = self.operation.take();
         let abandoned =
             abandoned.and_then(|operation| operation.purpose.abandon(CallError::Stopping));
@@ -116,6 +118,7 @@ impl<F: Clone> StaticMachine<F> {
             supervisor: self.lifecycle.supervisor,
             reason: reason.clone(),
         }));
+        // Children stop in reverse start order, because each may depend on the earlier ones.
         let stops = self.lifecycle.children.keys().rev();
         self.operation = Some(Operation::new(Purpose::Shutdown(reason, error)).stop(stops));
     }
@@ -191,6 +194,7 @@ impl<F: Clone> StaticMachine<F> {
                     fx.push(Effect::Settle(failure, Handling::Report(severity)));
                 }
             }
+            // This child may depend on the next one, which must keep running until this exit.
             Some(State::Starting { .. } | State::Running { .. }) => {
                 self.stop(key, env, fx);
                 return false;
@@ -270,6 +274,7 @@ impl<F: Clone> StaticMachine<F> {
 
     /// Begins the next queued work. Returns `false` if there is none.
     fn next_work(&mut self, env: &Env<'_>, fx: &mut Vec<Effect<F>>) -> bool {
+        // Exits precede calls, so that no call acts on a child whose exit has not been handled.
         if let Some(key) = self.exited.pop_front() {
             self.handle_exit(key, env, fx);
             return true;
@@ -657,6 +662,8 @@ impl<F: Clone> Machine<F> for StaticMachine<F> {
             },
             Input::Tick => {
                 while self.lifecycle.enforce_timeout(env.now, fx) {}
+                // A restart would replace the current operation, so it waits until that has
+                // finished.
                 if self.operation.is_none() {
                     self.restart_due(env.now);
                 }

@@ -121,6 +121,8 @@ impl Driver<'_> {
             }
         });
         std::future::poll_fn(|context| {
+            // Signals precede the deadline, so that a task that has already exited is not killed as
+            // overdue.
             if let Poll::Ready(signal) = signal.as_mut().poll(context) {
                 return Poll::Ready(Input::Signal(signal));
             }
