@@ -231,6 +231,7 @@ impl Control {
 
     /// Records that this process has read the exit reason of another.
     pub(super) fn record_read(&self, of: ProcessId) {
+        // A terminating process cannot act on the reason, so the failure must still be reported.
         if !self.is_terminating()
             && let Some(exit) = self.take_unread(of)
         {
@@ -319,6 +320,8 @@ impl Control {
         if let Some(signal) = state.signals.pop_front() {
             return Poll::Ready(signal);
         }
+        // The flag is cleared under the lock, so that it cannot hide a signal that is queued
+        // concurrently.
         self.may_have_signal.store(false, Ordering::Relaxed);
         register_waker(&mut state.receiver, waker);
         Poll::Pending

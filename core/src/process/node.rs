@@ -519,6 +519,7 @@ impl<R: Runtime> Node<R> {
         location: Option<&str>,
     ) {
         let mut has_failed = reason.is_abnormal();
+        // This process can no longer read these failures, so they would be lost without a report.
         for exit in control.take_all_unread() {
             has_failed = true;
             let concern = Concern::Process(exit.process);
@@ -533,6 +534,7 @@ impl<R: Runtime> Node<R> {
         // Run the hooks before the exit is observable, and without the table lock, which a
         // hook's owner may acquire while holding its own lock.
         self.call_exit_hooks(process);
+        // follow.
         let mut is_observed = control.acknowledge_start(Start::Exited(reason.clone()));
         let effects = self.with_table(|table, wakers| {
             // Emit before any notification and under the lock, so that events are ordered
@@ -589,6 +591,7 @@ impl<R: Runtime> Node<R> {
 
     pub(super) fn with_table<T>(&self, change: impl FnOnce(&mut Table, &mut Wakers) -> T) -> T {
         let mut wakers = Wakers::new();
+        // The guard is dropped with this statement, so that no waker runs under the lock.
         let result = change(&mut self.table(), &mut wakers);
         for waker in wakers {
             waker.wake();
@@ -628,6 +631,8 @@ impl Node {
         let control = Arc::new(Control::new(spec.trap_exit, start));
         let (process, path, system) = {
             let mut table = self.table();
+            // The check and the insertion share the lock. Otherwise the parent could exit in
+            // between, and the child would outlive it.
             if !table.admits(parent) {
                 return Err(SpawnError::ParentEnding);
             }

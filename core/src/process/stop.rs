@@ -268,6 +268,8 @@ impl Node {
             let is_permanent = matches!(extent, Extent::Node);
             let roots = match extent {
                 Extent::Node => {
+                    // The table is closed first, so that no top-level process can start after the
+                    // listing.
                     self.table().close();
                     self.table().roots()
                 }
@@ -339,12 +341,14 @@ impl Node {
             }
         }
         let remaining = self.table().leaves(root).take(LISTED_MAX).collect();
+        // The record precedes the kill, which ends a caller or watchdog that runs inside this tree.
         stop.record_timeout(self.path(root).map(|path| Overdue {
             path,
             limit,
             remaining,
         }));
         self.kill(root);
+        // A kill is asynchronous, and the next tree must not stop before this one has exited.
         exited.await;
     }
 }

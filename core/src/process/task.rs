@@ -80,6 +80,7 @@ impl ProcessTask {
     /// Drops an unfinished body. A panic in a destructor replaces the exit reason, or is added
     /// to an earlier panic.
     fn interrupt_body(&mut self, reason: ExitReason) {
+        // The flag is set before the destructors run, because those of failures read it.
         self.mark_interrupted();
         let running = std::mem::replace(&mut self.stage, Stage::Draining(reason.clone()));
         let Err(payload) = catch_panic(&self.node, self.process, || drop(running)) else {
@@ -131,6 +132,7 @@ fn poll_body(
         && let Some(future) = watchdog
     {
         let Poll::Pending = future.as_mut().poll(context);
+        // The watchdog may have killed the process, whose body must not be polled again.
         exit = control.pending_exit(context.waker(), watchdog);
     }
     if let Some(reason) = exit {
