@@ -70,6 +70,7 @@ impl Driver<'_> {
         loop {
             let renewal = Box::pin(self.renew(self.session().await));
             let (end, lost) = first(renewal, first(Box::pin(self.watch()), self.write())).await;
+            // A restarted driver must not resume the leases of a session that has ended.
             self.shared.leases.lock().clear();
             let entries = self.step(Input::Closed).ended.or(lost).unwrap_or(0);
             if self.shared.host.is_open() {
@@ -170,6 +171,7 @@ impl Driver<'_> {
             either(flushed, self.write()),
         )
         .await;
+        // The names are hidden before the revocation, which lets other nodes acquire them.
         self.shared.update(|state| {
             state.link = Link::Stopped;
             state.step(Input::Closed);
@@ -206,6 +208,7 @@ impl Driver<'_> {
             return Ok(Some(lost));
         }
         let followed = async {
+            // The watch starts right after the read, so that no change in between is missed.
             let watch = self.store.watch_from(range, revision.next()).await?;
             self.shared.update(|state| {
                 if state.link != Link::Lagging {

@@ -62,6 +62,7 @@ impl Mirror {
     /// Records the state of a key at a revision. Returns `true` if it differs from the known one.
     pub(super) fn observe(&mut self, key: &Key, state: Option<Stored>, revision: Revision) -> bool {
         let known = self.ahead.get(key).unwrap_or(&self.watched);
+        // A response and the watch can each be the older one, which must not undo the other.
         if revision <= *known {
             return false;
         }

@@ -362,6 +362,7 @@ impl State {
             };
             let mut write = self.write(store_key.clone(), self.hold(&row));
             if held.is_none() {
+                // The mirror may show another holder, whose row this write must not replace.
                 write.expected = Revision::NONE;
             }
             check_size(&write, limits).map_err(|error| (index, error))?;
@@ -582,6 +583,8 @@ impl State {
                 let entry = self
                     .view
                     .entry(&store_key, old.key.clone(), row, old.handle.clone());
+                // The name may have been released or lost during the write, and must not become
+                // visible again.
                 if self.writer.held().contains_key(&store_key) {
                     self.view.show(&store_key, entry.clone());
                 }

@@ -148,6 +148,8 @@ impl State {
                 },
             }
         }
+        // The view changes after all outputs are known: a row's cause depends on the end of its
+        // session.
         for (key, lease) in changed {
             let cause = match releases.remove(&key) {
                 Some(release) => release.into(),
@@ -219,6 +221,8 @@ impl State {
             return;
         }
         let lease = self.writer.mirror.lease(store_key);
+        // A row of this node's own session that is not visible is unconfirmed or released, and must
+        // not appear through the watch.
         let row = if self.writer.is_leased(store_key) {
             None
         } else {

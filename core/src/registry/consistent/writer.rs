@@ -363,6 +363,8 @@ impl Writer {
             let before = self.mirror.lease(&key);
             let after = state.as_ref().map(|state| state.lease);
             if self.mirror.observe(&key, state, revision) {
+                // The key is gone or has another lease, so a repair would delete the row of its
+                // next holder.
                 if self
                     .dirty
                     .get(&key)
@@ -378,6 +380,7 @@ impl Writer {
     /// Detects that the lease has ended, or that another client has deleted a held key.
     fn detect_losses(&mut self, out: &mut Vec<Output>) {
         let Some(session) = &self.session else { return };
+        // Only this writer changes the record, so a lower revision means that it was deleted.
         if self.mirror.modified(&session.key) < session.written {
             return self.close(out);
         }
@@ -402,6 +405,8 @@ impl Writer {
         out.push(Output::Ended(self.held.len()));
         out.extend(std::mem::take(&mut self.held).into_keys().map(Output::Lost));
         let flight = self.flight.take();
+        // The transaction in flight may have taken effect, unlike the requests that are still
+        // queued.
         for request in flight.into_iter().flat_map(|flight| flight.requests) {
             self.finish(request, Outcome::Unknown, out);
         }
@@ -690,10 +695,14 @@ impl Writer {
         if !done.succeeded {
             let record = found(done).find(|entry| entry.key == session.key);
             let modified = record.map_or(Revision::NONE, |entry| entry.mod_revision);
+            // The record is gone, so the lease has ended. The flight is put back for `close` to
+            // fail its requests.
             if modified < session.written {
                 self.flight = Some(flight);
                 return self.close(out);
             }
+            // The record is this transaction's own, so it has taken effect although its response
+            // was lost.
             if flight.record.is_some() && record.and_then(|it| decoded(&it.value)) == flight.record
             {
                 return self.commit(flight, modified, out);
