@@ -534,7 +534,6 @@ impl<R: Runtime> Node<R> {
         // Run the hooks before the exit is observable, and without the table lock, which a
         // hook's owner may acquire while holding its own lock.
         self.call_exit_hooks(process);
-        // follow.
         let mut is_observed = control.acknowledge_start(Start::Exited(reason.clone()));
         let effects = self.with_table(|table, wakers| {
             // Emit before any notification and under the lock, so that events are ordered
