@@ -45,8 +45,8 @@ impl fmt::Display for ClusterBackend {
 }
 
 /// The active backend of a node. Its record stores the text that `Display` writes.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Label", into = "Label")]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(from = "Label")]
 pub(super) enum NodeBackend {
     Shared(ClusterBackend),
     /// A backend of this kind that does not use the system's store, so its names are separate.
@@ -79,9 +79,9 @@ impl fmt::Display for NodeBackend {
     }
 }
 
-impl From<NodeBackend> for Label {
-    fn from(backend: NodeBackend) -> Self {
-        backend.to_string().into()
+impl Serialize for NodeBackend {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.to_string())
     }
 }
 
