@@ -67,6 +67,7 @@ pub(super) async fn interruption(world: &World) -> bool {
 /// stop was dropped with the client.
 async fn stop_hosts(world: &World) {
     let stops = Host::running(world).into_iter().zip(0..);
+    // Discarded: a stop in the middle of an operation may be unclean, and must only return.
     join_all(stops.map(async |(node, turn)| {
         world.sleep(STOP_LIMIT * turn).await;
         node.stop(STOP_LIMIT).await
