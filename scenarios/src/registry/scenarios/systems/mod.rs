@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use steadfast::actor::{self, Actor, ActorContext, ActorResult};
 use steadfast::event::HealthStatus;
-use steadfast::process::{Node, ProcessSpec};
+use steadfast::process::{Node, ProcessSpec, SpawnError};
 use steadfast::registry::consistent::ConsistentConfig;
 use steadfast::registry::{
     BackendConfig, ClusterBackend, Registration, Registry, RegistryConfig, SwitchError,
@@ -21,6 +21,7 @@ use steadfast_sim::fault::{Episode, Fault, FaultKind, Swarm, Target};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use self::holders::{Holders, Promises};
+use crate::common::fault_profiles::has_low_limits;
 use crate::common::model::ms;
 use crate::common::{
     Accepts as _, CONFIRMED_HOLDS, Handles, Mutex, PlanAction as _, Rng, actions, await_safety_end,
@@ -179,7 +180,7 @@ async fn start_jobs(context: Context, seed: u64) -> Result<(), SystemError> {
                 ensure!(context, is_exact, CONFIRMED_HOLDS: "{id} has names after: {error}");
             }
         };
-        // Discarded: it fails only if the node is stopping.
+        // Discarded: it fails only if the node is stopping, or its limits are low.
         let _job = context.node().start(ProcessSpec::new("job"), job);
     }
 }
@@ -250,15 +251,19 @@ async fn operate(world: World) -> Result<(), TestError> {
         } else {
             ClusterBackend::Replicated
         };
-        let was_exclusive = promises.is_exclusive;
-        promises.is_exclusive &= is_consistent;
-        world.fact(promises);
         let result = Arc::new(Mutex::default());
         let (node, slot) = (registry.node().clone(), result.clone());
         let caller = node.start(ProcessSpec::new("operator"), async move |_| {
             let switched = registry.switch_cluster(to, SWITCH_LIMIT).await;
             *slot.lock() = Some(switched);
-        })?;
+        });
+        let caller = match caller {
+            Err(SpawnError::TooManyProcesses { .. }) if has_low_limits(node.runtime()) => continue,
+            caller => caller?,
+        };
+        let was_exclusive = promises.is_exclusive;
+        promises.is_exclusive &= is_consistent;
+        world.fact(promises);
         // Discarded: a caller whose node has crashed or is paused leaves no result.
         world.within(SWITCH_LIMIT * 2, node.exited(caller)).await;
         let result = result.lock().take();

@@ -47,7 +47,7 @@ pub(super) struct Supervisor {
     view: View,
     compliance: Compliance,
     pub(super) lifecycle: Lifecycle,
-    /// The steps since the start of the oldest pending call.
+    /// The steps since the start of the oldest pending call. Without one, they are stale.
     steps: Vec<Step>,
     calls: BTreeMap<u64, Call>,
 }
@@ -88,7 +88,8 @@ impl Supervisor {
         timeout: Duration,
     ) {
         // The response may describe the state at this instant.
-        if self.steps.is_empty() {
+        if self.calls.is_empty() {
+            self.steps.clear();
             self.step(None);
         }
         let pending = Call {
@@ -162,9 +163,6 @@ impl Supervisor {
                 );
                 findings.violated(NO_EARLY_TIMEOUT, detail);
             }
-        }
-        if self.calls.is_empty() {
-            self.steps.clear();
         }
     }
 
