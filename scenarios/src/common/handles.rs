@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::{Either, select};
 use steadfast::__private::system::raft_of;
 use steadfast::runtime::{Identity as _, Incarnation, NodeId};
-use steadfast::store::RaftStore;
+use steadfast::store::{RaftStatus, RaftStore};
 use steadfast_sim::{SimRuntime, World};
 
 use super::mutex::Mutex;
@@ -106,9 +106,11 @@ fn lacks_voters(world: &World) -> bool {
         None => raft_of(&world.node(node)?)?.status(),
     };
     let quorum = Vec::from_iter(world.core().into_iter().filter_map(status_of));
+    let is_empty = |status: &&RaftStatus| {
+        status.cluster.is_none() && status.last_index <= status.snapshot_index
+    };
+    // An empty node reports a problem once it knows of a cluster, whose only member may be down.
     let has_cluster = quorum.iter().any(|status| status.cluster.is_some());
-    let has_empty_node = quorum
-        .iter()
-        .any(|status| status.cluster.is_none() && status.last_index <= status.snapshot_index);
-    has_cluster && has_empty_node
+    let mut empty = quorum.iter().filter(is_empty);
+    empty.any(|status| has_cluster || status.problem.is_some())
 }

@@ -13,7 +13,7 @@ use super::cancellation::Cancellation;
 use super::ledger::{SharedLedger, ledger, simulator};
 use super::notes::{Note, Program, Scope, Topic};
 use super::operations;
-use super::settings::Settings;
+use super::settings::{Deployment, Settings};
 use crate::common::{Checks, Rng, Verdict, ensure, in_time, invariants, is_corruption};
 
 invariants! {
@@ -196,6 +196,12 @@ impl Caller {
 
     pub(super) fn any_node(&mut self) -> NodeId {
         self.rng.one_of(&self.nodes)
+    }
+
+    /// Returns whether a node has yet to get the release that keeps the wallets in a database.
+    pub(super) fn lacks_database(&self, node: NodeId) -> bool {
+        self.settings.deployment == Deployment::AddsDatabase
+            && !self.ledger.lock().is_upgraded(node)
     }
 
     /// Waits for a moment, so that other calls overlap with this one.

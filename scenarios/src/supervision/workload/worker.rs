@@ -11,6 +11,7 @@ use steadfast::supervision::{
 };
 use steadfast_sim::{SimRuntime, TestError, World};
 
+use crate::common::fault_profiles::has_low_limits;
 use crate::common::panics::PanicOnDrop;
 use crate::common::tree::local_top_supervisor;
 use crate::common::{Mutex, PlanAction, actions, fail, invariants};
@@ -208,7 +209,13 @@ async fn stop_itself(context: &Context<SimRuntime>, name: &Label) {
                 | SupervisorCallError::Gone
         ))
     );
-    if !is_rejected {
+    let is_overloaded = matches!(
+        result,
+        Err(TerminateChildError::Call(
+            SupervisorCallError::Overloaded { .. }
+        ))
+    ) && has_low_limits(context.runtime());
+    if !is_rejected && !is_overloaded {
         let found = result.map_or_else(|error| format!("failed: {error}"), |()| "succeeded".into());
         let detail = format!("`terminate_child` of {name} by that child {found}");
         fail(context.runtime(), NO_SELF_STOP_DEADLOCK, detail);

@@ -232,6 +232,10 @@ pub(super) async fn run(world: &World, client: &Context, rng: &mut Rng) -> Check
             world.sleep_until(ends_at + ms(300)).await;
         } else if !gives_up && matches!(ending, Ending::Signal | Ending::EarlySignal) {
             world.sleep_until(ends_at).await;
+        } else if gives_up {
+            // A fault can cause an outage, during which the supervisor does not give up. Without
+            // one, a stop that needs this signal has the wrong result.
+            world.sleep_until(ends_at + ms(60_000)).await;
         } else {
             pending::<()>().await;
         }

@@ -19,7 +19,6 @@ use crate::system::messages::{Stamp, is_handled};
 use crate::system::notes::{Route, Scope};
 use crate::system::programs::NAMES;
 use crate::system::scripts::Step;
-use crate::system::settings::Deployment;
 
 super::operations! {
     actor: call, confirm, stream, overload, flaky, delete, local, audit, remind, publish,
@@ -249,8 +248,7 @@ pub(super) async fn delete(caller: &mut Caller) -> Outcome {
         } else {
             let node = caller.any_node();
             let cluster = caller.system.cluster()?;
-            let may_lack_database = caller.settings.deployment == Deployment::AddsDatabase
-                && !caller.ledger.lock().is_upgraded(node);
+            let may_lack_database = caller.lacks_database(node);
             let request = cluster.move_child(Wallet::NAME, &*key, node, caller.limit);
             match request.await {
                 // The actor may have been passivated, and the node drained.

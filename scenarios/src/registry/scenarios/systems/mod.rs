@@ -21,7 +21,6 @@ use steadfast_sim::fault::{Episode, Fault, FaultKind, Swarm, Target};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use self::holders::{Holders, Promises};
-use crate::common::fault_profiles::has_low_limits;
 use crate::common::model::ms;
 use crate::common::{
     Accepts as _, CONFIRMED_HOLDS, Handles, Mutex, PlanAction as _, Rng, actions, await_safety_end,
@@ -258,7 +257,7 @@ async fn operate(world: World) -> Result<(), TestError> {
             *slot.lock() = Some(switched);
         });
         let caller = match caller {
-            Err(SpawnError::TooManyProcesses { .. }) if has_low_limits(node.runtime()) => continue,
+            Err(SpawnError::TooManyProcesses { .. }) if !is_calm => continue,
             caller => caller?,
         };
         let was_exclusive = promises.is_exclusive;
