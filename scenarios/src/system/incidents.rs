@@ -47,6 +47,8 @@ pub(super) struct Incidents {
     unsaved: BTreeSet<Label>,
     /// The incarnation that has yet to warn that its data directory has no owner.
     unclaimed: Option<Member>,
+    /// Whether each incarnation has the database that a release adds.
+    has_database: BTreeMap<Member, bool>,
 }
 
 impl Incidents {
@@ -88,6 +90,9 @@ impl Incidents {
         if let Note::Bootstrapped(member) = note {
             self.unclaimed = Some(*member);
         }
+        if let Note::HasDatabase(member, has_database) = note {
+            self.has_database.insert(*member, *has_database);
+        }
         if let Note::Saves { actor, has_failed } = note {
             let path = Label::from(format!("{CHILDREN}{}", name_of(actor)));
             self.unsaved.remove(&path);
@@ -117,6 +122,13 @@ impl Incidents {
                 });
             }
         }
+    }
+
+    /// Returns whether a node may be unable to load an actor that another has moved to the database.
+    fn lacks_database(&self, on: Member, concern: &Concern) -> bool {
+        matches!(concern, Concern::Child(child) if is_actor(&name_of(child)))
+            && self.has_database.get(&on) == Some(&false)
+            && self.has_database.values().any(|has_database| *has_database)
     }
 
     /// Checks the latest incident, unless that is done. `by` is the process that has reported it.
@@ -157,6 +169,7 @@ impl Incidents {
             None => concerns.iter().any(|concern| {
                 matches!(concern, Concern::Node(node) if is_affected(*node))
                     || case.programs.includes_concern(*on, concern)
+                    || is_warning && self.lacks_database(*on, concern)
                     || names_node && self.expired_casts.remove(&(*on, concern.clone()))
             }),
         };

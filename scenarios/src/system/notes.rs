@@ -238,6 +238,8 @@ pub(super) enum Note {
     MayFailOver(Member),
     /// An incarnation has bootstrapped its store without a system, so it lacks the file `identity`.
     Bootstrapped(Member),
+    /// Whether an incarnation has the database that a release adds.
+    HasDatabase(Member, bool),
 }
 
 impl Display for Note {

@@ -255,6 +255,9 @@ impl Settings {
             wallets = wallets.passivate_after(self.idle_limit);
             accounts = accounts.mailbox(self.mailbox_len, FullPolicy::Wait);
         }
+        if self.deployment == Deployment::AddsDatabase {
+            runtime.fact(Note::HasDatabase(member, is_upgraded));
+        }
         if self.has_database || is_upgraded && self.deployment == Deployment::AddsDatabase {
             wallets = wallets.checkpoints(Database(runtime.clone()));
         }

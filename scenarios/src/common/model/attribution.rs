@@ -23,6 +23,8 @@ pub(crate) struct Attributed<C> {
     operation: Option<(u64, Label)>,
     events: VecDeque<Record>,
     ends_at_fault: bool,
+    /// A fault can fire before the model begins.
+    has_fault: bool,
     /// Whether a [disturbance](super::disturbance) has ended the model's predictions.
     has_ended: bool,
 }
@@ -54,9 +56,10 @@ impl<C: Checker> Checker for Attributed<C> {
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let step = findings.fact(record);
-        let is_fault = matches!(record.event, TraceEvent::Fault(FaultEvent::Fired { .. }));
+        self.has_fault |= matches!(record.event, TraceEvent::Fault(FaultEvent::Fired { .. }));
         self.ends_at_fault |= matches!(step, Some(Step::ExactUntilFault));
-        self.has_ended |= is_fault && self.ends_at_fault || matches!(step, Some(Step::Interrupted));
+        self.has_ended |=
+            self.has_fault && self.ends_at_fault || matches!(step, Some(Step::Interrupted));
         if self.has_ended {
             return;
         }

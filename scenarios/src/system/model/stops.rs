@@ -128,6 +128,21 @@ impl Stop {
     }
 }
 
+/// Returns the time from the expected beginning of the stop to the signal, if there is one.
+const fn signal_delay(ending: Ending, gives_up: bool, is_overtaken: bool) -> Option<Duration> {
+    match ending {
+        _ if is_overtaken => Some(ms(300)),
+        // A fault can cause an outage, during which the supervisor does not give up. Without one, a
+        // stop that needs this signal has the wrong result.
+        _ if gives_up => Some(ms(60_000)),
+        Ending::Signal | Ending::EarlySignal => Some(Duration::ZERO),
+        Ending::FailedStart
+        | Ending::Return
+        | Ending::WorkerStops { .. }
+        | Ending::ComponentsGiveUp => None,
+    }
+}
+
 /// Emulates `run` with `start_on`, `ended` and two concurrent stops. If `is_unattended`, no method
 /// of the system is awaited until the application has exited.
 async fn start_and_stop(
@@ -228,16 +243,9 @@ pub(super) async fn run(world: &World, client: &Context, rng: &mut Rng) -> Check
     // A signal during a stop that an error has caused must not hide that error.
     let is_overtaken = uses_run && (gives_up || ending == Ending::FailedStart) && rng.chance(0.3);
     let signal = Box::pin(async {
-        if is_overtaken {
-            world.sleep_until(ends_at + ms(300)).await;
-        } else if !gives_up && matches!(ending, Ending::Signal | Ending::EarlySignal) {
-            world.sleep_until(ends_at).await;
-        } else if gives_up {
-            // A fault can cause an outage, during which the supervisor does not give up. Without
-            // one, a stop that needs this signal has the wrong result.
-            world.sleep_until(ends_at + ms(60_000)).await;
-        } else {
-            pending::<()>().await;
+        match signal_delay(ending, gives_up, is_overtaken) {
+            Some(delay) => world.sleep_until(ends_at + delay).await,
+            None => pending().await,
         }
         script.stop_limit
     });
