@@ -10,16 +10,19 @@
 //! | `subscription.rs`, `key_lock.rs`, `wait.rs` | subscriptions and name locks, and waiting on them |
 //! | `via.rs`, `dispatch.rs` | sending to a name, and to a group |
 //! | `clear.rs` | clearing a scope |
+//! | `phase.rs`, `attempt.rs` | the pure state machine of every switch, and its driver |
 //! | `switch.rs`, `monitor.rs` | backend switches of one node; health checks and failover |
 //! | `cluster/` | the backend of a cluster, and the switch of all its nodes |
 
 mod active_backend;
+mod attempt;
 mod clear;
 mod cluster;
 mod dispatch;
 mod key_lock;
 mod metrics;
 mod monitor;
+mod phase;
 mod registry;
 mod shared;
 mod start;

@@ -200,9 +200,7 @@ impl Shared {
 
     /// Records the origin of the active backend.
     pub(super) fn select(&self, by: Requester) {
-        let mut selection = self.selection.lock();
-        (selection.by, selection.is_in_doubt) = (by, false);
-        drop(selection);
+        self.selection.lock().by = by;
         self.backend_changed.notify_all();
     }
 

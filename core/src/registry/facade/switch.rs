@@ -5,12 +5,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::attempt::Attempt;
+use super::phase::Input;
 use super::registry::Registry;
-use super::shared::ClosedGate;
-use super::supervisors::{self, SupervisionTree};
+use super::supervisors::start_next_driver;
 use crate::event::RegistryEvent;
 use crate::label::Label;
-use crate::process::{Node, ProcessId, impl_into_exit_reason};
+use crate::process::{ProcessId, impl_into_exit_reason};
 use crate::registry::backend::{
     Backend, BackendParts, BackendSnapshot, BackendSpec, DefaultStore, Exits, NameConflict,
 };
@@ -269,10 +270,17 @@ impl Switch {
             })
             .inspect_err(|why| self.report_failure("consistent", why))?;
         let to = parts.backend.kind();
-        let switched = if parts.backend.claimant().is_some() {
-            self.to_prepared(parts).await
+        let tree = &self.registry.tree;
+        let reserves_names = parts.backend.claimant().is_some();
+        let switched = if reserves_names && !tree.is_running(node) {
+            Err(SwitchError::NoSupervisor)
         } else {
-            self.to_unprepared(parts).await
+            let switched = self.move_to(parts).await;
+            if reserves_names {
+                // Stop the old backend's driver, or the new one's if the switch failed.
+                tree.stop_other_driver(self.remaining()).await;
+            }
+            switched
         };
         // Without a store, nodes cannot compare their backends, but they share a configuration.
         let configured = &self.registry.config.backend;
@@ -310,72 +318,55 @@ impl Switch {
         });
     }
 
-    /// Switches to a backend whose driver, if any, starts after the takeover.
-    async fn to_unprepared(&self, parts: BackendParts) -> Result<Switched, SwitchError> {
+    /// Moves the registrations to the new backend, and starts its driver.
+    async fn move_to(&self, parts: BackendParts) -> Result<Switched, SwitchError> {
         let Registry { node, tree, .. } = &self.registry;
-        let BackendParts { backend, driver } = parts;
-        let gate = self.close_gate().await?;
+        let BackendParts {
+            backend,
+            mut driver,
+        } = parts;
+        let claimant = backend.claimant();
+        let mut attempt = Attempt::new(&self.registry, claimant.map(|_| backend.clone()));
+        if let Some(claimant) = claimant {
+            claimant.stand_by(self.registry.backend_kind());
+            // It reserves the names through its driver, which therefore runs beside the old one.
+            if let Some(driver) = driver.take() {
+                let started = start_next_driver(&self.registry, driver, self.remaining()).await;
+                started.map_err(|error| SwitchError::NotReady {
+                    why: error.to_string().into(),
+                })?;
+            }
+        }
+        attempt.step(Input::Pause);
+        self.wait_until_idle().await?;
         if driver.is_some() && !tree.is_running(node) {
             return Err(SwitchError::NoSupervisor);
         }
-        let (switched, _) = self.take_over(&backend, &[])?;
-        let stale = tree.set_driver(driver).then(|| StaleDriver {
-            tree,
-            node,
-            is_restarted: false,
-        });
-        drop(gate);
-        if let Some(mut stale) = stale {
+        let taken = self.claim(&*backend).await?;
+        let (switched, exits) = self.take_over(&backend, &taken)?;
+        let has_stale_driver = if claimant.is_some() {
+            tree.promote_next_driver();
+            false
+        } else {
+            tree.set_driver(driver)
+        };
+        attempt.step(Input::Activate { has_stale_driver });
+        for (process, reason) in exits {
+            self.registry.shared.host.exit(process, &reason);
+        }
+        if has_stale_driver {
             let restarted = tree.restart_driver(self.remaining()).await;
             restarted.map_err(|error| SwitchError::Driver {
                 why: error.to_string().into(),
             })?;
-            stale.is_restarted = true;
+            attempt.step(Input::DriverRestarted);
         }
         Ok(switched)
     }
 
-    /// Switches to a backend that must first reserve all names through its driver.
-    async fn to_prepared(&self, parts: BackendParts) -> Result<Switched, SwitchError> {
-        let Registry { node, tree, .. } = &self.registry;
-        if !tree.is_running(node) {
-            return Err(SwitchError::NoSupervisor);
-        }
-        let switched = self.prepare_and_take_over(parts).await;
-        // Stop the old backend's driver, or the new one's if the switch failed.
-        tree.stop_other_driver(self.remaining()).await;
-        switched
-    }
-
-    async fn prepare_and_take_over(&self, parts: BackendParts) -> Result<Switched, SwitchError> {
-        let BackendParts { backend, driver } = parts;
-        let mut candidate = Candidate(Some(&*backend));
-        if let Some(claimant) = backend.claimant() {
-            claimant.stand_by(self.registry.backend_kind());
-        }
-        if let Some(driver) = driver {
-            let started =
-                supervisors::start_next_driver(&self.registry, driver, self.remaining()).await;
-            started.map_err(|error| SwitchError::NotReady {
-                why: error.to_string().into(),
-            })?;
-        }
-        let gate = self.close_gate().await?;
-        let taken = self.claim(&*backend).await?;
-        let (switched, exits) = self.take_over(&backend, &taken)?;
-        candidate.0 = None;
-        self.registry.tree.promote_next_driver();
-        drop(gate);
-        for (process, reason) in exits {
-            self.registry.shared.host.exit(process, &reason);
-        }
-        Ok(switched)
-    }
-
-    /// Closes the gate and waits until no change is in flight.
-    async fn close_gate(&self) -> Result<ClosedGate<'_>, SwitchError> {
+    /// Waits until no change is in flight. The gate must be closed.
+    async fn wait_until_idle(&self) -> Result<(), SwitchError> {
         let shared = &self.registry.shared;
-        let gate = shared.close_gate();
         let idle = timeout(shared.clock(), self.remaining(), shared.wait_until_idle()).await;
         idle.map_err(|_| SwitchError::Underway {
             changes: shared.in_flight(),
@@ -385,7 +376,7 @@ impl Switch {
             let drained = RegistryError::unavailable("this node has been drained");
             return Err(SwitchError::Export(drained));
         }
-        Ok(gate)
+        Ok(())
     }
 
     /// Reserves the old backend's names in the new one. Returns the names held elsewhere.
@@ -569,31 +560,4 @@ fn catch_panic<T>(f: impl FnOnce() -> Result<T, SwitchError>) -> Result<T, Switc
         let text = Label::from(panic_text(&*panic));
         Err(SwitchError::Panicked { text })
     })
-}
-
-/// A guard that retires a candidate backend, releasing its reservations, unless it becomes
-/// active.
-struct Candidate<'a>(Option<&'a dyn Backend>);
-
-impl Drop for Candidate<'_> {
-    fn drop(&mut self) {
-        if let Some(backend) = self.0 {
-            backend.retire();
-        }
-    }
-}
-
-/// A guard that restarts the driver of a replaced backend even if the switch is cancelled.
-struct StaleDriver<'a> {
-    tree: &'a SupervisionTree,
-    node: &'a Node,
-    is_restarted: bool,
-}
-
-impl Drop for StaleDriver<'_> {
-    fn drop(&mut self) {
-        if !self.is_restarted {
-            self.tree.request_driver_restart(self.node);
-        }
-    }
 }

@@ -16,8 +16,10 @@ use crate::process::ProcessId;
 use crate::registry::backend::{Answer, Backend, BackendParts, Standby};
 use crate::registry::consistent::encoded;
 use crate::registry::data::{RegistryError, Value};
+use crate::registry::facade::attempt::Attempt;
 use crate::registry::facade::key_lock::LockRequest;
-use crate::registry::facade::shared::{ClosedGate, Shared};
+use crate::registry::facade::phase::Input;
+use crate::registry::facade::shared::Shared;
 use crate::registry::facade::supervisors::start_next_driver;
 use crate::registry::facade::switch::{Requester, all_entries};
 use crate::runtime::{Clock as _, NodeId, timeout};
@@ -33,9 +35,10 @@ struct Participant<'a> {
     agent: &'a Agent,
     shared: &'a Shared,
     switch: &'a Switch,
+    /// Precedes `turn`, so that it is dropped first.
+    attempt: Attempt<'a>,
     /// Excludes the switches of this node alone.
     turn: Option<LockRequest>,
-    gate: Option<ClosedGate<'a>>,
     old: Arc<dyn Backend>,
     /// The same as `old` on a node that already has the new backend.
     new: Arc<dyn Backend>,
@@ -57,8 +60,8 @@ pub(super) async fn take_part(agent: &Agent, switch: &Switch) {
         agent,
         shared,
         switch,
+        attempt: Attempt::new(&agent.registry, None),
         turn: None,
-        gate: None,
         old: shared.backend.get(),
         new: shared.backend.get(),
         holders: BTreeSet::new(),
@@ -68,13 +71,7 @@ pub(super) async fn take_part(agent: &Agent, switch: &Switch) {
     let voted = async {
         let Err(why) = this.prepare().await;
         this.publish(|progress| progress.failure = Some(why.to_string().into()));
-        if this.stage() == Stage::Ready {
-            shared.selection.lock().is_in_doubt = true;
-        } else {
-            // The switch cannot commit without this node, so changes need not wait for the store.
-            this.gate = None;
-            shared.retire_standby();
-        }
+        this.attempt.step(Input::Fail);
         std::future::pending().await
     };
     match first(decided, Box::pin(voted)).await {
@@ -117,10 +114,6 @@ impl Participant<'_> {
     fn publish(&self, change: impl FnOnce(&mut Progress)) {
         self.agent
             .update(|known| change(known.progress.get_or_insert_default()));
-    }
-
-    fn stage(&self) -> Stage {
-        self.agent.record().progress.unwrap_or_default().stage
     }
 
     fn changes_backend(&self) -> bool {
@@ -226,7 +219,7 @@ impl Participant<'_> {
     async fn move_names(&mut self) -> Result<Infallible, Failure> {
         let (agent, backends) = (self.agent, [self.old.clone(), self.new.clone()]);
         let [old, new] = backends.each_ref().map(standby);
-        self.gate = Some(self.shared.close_gate());
+        self.attempt.step(Input::Pause);
         self.shared.wait_until_idle().await;
         if self.shared.backend.is_drained() {
             return Err("the registry has been drained: restart or remove the node".into());
@@ -287,6 +280,7 @@ impl Participant<'_> {
         new.outlet()
             .bind()
             .map_err(|key| format!("the new backend has lost {key}"))?;
+        self.attempt.step(Input::Vote);
         self.reach(Stage::Ready, |_, _, _| true).await;
         std::future::pending().await
     }
@@ -368,7 +362,9 @@ impl Participant<'_> {
             self.activate();
         }
         self.shared.select(Requester::Cluster);
-        self.gate = None;
+        self.attempt.step(Input::Activate {
+            has_stale_driver: false,
+        });
         // The nodes that have not switched yet still see this node's names in the old backend.
         let switched = agent.until(|records| records.all_use(self.switch.to).then_some(()));
         timeout(clock, 2 * TTL, switched).await.unwrap_or(());
@@ -408,12 +404,5 @@ impl Participant<'_> {
             to: self.switch.to.kind().into(),
             why,
         });
-    }
-}
-
-impl Drop for Participant<'_> {
-    fn drop(&mut self) {
-        self.shared.selection.lock().is_in_doubt = false;
-        self.shared.retire_standby();
     }
 }
