@@ -197,7 +197,10 @@ impl Settings {
             Variation::Voters | Variation::Join | Variation::RaftCalls => {
                 self.engine == Engine::Raft && nodes > 1
             }
-            Variation::Election | Variation::DrainNames => self.engine == Engine::Raft,
+            // With a round trip of almost a heartbeat, the leader's window stays at its minimum, and
+            // the states that fill the store take longer to replicate than a call may wait.
+            Variation::Election => self.engine == Engine::Raft && !self.has_small_quota(),
+            Variation::DrainNames => self.engine == Engine::Raft,
             Variation::FailOver => nodes == 1,
             Variation::Placement | Variation::Unpolled => nodes > 1,
             Variation::Restarts => true,
