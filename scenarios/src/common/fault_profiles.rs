@@ -96,7 +96,11 @@ pub(crate) fn with_points(mut episodes: Vec<Episode>, plan: &Plan) -> Vec<Episod
 /// Returns whether the plan lowers the limits, so that a few requests may be refused.
 pub(crate) fn has_low_limits(runtime: &SimRuntime) -> bool {
     let world = steadfast_sim::__private::host::world(runtime);
-    let mut episodes = world.plan().episodes.iter();
+    lowers_limits(world.plan())
+}
+
+pub(crate) fn lowers_limits(plan: &Plan) -> bool {
+    let mut episodes = plan.episodes.iter();
     episodes.any(|episode| episode.fault == ExtendedFault::LowLimits.into())
 }
 

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use steadfast::actor::ClusterActor as _;
+use steadfast::cluster::{ChildError, Cluster};
 use steadfast::process::{Node, ProcessSpec};
 use steadfast::registry::RegistryKey;
 use steadfast::runtime::{Clock as _, NodeId, timeout};
@@ -9,6 +11,7 @@ use steadfast::store::{Revision, Store};
 use steadfast::{Context, Label, System};
 use steadfast_sim::{TestError, World};
 
+use super::actors::Wallet;
 use super::cancellation::Cancellation;
 use super::ledger::{SharedLedger, ledger, simulator};
 use super::notes::{Note, Program, Scope, Topic};
@@ -198,10 +201,25 @@ impl Caller {
         self.rng.one_of(&self.nodes)
     }
 
-    /// Returns whether a node has yet to get the release that keeps the wallets in a database.
-    pub(super) fn lacks_database(&self, node: NodeId) -> bool {
-        self.settings.deployment == Deployment::AddsDatabase
-            && !self.ledger.lock().is_upgraded(node)
+    /// Moves a child. A refusal that the rollout of the database explains is no error.
+    pub(super) async fn move_child(
+        &self,
+        cluster: &Cluster,
+        (child_type, name): (&'static str, &str),
+        node: NodeId,
+    ) -> Result<(), ChildError> {
+        let lacks_database = child_type == Wallet::NAME
+            && self.settings.deployment == Deployment::AddsDatabase
+            && !self.ledger.lock().is_upgraded(node);
+        match Cluster::move_child(cluster, child_type, name, node, self.limit).await {
+            // Once a wallet's state is in the database, only the second release can run it.
+            Err(ChildError::CannotStart { .. })
+                if lacks_database && !self.ledger.lock().upgraded.is_empty() =>
+            {
+                Ok(())
+            }
+            result => result,
+        }
     }
 
     /// Waits for a moment, so that other calls overlap with this one.

@@ -124,9 +124,14 @@ impl Incidents {
         }
     }
 
-    /// Returns whether a node may be unable to load an actor that another has moved to the database.
-    fn lacks_database(&self, on: Member, concern: &Concern) -> bool {
-        matches!(concern, Concern::Child(child) if is_actor(&name_of(child)))
+    /// Returns whether a node has failed to load an actor that another may have moved to the database.
+    fn lacks_database(&self, on: Member, concern: &Concern, losses: &Losses) -> bool {
+        let Concern::Child(child) = concern else {
+            return false;
+        };
+        let name = name_of(child);
+        is_actor(&name)
+            && losses.has_returned_at_once(on, name)
             && self.has_database.get(&on) == Some(&false)
             && self.has_database.values().any(|has_database| *has_database)
     }
@@ -159,7 +164,9 @@ impl Incidents {
         {
             self.silent.remove(on);
         }
-        let names_node = concerns.iter().any(|it| matches!(it, Concern::Node(_)));
+        let names_node = concerns
+            .iter()
+            .any(|concern| matches!(concern, Concern::Node(_)));
         let has_own_cause = match incident.holder.or(by).filter(|_| concerns.is_empty()) {
             Some(holder) => {
                 let path = case.programs.path(holder);
@@ -169,7 +176,7 @@ impl Incidents {
             None => concerns.iter().any(|concern| {
                 matches!(concern, Concern::Node(node) if is_affected(*node))
                     || case.programs.includes_concern(*on, concern)
-                    || is_warning && self.lacks_database(*on, concern)
+                    || is_warning && self.lacks_database(*on, concern, losses)
                     || names_node && self.expired_casts.remove(&(*on, concern.clone()))
             }),
         };
@@ -180,7 +187,9 @@ impl Incidents {
         let is_disturbed = if names_node {
             is_affected(on.node)
         } else {
-            let mut programs = concerns.iter().flat_map(|it| processes(it, *on, losses));
+            let mut programs = concerns
+                .iter()
+                .flat_map(|concern| processes(concern, *on, losses));
             exposure.affects_store_of(on.node, cause)
                 || programs.any(|process| {
                     exposure.affects(process.node, cause)

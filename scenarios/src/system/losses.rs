@@ -326,6 +326,14 @@ impl Losses {
         own.into_iter().chain(newest).copied().collect()
     }
 
+    /// Returns whether the latest instance of a child on this incarnation has returned without
+    /// handling a message.
+    pub(super) fn has_returned_at_once(&self, on: Member, name: Label) -> bool {
+        let process = self.latest.get(&(on, name));
+        let instance = process.and_then(|process| self.instances.get(process));
+        instance.is_some_and(|instance| !instance.has_work && instance.exit.is_some())
+    }
+
     pub(super) fn calls_others(&self, process: ProcessId) -> bool {
         self.callers.contains(&process)
     }

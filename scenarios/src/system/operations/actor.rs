@@ -248,14 +248,9 @@ pub(super) async fn delete(caller: &mut Caller) -> Outcome {
         } else {
             let node = caller.any_node();
             let cluster = caller.system.cluster()?;
-            let may_lack_database = caller.lacks_database(node);
-            let request = cluster.move_child(Wallet::NAME, &*key, node, caller.limit);
-            match request.await {
+            match caller.move_child(cluster, (Wallet::NAME, &key), node).await {
                 // The actor may have been passivated, and the node drained.
                 Ok(()) | Err(ChildError::NotFound(_) | ChildError::UnavailableNode(_)) => {}
-                // Once its state is in the database, only the second release can run it.
-                Err(ChildError::CannotStart { .. })
-                    if may_lack_database && !caller.ledger.lock().upgraded.is_empty() => {}
                 Err(error) => moved = Err(error),
             }
         }

@@ -325,10 +325,8 @@ pub(super) async fn restart(caller: &mut Caller) -> Outcome {
     let found = Cluster::find_child(cluster, child_type, &*name, limit).await?;
     let account = caller.ledger.lock().account_process(&name);
     let earlier = account.filter(|_| child_type == ACCOUNTS);
-    let may_lack_database =
-        child_type == Wallet::NAME && node.is_some_and(|node| caller.lacks_database(node));
     let restarted = match node {
-        Some(node) => Cluster::move_child(cluster, child_type, &*name, node, limit).await,
+        Some(node) => caller.move_child(cluster, (child_type, &name), node).await,
         None => Cluster::restart_child(cluster, child_type, &*name, limit).await,
     };
     if let (Ok(()), Some(earlier)) = (&restarted, earlier) {
@@ -342,12 +340,6 @@ pub(super) async fn restart(caller: &mut Caller) -> Outcome {
     let may_be_missing = found.is_none() || child_type == Wallet::NAME;
     match restarted {
         Err(ChildError::NotFound(_)) if may_be_missing => Ok(()),
-        // Once its state is in the database, only the second release can run it.
-        Err(ChildError::CannotStart { .. })
-            if may_lack_database && !caller.ledger.lock().upgraded.is_empty() =>
-        {
-            Ok(())
-        }
         Ok(()) | Err(ChildError::UnavailableNode(_)) => Ok(()),
         Err(error) => Err(error.into()),
     }

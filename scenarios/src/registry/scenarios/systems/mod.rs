@@ -237,11 +237,15 @@ async fn operate(world: World) -> Result<(), TestError> {
         is_connected: has_quorum && plan.episodes.iter().all(is_crash),
     };
     world.fact(promises);
+    let has_low_limits = fault_profiles::lowers_limits(&plan);
     for operation in &plan.operations {
         world.sleep_until(operation.at).await;
         let running = Handles::<Registry>::running(&world);
         let is_calm = plan.episodes.is_empty() && running.len() == NODES as usize;
-        let Some((_, registry)) = running.into_iter().find(|it| it.0 == operation.node) else {
+        let Some((_, registry)) = running
+            .into_iter()
+            .find(|(node, _)| *node == operation.node)
+        else {
             continue;
         };
         let is_consistent = Backend::of(operation) == Backend::Consistent;
@@ -257,7 +261,7 @@ async fn operate(world: World) -> Result<(), TestError> {
             *slot.lock() = Some(switched);
         });
         let caller = match caller {
-            Err(SpawnError::TooManyProcesses { .. }) if !is_calm => continue,
+            Err(SpawnError::TooManyProcesses { .. }) if has_low_limits => continue,
             caller => caller?,
         };
         let was_exclusive = promises.is_exclusive;
