@@ -445,11 +445,11 @@ impl System {
     /// # Queued messages
     ///
     /// Messages to cluster children are delivered in rounds, before and after the spawned actors
-    /// stop. Both series share a limit of `stop_limit` plus the failover time, which is extended in
+    /// stop. All rounds share a limit of `stop_limit` plus the failover time, which is extended in
     /// three ways:
     ///
-    /// - Each of the two series may have eight rounds even if the limit has passed, because a
-    ///   single handler may take the whole `stop_limit`.
+    /// - Both before and after the actors stop, up to eight rounds may run past the limit, because
+    ///   a single handler may take the whole `stop_limit`.
     /// - The time in successful `start` hooks is added to the limit, which can thus grow to six
     ///   times its value.
     /// - The time for which a message waits for a handover on another node does not count, up to
