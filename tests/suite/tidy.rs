@@ -619,7 +619,7 @@ const BANS: &[Ban] = &[
             // The choice of one future to disable its timeout, during its poll.
             "core/src/store/raft/adapter/async_runtime.rs",
             // Tests whose `Deserialize` implementations need a context.
-            "core/src/actor/format/generated/mod.rs",
+            "core/src/actor/format/generated/interpreter.rs",
             "core/src/actor/format/tests.rs",
         ],
         reason: "core has no global state",

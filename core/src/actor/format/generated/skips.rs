@@ -1,8 +1,12 @@
 //! Generated enums with skipped variants and fields, through each use of the default encoding.
 
-use serde::de::{EnumAccess, VariantAccess as _};
+use std::fmt;
+
+use serde::Serializer;
+use serde::de::{EnumAccess, Error, VariantAccess as _, Visitor};
 use serde::ser::SerializeStructVariant as _;
 
+use super::interpreter::Fields;
 use super::*;
 use crate::cluster::{self, Encoding, Message, encode_loadable, wire};
 
