@@ -2,6 +2,10 @@
 
 use super::*;
 
+/// The weights of the types without an inner type, and of all. Sets, enums and records count twice.
+const LEAF_WEIGHT: usize = 4;
+const TOTAL_WEIGHT: usize = 12;
+
 pub(super) struct Generator(pub(super) ChaCha8Rng);
 
 impl Generator {
@@ -13,27 +17,30 @@ impl Generator {
         let field = |name| {
             let changes = [Change::Added, Change::Removed, Change::Renamed];
             let change = changes.get(self.below(8)).copied().unwrap_or(Change::Kept);
-            let of = if change == Change::Added {
+            let ty = if change == Change::Added {
                 Type::Number
             } else {
-                self.of(depth)
+                self.draw_type(depth)
             };
-            Field { name, of, change }
+            Field { name, ty, change }
         };
         (0..NAMES.len()).map(field).collect()
     }
 
-    pub(super) fn of(&mut self, depth: usize) -> Type {
+    pub(super) fn draw_type(&mut self, depth: usize) -> Type {
         let inner = depth.saturating_sub(1);
-        let kinds = if depth == 0 { 4 } else { 12 };
-        match self.below(kinds) {
+        match self.below(if depth == 0 {
+            LEAF_WEIGHT
+        } else {
+            TOTAL_WEIGHT
+        }) {
             0 => Type::Number,
             1 => Type::Text,
             2 => Type::Size,
             3 => Type::Nullable,
-            4 => Type::Optional(Box::new(self.of(inner))),
-            5 => Type::List(Box::new(self.of(inner))),
-            6 | 7 => Type::Set(Box::new(self.of(inner))),
+            4 => Type::Optional(Box::new(self.draw_type(inner))),
+            5 => Type::List(Box::new(self.draw_type(inner))),
+            6 | 7 => Type::Set(Box::new(self.draw_type(inner))),
             8 | 9 => Type::Tagged(vec![self.fields(inner), self.fields(inner)]),
             _ => {
                 let inputs = [Input::Direct, Input::Direct, Input::Buffered, Input::Json];
@@ -43,21 +50,24 @@ impl Generator {
     }
 
     /// Returns a value of the first release. The few possible numbers repeat often.
-    pub(super) fn data(&mut self, of: &Type) -> Data {
+    pub(super) fn data(&mut self, ty: &Type) -> Data {
         let record = |this: &mut Self, fields| {
-            let fields = declared(fields, false).into_iter();
-            Vec::from_iter(fields.map(|(name, field)| (name, this.data(&field.of))))
+            let fields = declared(fields, Release::First).into_iter();
+            Vec::from_iter(fields.map(|(name, field)| (name, this.data(&field.ty))))
         };
-        match of {
+        match ty {
             Type::Number => Data::Number(self.below(3) as u64),
             Type::Text => Data::Text(NAMES[self.below(3)].into()),
             Type::Size => Data::Size(Size([0, 1_000, 2_000, 1_001, 1_002][self.below(5)])),
             Type::Nullable => self.data(&Type::Optional(Box::new(Type::Number))),
-            Type::Optional(of) => Data::Optional((self.below(2) > 0).then(|| self.data(of).into())),
-            Type::List(of) => Data::List((0..self.below(4)).map(|_| self.data(of)).collect()),
-            Type::Set(of) => set((0..self.below(5)).map(|_| self.data(of)).collect(), false),
+            Type::Optional(ty) => Data::Optional((self.below(2) > 0).then(|| self.data(ty).into())),
+            Type::List(ty) => Data::List((0..self.below(4)).map(|_| self.data(ty)).collect()),
+            Type::Set(ty) => {
+                let elements = (0..self.below(5)).map(|_| self.data(ty));
+                sorted_set(elements.collect(), Release::First)
+            }
             Type::Record(fields, _) => Data::Record(record(self, fields)),
-            Type::Enum(of) => Data::Variant(of.data(self)),
+            Type::Enum(ty) => Data::Variant(ty.data(self)),
             Type::Tagged(variants) => {
                 let variant = self.below(variants.len());
                 tagged(variant, record(self, &variants[variant]))

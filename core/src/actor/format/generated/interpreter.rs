@@ -32,12 +32,12 @@ impl Serialize for Data {
 thread_local! {
     /// The type that [`Data`] is decoded as next.
     static TYPE: RefCell<Type> = const { RefCell::new(Type::Number) };
-    pub(super) static IS_NEXT: Cell<bool> = const { Cell::new(false) };
+    pub(super) static RELEASE: Cell<Release> = const { Cell::new(Release::First) };
 }
 
 /// Runs `decode` while [`Data`] has this type.
-pub(super) fn with_type<T>(of: &Type, decode: impl FnOnce() -> T) -> T {
-    let outer = TYPE.replace(of.clone());
+pub(super) fn with_type<T>(ty: &Type, decode: impl FnOnce() -> T) -> T {
+    let outer = TYPE.replace(ty.clone());
     let result = decode();
     TYPE.set(outer);
     result
@@ -71,20 +71,22 @@ impl<'de, const INDEX: usize> Deserialize<'de> for Variant<INDEX> {
 
 impl<'de> Deserialize<'de> for Data {
     fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
-        let is_next = IS_NEXT.get();
+        let release = RELEASE.get();
         Ok(match TYPE.with_borrow(Type::clone) {
             Type::Number => Self::Number(u64::deserialize(input)?),
             Type::Text => Self::Text(String::deserialize(input)?),
             Type::Size => Self::Size(Size::deserialize(input)?),
-            Type::Nullable if is_next => Self::Number(Option::deserialize(input)?.unwrap_or(100)),
+            Type::Nullable if release == Release::Next => {
+                Self::Number(Option::deserialize(input)?.unwrap_or(NULL_REPLACEMENT))
+            }
             Type::Nullable => {
                 Self::Optional(with_type(&Type::Number, || Option::deserialize(input))?)
             }
-            Type::Optional(of) => Self::Optional(with_type(&of, || Option::deserialize(input))?),
-            Type::List(of) => Self::List(with_type(&of, || Vec::deserialize(input))?),
-            Type::Set(of) => set(with_type(&of, || Vec::deserialize(input))?, is_next),
+            Type::Optional(ty) => Self::Optional(with_type(&ty, || Option::deserialize(input))?),
+            Type::List(ty) => Self::List(with_type(&ty, || Vec::deserialize(input))?),
+            Type::Set(ty) => sorted_set(with_type(&ty, || Vec::deserialize(input))?, release),
             Type::Record(fields, Input::Direct) => {
-                let names = &NAMES[..declared(&fields, is_next).len()];
+                let names = &NAMES[..declared(&fields, release).len()];
                 Self::Record(input.deserialize_struct("Record", names, Fields(&fields))?)
             }
             Type::Record(fields, Input::Buffered) => {
@@ -97,7 +99,7 @@ impl<'de> Deserialize<'de> for Data {
                 let record = json.deserialize_map(Fields(&fields));
                 Self::Record(record.map_err(Error::custom)?)
             }
-            Type::Enum(of) => Self::Variant(input.deserialize_enum(of.name, NAMES, &of)?),
+            Type::Enum(ty) => Self::Variant(input.deserialize_enum(ty.name, NAMES, &ty)?),
             Type::Tagged(_) => match Variants::deserialize(input)? {
                 Variants::A(Variant(data)) | Variants::B(Variant(data)) => data,
             },
@@ -124,20 +126,20 @@ impl<'de> Visitor<'de> for Fields<'_> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut input: A) -> Result<Self::Value, A::Error> {
         let read = |(name, field): (_, &Field)| {
-            let data = input.next_element_seed(&field.of)?;
+            let data = input.next_element_seed(&field.ty)?;
             Ok((name, data.ok_or_else(|| Error::missing_field(name))?))
         };
-        let fields = declared(self.0, IS_NEXT.get());
+        let fields = declared(self.0, RELEASE.get());
         fields.into_iter().map(read).collect()
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut input: A) -> Result<Self::Value, A::Error> {
-        let fields = declared(self.0, IS_NEXT.get());
+        let fields = declared(self.0, RELEASE.get());
         let mut values = vec![None; fields.len()];
         while let Some(key) = input.next_key::<String>()? {
             let has_key = |(name, field): &(&str, &Field)| key == *name || key == NAMES[field.name];
             match fields.iter().position(has_key) {
-                Some(index) => values[index] = Some(input.next_value_seed(&fields[index].1.of)?),
+                Some(index) => values[index] = Some(input.next_value_seed(&fields[index].1.ty)?),
                 None => input.next_value::<IgnoredAny>().map(drop)?,
             }
         }

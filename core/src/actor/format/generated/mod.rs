@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
 use self::generator::Generator;
-use self::interpreter::{IS_NEXT, with_type};
+use self::interpreter::{RELEASE, with_type};
 use self::oracle::Facts;
 use super::tests::{Size, State};
 use super::*;
@@ -19,13 +19,20 @@ use super::*;
 const NAMES: &[&str] = &["a", "b", "c"];
 const NEW_NAMES: &[&str] = &["x", "y", "z"];
 const TAG: &str = "type";
+const NULL_REPLACEMENT: u64 = 100;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Release {
+    First,
+    Next,
+}
 
 #[derive(Debug, Clone)]
 enum Type {
     Number,
     Text,
     Size,
-    /// An `Option<u64>`, which the next release reads as a `u64`, with 100 for `None`.
+    /// An `Option<u64>`, which the next release reads as a `u64`, with [`NULL_REPLACEMENT`] for `None`.
     Nullable,
     Optional(Box<Self>),
     List(Box<Self>),
@@ -48,7 +55,7 @@ enum Input {
 struct Field {
     /// The index of its name.
     name: usize,
-    of: Type,
+    ty: Type,
     change: Change,
 }
 
@@ -62,22 +69,23 @@ enum Change {
 }
 
 impl Field {
-    fn name(&self, is_next: bool) -> Option<&'static str> {
-        match (self.change, is_next) {
-            (Change::Added, false) | (Change::Removed, true) => None,
-            (Change::Renamed, true) => Some(NEW_NAMES[self.name]),
+    fn name(&self, release: Release) -> Option<&'static str> {
+        match (self.change, release) {
+            (Change::Added, Release::First) | (Change::Removed, Release::Next) => None,
+            (Change::Renamed, Release::Next) => Some(NEW_NAMES[self.name]),
             _ => Some(NAMES[self.name]),
         }
     }
 }
 
 /// Returns the fields of one release, in their order.
-fn declared(fields: &[Field], is_next: bool) -> Vec<(&'static str, &Field)> {
-    let named = fields.iter().filter_map(|it| Some((it.name(is_next)?, it)));
-    if is_next {
-        named.rev().collect()
-    } else {
-        named.collect()
+fn declared(fields: &[Field], release: Release) -> Vec<(&'static str, &Field)> {
+    let named = fields
+        .iter()
+        .map(|field| Some((field.name(release)?, field)));
+    match release {
+        Release::First => named.flatten().collect(),
+        Release::Next => named.flatten().rev().collect(),
     }
 }
 
@@ -98,9 +106,9 @@ impl Default for Data {
     }
 }
 
-fn set(mut elements: Vec<Data>, is_next: bool) -> Data {
+fn sorted_set(mut elements: Vec<Data>, release: Release) -> Data {
     elements.sort();
-    if is_next {
+    if release == Release::Next {
         elements.reverse();
     }
     Data::List(elements)
@@ -111,21 +119,34 @@ fn tagged(variant: usize, mut fields: Vec<(&'static str, Data)>) -> Data {
     Data::Record(fields)
 }
 
+#[derive(Debug, PartialEq)]
+enum Outcome {
+    Unsaved,
+    Compact,
+    Converted,
+    Reordered,
+    Current,
+    Positional,
+    Removed,
+}
+
 /// Checks one type, and returns the outcome of its value.
-fn check(generator: &mut Generator, of: &Type) -> &'static str {
-    let (data, other) = (generator.data(of), generator.data(of));
+fn check(generator: &mut Generator, ty: &Type) -> Outcome {
+    let (data, other) = (generator.data(ty), generator.data(ty));
     let fingerprint = |data: &Data| draft(&State(data.clone())).unwrap().fingerprint();
     assert_eq!(fingerprint(&data) == fingerprint(&other), data == other);
 
     let mut facts = Facts::default();
-    let expected = facts.visit(of, &data, false);
+    let expected = facts.visit(ty, &data, false);
     let load = |value: &[u8]| decode::<State<Data>>(value).map(|(state, layout)| (state.0, layout));
     let needs_position = facts.has_nested_null || facts.has_inexact_size && facts.has_buffered_size;
-    IS_NEXT.set(false);
+    RELEASE.set(Release::First);
     let saved = encode(&State(data.clone()), Readers::All);
     let is_unstorable = needs_position && facts.needs_names;
     assert_eq!(saved.is_err(), is_unstorable, "{data:?}: {saved:?}");
-    let Ok(value) = saved else { return "not saved" };
+    let Ok(value) = saved else {
+        return Outcome::Unsaved;
+    };
     let layout = if needs_position {
         Layout::Positional
     } else {
@@ -133,37 +154,41 @@ fn check(generator: &mut Generator, of: &Type) -> &'static str {
     };
     assert_eq!(load(&value), Ok((data.clone(), layout)));
 
-    IS_NEXT.set(true);
+    RELEASE.set(Release::Next);
     match load(&value) {
         Ok((loaded, layout)) => {
             assert!(!facts.has_removed_field, "{data:?} has lost a field");
             assert_eq!(loaded, expected);
             assert_eq!(layout == Layout::Other, facts.is_converted, "{data:?}");
             match (value[0], layout) {
-                (FORMAT_V3, _) => "compact",
-                (_, Layout::Other) => "converted",
-                (_, Layout::Similar) => "reordered",
-                _ => "current",
+                (FORMAT_V3, _) => Outcome::Compact,
+                (_, Layout::Other) => Outcome::Converted,
+                (_, Layout::Similar) => Outcome::Reordered,
+                _ => Outcome::Current,
             }
         }
-        Err(_) if needs_position => "positional",
+        Err(_) if needs_position => Outcome::Positional,
         Err(problem) => {
             assert!(facts.has_removed_field, "{data:?}: {problem}");
             assert!(problem.contains("would be dropped"), "{problem}");
-            "removed"
+            Outcome::Removed
         }
     }
 }
 
 #[test]
 fn saved_state_loads_exactly_and_the_next_release_converts_or_refuses_it() {
-    let mut outcomes = std::collections::BTreeSet::new();
+    use Outcome::*;
+    let mut missing = vec![
+        Unsaved, Compact, Converted, Reordered, Current, Positional, Removed,
+    ];
     for seed in 0..crate::__private::few_or_all(2_000, 10_000) {
         let mut generator = Generator(ChaCha8Rng::seed_from_u64(seed));
-        let of = generator.of(3);
-        let run = || with_type(&of, || check(&mut generator, &of));
+        let ty = generator.draw_type(3);
+        let run = || with_type(&ty, || check(&mut generator, &ty));
         let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(run));
-        outcomes.insert(outcome.unwrap_or_else(|_| panic!("seed {seed}: {of:?}")));
+        let outcome = outcome.unwrap_or_else(|_| panic!("seed {seed}: {ty:?}"));
+        missing.retain(|other| *other != outcome);
     }
-    assert_eq!(outcomes.len(), 7, "the generator reaches only {outcomes:?}");
+    assert!(missing.is_empty(), "no seed reaches {missing:?}");
 }

@@ -17,8 +17,8 @@ pub(super) struct Facts {
 
 impl Facts {
     /// Returns the value that the next release must load.
-    pub(super) fn visit(&mut self, of: &Type, data: &Data, is_buffered: bool) -> Data {
-        match (of, data) {
+    pub(super) fn visit(&mut self, ty: &Type, data: &Data, is_buffered: bool) -> Data {
+        match (ty, data) {
             (Type::Size, Data::Size(size)) => {
                 self.has_inexact_size |= size.0 % 1_000 != 0;
                 self.has_buffered_size |= is_buffered;
@@ -26,16 +26,17 @@ impl Facts {
             }
             (Type::Nullable, Data::Optional(number)) => {
                 self.is_converted |= number.is_none();
-                number.as_deref().cloned().unwrap_or(Data::Number(100))
+                let replacement = Data::Number(NULL_REPLACEMENT);
+                number.as_deref().cloned().unwrap_or(replacement)
             }
-            (Type::Optional(of), Data::Optional(Some(inner))) => {
+            (Type::Optional(ty), Data::Optional(Some(inner))) => {
                 self.has_nested_null |= **inner == Data::Optional(None);
-                Data::Optional(Some(self.visit(of, inner, is_buffered).into()))
+                Data::Optional(Some(self.visit(ty, inner, is_buffered).into()))
             }
-            (Type::List(element) | Type::Set(element), Data::List(all)) => {
-                let all = all.iter().map(|it| self.visit(element, it, is_buffered));
-                match matches!(of, Type::Set(_)) {
-                    true => set(all.collect(), true),
+            (Type::List(inner) | Type::Set(inner), Data::List(all)) => {
+                let all = all.iter().map(|data| self.visit(inner, data, is_buffered));
+                match matches!(ty, Type::Set(_)) {
+                    true => sorted_set(all.collect(), Release::Next),
                     false => Data::List(all.collect()),
                 }
             }
@@ -62,10 +63,11 @@ impl Facts {
         for field in fields.iter().rev() {
             self.has_removed_field |= field.change == Change::Removed;
             self.is_converted |= field.change != Change::Kept;
-            let old_name = field.name(false);
+            let old_name = field.name(Release::First);
             let old = values.iter().find(|(name, _)| Some(*name) == old_name);
-            let new = old.map(|(_, data)| self.visit(&field.of, data, is_buffered));
-            next.extend(field.name(true).map(|name| (name, new.unwrap_or_default())));
+            let new = old.map(|(_, data)| self.visit(&field.ty, data, is_buffered));
+            let new_name = field.name(Release::Next);
+            next.extend(new_name.map(|name| (name, new.unwrap_or_default())));
         }
         next
     }

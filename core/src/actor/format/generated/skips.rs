@@ -59,14 +59,14 @@ fn generate(generator: &mut Generator, depth: usize) -> Type {
         let (skip, len) = (Skip::draw(generator), generator.below(4));
         let field = |name| {
             let skip = Skip::draw(generator);
-            let of = match (skip, generator.below(4)) {
+            let ty = match (skip, generator.below(4)) {
                 (Skip::Never, 0) if depth > 0 => generate(generator, depth - 1),
                 (Skip::Never, 1) if depth > 0 => Type::List(generate(generator, depth - 1).into()),
-                (Skip::Never, 2) => generator.of(0),
+                (Skip::Never, 2) => generator.draw_type(0),
                 _ => Type::Number,
             };
             let change = Change::Kept;
-            (skip, Field { name, of, change })
+            (skip, Field { name, ty, change })
         };
         (skip, (0..len).map(field).collect())
     });
@@ -79,7 +79,7 @@ impl Enum {
         let (skip, fields) = &self.variants[index];
         let fields = fields
             .iter()
-            .map(|(skip, field)| (*skip, data(*skip, &field.of).unwrap_or_default()));
+            .map(|(skip, field)| (*skip, data(*skip, &field.ty).unwrap_or_default()));
         Variant {
             name: self.name,
             index,
@@ -90,8 +90,8 @@ impl Enum {
 
     pub(super) fn data(&self, generator: &mut Generator) -> Variant {
         let index = generator.below(self.variants.len());
-        self.variant(index, |skip, of| {
-            skip.is_written().then(|| generator.data(of))
+        self.variant(index, |skip, ty| {
+            skip.is_written().then(|| generator.data(ty))
         })
     }
 }
@@ -104,7 +104,10 @@ impl Serialize for Variant {
         let omitted = (Skip::SerializingIfDefault, Data::default());
         let fields = self.fields.iter().zip(NAMES);
         let fields = fields.filter(|((skip, _), _)| skip.is_written());
-        let len = fields.clone().filter(|(it, _)| **it != omitted).count();
+        let len = fields
+            .clone()
+            .filter(|(field, _)| **field != omitted)
+            .count();
         let (index, variant) = (self.index as u32, NAMES[self.index]);
         let mut output = output.serialize_struct_variant(self.name, index, variant, len)?;
         for (field, name) in fields {
@@ -182,10 +185,10 @@ fn positional_value_is_refused_exactly_if_it_would_arrive_as_another() {
     let mut outcomes = std::collections::BTreeSet::new();
     for seed in 0..crate::__private::few_or_all(500, 10_000) {
         let mut generator = Generator(ChaCha8Rng::seed_from_u64(seed));
-        let of = generate(&mut generator, 2);
+        let ty = generate(&mut generator, 2);
         // Later values depend on the sites that earlier ones have verified.
         for _ in 0..20 {
-            outcomes.insert(with_type(&of, || check(&generator.data(&of))));
+            outcomes.insert(with_type(&ty, || check(&generator.data(&ty))));
         }
     }
     assert_eq!(outcomes.len(), 4, "the generator reaches only {outcomes:?}");
