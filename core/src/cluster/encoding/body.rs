@@ -231,14 +231,14 @@ pub(crate) fn check_fields<T: Serialize + DeserializeOwned>(
     // A default such as a random ID differs each time, and leaves only the shape to compare.
     let is_repeatable =
         std::cell::LazyCell::new(|| decode(stored).is_ok_and(|copy| is_equal(&copy)));
-    let decodes_alike = |bytes: &[u8]| {
+    let decodes_equal = |bytes: &[u8]| {
         decode(bytes)
             .is_ok_and(|other| is_equal(&other) || !*is_repeatable && shape(&other) == shape(value))
     };
-    let mut comparison = fields::compare(stored, &encoded, &decodes_alike)?;
+    let mut comparison = fields::compare(stored, &encoded, &decodes_equal)?;
     if comparison.layout == Layout::Other {
         let encodings = [&encoded[..], &to_named(value, form)?];
-        if fields::only_varies(stored, encodings, &comparison.unread)? {
+        if fields::is_encoding_noise(stored, encodings, &comparison.unread)? {
             comparison.layout = Layout::Similar;
         }
     }

@@ -16,20 +16,21 @@
 //! not expect its value back, so that is left out of the comparison.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use super::body::Layout;
 use super::contents::FieldIds;
-use super::scan::{self, Field, Order, VIEWS};
+use super::scan::{self, Field, Order, PATH_VIEW, TAG_VIEW, VIEWS};
 use crate::cluster::message::truncated;
 use crate::label::Label;
 
 /// A MessagePack extension value, which no ordinary type accepts.
 const POISON: &[u8] = &[0xd4, 0x7f, 0];
 /// A string that is neither a name nor a value of any state.
-const STRANGE_TEXT: &[u8] = b"\xa4\0\x7f?\0";
+const SENTINEL_TEXT: &[u8] = b"\xa4\0\x7f?\0";
 /// A float that is no value of any state.
-const STRANGE_NUMBER: &[u8] = &[0xcb, 0xc0, 0x93, 0x4a, 0x45, 0x6d, 0x5c, 0xfa, 0xad];
-/// The limit of a [`ProbeBudget`]. Without one, an alias in a long list would take quadratic time.
+const SENTINEL_NUMBER: &[u8] = &[0xcb, 0xc0, 0x93, 0x4a, 0x45, 0x6d, 0x5c, 0xfa, 0xad];
+/// The limit of a [`FieldBudget`]. Without one, an alias in a long list would take quadratic time.
 const PROBES_MAX: usize = 32;
 /// The number of different names that are probed. More are the converted keys of a map.
 const NAMES_MAX: usize = 128;
@@ -58,12 +59,12 @@ impl Comparison {
 
 /// Limits the probes of one field of one kind of struct.
 #[derive(Default)]
-struct ProbeBudget {
+struct FieldBudget {
     occurrences: usize,
     tags: BTreeSet<u64>,
 }
 
-impl ProbeBudget {
+impl FieldBudget {
     /// Counts an occurrence of the field, and returns whether to probe it: the first [`PROBES_MAX`]
     /// occurrences are probed, and so is the first one under each of that many tags.
     fn try_consume(&mut self, tag: u64) -> bool {
@@ -73,18 +74,79 @@ impl ProbeBudget {
     }
 }
 
-/// The effect of the new encoding on the addresses of one view.
-struct Addresses<A> {
-    /// The addresses of its fields and of their parents.
-    kept: BTreeSet<A>,
-    /// The addresses that fewer of its fields have.
-    lost: BTreeSet<A>,
+/// Limits the probes of one comparison.
+#[derive(Default)]
+struct ProbeBudget<'a> {
+    /// The key is the view, the name, the kind of struct, and whether the value is lost.
+    fields: BTreeMap<(usize, &'a str, u64, bool), FieldBudget>,
+    samples: BTreeSet<(u64, u64)>,
+    /// The probed names, by whether their value is lost.
+    names: BTreeMap<bool, BTreeSet<&'a str>>,
+}
+
+impl<'a> ProbeBudget<'a> {
+    /// Counts a stored field, and returns whether to probe it.
+    fn try_consume(&mut self, field: &Field<'a>, suspects: &Suspects) -> bool {
+        // An alias keeps its value, so many aliases cannot use up the budget of a lost one.
+        let is_value_lost = suspects.lost_values.contains(&field.digest);
+        let mut views = (0..VIEWS).filter(|view| suspects.contains(field, *view));
+        let mut is_probed = views.any(|view| {
+            let key = (view, field.name, field.struct_kind, is_value_lost);
+            self.fields.entry(key).or_default().try_consume(field.tag)
+        });
+        // An alias changes the address of everything inside it. Those inner fields are only
+        // sampled, as long as structs of their kind have lost no field overall.
+        let is_orphan = !suspects.keeps_parent(field, PATH_VIEW);
+        if !is_probed && is_orphan && self.samples.len() < SAMPLES_MAX {
+            let sample = (field.address[TAG_VIEW], field.struct_kind);
+            is_probed = self.samples.insert(sample);
+        }
+        let names = self.names.entry(is_value_lost).or_default();
+        if is_probed && names.len() < NAMES_MAX {
+            names.insert(field.name);
+        }
+        is_probed && names.contains(field.name)
+    }
+}
+
+/// The stored fields that are missing from the new encoding.
+struct Suspects {
+    /// For each view, the addresses of the new encoding's fields and of their parents.
+    kept: [BTreeSet<u64>; VIEWS],
+    /// For each view, the addresses that fewer of its fields have.
+    lost: [BTreeSet<u64>; VIEWS],
+    lost_kinds: BTreeSet<u64>,
+    lost_values: BTreeSet<u64>,
+}
+
+impl Suspects {
+    fn new<'a>(before: &[Field<'a>], after: &[Field<'a>]) -> Self {
+        Self {
+            kept: std::array::from_fn(|view| {
+                let addresses = |field: &Field<'_>| [field.parent[view], field.address[view]];
+                after.iter().flat_map(addresses).collect()
+            }),
+            lost: std::array::from_fn(|view| lost(before, after, |field| field.address[view])),
+            lost_kinds: lost(before, after, |field| field.struct_kind),
+            lost_values: lost(before, after, |field| field.digest),
+        }
+    }
+
+    fn keeps_parent(&self, field: &Field<'_>, view: usize) -> bool {
+        self.kept[view].contains(&field.parent[view])
+    }
+
+    fn contains(&self, field: &Field<'_>, view: usize) -> bool {
+        let is_kind_lost = || view == PATH_VIEW && self.lost_kinds.contains(&field.struct_kind);
+        self.lost[view].contains(&field.address[view])
+            && (self.keeps_parent(field, view) || is_kind_lost())
+    }
 }
 
 struct Prober<'a> {
     stored: &'a [u8],
     /// Returns whether other bytes decode to the same value.
-    decodes_alike: &'a dyn Fn(&[u8]) -> bool,
+    decodes_equal: &'a dyn Fn(&[u8]) -> bool,
 }
 
 impl Prober<'_> {
@@ -92,17 +154,15 @@ impl Prober<'_> {
         let stored = self.stored;
         let name = &stored[field.start..field.value.start];
         let is_ignored = |name: &[u8], value: &[u8]| {
-            let before = &stored[..field.start];
-            let after = &stored[field.value.end..];
-            (self.decodes_alike)(&[before, name, value, after].concat())
+            let entry = field.start..field.value.end;
+            (self.decodes_equal)(&splice(stored, entry, &[name, value].concat()))
         };
         // A type that first decodes a `serde_json::Value` rejects the poison under any name. It has
         // read the field only if ordinary changes have an effect.
-        is_ignored(name, POISON)
-            || is_ignored(STRANGE_TEXT, &stored[field.value.clone()])
-                && !is_ignored(STRANGE_TEXT, POISON)
-                && is_ignored(name, STRANGE_TEXT)
-                && is_ignored(name, STRANGE_NUMBER)
+        let ignores_name = || is_ignored(SENTINEL_TEXT, &stored[field.value.clone()]);
+        let is_buffered = || !is_ignored(SENTINEL_TEXT, POISON);
+        let ignores_value = || is_ignored(name, SENTINEL_TEXT) && is_ignored(name, SENTINEL_NUMBER);
+        is_ignored(name, POISON) || (ignores_name() && is_buffered() && ignores_value())
     }
 
     /// Returns the outermost field that is missing from `after` and is never read. A suspect whose
@@ -112,83 +172,31 @@ impl Prober<'_> {
         before: &'a [Field<'b>],
         after: &[Field<'b>],
     ) -> Option<&'a Field<'b>> {
-        let views: [_; VIEWS] = std::array::from_fn(|view| {
-            let address = |field: &Field<'_>| field.address[view];
-            let kept = after.iter().flat_map(|it| [it.parent[view], address(it)]);
-            Addresses {
-                kept: BTreeSet::from_iter(kept),
-                lost: lost(before, after, address),
-            }
-        });
-        let lost_kinds = lost(before, after, |field| field.struct_kind);
-        let lost_values = lost(before, after, |field| field.digest);
-        let mut budgets = BTreeMap::<_, ProbeBudget>::new();
-        let mut sampled = BTreeSet::new();
-        let mut names_with_lost_value = BTreeSet::new();
-        let mut names_with_kept_value = BTreeSet::new();
-        for field in before.iter().rev() {
-            let is_suspect = |view: &usize| {
-                let Addresses { kept, lost } = &views[*view];
-                lost.contains(&field.address[*view])
-                    && (kept.contains(&field.parent[*view])
-                        || *view == 0 && lost_kinds.contains(&field.struct_kind))
-            };
-            // An alias keeps its value, so many aliases cannot use up the budget of a lost one.
-            let is_value_lost = lost_values.contains(&field.digest);
-            let mut is_probed = false;
-            for view in (0..VIEWS).filter(is_suspect) {
-                let key = (view, field.name, field.struct_kind, is_value_lost);
-                is_probed = budgets.entry(key).or_default().try_consume(field.tag);
-                if is_probed {
-                    break;
-                }
-            }
-            // An alias changes the address of everything inside it. Those inner fields are only
-            // sampled, as long as structs of their kind have lost no field overall.
-            let is_orphan = !views[0].kept.contains(&field.parent[0]);
-            if !is_probed && is_orphan && sampled.len() < SAMPLES_MAX {
-                is_probed = sampled.insert((field.address[1], field.struct_kind));
-            }
-            if !is_probed {
-                continue;
-            }
-            let names = if is_value_lost {
-                &mut names_with_lost_value
-            } else {
-                &mut names_with_kept_value
-            };
-            if names.len() < NAMES_MAX {
-                names.insert(field.name);
-            }
-            if names.contains(field.name) && self.is_unread(field) {
-                return Some(field);
-            }
-        }
-        None
+        let suspects = Suspects::new(before, after);
+        let mut budget = ProbeBudget::default();
+        let outermost_first = before.iter().rev();
+        let mut probed = outermost_first.filter(|field| budget.try_consume(field, &suspects));
+        probed.find(|field| self.is_unread(field))
     }
+}
+
+fn splice(bytes: &[u8], range: Range<usize>, replacement: &[u8]) -> Vec<u8> {
+    [&bytes[..range.start], replacement, &bytes[range.end..]].concat()
 }
 
 /// Returns `true` if MessagePack decodes, and its type reads each field that has one of `names`.
 pub(super) fn are_read(named: &[u8], names: &[&str], decodes: &dyn Fn(&[u8]) -> bool) -> bool {
     let mut probed = BTreeMap::<_, BTreeSet<u64>>::new();
-    let is_unread = |field: &Field<'_>| {
-        if !names.contains(&field.name) {
-            return false;
-        }
+    let mut try_consume = |field: &Field<'_>| {
         let places = probed.entry(field.id()).or_default();
-        places.len() * named.len() < PROBED_LEN_MAX
-            && places.insert(field.place())
-            && decodes(
-                &[
-                    &named[..field.value.start],
-                    POISON,
-                    &named[field.value.end..],
-                ]
-                .concat(),
-            )
+        places.len() * named.len() < PROBED_LEN_MAX && places.insert(field.place())
     };
+    let is_read = |field: &Field<'_>| !decodes(&splice(named, field.value.clone(), POISON));
     decodes(named)
-        && scan::fields(named, &FieldIds::new()).is_ok_and(|all| !all.iter().any(is_unread))
+        && scan::fields(named, &FieldIds::new()).is_ok_and(|all| {
+            let listed = all.iter().filter(|field| names.contains(&field.name));
+            listed.filter(|field| try_consume(field)).all(is_read)
+        })
 }
 
 /// Returns the keys that fewer fields have afterwards.
@@ -226,7 +234,7 @@ pub(super) fn first_change(before: &[u8], after: &[u8], ignored: &FieldIds) -> O
 
 /// Returns `true` if two encodings of one value differ, and do so in every field in which the stored
 /// bytes differ from them.
-pub(super) fn only_varies(
+pub(super) fn is_encoding_noise(
     stored: &[u8],
     [first, second]: [&[u8]; 2],
     ignored: &FieldIds,
@@ -247,7 +255,7 @@ pub(super) fn only_varies(
     Ok(differing(stored)?.is_subset(&differing(second)?))
 }
 
-/// Compares stored bytes with their encoding after they were decoded. `decodes_alike` returns
+/// Compares stored bytes with their encoding after they were decoded. `decodes_equal` returns
 /// whether other bytes decode to the same value.
 ///
 /// # Errors
@@ -256,11 +264,11 @@ pub(super) fn only_varies(
 pub(super) fn compare(
     stored: &[u8],
     encoded: &[u8],
-    decodes_alike: &dyn Fn(&[u8]) -> bool,
+    decodes_equal: &dyn Fn(&[u8]) -> bool,
 ) -> Result<Comparison, Label> {
     let prober = Prober {
         stored,
-        decodes_alike,
+        decodes_equal,
     };
     let mut result = Comparison::SAME;
     // Each round excludes one field that is only written, until no other difference remains.

@@ -14,6 +14,8 @@ use crate::label::Label;
 
 /// The number of ways in which an [`Address`] identifies a value.
 pub(super) const VIEWS: usize = 3;
+pub(super) const PATH_VIEW: usize = 0;
+pub(super) const TAG_VIEW: usize = 1;
 
 /// Hashes of the way to a value. No single one identifies it in two encodings, because a set may
 /// have another order, and an enum may have no tag:
