@@ -9,6 +9,9 @@ use crate::store::machine::{
     Command, Control, LeaseChange, Machine, Proposal, Refusal, Response, Stamp,
 };
 
+/// A placeholder that the proposer ignores. A variant of its own would change the wire format.
+const CONTROL_APPLIED: Response = Response::Expired(0);
+
 /// The proposals of one log entry, in order. They are shared, because openraft clones an entry for
 /// each follower and to apply it.
 #[derive(Debug, Clone, Deserialize)]
@@ -63,8 +66,7 @@ impl Batch {
                 Step::Stamped(stamp, command) => (Some(*stamp), command),
                 Step::Control(control) => {
                     machine.control(control.clone(), at.leader_id.term);
-                    // The proposer only needs to know that it was applied.
-                    return Ok(Response::Expired(0));
+                    return Ok(CONTROL_APPLIED);
                 }
             };
             let applied = machine.apply_command(stamp, command);
