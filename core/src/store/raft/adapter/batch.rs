@@ -9,7 +9,7 @@ use crate::store::machine::{
     Command, Control, LeaseChange, Machine, Proposal, Refusal, Response, Stamp,
 };
 
-/// A placeholder that the proposer ignores. A variant of its own would change the wire format.
+/// A placeholder that the proposer ignores. It keeps a local case out of the wire format.
 const CONTROL_APPLIED: Response = Response::Expired(0);
 
 /// The proposals of one log entry, in order. They are shared, because openraft clones an entry for
