@@ -86,8 +86,8 @@ fn name_registered_while_a_snapshot_is_applied_is_resolved_as_a_conflict() {
     }
 }
 
-#[test]
-fn names_of_a_departed_node_are_removed_incrementally_but_free_at_once() {
+/// Returns a network whose second node has removed one batch of the crashed first node's names.
+fn departing() -> Network {
     let mut network = joining();
     network.heal_and_settle();
     let down = MemberUpdate::Down(network.member(1));
@@ -95,16 +95,32 @@ fn names_of_a_departed_node_are_removed_incrementally_but_free_at_once() {
     let now = network.now;
     network.try_on(2, |replica| replica.update_members(down, now));
     assert!(advance(&mut network, 2));
+    network
+}
+
+#[test]
+fn names_of_a_departed_node_are_removed_incrementally_but_free_at_once() {
+    let mut network = departing();
     assert_eq!(network.node(2).seen.len(), NAMES - BATCH);
     let process = network.claim(2, "k99");
     assert_eq!(network.holder(2, "k99"), Some(process));
     while advance(&mut network, 2) {}
     assert_eq!(network.node(2).seen.len(), 1);
-    // It restarts with other names while the old ones are being removed.
     network.start(1);
     network.claim(1, "k1");
     network.heal_and_settle();
     assert_eq!(network.node(2).seen.len(), 2);
+}
+
+#[test]
+fn node_that_restarts_during_the_removal_of_its_names_keeps_its_new_name() {
+    let mut network = departing();
+    network.start(1);
+    let process = network.claim(1, "k99");
+    // The second node handles the new membership before its next batch.
+    network.heal_and_settle();
+    network.assert_holder("k99", Some(process));
+    assert_eq!(network.node(2).seen.len(), 1);
 }
 
 #[test]
@@ -168,8 +184,8 @@ fn owner(names: usize) -> Replica {
     replica
 }
 
-/// Exchanges messages until none remain, yielding to other threads in between.
-fn exchange(backend: &Replicated, owner: &mut Replica) {
+/// Exchanges messages until none remain, and calls `after_batch` between the batches of a snapshot.
+fn exchange(backend: &Replicated, owner: &mut Replica, after_batch: impl Fn()) {
     let shared = &backend.shared;
     let codec = Codec::new("names");
     let now = Timestamp(1);
@@ -191,9 +207,7 @@ fn exchange(backend: &Replicated, owner: &mut Replica) {
             let packet = Packet { from, clock, body };
             shared.step(|replica| replica.receive(packet, now));
             while shared.step(|replica| replica.advance(64, now)) {
-                if shared.is_contended() {
-                    std::thread::park_timeout(Duration::from_millis(1));
-                }
+                after_batch();
             }
         }
     }
@@ -208,6 +222,14 @@ impl Drop for StopOnDrop<'_> {
     }
 }
 
+/// Waits until a thread has increased its counter, or has failed and set `stop`.
+fn await_progress(counter: &AtomicUsize, stop: &AtomicBool) {
+    let before = counter.load(Ordering::Relaxed);
+    while counter.load(Ordering::Relaxed) == before && !stop.load(Ordering::Acquire) {
+        std::thread::park_timeout(Duration::from_millis(1));
+    }
+}
+
 #[test]
 fn readers_see_all_names_of_a_node_or_none_while_local_callers_register() {
     const MANY: usize = 4_000;
@@ -218,11 +240,12 @@ fn readers_see_all_names_of_a_node_or_none_while_local_callers_register() {
         assert_eq!(ready(backend.open_scope(&"s".into(), Keys::Unique)), Ok(()));
         let mut owner = owner(MANY);
         let stop = AtomicBool::new(false);
-        let registered = AtomicUsize::new(0);
+        let (reads, registered) = (AtomicUsize::new(0), AtomicUsize::new(0));
         let last = format!("k{}", MANY - 1);
         std::thread::scope(|scope| {
             let _stop = StopOnDrop(&stop);
             scope.spawn(|| {
+                let _stop = StopOnDrop(&stop);
                 let theirs = Query::all().prefix("k");
                 while !stop.load(Ordering::Acquire) {
                     let first = backend.whereis("s", "k0").expect("the scope is open");
@@ -234,9 +257,11 @@ fn readers_see_all_names_of_a_node_or_none_while_local_callers_register() {
                         assert!(others.iter().all(|lookup| matches!(lookup, Ok(Some(_)))));
                         assert!(entry.is_some() && count == MANY);
                     }
+                    reads.fetch_add(1, Ordering::Relaxed);
                 }
             });
             scope.spawn(|| {
+                let _stop = StopOnDrop(&stop);
                 while !stop.load(Ordering::Acquire) {
                     let number = registered.load(Ordering::Relaxed);
                     let request = Registration::new("s", format!("own{number}"), process(1));
@@ -251,7 +276,10 @@ fn readers_see_all_names_of_a_node_or_none_while_local_callers_register() {
             let all = MemberUpdate::All(vec![member(2)]);
             shared.step(|replica| replica.update_members(all, Timestamp(1)));
             let before = registered.load(Ordering::Relaxed);
-            exchange(&backend, &mut owner);
+            exchange(&backend, &mut owner, || {
+                await_progress(&reads, &stop);
+                await_progress(&registered, &stop);
+            });
             let during = registered.load(Ordering::Relaxed) - before;
             assert_eq!(backend.count("s", &Query::all().prefix("k")), Ok(MANY));
             assert!(during > 10, "{during} registrations in between");
