@@ -6,6 +6,9 @@ use steadfast::store::Limits;
 
 // These types are serialized into trace notes, so their serde names are part of every digest.
 
+type LeaseId = u64;
+type Revision = u64;
+
 /// A key range. Each character of a key represents one byte.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Keys {
@@ -32,10 +35,10 @@ impl Keys {
 pub(crate) struct Row {
     pub(crate) key: String,
     pub(crate) value: String,
-    pub(crate) created: u64,
-    pub(crate) changed: u64,
+    pub(crate) created: Revision,
+    pub(crate) changed: Revision,
     pub(crate) version: u64,
-    pub(crate) lease: Option<u64>,
+    pub(crate) lease: Option<LeaseId>,
 }
 
 /// The sort order of rows.
@@ -50,8 +53,8 @@ pub(crate) enum SortBy {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReadRequest {
     pub(crate) keys: Keys,
-    pub(crate) at: Option<u64>,
-    pub(crate) created_until: Option<u64>,
+    pub(crate) at: Option<Revision>,
+    pub(crate) created_until: Option<Revision>,
     pub(crate) limit: Option<usize>,
     pub(crate) by: SortBy,
     pub(crate) descending: bool,
@@ -61,7 +64,7 @@ pub(crate) struct ReadRequest {
 
 impl ReadRequest {
     /// Returns a linearizable read in key order, optionally at an earlier revision.
-    pub(crate) const fn new(keys: Keys, at: Option<u64>) -> Self {
+    pub(crate) const fn new(keys: Keys, at: Option<Revision>) -> Self {
         Self {
             keys,
             at,
@@ -77,7 +80,7 @@ impl ReadRequest {
 /// The response to a read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Found {
-    pub(crate) revision: u64,
+    pub(crate) revision: Revision,
     pub(crate) rows: Vec<Row>,
     pub(crate) count: usize,
     pub(crate) more: bool,
@@ -86,10 +89,13 @@ pub(crate) struct Found {
 /// The operator of a comparison.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Operator {
-    Same,
-    Other,
+    #[serde(rename = "Same")]
+    Equal,
+    #[serde(rename = "Other")]
+    NotEqual,
     Less,
-    More,
+    #[serde(rename = "More")]
+    Greater,
 }
 
 /// The operand of a comparison.
@@ -97,16 +103,17 @@ pub(crate) enum Operator {
 pub(crate) enum Property {
     Value(String),
     Version(u64),
-    Created(u64),
-    Changed(u64),
-    Lease(Option<u64>),
+    Created(Revision),
+    Changed(Revision),
+    Lease(Option<LeaseId>),
 }
 
 /// A condition of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Condition {
     pub(crate) keys: Keys,
-    pub(crate) is: Operator,
+    #[serde(rename = "is")]
+    pub(crate) operator: Operator,
     pub(crate) property: Property,
 }
 
@@ -116,7 +123,7 @@ pub(crate) enum Step {
     Put {
         key: String,
         value: String,
-        lease: Option<u64>,
+        lease: Option<LeaseId>,
     },
     Delete(Keys),
     Read(ReadRequest),
@@ -125,7 +132,8 @@ pub(crate) enum Step {
 /// A transaction.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Transaction {
-    pub(crate) tests: Vec<Condition>,
+    #[serde(rename = "tests")]
+    pub(crate) conditions: Vec<Condition>,
     pub(crate) then: Vec<Step>,
     pub(crate) otherwise: Vec<Step>,
 }
@@ -139,7 +147,7 @@ impl Transaction {
 
 /// The result of a step.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Done {
+pub(crate) enum StepResult {
     /// A put, with the previous row.
     Put(Option<Row>),
     Deleted(usize),
@@ -152,16 +160,16 @@ pub(crate) enum Call {
     Read(ReadRequest),
     Change(Transaction),
     Grant {
-        lease: Option<u64>,
+        lease: Option<LeaseId>,
         ttl_ms: u64,
     },
-    Renew(u64),
-    Revoke(u64),
-    Lease(u64),
+    Renew(LeaseId),
+    Revoke(LeaseId),
+    Lease(LeaseId),
     Leases,
-    Compact(u64),
+    Compact(Revision),
     /// A watch on a key range, starting at a revision.
-    Watch(Keys, u64),
+    Watch(Keys, Revision),
 }
 
 impl Call {
@@ -174,7 +182,7 @@ impl Call {
     }
 
     /// Returns a linearizable read of one key, optionally at an earlier revision.
-    pub(crate) const fn read(key: String, at: Option<u64>) -> Self {
+    pub(crate) const fn read(key: String, at: Option<Revision>) -> Self {
         Self::Read(ReadRequest::new(Keys::One(key), at))
     }
 }
@@ -183,8 +191,8 @@ impl Call {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Rejection {
     Invalid(String),
-    NoLease(u64),
-    LeaseExists(u64),
+    NoLease(LeaseId),
+    LeaseExists(LeaseId),
     TooManyLeases(usize),
     Full {
         bytes: usize,
@@ -192,13 +200,13 @@ pub(crate) enum Rejection {
     },
     Compacted {
         #[serde(rename = "asked")]
-        requested: u64,
-        oldest: u64,
+        requested: Revision,
+        oldest: Revision,
     },
     Future {
         #[serde(rename = "asked")]
-        requested: u64,
-        newest: u64,
+        requested: Revision,
+        newest: Revision,
     },
     TooManyWatches(usize),
 }
@@ -209,28 +217,29 @@ pub(crate) enum Response {
     Found(Found),
     Changed {
         succeeded: bool,
-        revision: u64,
-        done: Vec<Done>,
+        revision: Revision,
+        done: Vec<StepResult>,
     },
     Granted {
-        lease: u64,
+        lease: LeaseId,
         ttl_ms: u64,
-        revision: u64,
+        revision: Revision,
     },
     /// A lease was granted to a client that keeps it alive automatically.
     #[serde(rename = "Kept")]
-    KeptAlive(u64),
+    KeptAlive(LeaseId),
+    /// A lease was renewed for this TTL, in milliseconds.
     Renewed(u64),
-    Revoked(u64),
+    Revoked(Revision),
     Lease {
         ttl_ms: u64,
         left_ms: u64,
         keys: Vec<String>,
     },
-    Leases(Vec<u64>),
+    Leases(Vec<LeaseId>),
     Compacted,
     /// A watch started at this revision.
-    Watching(u64),
+    Watching(Revision),
     #[serde(rename = "Refused")]
     Rejected(Rejection),
     /// The limit on in-flight requests was reached.
@@ -268,13 +277,13 @@ impl Change {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct WatchEvent {
     pub(crate) keys: Keys,
-    pub(crate) from: u64,
-    pub(crate) revision: u64,
+    pub(crate) from: Revision,
+    pub(crate) revision: Revision,
     pub(crate) changes: Vec<Change>,
 }
 
 /// A limit on sessions and responses that is high enough for none to be forgotten in a run.
-pub(crate) const KEPT: usize = 1_024;
+pub(crate) const AMPLE_LIMIT: usize = 1_024;
 
 /// A trace note that the store workload records.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -301,9 +310,9 @@ pub(crate) enum Note {
     /// The watch on all keys resynchronized from these rows, because changes were
     /// compacted.
     #[serde(rename = "Anew")]
-    Resynced { revision: u64, rows: Vec<Row> },
+    Resynced { revision: Revision, rows: Vec<Row> },
     /// A lease that was being kept alive ended unexpectedly.
-    Lapsed(u64),
+    Lapsed(LeaseId),
 }
 
 impl std::fmt::Display for Note {

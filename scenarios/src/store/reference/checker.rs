@@ -11,7 +11,9 @@ use steadfast_sim::__private::is_disruptive;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{FaultEvent, Record, TraceEvent};
 
-use super::call::{Call, Change, Done, KEPT, Keys, Note, Rejection, Response, Step, WatchEvent};
+use super::call::{
+    AMPLE_LIMIT, Call, Change, Keys, Note, Rejection, Response, Step, StepResult, WatchEvent,
+};
 use super::leases::Leases;
 use super::state::{Rows, apply, bytes, find, is_valid_call};
 use super::wording::verdict;
@@ -128,11 +130,11 @@ const fn revision_of(response: &Response) -> Option<u64> {
     }
 }
 
-fn has_changed(done: &[Done]) -> bool {
+fn has_changed(done: &[StepResult]) -> bool {
     done.iter().any(|done| match done {
-        Done::Put(_) => true,
-        Done::Deleted(count) => *count > 0,
-        Done::Read(_) => false,
+        StepResult::Put(_) => true,
+        StepResult::Deleted(count) => *count > 0,
+        StepResult::Read(_) => false,
     })
 }
 
@@ -171,7 +173,7 @@ impl StoreResponses {
             let detail = format!("{call} ({}) {}", invocation.request, verdict(&response));
             findings.violated(LIMITS_ENFORCED, detail);
         }
-        let may_forget = limits.sessions_max.min(limits.session_answers_max) < KEPT;
+        let may_forget = limits.sessions_max.min(limits.session_answers_max) < AMPLE_LIMIT;
         if let Response::Unavailable(reason) | Response::Unknown(reason) = &response
             && self.available_at.is_some()
             && !self.has_faults

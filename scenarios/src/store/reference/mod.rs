@@ -12,8 +12,8 @@ mod tests;
 mod wording;
 
 pub(crate) use call::{
-    Call, Change, Condition, Done, Found, KEPT, Keys, Note, Operator, Property, ReadRequest,
-    Rejection, Response, Row, SortBy, Step, Transaction, WatchEvent,
+    AMPLE_LIMIT, Call, Change, Condition, Found, Keys, Note, Operator, Property, ReadRequest,
+    Rejection, Response, Row, SortBy, Step, StepResult, Transaction, WatchEvent,
 };
 pub(crate) use checker::{RESTARTS, StoreResponses};
 pub(crate) use wording::verdict;

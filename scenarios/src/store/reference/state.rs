@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use steadfast::store::Limits;
 
 use super::call::{
-    Call, Change, Condition, Done, Found, Keys, Operator, Property, ReadRequest, Row, SortBy, Step,
-    Transaction,
+    Call, Change, Condition, Found, Keys, Operator, Property, ReadRequest, Row, SortBy, Step,
+    StepResult, Transaction,
 };
 
 /// The full state at one revision.
@@ -64,18 +64,18 @@ fn holds_for(row: Option<&Row>, test: &Condition) -> bool {
         (Property::Changed(revision), row) => row.map_or(0, |row| row.changed).cmp(revision),
         (Property::Lease(lease), row) => row.and_then(|row| row.lease).cmp(lease),
     };
-    match test.is {
-        Operator::Same => order == Ordering::Equal,
-        Operator::Other => order != Ordering::Equal,
+    match test.operator {
+        Operator::Equal => order == Ordering::Equal,
+        Operator::NotEqual => order != Ordering::Equal,
         Operator::Less => order == Ordering::Less,
-        Operator::More => order == Ordering::Greater,
+        Operator::Greater => order == Ordering::Greater,
     }
 }
 
 /// The results and changes of one transaction.
 pub(crate) struct Changed {
     pub(crate) succeeded: bool,
-    pub(crate) done: Vec<Done>,
+    pub(crate) done: Vec<StepResult>,
     pub(crate) changes: Vec<Change>,
 }
 
@@ -86,7 +86,10 @@ pub(crate) fn apply(
     revision: u64,
     limits: &Limits,
 ) -> Changed {
-    let succeeded = transaction.tests.iter().all(|test| holds(before, test));
+    let succeeded = transaction
+        .conditions
+        .iter()
+        .all(|test| holds(before, test));
     let steps = if succeeded {
         &transaction.then
     } else {
@@ -110,7 +113,7 @@ pub(crate) fn apply(
                 rows.insert(key.clone(), row.clone());
                 let before = old.clone();
                 changes.push(Change::Put { row, before });
-                Done::Put(old)
+                StepResult::Put(old)
             }
             Step::Delete(keys) => {
                 let gone: Vec<Row> = in_range(&rows, keys).cloned().collect();
@@ -120,9 +123,9 @@ pub(crate) fn apply(
                     let before = Some(row.clone());
                     changes.push(Change::Deleted { key, before });
                 }
-                Done::Deleted(gone.len())
+                StepResult::Deleted(gone.len())
             }
-            Step::Read(search) => Done::Read(find(&rows, search, revision, limits)),
+            Step::Read(search) => StepResult::Read(find(&rows, search, revision, limits)),
         });
     }
     Changed {
@@ -151,13 +154,15 @@ pub(super) fn is_valid_call(call: &Call, limits: &Limits) -> Option<bool> {
         ),
         Call::Change(transaction) => {
             let Transaction {
-                tests,
+                conditions,
                 then,
                 otherwise,
             } = transaction;
-            let lists = [tests.len(), then.len(), otherwise.len()];
+            let lists = [conditions.len(), then.len(), otherwise.len()];
             let sound = lists.iter().all(|len| *len <= limits.transaction_len_max)
-                && tests.iter().all(|test| is_valid_range(&test.keys, limits))
+                && conditions
+                    .iter()
+                    .all(|test| is_valid_range(&test.keys, limits))
                 && [then, otherwise].iter().all(|steps| {
                     steps.iter().all(|step| is_valid_step(step, limits))
                         && writes_are_disjoint(steps)
@@ -217,7 +222,7 @@ fn size(transaction: &Transaction) -> (usize, usize) {
         Keys::Prefix(key) => (len(key), 2 * len(key)),
         Keys::Between(first, end) => (len(first) + len(end), len(first) + len(end)),
     };
-    let of_tests = transaction.tests.iter().map(|test| {
+    let of_tests = transaction.conditions.iter().map(|test| {
         let (min, max) = of_keys(&test.keys);
         match &test.property {
             Property::Value(value) => (min + len(value), max + len(value)),

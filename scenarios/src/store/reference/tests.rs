@@ -7,7 +7,7 @@ use steadfast_sim::check::{Checker as _, Findings};
 use steadfast_sim::trace::Record;
 
 use super::call::{
-    Call, Change, Done, Found, Keys, Note, Rejection, Response, Row, Step, WatchEvent,
+    Call, Change, Found, Keys, Note, Rejection, Response, Row, Step, StepResult, WatchEvent,
 };
 use super::checker::StoreResponses;
 
@@ -98,7 +98,7 @@ impl History {
         let response = Response::Changed {
             succeeded: true,
             revision,
-            done: vec![Done::Put(old)],
+            done: vec![StepResult::Put(old)],
         };
         self.call(call, change, response).note(watched)
     }

@@ -2,7 +2,7 @@
 
 use std::fmt::{Display, Formatter, Result};
 
-use super::call::{Call, Change, Done, Found, Keys, Response, Row, Step};
+use super::call::{Call, Change, Found, Keys, Response, Row, Step, StepResult};
 use crate::common::listed;
 
 fn under(lease: Option<u64>) -> String {
@@ -59,7 +59,7 @@ impl Display for Step {
     }
 }
 
-impl Display for Done {
+impl Display for StepResult {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
         match self {
             Self::Put(previous) => write!(f, "replaced {}", listed(previous)),
@@ -76,9 +76,11 @@ impl Display for Call {
                 Some(revision) => write!(f, "get {} at r{revision}", read.keys),
                 None => write!(f, "get {}", read.keys),
             },
-            Self::Change(change) if change.tests.is_empty() => f.write_str(&listed(&change.then)),
+            Self::Change(change) if change.conditions.is_empty() => {
+                f.write_str(&listed(&change.then))
+            }
             Self::Change(change) => {
-                let keys = listed(change.tests.iter().map(|test| &test.keys));
+                let keys = listed(change.conditions.iter().map(|test| &test.keys));
                 let [then, otherwise] = [&change.then, &change.otherwise].map(listed);
                 write!(f, "{then} on a condition of {keys}, else {otherwise}")
             }

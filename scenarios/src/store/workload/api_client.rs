@@ -14,8 +14,8 @@ use steadfast_sim::SimRuntime;
 use super::execute::{self, perform};
 use crate::common::{Rng, WITHIN_TIMEOUT, ensure, fail, invariants};
 use crate::store::reference::{
-    Call, Condition, KEPT, Keys, Note, Operator, Property, ReadRequest, Response, Row, SortBy,
-    Step, Transaction, WatchEvent,
+    AMPLE_LIMIT, Call, Condition, Keys, Note, Operator, Property, ReadRequest, Response, Row,
+    SortBy, Step, Transaction, WatchEvent,
 };
 
 invariants! {
@@ -235,15 +235,19 @@ impl Client<'_> {
             3 => Property::Changed(near(self, field(|row| row.changed))),
             _ => Property::Lease(row.as_ref().and_then(|row| row.lease)),
         };
-        let is = self.one_of(&[
-            Operator::Same,
-            Operator::Same,
-            Operator::Same,
-            Operator::Other,
+        let operator = self.one_of(&[
+            Operator::Equal,
+            Operator::Equal,
+            Operator::Equal,
+            Operator::NotEqual,
             Operator::Less,
-            Operator::More,
+            Operator::Greater,
         ]);
-        Condition { keys, is, property }
+        Condition {
+            keys,
+            operator,
+            property,
+        }
     }
 
     /// Generates transaction steps with unique values.
@@ -274,7 +278,7 @@ impl Client<'_> {
         match self.below(30) {
             0..=7 => Call::Read(self.read_request(false)),
             8..=19 => Call::Change(Transaction {
-                tests: (0..self.below(3)).map(|_| self.condition()).collect(),
+                conditions: (0..self.below(3)).map(|_| self.condition()).collect(),
                 then: self.steps('t'),
                 otherwise: self.steps('o'),
             }),
@@ -549,7 +553,7 @@ pub(crate) fn small_limits(seed: u64) -> Limits {
     limits.read_len_max = rng.one_of(&[4, 10_000]);
     limits.history_bytes_max = rng.one_of(&[1_500, usize::MAX, usize::MAX]);
     limits.lease_ttl_max = Duration::from_secs(5);
-    limits.sessions_max = rng.one_of(&[3, KEPT]);
-    limits.session_answers_max = rng.one_of(&[2, KEPT]);
+    limits.sessions_max = rng.one_of(&[3, AMPLE_LIMIT]);
+    limits.session_answers_max = rng.one_of(&[2, AMPLE_LIMIT]);
     limits
 }

@@ -13,8 +13,8 @@ use steadfast::store::{
 };
 
 use crate::store::reference::{
-    self, Call, Change, Condition, Done, Found, Keys, Operator, Property, ReadRequest, Rejection,
-    Response, Row, SortBy, Step,
+    self, Call, Change, Condition, Found, Keys, Operator, Property, ReadRequest, Rejection,
+    Response, Row, SortBy, Step, StepResult,
 };
 
 fn bytes(text: &str) -> Vec<u8> {
@@ -69,11 +69,11 @@ fn read(search: &ReadRequest) -> Read {
 }
 
 fn compare(test: &Condition) -> Compare {
-    let relation = match test.is {
-        Operator::Same => Relation::Equal,
-        Operator::Other => Relation::NotEqual,
+    let relation = match test.operator {
+        Operator::Equal => Relation::Equal,
+        Operator::NotEqual => Relation::NotEqual,
         Operator::Less => Relation::Less,
-        Operator::More => Relation::Greater,
+        Operator::Greater => Relation::Greater,
     };
     let operand = match &test.property {
         Property::Value(value) => Operand::Value(bytes(value).into()),
@@ -215,7 +215,7 @@ pub(super) fn watch_error(error: WatchError) -> Response {
 }
 
 async fn change(store: &Store, change: &reference::Transaction) -> Response {
-    let transaction = Transaction::when(change.tests.iter().map(compare))
+    let transaction = Transaction::when(change.conditions.iter().map(compare))
         .then(change.then.iter().map(operation))
         .otherwise(change.otherwise.iter().map(operation));
     match store.transact(transaction).await {
@@ -226,9 +226,9 @@ async fn change(store: &Store, change: &reference::Transaction) -> Response {
                 .done
                 .iter()
                 .map(|done| match done {
-                    store::Done::Put { previous } => Done::Put(previous.as_ref().map(row)),
-                    store::Done::Deleted { count } => Done::Deleted(*count),
-                    store::Done::Read(reading) => Done::Read(found(reading)),
+                    store::Done::Put { previous } => StepResult::Put(previous.as_ref().map(row)),
+                    store::Done::Deleted { count } => StepResult::Deleted(*count),
+                    store::Done::Read(reading) => StepResult::Read(found(reading)),
                 })
                 .collect(),
         },

@@ -14,8 +14,8 @@ use crate::common::model::Checked;
 use crate::common::{Rng, difference, ensure, invariants, listed};
 use crate::store::reference::state::{self, Rows};
 use crate::store::reference::{
-    Call, Change, Condition, Done, Found, Keys, Operator, Property, ReadRequest, Rejection,
-    Response, SortBy, Step, Transaction, verdict,
+    Call, Change, Condition, Found, Keys, Operator, Property, ReadRequest, Rejection, Response,
+    SortBy, Step, StepResult, Transaction, verdict,
 };
 
 invariants! {
@@ -161,15 +161,15 @@ impl<'a> Sampler<'a> {
             3 => Property::Changed(revision),
             _ => Property::Lease(self.lease),
         };
-        let is = self.rng.one_of(&[
-            Operator::Same,
-            Operator::Other,
+        let operator = self.rng.one_of(&[
+            Operator::Equal,
+            Operator::NotEqual,
             Operator::Less,
-            Operator::More,
+            Operator::Greater,
         ]);
         Condition {
             keys: self.keys(),
-            is,
+            operator,
             property,
         }
     }
@@ -197,7 +197,7 @@ impl<'a> Sampler<'a> {
     /// Runs a transaction, and returns its changes.
     async fn transact(&mut self) -> Checked<Vec<Change>> {
         let transaction = Transaction {
-            tests: Vec::from_iter((0..self.rng.between(0, 2)).map(|_| self.condition())),
+            conditions: Vec::from_iter((0..self.rng.between(0, 2)).map(|_| self.condition())),
             then: self.steps(),
             otherwise: self.steps(),
         };
@@ -218,7 +218,7 @@ impl<'a> Sampler<'a> {
             other => return failed(&other),
         };
         let before = match done.first() {
-            Some(Done::Read(found)) => rows(found),
+            Some(StepResult::Read(found)) => rows(found),
             _ => Rows::new(),
         };
         let expected = state::apply(&before, &transaction, revision, self.store.limits());
