@@ -1,4 +1,7 @@
-//! Seeds in which one kind of fault dominates, or the faults at steps do, so that no others can mask them.
+//! Schedules the seeds that have no [shape](super::shapes).
+//!
+//! In a *mix*, which draws from all kinds of fault, one fault can mask another. Some seeds are
+//! therefore *solos*, in which one kind dominates, and some have only faults at steps.
 
 use std::iter::successors;
 
@@ -18,6 +21,30 @@ const DRAWS_MAX: usize = 8;
 
 /// The average number of faults at steps, in a seed that has them by default.
 const AT_STEPS: f64 = 4.0;
+
+/// The limit of faults at steps per unit of intensity. A program may tolerate no more than a mix has.
+const AT_STEPS_PER_INTENSITY: f64 = 2.0;
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Phase {
+    Mix,
+    /// The solo with this index.
+    Solo(u64),
+    AtSteps,
+}
+
+/// Returns the phase of a seed: the first mixes, then each solo once, and then a repeating cycle.
+fn schedule(number: u64, solos: u64, aims_at_steps: bool) -> Phase {
+    let Some(later) = number.checked_sub(FIRST_MIXES + solos) else {
+        return number
+            .checked_sub(FIRST_MIXES)
+            .map_or(Phase::Mix, Phase::Solo);
+    };
+    let period = if aims_at_steps { 4 } else { 2 };
+    let index = (later / period).checked_rem(solos);
+    let solo = index.map_or(Phase::Mix, Phase::Solo);
+    [Phase::Mix, solo, Phase::AtSteps, Phase::AtSteps][(later % period) as usize]
+}
 
 #[derive(Clone, Copy, PartialEq)]
 enum Solo {
@@ -47,8 +74,8 @@ impl Solo {
 }
 
 impl Swarm {
-    /// Generates the episodes of the seed with this number among those without a shape, unless that has
-    /// a plain mix. Each kind first has one solo. Mixes, solos and faults at steps then take turns.
+    /// Generates the episodes of the `number`-th seed without a shape. Returns `None` if the caller
+    /// must draw a mix, because one is scheduled or because every draw was empty.
     pub(super) fn draw_turn(
         &self,
         number: u64,
@@ -60,27 +87,15 @@ impl Swarm {
             // Every mix is a solo.
             solos.clear();
         }
-        let turn = number.checked_sub(FIRST_MIXES)?;
-        let Some(later) = turn.checked_sub(solos.len() as u64) else {
-            return self.draw_solo(solos[turn as usize], seed, topology);
-        };
-        let period = if self.aims_at_steps_by_default() {
-            4
-        } else {
-            2
-        };
-        match later % period {
-            0 => None,
-            1 => {
-                let index = (later / period).checked_rem(solos.len() as u64)?;
-                self.draw_solo(solos[index as usize], seed, topology)
-            }
-            _ => {
+        match schedule(number, solos.len() as u64, self.aims_at_steps_by_default()) {
+            Phase::Mix => None,
+            Phase::Solo(index) => self.draw_solo(solos[index as usize], seed, topology),
+            Phase::AtSteps => {
                 let swarm = self.clone().on_steps(AT_STEPS.min(self.intensity));
                 let draw = |seed| at_steps(&Generator::new(&swarm, seed, topology));
                 let mut episodes = first_nonempty(seed, draw)?;
-                // A program may tolerate no more faults than a mix can have.
-                episodes.truncate(((2.0 * self.intensity).round() as usize).max(1));
+                let len_max = (AT_STEPS_PER_INTENSITY * self.intensity).round() as usize;
+                episodes.truncate(len_max.max(1));
                 Some(episodes)
             }
         }
@@ -119,4 +134,20 @@ fn first_nonempty(seed: u64, draw: impl Fn(u64) -> Vec<Episode>) -> Option<Vec<E
     let seeds = successors(Some(seed), |seed| Some(Key::new(*seed, "solo").bits()));
     let mut draws = seeds.take(DRAWS_MAX).map(draw);
     draws.find(|episodes| !episodes.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Phase::{AtSteps, Mix, Solo};
+    use super::schedule;
+
+    #[test]
+    fn each_solo_runs_once_before_the_cycle_begins() {
+        let phases =
+            |solos, aims| [3, 4, 5, 6, 7, 8, 9].map(|number| schedule(number, solos, aims));
+        let expected = [Mix, Solo(0), Mix, Solo(0), AtSteps, AtSteps, Mix];
+        assert_eq!(phases(1, true), expected);
+        let expected = [Mix, Solo(0), Solo(1), Mix, Solo(0), Mix, Solo(1)];
+        assert_eq!(phases(2, false), expected);
+    }
 }
