@@ -163,6 +163,7 @@ const SIM_LAYERS: &[&str] = &[
     "plan/behaviors",
     "plan/premises",
     "record/decode",
+    "record/syntax",
     "record/outcome",
     "record/subject",
     "record/history",

@@ -3,6 +3,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `decode` | decoding of input files to UTF-8 |
+//! | `syntax` | the language of a test, for the remedies in its reports |
 //! | `outcome` | whether a run passed, and why not |
 //! | `subject` | the entities that a violation concerns |
 //! | `history` | client operations and their results |
@@ -18,12 +19,14 @@ mod installed;
 mod outcome;
 mod run_report;
 mod subject;
+mod syntax;
 pub mod trace;
 
 pub use build::Build;
 pub use decode::DecodedText;
 pub(crate) use installed::{InstalledFiles, file_hash, target_directory};
-pub(crate) use outcome::{Origin, StallBound, Syntax, TaskLine};
+pub(crate) use outcome::{Origin, StallBound, TaskLine};
 pub use outcome::{Outcome, Violation, WALL_CLOCK};
 pub use run_report::{EpisodeReport, LostRun, PlannedRun, Run, RunReport};
 pub use subject::Subject;
+pub(crate) use syntax::Syntax;

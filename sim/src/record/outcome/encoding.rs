@@ -4,6 +4,7 @@
 //! further fields. Each value is therefore printed into an existing string, and parsed back here.
 
 use super::{Outcome, Violation};
+use crate::record::Syntax;
 
 /// The name of the bound that a run reports when it exceeds the timeout of its watchdog.
 pub const WALL_CLOCK: &str = "wall clock";
@@ -140,31 +141,6 @@ impl Origin {
             Self::Boot => "boot",
             Self::Host => "host",
             Self::Program => "program",
-        }
-    }
-}
-
-/// The language in which a test is written, for the remedies in its reports.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Syntax {
-    #[default]
-    Rust,
-    TestFile,
-}
-
-impl Syntax {
-    /// Returns the text before and after a quoted site that allows it.
-    pub(crate) const fn allow_site(self) -> (&'static str, &'static str) {
-        match self {
-            Self::Rust => ("`.allow_site(", ")`"),
-            Self::TestFile => ("`allow_sites = [", "]` to [workload]"),
-        }
-    }
-
-    pub(crate) const fn check_tasks(self) -> &'static str {
-        match self {
-            Self::Rust => "`.check_tasks()`",
-            Self::TestFile => "`check_tasks = true`",
         }
     }
 }

@@ -7,7 +7,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 pub use encoding::WALL_CLOCK;
-pub(crate) use encoding::{Origin, StallBound, Syntax, TaskLine};
+pub(crate) use encoding::{Origin, StallBound, TaskLine};
 
 /// The outcome of a run. Every run has exactly one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
