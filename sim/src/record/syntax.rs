@@ -9,15 +9,16 @@ pub(crate) enum Syntax {
 }
 
 impl Syntax {
-    /// Returns the text before and after a quoted site that allows it.
-    pub(crate) const fn allow_site(self) -> (&'static str, &'static str) {
+    /// Returns the text before and after a quoted site that allows it. Capsules store this text.
+    pub(crate) const fn allow_site_snippet(self) -> (&'static str, &'static str) {
         match self {
             Self::Rust => ("`.allow_site(", ")`"),
             Self::TestFile => ("`allow_sites = [", "]` to [workload]"),
         }
     }
 
-    pub(crate) const fn check_tasks(self) -> &'static str {
+    /// Returns the setting that turns findings about tasks into failures.
+    pub(crate) const fn check_tasks_snippet(self) -> &'static str {
         match self {
             Self::Rust => "`.check_tasks()`",
             Self::TestFile => "`check_tasks = true`",

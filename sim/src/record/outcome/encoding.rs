@@ -63,7 +63,9 @@ impl Outcome {
         let Self::Stalled { bound, .. } = self else {
             return None;
         };
-        StallBound::ALL.into_iter().find(|it| it.name() == bound)
+        StallBound::ALL
+            .into_iter()
+            .find(|known| known.name() == bound)
     }
 
     /// Returns `true` if the run stalled because it exceeded `bound`.
@@ -150,7 +152,9 @@ impl Violation {
 
     /// Returns the part of the run whose key the violation has, if any.
     pub(crate) fn origin(&self) -> Option<Origin> {
-        Origin::ALL.into_iter().find(|it| it.key() == self.checker)
+        Origin::ALL
+            .into_iter()
+            .find(|origin| origin.key() == self.checker)
     }
 
     /// Returns `true` if the detail is an error of the user's code, or describes that code.
@@ -160,7 +164,7 @@ impl Violation {
 
     /// Formats the detail of a [`Origin::Program`], whose last line names the finding's site.
     pub(crate) fn format_finding(finding: &str, site: &str, syntax: Syntax) -> String {
-        let (start, end) = syntax.allow_site();
+        let (start, end) = syntax.allow_site_snippet();
         format!("{finding}\n{}{start}{site:?}{end}", Self::REMEDY)
     }
 
@@ -168,7 +172,7 @@ impl Violation {
     pub(crate) fn finding_site(&self) -> Option<&str> {
         let remedy = self.detail.lines().last()?.strip_prefix(Self::REMEDY)?;
         let mut forms = [Syntax::Rust, Syntax::TestFile]
-            .map(Syntax::allow_site)
+            .map(Syntax::allow_site_snippet)
             .into_iter();
         forms.find_map(|(start, end)| remedy.strip_prefix(start)?.strip_suffix(end))
     }
@@ -179,26 +183,41 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_survive_their_encoding() {
+    fn stall_bounds_keep_their_stored_names() {
+        let stored = "safety, liveness, stop, records_max, events that wait for a node, \
+                      wall clock, nothing can run";
+        assert_eq!(StallBound::ALL.map(StallBound::name).join(", "), stored);
         for bound in StallBound::ALL {
-            assert_eq!(
-                Outcome::stalled(bound, Vec::new()).stall_bound(),
-                Some(bound)
-            );
+            assert!(Outcome::stalled(bound, Vec::new()).is_stalled_on(bound));
         }
+    }
+
+    #[test]
+    fn task_lines_survive_their_encoding() {
         let line = TaskLine::format_named("n1.2", "root/worker", "src/lib.rs:7");
         let (owner, path) = ("n1.2", "root/worker");
         assert_eq!(TaskLine::parse(&line), TaskLine::Named { owner, path });
         let line = TaskLine::format_waiting(&line, &["a timer".to_owned()]);
         assert_eq!(TaskLine::parse(&line), TaskLine::Waiting(&line));
-        let violation = Violation {
-            checker: Origin::Program.key().to_owned(),
-            invariant: String::new(),
-            detail: Violation::format_finding("one\ntwo", "cache.rs:7", Syntax::Rust),
-            index: 0,
-            time: 0,
-        };
-        assert_eq!(violation.origin(), Some(Origin::Program));
-        assert_eq!(violation.finding_site(), Some("\"cache.rs:7\""));
+    }
+
+    #[test]
+    fn findings_keep_their_stored_remedy() {
+        for (syntax, snippet) in [
+            (Syntax::Rust, r#"`.allow_site("a:7")`"#),
+            (Syntax::TestFile, r#"`allow_sites = ["a:7"]` to [workload]"#),
+        ] {
+            let violation = Violation {
+                checker: "program".to_owned(),
+                invariant: String::new(),
+                detail: Violation::format_finding("one\ntwo", "a:7", syntax),
+                index: 0,
+                time: 0,
+            };
+            let stored = format!("one\ntwo\nif this is intended, add {snippet}");
+            assert_eq!(violation.detail, stored);
+            assert_eq!(violation.origin(), Some(Origin::Program));
+            assert_eq!(violation.finding_site(), Some("\"a:7\""));
+        }
     }
 }

@@ -36,7 +36,7 @@ impl Examiner<'_> {
                      fails ({})\n  {} shows that failure",
                     site.place,
                     outcome.key(),
-                    policy.syntax.check_tasks()
+                    policy.syntax.check_tasks_snippet()
                 )));
             }
             let findings = first_findings(policy, |other| other == seed)?.into_iter();
@@ -70,7 +70,7 @@ impl Examiner<'_> {
                     "not checked: whether {} logs its errors in more than {REPLAYS_MAX} seeds; {} \
                      checks all",
                     site.place,
-                    self.policy.syntax.check_tasks()
+                    self.policy.syntax.check_tasks_snippet()
                 )));
             }
             // Unless the replay clears a site, its first finding stands.
@@ -174,10 +174,15 @@ pub(crate) fn warnings(policy: &Policy) -> Result<Vec<String>, String> {
         {
             ("`.allow_failure(", ")`")
         } else {
-            policy.syntax.allow_site()
+            policy.syntax.allow_site_snippet()
         };
         let deny = checked_invariant(finding.problem).filter(|_| !policy.checks_tasks);
-        let deny = deny.map(|_| format!("{} makes this a failure; ", policy.syntax.check_tasks()));
+        let deny = deny.map(|_| {
+            format!(
+                "{} makes this a failure; ",
+                policy.syntax.check_tasks_snippet()
+            )
+        });
         let (deny, site) = (deny.unwrap_or_default(), finding.site.pattern());
         format!("seed {seed}: {finding}\n  {deny}if it is intended, add {start}{site:?}{end}")
     };
