@@ -33,7 +33,7 @@ use super::runtime::ownership::census_run::{
 };
 use super::runtime::ownership::{check_encodings, conclude_findings, observe_pass};
 use super::runtime::{
-    Alarm, Backend, Journal, Reseed, Shared, State, WorldSimulator, crash, read_logs,
+    Alarm, Backend, Journal, Reseed, Shared, State, WorldSimulator, crash, install_log_subscriber,
 };
 use super::scenario::Scenario;
 use crate::check::ownership::CensusRun;
@@ -120,7 +120,7 @@ fn simulate(
         ..CensusRun::default()
     });
     let reads_logs = (policy.as_ref()).is_some_and(|it| it.reads_logs.load(Ordering::Relaxed));
-    let _logs = reads_logs.then(read_logs);
+    let _dispatcher = reads_logs.then(install_log_subscriber);
     let runtime = Runtime::with_seed_and_config(plan.scheduler_seed, Config::default());
     // Dropped before the runtime, so that the destructors of remaining tasks have no
     // effect.

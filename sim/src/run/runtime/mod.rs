@@ -45,7 +45,7 @@ pub mod sockets;
 mod state;
 mod task;
 
-pub(crate) use annotate::{Verbosity, annotate_node, collect_annotations, read_logs};
+pub(crate) use annotate::{Verbosity, annotate_node, collect_annotations, install_log_subscriber};
 pub(crate) use backend::{Backend, WorldSleep};
 pub(crate) use clock::check_std_clocks;
 #[cfg(target_os = "linux")]

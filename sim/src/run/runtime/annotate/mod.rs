@@ -136,6 +136,7 @@ impl Annotator {
 }
 
 /// Calls `run`, which executes one plan on this thread, and appends its annotations to `list`.
+/// The subscriber stays installed afterwards, so the thread must not be reused.
 pub(crate) fn collect_annotations<T>(
     list: Arc<SharedList<Annotation>>,
     verbosity: Verbosity,
@@ -146,8 +147,7 @@ pub(crate) fn collect_annotations<T>(
         annotator.scope = Scope::Behavior;
     }
     NEXT.set(Some(annotator));
-    // With only one subscriber, `tracing` would cache the interest of any default that the program sets.
-    let _second = Dispatch::new(NoSubscriber::new());
+    let _second = second_dispatcher();
     if verbosity != Verbosity::Off {
         SUBSCRIBER.set(Some(Dispatch::new(LogSubscriber::new(verbosity))));
     }
@@ -155,10 +155,15 @@ pub(crate) fn collect_annotations<T>(
     run()
 }
 
-/// Makes the tasks of the run on this thread report their warnings, for as long as the result exists.
-pub(crate) fn read_logs() -> Dispatch {
-    // See `collect_annotations`.
-    let second = Dispatch::new(NoSubscriber::new());
+/// Returns a dispatcher to hold during a run. With only one, `tracing` caches the interest of the
+/// current default in a callsite, so a default that the program sets could disable it for ours.
+fn second_dispatcher() -> Dispatch {
+    Dispatch::new(NoSubscriber::new())
+}
+
+/// Makes the tasks on this thread report their warnings, until it ends. Returns a [`second_dispatcher`].
+pub(crate) fn install_log_subscriber() -> Dispatch {
+    let second = second_dispatcher();
     SUBSCRIBER.with_borrow_mut(|subscriber| {
         subscriber.get_or_insert_with(|| Dispatch::new(LogSubscriber::new(Verbosity::Info)));
     });
