@@ -5,25 +5,26 @@ use steadfast::event::{BarrierEvent, ConsensusEvent, CounterEvent, ElectionEvent
 use steadfast::runtime::NodeId;
 use steadfast::store::{LeaseId, Revision};
 
-use super::outline::{EntryKey, Kind, Outline, Owner, Status};
+use super::outline::{Entry, EntryKey, Kind, Outline, Owner, Status};
 use super::retries::Retries;
 
 /// The effect of a step on its request.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 enum Effect {
     Continues,
     /// It enters the queue behind another request.
     Queues,
     /// It succeeds without excluding others.
     Passes,
+    /// It succeeds in holding a barrier, and stays active until that is lifted.
+    Holds,
     Acquires,
     Withdraws,
     Refuses,
     Ends,
 }
 
-/// The context of one event.
-pub(super) struct Call<'a> {
+pub(super) struct EventContext<'a> {
     pub(super) outline: &'a mut Outline,
     pub(super) retries: &'a mut Retries,
     pub(super) node: Option<NodeId>,
@@ -33,11 +34,12 @@ pub(super) struct Call<'a> {
     pub(super) owner: Owner,
 }
 
-impl Call<'_> {
+impl EventContext<'_> {
     #[rustfmt::skip]
     pub(super) fn lock(self, event: &LockEvent) {
         use Effect::{Acquires, Continues, Ends, Queues, Refuses, Withdraws};
         use LockEvent as E;
+        // A session can have several requests without a token, so select this event's by its kind.
         if let E::Queued { lock, session, kind, .. } | E::Refused { lock, session, kind, .. }
             | E::Withdrawn { lock, session, kind, token: None } = event
         {
@@ -46,7 +48,7 @@ impl Call<'_> {
             | E::Withdrawn { lock, session, kind, token: Some(token) } = event
         {
             let section = self.outline.section(Kind::Lock, lock);
-            if !section.open.contains_key(&EntryKey::Request(*session, Some(token.0))) {
+            if !section.is_open(&EntryKey::Request(*session, Some(token.0))) {
                 section.open_unqueued(*session, *kind);
             }
         }
@@ -56,19 +58,20 @@ impl Call<'_> {
                 return section.add_unqueued(*session, *kind, self.owner);
             }
             E::Queued { lock, session, token, ahead, .. } =>
-                (lock, session, Some(*token), "", if *ahead > 0 { Queues } else { Continues }),
+                (lock, session, Some(*token), None, if *ahead > 0 { Queues } else { Continues }),
             E::Granted { lock, session, token, .. } =>
-                (lock, session, Some(*token), "acquired", Acquires),
-            E::Refused { lock, session, .. } => (lock, session, None, "refused", Refuses),
+                (lock, session, Some(*token), Some("acquired"), Acquires),
+            E::Refused { lock, session, .. } => (lock, session, None, Some("refused"), Refuses),
             E::Withdrawn { lock, session, token, .. } =>
-                (lock, session, *token, "withdrawn", Withdraws),
+                (lock, session, *token, Some("withdrawn"), Withdraws),
             E::Downgraded { lock, session, token, .. } =>
-                (lock, session, Some(*token), "downgraded", Continues),
+                (lock, session, Some(*token), Some("downgraded"), Continues),
             E::RevocationRequested { lock, session, token, .. } =>
-                (lock, session, Some(*token), "revocation requested", Continues),
+                (lock, session, Some(*token), Some("revocation requested"), Continues),
             E::Released { lock, session, token, .. } =>
-                (lock, session, Some(*token), "released", Ends),
-            E::Lost { lock, session, token, .. } => (lock, session, Some(*token), "lost", Ends),
+                (lock, session, Some(*token), Some("released"), Ends),
+            E::Lost { lock, session, token, .. } =>
+                (lock, session, Some(*token), Some("lost"), Ends),
             E::Removed { .. } => return,
         };
         let order = token.map(|FencingToken(revision)| revision);
@@ -100,16 +103,16 @@ impl Call<'_> {
             E::Removed { .. } | E::Observed { .. } => return,
         };
         let order = term.map(|FencingToken(revision)| revision);
-        self.request(Kind::Election, election, *session, order, step, effect);
+        self.request(Kind::Election, election, *session, order, Some(step), effect);
     }
 
     #[rustfmt::skip]
     pub(super) fn barrier(self, event: &BarrierEvent) {
         use BarrierEvent as E;
-        use Effect::{Continues, Ends, Passes, Refuses, Withdraws};
+        use Effect::{Continues, Ends, Holds, Passes, Refuses, Withdraws};
         let (barrier, session, generation, step, effect) = match event {
             E::Held { barrier, session, generation } =>
-                (barrier, session, Some(*generation), "held", Continues),
+                (barrier, session, Some(*generation), "held", Holds),
             E::Arrived { barrier, session, generation, .. } =>
                 (barrier, session, Some(*generation), "arrived", Continues),
             E::Passed { barrier, generation, .. } if *generation == Revision::NONE =>
@@ -128,7 +131,7 @@ impl Call<'_> {
             E::Reset { barrier, generation } =>
                 return self.operation(Kind::Barrier, barrier, Some(*generation), "reset".into()),
         };
-        self.request(Kind::Barrier, barrier, *session, generation, step, effect);
+        self.request(Kind::Barrier, barrier, *session, generation, Some(step), effect);
     }
 
     #[rustfmt::skip]
@@ -160,10 +163,11 @@ impl Call<'_> {
         }
         let key = EntryKey::Task(self.owner.node, self.owner.name.clone().into());
         let section = self.outline.section(Kind::Consensus, instance);
-        let steps = &mut section.entry(key, self.owner).steps;
+        let Entry { steps, has_timed_out, .. } = section.entry(key, self.owner);
+        let is_retry = std::mem::replace(has_timed_out, matches!(event, E::TimedOut { .. }));
         // A proposal that repeats one that has timed out takes its place.
         match steps.as_slice() {
-            [.., proposal, result] if *proposal == step && result == "timed out" => drop(steps.pop()),
+            [.., proposal, _timeout] if is_retry && *proposal == step => drop(steps.pop()),
             _ => steps.push(step),
         }
     }
@@ -197,74 +201,46 @@ impl Call<'_> {
         entry.status = failure;
     }
 
-    /// Adds a step to a request. An empty step only sets its order.
+    /// Adds a step to a request. Without a step, it only sets the order.
     fn request(
         mut self,
         kind: Kind,
         name: &str,
         session: LeaseId,
         order: Option<Revision>,
-        step: &str,
+        step: Option<&str>,
         effect: Effect,
     ) {
-        let succeeds = matches!(effect, Effect::Acquires | Effect::Passes) || step == "held";
+        let succeeds = matches!(effect, Effect::Acquires | Effect::Passes | Effect::Holds);
         if succeeds {
             self.succeed();
-        } else if matches!(effect, Effect::Refuses) {
+        } else if effect == Effect::Refuses {
             self.fail();
         }
         let section = self.outline.section(kind, name);
-        let key = EntryKey::Request(session, order);
-        // A queued request that fails is refused without its token, and then withdrawn with it.
-        let was_refused = section.refused.take() == Some(session);
-        let refusal = if was_refused && matches!(effect, Effect::Withdraws) {
-            section.take_refusal()
-        } else {
-            Vec::new()
-        };
-        // A request has no token until it is queued.
-        if !section.open.contains_key(&key)
-            && let Some(position) = section.open.remove(&EntryKey::Request(session, None))
-        {
-            section.open.insert(key.clone(), position);
-        }
+        let refusal = section.take_refusal(session, effect == Effect::Withdraws);
         let failure = section.failure();
-        let entry = section.entry(key.clone(), self.owner);
-        entry.order = order.map(|revision| revision.0);
+        let entry = section.request(session, order, self.owner);
         entry.steps.extend(refusal);
-        // A request that fits beside those ahead of it is granted at the instant of its queueing.
-        let has_waited = entry
-            .queued_at
-            .is_some_and(|queued_at| queued_at < self.time);
-        if succeeds && entry.status != Status::Succeeded && has_waited && self.shows_waits {
-            entry.steps.push("waited".to_owned());
-        }
         if succeeds {
-            entry.status = Status::Succeeded;
+            entry.succeed(self.time, self.shows_waits);
         }
-        if !step.is_empty() {
-            entry.steps.push(step.to_owned());
-        }
+        entry.steps.extend(step.map(str::to_owned));
         match effect {
             // The wait for a simple barrier has no later event that would end it.
             Effect::Passes => {}
-            Effect::Continues | Effect::Queues => {
+            Effect::Continues | Effect::Holds => entry.active_on = entry.active_on.or(self.node),
+            Effect::Queues => {
                 entry.active_on = entry.active_on.or(self.node);
-                if matches!(effect, Effect::Queues) {
-                    entry.queued_at = Some(self.time);
-                }
+                entry.queued_at = Some(self.time);
             }
             Effect::Acquires => {
                 entry.held_on = self.node;
                 section.count_holders();
             }
             Effect::Withdraws | Effect::Refuses | Effect::Ends => {
-                (entry.held_on, entry.active_on) = (None, None);
-                if entry.status == Status::Pending {
-                    entry.status = failure;
-                }
-                section.open.remove(&key);
-                section.refused = matches!(effect, Effect::Refuses).then_some(session);
+                let key = EntryKey::Request(session, order);
+                section.end(&key, failure, effect == Effect::Refuses);
             }
         }
     }

@@ -70,8 +70,9 @@ impl Owner {
 }
 
 /// The result of an entry's request or registration.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Status {
+    #[default]
     Pending,
     /// It has failed when the section had this number of entries.
     Failed {
@@ -93,6 +94,7 @@ pub(super) enum EntryKey {
 }
 
 /// A sequence of steps whose order does not depend on the schedule.
+#[derive(Default)]
 pub(super) struct Entry {
     owner: Owner,
     pub(super) status: Status,
@@ -103,6 +105,10 @@ pub(super) struct Entry {
     is_hidden: bool,
     /// Whether the order is that of a later entry.
     precedes: bool,
+    /// Whether its only step is a refusal.
+    is_bare_refusal: bool,
+    /// Whether its last step is the timeout of a proposal.
+    pub(super) has_timed_out: bool,
     epoch: u64,
     /// The position among the section's entries, if they have a meaningful order.
     pub(super) order: Option<u64>,
@@ -120,21 +126,34 @@ impl Entry {
             self.steps.push(step.to_owned());
         }
     }
+
+    /// Marks a request as successful, and records whether it has waited if `shows_waits`.
+    pub(super) fn succeed(&mut self, now: u64, shows_waits: bool) {
+        // A request that fits beside those ahead of it is granted at the instant of its queueing.
+        let has_waited = self.queued_at.is_some_and(|queued_at| queued_at < now);
+        if self.status != Status::Succeeded && has_waited && shows_waits {
+            self.steps.push("waited".to_owned());
+        }
+        self.status = Status::Succeeded;
+    }
 }
+
+type Requester = (LeaseId, LockKind);
 
 #[derive(Default)]
 pub(super) struct Section {
     entries: Vec<Entry>,
     /// The number of calls of [`Outline::next_epoch`] since the first entry.
     epoch: u64,
-    /// The positions of the entries that later events can continue.
-    pub(super) open: BTreeMap<EntryKey, usize>,
+    /// The positions of the entries that later events can continue. They stay valid, because only
+    /// a closed last entry is removed before the section is rendered.
+    open: BTreeMap<EntryKey, usize>,
     /// The positions of the lock requests without a token. A session can have several.
-    unqueued: Vec<(LeaseId, LockKind, usize)>,
+    unqueued: Vec<(Requester, usize)>,
     /// The largest number of simultaneous holders, which the separate entries would hide.
     holders_max: usize,
     /// The session whose refusal is the latest step.
-    pub(super) refused: Option<LeaseId>,
+    refused: Option<LeaseId>,
     /// An actor's latest checkpoint. The number of earlier ones depends on batching.
     pub(super) saved: Option<String>,
 }
@@ -149,16 +168,10 @@ impl Section {
     ) -> &mut Entry {
         self.entries.push_mut(Entry {
             owner,
-            status: Status::Pending,
-            queued_at: None,
-            process: None,
-            is_hidden: false,
-            precedes: false,
             epoch: self.epoch,
             order,
             steps,
-            held_on: None,
-            active_on: None,
+            ..Entry::default()
         })
     }
 
@@ -191,9 +204,52 @@ impl Section {
         &mut self.entries[position]
     }
 
-    /// Removes the last entry if it consists of a refusal, and returns its steps.
-    pub(super) fn take_refusal(&mut self) -> Vec<String> {
-        let entry = self.entries.pop_if(|entry| entry.steps == ["refused"]);
+    pub(super) fn is_open(&self, key: &EntryKey) -> bool {
+        self.open.contains_key(key)
+    }
+
+    pub(super) fn close(&mut self, key: &EntryKey) {
+        self.open.remove(key);
+    }
+
+    /// Returns the entry of a request, which has no `order` until it is queued.
+    pub(super) fn request(
+        &mut self,
+        session: LeaseId,
+        order: Option<Revision>,
+        owner: Owner,
+    ) -> &mut Entry {
+        let key = EntryKey::Request(session, order);
+        if !self.is_open(&key)
+            && let Some(position) = self.open.remove(&EntryKey::Request(session, None))
+        {
+            self.open.insert(key.clone(), position);
+        }
+        let entry = self.entry(key, owner);
+        entry.order = order.map(|revision| revision.0);
+        entry
+    }
+
+    /// Ends an open request, which fails with `failure` unless it has a result.
+    pub(super) fn end(&mut self, key: &EntryKey, failure: Status, is_refused: bool) {
+        if let (Some(position), EntryKey::Request(session, _)) = (self.open.remove(key), key) {
+            let entry = &mut self.entries[position];
+            (entry.held_on, entry.active_on) = (None, None);
+            if entry.status == Status::Pending {
+                entry.status = failure;
+            }
+            entry.is_bare_refusal = is_refused && entry.steps.len() == 1;
+            self.refused = is_refused.then_some(*session);
+        }
+    }
+
+    /// Removes and returns the refusal that a withdrawal continues: a queued request that fails is
+    /// refused without its token, and then withdrawn with it. Any other step ends that possibility.
+    pub(super) fn take_refusal(&mut self, session: LeaseId, withdraws: bool) -> Vec<String> {
+        let continues = self.refused.take() == Some(session) && withdraws;
+        let entry = self
+            .entries
+            .pop_if(|last| continues && last.is_bare_refusal);
         entry.map(|entry| entry.steps).unwrap_or_default()
     }
 
@@ -204,15 +260,15 @@ impl Section {
         } else {
             format!("requested {kind}")
         };
-        self.unqueued.push((session, kind, self.entries.len()));
+        self.unqueued.push(((session, kind), self.entries.len()));
         self.add(owner, None, vec![step]);
     }
 
     /// Opens the oldest such request for the session's next event.
     pub(super) fn open_unqueued(&mut self, session: LeaseId, kind: LockKind) {
         let mut requests = self.unqueued.iter();
-        if let Some(index) = requests.position(|entry| (entry.0, entry.1) == (session, kind)) {
-            let (.., position) = self.unqueued.remove(index);
+        if let Some(index) = requests.position(|(requester, _)| *requester == (session, kind)) {
+            let (_, position) = self.unqueued.remove(index);
             self.open.insert(EntryKey::Request(session, None), position);
         }
     }
@@ -356,7 +412,8 @@ impl Outline {
 
     /// Ends the requests of a node that has crashed, and therefore emits no event for them.
     pub(super) fn crash(&mut self, node: NodeId) {
-        for entry in self.sections.values_mut().flat_map(|it| &mut it.entries) {
+        let sections = self.sections.values_mut();
+        for entry in sections.flat_map(|section| &mut section.entries) {
             if entry.held_on.or(entry.active_on) == Some(node) {
                 (entry.held_on, entry.active_on) = (None, None);
                 entry.steps.push("node crashed".to_owned());

@@ -10,7 +10,7 @@ use steadfast::process::{ExitReason, ProcessId};
 use steadfast::registry::{Cause, Keys, Metadata};
 use steadfast::runtime::NodeId;
 
-use super::coordination::Call;
+use super::coordination::EventContext;
 use super::moves::Moves;
 use super::outline::{Entry, EntryKey, Kind, Outline, Owner, Status};
 use super::retries::{Retries, Worker};
@@ -163,7 +163,7 @@ impl Reader {
 
     fn coordination(&mut self, event: &CoordinationEvent, record: &Record, task: Option<&Label>) {
         let owner = self.caller(task, record.node);
-        let call = Call {
+        let context = EventContext {
             outline: &mut self.outline,
             retries: &mut self.retries,
             node: record.node,
@@ -172,11 +172,11 @@ impl Reader {
             owner,
         };
         match event {
-            CoordinationEvent::Lock(event) => call.lock(event),
-            CoordinationEvent::Election(event) => call.election(event),
-            CoordinationEvent::Barrier(event) => call.barrier(event),
-            CoordinationEvent::Counter(event) => call.counter(event),
-            CoordinationEvent::Consensus(event) => call.consensus(event),
+            CoordinationEvent::Lock(event) => context.lock(event),
+            CoordinationEvent::Election(event) => context.election(event),
+            CoordinationEvent::Barrier(event) => context.barrier(event),
+            CoordinationEvent::Counter(event) => context.counter(event),
+            CoordinationEvent::Consensus(event) => context.consensus(event),
             // A session's process is the library's, even if its coordinator is in the user's tree.
             CoordinationEvent::Session(SessionEvent::Opened { process, .. }) => {
                 self.paths.remove(process);
@@ -238,7 +238,7 @@ impl Reader {
             entry.order = (!is_group).then_some(record.index);
         } else if let E::NameUnregistered { .. } = event {
             entry.held_on = None;
-            section.open.remove(&key);
+            section.close(&key);
         }
     }
 
