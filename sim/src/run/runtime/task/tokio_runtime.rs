@@ -30,24 +30,29 @@ use crate::run::runtime::ownership::count_library_tasks;
 use crate::run::runtime::{NodeInstance, SimRuntime, WorldSleep, nanoseconds};
 use crate::sync::Mutex;
 
+const MILLISECOND: u64 = 1_000_000;
+
+/// Stands for `None` in an atomic time.
+const NEVER: u64 = 0;
+
 /// The maximum timer lateness on a busy node, equal to tokio's own resolution.
-const POLL_INTERVAL_MIN: u64 = 1_000_000;
+const POLL_INTERVAL_MIN: u64 = MILLISECOND;
 
 /// The maximum timer lateness on an idle node, and for a library's first timer.
-const POLL_INTERVAL_MAX: u64 = 10_000_000;
+const POLL_INTERVAL_MAX: u64 = 10 * MILLISECOND;
 
 /// The maximum timer lateness in a long wait, if a library has ever used the runtime.
-const RESOLUTION_IN_USE_MAX: u64 = 1_000_000_000;
+const RESOLUTION_IN_USE_MAX: u64 = 1_000 * MILLISECOND;
 
 /// The idle time after which a runtime may become dormant.
-const DORMANT_AFTER: u64 = 100_000_000;
+const DORMANT_AFTER: u64 = 100 * MILLISECOND;
 
 /// The interval at which a dormant runtime is polled. Another node can set one of its timers, by
 /// polling a future that the two share.
-const POLL_INTERVAL_DORMANT: u64 = 1_000_000_000;
+const POLL_INTERVAL_DORMANT: u64 = 1_000 * MILLISECOND;
 
 /// The time for which a runtime counts as in use after one of its timers woke a task.
-const IN_USE_DURATION: u64 = 1_000_000_000;
+const IN_USE_DURATION: u64 = 1_000 * MILLISECOND;
 
 /// On a node that becomes idle, a timer is late by at most its duration divided by this.
 const LATENESS_DIVISOR: u64 = 16;
@@ -61,7 +66,7 @@ pub(crate) struct TokioRuntime {
     active: AtomicU64,
     /// The time of the driver's next periodic poll.
     next_poll: AtomicU64,
-    /// The start time of the poll in progress, or 0 if there is none.
+    /// The start time of the poll in progress, or [`NEVER`].
     poll_start: AtomicU64,
     /// The time until which the runtime counts as in use, even without tasks.
     used_until: AtomicU64,
@@ -210,16 +215,15 @@ fn create(instance: &Arc<NodeInstance>) {
     let mut builder = Builder::new_current_thread();
     let parks = Parks::of(&mut builder);
     let runtime = builder.enable_time().build();
-    // Without threads and sockets, building needs no operating-system resources.
-    let Ok(runtime) = runtime else { return };
+    let runtime = runtime.expect("a runtime without threads and sockets needs no OS resources");
     let tokio_runtime = Arc::new(TokioRuntime {
         handle: runtime.handle().clone(),
         metrics: runtime.metrics(),
         driver: Mutex::default(),
         active: AtomicU64::new(instance.shared.now()),
         next_poll: AtomicU64::new(0),
-        poll_start: AtomicU64::new(0),
-        used_until: AtomicU64::new(0),
+        poll_start: AtomicU64::new(NEVER),
+        used_until: AtomicU64::new(NEVER),
         is_requested: AtomicBool::new(false),
         is_dormant: AtomicBool::new(false),
     });
@@ -266,7 +270,7 @@ impl Wake for TaskWaker {
 
     fn wake_by_ref(self: &Arc<Self>) {
         let now = self.runtime.poll_start.load(Ordering::Relaxed);
-        if now != 0 {
+        if now != NEVER {
             self.runtime
                 .used_until
                 .store(now + IN_USE_DURATION, Ordering::Relaxed);
@@ -308,67 +312,71 @@ struct Driver {
     counted: usize,
 }
 
+impl Driver {
+    /// Runs tokio's tasks until none is ready, and returns whether the runtime becomes dormant.
+    fn run_tasks(&mut self) -> bool {
+        let (instance, tokio_runtime) = (&self.instance, &self.tokio_runtime);
+        let runtime = self.runtime.as_ref().expect("only the destructor takes it");
+        let (metrics, now) = (&tokio_runtime.metrics, instance.shared.now());
+        if metrics.global_queue_depth() > 0 {
+            tokio_runtime.active.store(now, Ordering::Relaxed);
+        }
+        // The number of polls affects the schedule, which earlier models must keep.
+        let may_be_dormant = tokio_runtime.idle_time(now) >= DORMANT_AFTER
+            && instance.shared.behaviors.has_dormant_tokio;
+        // `run_on` would mark the node as active, so it would never become idle.
+        swap_current(&mut self.current);
+        let poll_start = &tokio_runtime.poll_start;
+        poll_start.store(now.max(NEVER + 1), Ordering::Relaxed);
+        check_panics(instance, metrics, || {
+            runtime.block_on(async {
+                if may_be_dormant {
+                    self.parks.calibrate(metrics).await;
+                }
+                self.parks.until_idle(metrics).await;
+            });
+        });
+        poll_start.store(NEVER, Ordering::Relaxed);
+        swap_current(&mut self.current);
+        may_be_dormant && self.parks.had_no_timer()
+    }
+}
+
+fn poll_interval(is_dormant: bool, is_used: bool, idle: u64) -> u64 {
+    match (is_dormant, is_used) {
+        (true, _) => POLL_INTERVAL_DORMANT,
+        (_, true) => (idle / LATENESS_DIVISOR).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX),
+        (_, false) => POLL_INTERVAL_MAX,
+    }
+}
+
 impl Future for Driver {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let this = &mut *self;
-        let instance = &this.instance;
-        let tokio_runtime = &this.tokio_runtime;
-        let Some(runtime) = &this.runtime else {
-            return Poll::Pending;
-        };
-        if !instance.is_alive() {
+        if !this.instance.is_alive() {
             return Poll::Pending;
         }
+        *this.tokio_runtime.driver.lock() = Some(context.waker().clone());
+        let outer_time = this.instance.shared.cache_time();
+        let is_dormant = this.run_tasks();
+        let (instance, tokio_runtime) = (&this.instance, &this.tokio_runtime);
         let shared = &instance.shared;
-        *tokio_runtime.driver.lock() = Some(context.waker().clone());
-        let outer_time = shared.cache_time();
-        let now = shared.now();
-        if tokio_runtime.metrics.global_queue_depth() > 0 {
-            tokio_runtime.active.store(now, Ordering::Relaxed);
-        }
-        // The number of polls affects the schedule, which earlier models must keep.
-        let may_be_dormant =
-            tokio_runtime.idle_time(now) >= DORMANT_AFTER && shared.behaviors.has_dormant_tokio;
-        // `run_on` would mark the node as active, so it would never become idle.
-        swap_current(&mut this.current);
-        // A start time of 0 would mean that no poll is in progress.
-        tokio_runtime
-            .poll_start
-            .store(now.max(1), Ordering::Relaxed);
-        let metrics = &tokio_runtime.metrics;
-        check_panics(instance, metrics, || {
-            runtime.block_on(async {
-                if may_be_dormant {
-                    this.parks.calibrate(metrics).await;
-                }
-                this.parks.until_idle(metrics).await;
-            });
-        });
-        tokio_runtime.poll_start.store(0, Ordering::Relaxed);
-        swap_current(&mut this.current);
         // A task may have spun.
         let now = shared.now();
-        let alive = metrics.num_alive_tasks();
+        let alive = tokio_runtime.metrics.num_alive_tasks();
         if this.counted != alive && instance.is_alive() {
             this.counted = alive;
             count_library_tasks(&mut shared.lock(), now, instance.node, alive);
         }
         shared.restore_time(outer_time);
         let idle = tokio_runtime.idle_time(now);
-        let is_dormant = may_be_dormant && this.parks.had_no_timer();
         shared.tokio.set_dormant(tokio_runtime, is_dormant);
         shared.tokio.wake_dormant();
-        let interval = if is_dormant {
-            POLL_INTERVAL_DORMANT
-        } else if tokio_runtime.is_used(now) {
-            (idle / LATENESS_DIVISOR).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)
-        } else {
-            POLL_INTERVAL_MAX
-        };
+        let interval = poll_interval(is_dormant, tokio_runtime.is_used(now), idle);
         let mut resolution = shared.tokio.resolution.load(Ordering::Relaxed);
-        if alive > 0 || tokio_runtime.used_until.load(Ordering::Relaxed) > 0 {
+        if alive > 0 || tokio_runtime.used_until.load(Ordering::Relaxed) != NEVER {
             resolution = resolution.min(RESOLUTION_IN_USE_MAX);
         }
         let next_poll = now + interval.max(resolution);
