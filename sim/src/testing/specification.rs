@@ -80,12 +80,21 @@ impl Settings {
         }
     }
 
+    /// Returns the swarm whose takeovers outlast the session TTL, if the test can have any.
+    fn takeover_swarm(&self, nodes: u32) -> Option<&Swarm> {
+        let swarm = self.swarms.iter().find(|swarm| swarm.follows_ttl());
+        swarm.filter(|_| nodes > 1 && !self.is_snapshot)
+    }
+
+    #[cfg(steadfast_minimal)]
+    const fn session_ttl(&self, _name: &str, _nodes: u32) -> Option<Duration> {
+        None
+    }
+
     /// Returns the session TTL of the test's system, if its faults depend on that.
     #[cfg(not(steadfast_minimal))]
     fn session_ttl(&self, name: &str, nodes: u32) -> Option<Duration> {
-        let has_takeovers =
-            nodes > 1 && !self.is_snapshot && self.swarms.iter().any(Swarm::follows_ttl);
-        let is_needed = has_takeovers || self.has_recommended_faults();
+        let is_needed = self.takeover_swarm(nodes).is_some() || self.has_recommended_faults();
         let service = self.service.as_deref().filter(|_| is_needed)?;
         session_ttl(name, service, nodes).filter(|ttl| *ttl <= TTL_MAX)
     }
@@ -104,12 +113,8 @@ impl Settings {
     /// # Panics
     ///
     /// Panics if a scheduled fault is invalid.
-    pub(super) fn validate(
+    pub(super) fn resolve(
         mut self,
-        #[cfg_attr(
-            steadfast_minimal,
-            expect(unused_variables, reason = "only a system has a TTL")
-        )]
         name: &str,
         hosts: Vec<&'static str>,
         has_processes: bool,
@@ -118,12 +123,8 @@ impl Settings {
         if has_processes {
             self.swarms = self.swarms.into_iter().map(Swarm::for_processes).collect();
         }
-        #[cfg(not(steadfast_minimal))]
-        let ttl = self.session_ttl(name, nodes);
-        #[cfg(steadfast_minimal)]
-        let ttl = None;
         let recommended = Recommended {
-            ttl,
+            ttl: self.session_ttl(name, nodes),
             is_workload_spread: self.operations.is_some(),
         };
         let is_recommended = self.recommendation != Recommendation::None;
@@ -137,7 +138,8 @@ impl Settings {
             hosts,
             has_processes,
             settings: self,
-            compared: Default::default(),
+            fixed_plans: OnceLock::new(),
+            random_plans: OnceLock::new(),
         }
     }
 }
@@ -153,12 +155,13 @@ pub(super) struct Specification {
     scheduled: Vec<Episode>,
     settings: Settings,
     /// The plans of the [`COMPARED_SEEDS`], without and with their random inputs.
-    compared: [OnceLock<Vec<Plan>>; 2],
+    fixed_plans: OnceLock<Vec<Plan>>,
+    random_plans: OnceLock<Vec<Plan>>,
 }
 
 impl Specification {
     /// Fills in the plan of a seed.
-    pub(super) fn complete(&self, plan: &mut Plan) {
+    pub(super) fn fill_plan(&self, plan: &mut Plan) {
         self.add_inputs(plan, true);
         #[cfg(not(steadfast_minimal))]
         {
@@ -172,9 +175,9 @@ impl Specification {
         let settings = &self.settings;
         let mut scheduled = settings.by_workload.operations.iter();
         // A test's own code may read any operation, unless clients or a test file supply them all.
-        let is_open =
+        let reads_any =
             syntax == Syntax::Rust && (settings.change.is_some() || settings.operations.is_none());
-        is_open
+        reads_any
             // The simulator's own operations, such as `@upgrade`.
             || action.starts_with('@')
             || scheduled.any(|operation| operation.action == action)
@@ -182,8 +185,8 @@ impl Specification {
     }
 
     /// Adds the consequences of the faults' lengths: more time for the body, or a warning.
-    pub(super) fn adapt(&self, mut scenario: ScenarioBuilder) -> ScenarioBuilder {
-        if let Some(reach) = self.reach() {
+    pub(super) fn allow_for_faults(&self, mut scenario: ScenarioBuilder) -> ScenarioBuilder {
+        if let Some(reach) = self.longest_suspension() {
             scenario = scenario.checker(move || Takeovers::new(reach));
         }
         if self.settings.has_recommended_faults() && self.settings.duration.is_none() {
@@ -202,10 +205,11 @@ impl Specification {
 
     /// Returns the longest time for which a fault can suspend a node. Returns `None` if the test has no
     /// such random faults, if its own functions may add any, or if it has the recommended settings.
-    fn reach(&self) -> Option<Duration> {
+    fn longest_suspension(&self) -> Option<Duration> {
         let settings = &self.settings;
-        let is_open = settings.faults.is_some() || settings.change.is_some();
-        if is_open || settings.is_snapshot || self.nodes == 1 {
+        let has_own_faults = settings.faults.is_some() || settings.change.is_some();
+        let is_recommended = settings.has_recommended_faults() && settings.duration.is_none();
+        if has_own_faults || is_recommended || settings.is_snapshot || self.nodes == 1 {
             return None;
         }
         let duration = self.duration.unwrap_or_else(|| Limits::default().safety);
@@ -216,7 +220,7 @@ impl Specification {
             })
             .max();
         if settings.has_recommended_faults() {
-            reach = reach.max(Some(Recommended::reach(settings.duration?)));
+            reach = reach.max(settings.duration.map(Recommended::reach));
         }
         let suspensions = (self.scheduled.iter()).filter(|episode| {
             matches!(
@@ -228,17 +232,18 @@ impl Specification {
         Some(lengths.fold(reach?, Duration::max))
     }
 
+    /// Returns the *premises* of a seed: the inputs that all seeds share, on which the test may rely.
     pub(super) fn premises(&self, name: &'static str, seed: u64) -> Premises {
-        // The user's functions may panic without the random inputs.
-        let common = [false, true].into_iter().find_map(|with_random| {
+        // The random inputs are a fallback, because the user's functions may panic without them.
+        let attempts = [(false, &self.fixed_plans), (true, &self.random_plans)];
+        let common = attempts.into_iter().find_map(|(with_random, cache)| {
             let inputs = |seed| {
                 let mut plan = Plan::new(name, seed, self.nodes);
                 self.add_inputs(&mut plan, with_random);
                 plan
             };
             let plan = plans_of([seed], inputs).pop()?;
-            let others = self.compared[usize::from(with_random)]
-                .get_or_init(|| plans_of(0..COMPARED_SEEDS, inputs));
+            let others = cache.get_or_init(|| plans_of(0..COMPARED_SEEDS, inputs));
             let mut premises = Premises::common(&plan, others);
             premises.add_minimum(&plan, others);
             Some(premises)
@@ -285,11 +290,8 @@ impl Specification {
             // With the same seed, two swarms would choose the same times and targets.
             seed = Key::new(seed, "next swarm").bits();
         }
-        if let Some(ttl) = self
-            .recommended
-            .ttl
-            .filter(|_| self.nodes > 1 && !settings.is_snapshot)
-            && let Some(swarm) = settings.swarms.iter().find(|swarm| swarm.follows_ttl())
+        if let Some(ttl) = self.recommended.ttl
+            && let Some(swarm) = settings.takeover_swarm(self.nodes)
             && let Some((episode, end)) =
                 swarm.takeover(plan.seed, &plan.topology, ttl, self.duration)
         {

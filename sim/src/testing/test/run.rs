@@ -223,16 +223,16 @@ fn with_plans(
              or `.faults(|_| Vec::new())` if that is intended"
         ));
     }
-    let specification = Arc::new(settings.validate(name, hosts.to_vec(), services.has_processes));
+    let specification = Arc::new(settings.resolve(name, hosts.to_vec(), services.has_processes));
     let (planner, actions) = (specification.clone(), specification.clone());
     let syntax = policy.syntax;
     specification
-        .adapt(scenario)
+        .allow_for_faults(scenario)
         .policy(policy.clone())
         .with_actions(move |action| actions.knows_action(action, syntax))
         .nodes_min(specification.nodes)
         .controls_faults(services.controls_faults)
-        .plan(move |plan| planner.complete(plan))
+        .plan(move |plan| planner.fill_plan(plan))
         .premises(move |seed| specification.premises(name, seed))
 }
 
