@@ -26,51 +26,31 @@ async fn wait_for_voters(system: &System, voters: &[u32]) {
     panic!("the voters never became {voters:?}: {seen:?}");
 }
 
-type Machines = (tempfile::TempDir, [String; 3]);
-
-fn joining((files, addresses): &Machines, id: u32, directory: &str) -> SystemBuilder {
-    // One other node is enough to find the rest.
-    let peers = (1..).zip(addresses.clone());
-    let known = peers.filter(|(peer, _)| [1, id].contains(peer));
-    let builder = System::builder().id(id).peers(known).names("shops");
-    builder.data(files.path().join(directory)).join()
-}
-
-/// Starts the first node, which must be bootstrapped, and two that join it.
-async fn start_cluster(machines: &Machines) -> [System; 3] {
-    let node = |id: u32| joining(machines, id, &id.to_string());
-    let third = node(3).worker("shop", shop).start();
-    let started = tokio::try_join!(node(1).start(), node(2).start(), third);
-    let (first, second, third) = started.expect("the nodes start");
-    wait_for_voters(&first, &[1, 2, 3]).await;
-    [first, second, third]
-}
-
 #[tokio::test(flavor = "multi_thread")]
-async fn cluster_is_bootstrapped_once_joined_and_reduced() {
-    let machines = (tempfile::tempdir().unwrap(), free_addresses());
-    let cluster = joining(&machines, 1, "1").bootstrap().await.unwrap();
-    let error = joining(&machines, 1, "1").bootstrap().await.unwrap_err();
-    assert_contains(error.to_string(), &cluster.to_string());
-    let [first, second, third] = start_cluster(&machines).await;
+async fn cluster_is_bootstrapped_joined_reduced_and_restored() {
+    let files = tempfile::tempdir().unwrap();
+    let addresses = free_addresses();
+    let node = |id: u32, directory: &str| {
+        // One other node is enough to find the rest.
+        let peers = (1..).zip(addresses.clone());
+        let known = peers.filter(|(peer, _)| [1, id].contains(peer));
+        let builder = System::builder().id(id).peers(known).names("shops");
+        builder.data(files.path().join(directory)).join()
+    };
+    let cluster = node(1, "1").bootstrap().await.unwrap();
+    let error = node(1, "1").bootstrap().await.unwrap_err().to_string();
+    assert!(error.contains(&cluster.to_string()), "{error}");
+    let (first, second, third) = tokio::try_join!(
+        node(1, "1").start(),
+        node(2, "2").start(),
+        node(3, "3").worker("shop", shop).start()
+    )
+    .unwrap();
+    wait_for_voters(&first, &[1, 2, 3]).await;
     assert_eq!(await_shop(&second).await.node, NodeId(3));
     let status = second.raft().unwrap().status().unwrap();
     assert_eq!(status.cluster, Some(cluster));
-    second.remove_node(3).await.unwrap();
-    wait_for_voters(&first, &[1, 2]).await;
-    for system in [third, second, first] {
-        assert!(system.stop().await);
-    }
-    let error = joining(&machines, 2, "1").start().await.unwrap_err();
-    assert_contains(format!("{error:?}"), "belongs to n1 of cluster");
-}
 
-#[tokio::test(flavor = "multi_thread")]
-async fn restored_cluster_has_the_data_and_higher_fencing_tokens() {
-    let machines = (tempfile::tempdir().unwrap(), free_addresses());
-    let (files, _) = &machines;
-    let cluster = joining(&machines, 1, "1").bootstrap().await.unwrap();
-    let [first, second, third] = start_cluster(&machines).await;
     let file = files.path().join("backup");
     third.store().unwrap().put("shop", "tea").await.unwrap();
     // Backups to one path may overlap.
@@ -79,15 +59,20 @@ async fn restored_cluster_has_the_data_and_higher_fencing_tokens() {
     let held = first.lock("archive", LIMIT).await.unwrap();
     let mut last_token = held.token();
     held.release().await.unwrap();
+    second.remove_node(3).await.unwrap();
+    wait_for_voters(&first, &[1, 2]).await;
     for system in [third, second, first] {
         assert!(system.stop().await);
     }
+
+    let error = node(2, "1").start().await.unwrap_err();
+    assert_contains(format!("{error:?}"), "belongs to n1 of cluster");
+
     #[cfg(unix)]
     {
-        let backup = std::fs::metadata(&file).unwrap();
+        let backup = std::fs::metadata(files.path().join("backup")).unwrap();
         assert_eq!(std::os::unix::fs::MetadataExt::mode(&backup) & 0o077, 0);
     }
-    let node = |directory| joining(&machines, 2, directory);
     // Restore from the backup, and from the data directory of a stopped node.
     for (source, directory) in [
         ("backup", "restored"),
@@ -95,9 +80,9 @@ async fn restored_cluster_has_the_data_and_higher_fencing_tokens() {
         ("2", "salvaged"),
     ] {
         let source = files.path().join(source);
-        let restored = node(directory).restore(source).await.unwrap();
+        let restored = node(2, directory).restore(source).await.unwrap();
         assert_ne!(restored, cluster);
-        let system = node(directory).start().await.unwrap();
+        let system = node(2, directory).start().await.unwrap();
         let found = system.store().unwrap().get("shop").await.unwrap();
         assert_eq!(found.unwrap().value, "tea".into());
         let held = system.lock("archive", LIMIT).await.unwrap();
