@@ -1,7 +1,6 @@
 //! Whole nodes on tokio, as programs start them.
 
 mod builder;
-mod children;
 mod config;
 mod interrupted;
 mod lagging;
