@@ -117,8 +117,14 @@ fn node_that_restarts_during_the_removal_of_its_names_keeps_its_new_name() {
     let mut network = departing();
     network.start(1);
     let process = network.claim(1, "k99");
-    // The second node handles the new membership before its next batch.
-    network.heal_and_settle();
+    let (up, now) = (MemberUpdate::Up(network.member(1)), network.now);
+    network.on(2, |replica| replica.update_members(up, now));
+    network.introduce(1);
+    while !network.in_flight.is_empty() {
+        network.receive(0);
+    }
+    assert!(network.replica(2).has_bulk_work());
+    network.settle();
     network.assert_holder("k99", Some(process));
     assert_eq!(network.node(2).seen.len(), 1);
 }
