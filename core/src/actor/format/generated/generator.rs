@@ -2,9 +2,9 @@
 
 use super::*;
 
-/// The weights of the types without an inner type, and of all. Sets, enums and records count twice.
-const LEAF_WEIGHT: usize = 4;
-const TOTAL_WEIGHT: usize = 12;
+/// The draws for types without an inner one, and for all. Sets, enums and records count twice.
+const LEAF_KINDS: usize = 4;
+const KINDS: usize = 12;
 
 pub(super) struct Generator(pub(super) ChaCha8Rng);
 
@@ -29,11 +29,8 @@ impl Generator {
 
     pub(super) fn draw_type(&mut self, depth: usize) -> Type {
         let inner = depth.saturating_sub(1);
-        match self.below(if depth == 0 {
-            LEAF_WEIGHT
-        } else {
-            TOTAL_WEIGHT
-        }) {
+        let kinds = if depth == 0 { LEAF_KINDS } else { KINDS };
+        match self.below(kinds) {
             0 => Type::Number,
             1 => Type::Text,
             2 => Type::Size,

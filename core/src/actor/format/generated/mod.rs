@@ -80,12 +80,11 @@ impl Field {
 
 /// Returns the fields of one release, in their order.
 fn declared(fields: &[Field], release: Release) -> Vec<(&'static str, &Field)> {
-    let named = fields
-        .iter()
-        .map(|field| Some((field.name(release)?, field)));
+    let names = fields.iter().map(|field| field.name(release)).zip(fields);
+    let named = names.filter_map(|(name, field)| Some((name?, field)));
     match release {
-        Release::First => named.flatten().collect(),
-        Release::Next => named.flatten().rev().collect(),
+        Release::First => named.collect(),
+        Release::Next => named.rev().collect(),
     }
 }
 
@@ -119,19 +118,8 @@ fn tagged(variant: usize, mut fields: Vec<(&'static str, Data)>) -> Data {
     Data::Record(fields)
 }
 
-#[derive(Debug, PartialEq)]
-enum Outcome {
-    Unsaved,
-    Compact,
-    Converted,
-    Reordered,
-    Current,
-    Positional,
-    Removed,
-}
-
 /// Checks one type, and returns the outcome of its value.
-fn check(generator: &mut Generator, ty: &Type) -> Outcome {
+fn check(generator: &mut Generator, ty: &Type) -> &'static str {
     let (data, other) = (generator.data(ty), generator.data(ty));
     let fingerprint = |data: &Data| draft(&State(data.clone())).unwrap().fingerprint();
     assert_eq!(fingerprint(&data) == fingerprint(&other), data == other);
@@ -144,9 +132,7 @@ fn check(generator: &mut Generator, ty: &Type) -> Outcome {
     let saved = encode(&State(data.clone()), Readers::All);
     let is_unstorable = needs_position && facts.needs_names;
     assert_eq!(saved.is_err(), is_unstorable, "{data:?}: {saved:?}");
-    let Ok(value) = saved else {
-        return Outcome::Unsaved;
-    };
+    let Ok(value) = saved else { return "unsaved" };
     let layout = if needs_position {
         Layout::Positional
     } else {
@@ -161,34 +147,31 @@ fn check(generator: &mut Generator, ty: &Type) -> Outcome {
             assert_eq!(loaded, expected);
             assert_eq!(layout == Layout::Other, facts.is_converted, "{data:?}");
             match (value[0], layout) {
-                (FORMAT_V3, _) => Outcome::Compact,
-                (_, Layout::Other) => Outcome::Converted,
-                (_, Layout::Similar) => Outcome::Reordered,
-                _ => Outcome::Current,
+                (FORMAT_V3, _) => "compact",
+                (_, Layout::Other) => "converted",
+                (_, Layout::Similar) => "reordered",
+                _ => "current",
             }
         }
-        Err(_) if needs_position => Outcome::Positional,
+        Err(_) if needs_position => "positional",
         Err(problem) => {
             assert!(facts.has_removed_field, "{data:?}: {problem}");
             assert!(problem.contains("would be dropped"), "{problem}");
-            Outcome::Removed
+            "removed"
         }
     }
 }
 
 #[test]
 fn saved_state_loads_exactly_and_the_next_release_converts_or_refuses_it() {
-    use Outcome::*;
-    let mut missing = vec![
-        Unsaved, Compact, Converted, Reordered, Current, Positional, Removed,
-    ];
+    let mut outcomes = std::collections::BTreeSet::new();
     for seed in 0..crate::__private::few_or_all(2_000, 10_000) {
         let mut generator = Generator(ChaCha8Rng::seed_from_u64(seed));
         let ty = generator.draw_type(3);
         let run = || with_type(&ty, || check(&mut generator, &ty));
         let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(run));
-        let outcome = outcome.unwrap_or_else(|_| panic!("seed {seed}: {ty:?}"));
-        missing.retain(|other| *other != outcome);
+        outcomes.insert(outcome.unwrap_or_else(|_| panic!("seed {seed}: {ty:?}")));
     }
-    assert!(missing.is_empty(), "no seed reaches {missing:?}");
+    let all = "compact converted current positional removed reordered unsaved";
+    assert_eq!(Vec::from_iter(outcomes).join(" "), all);
 }
