@@ -197,9 +197,8 @@ impl Specification {
             let takeovers =
                 (plan.episodes.iter()).filter(|episode| episode.start.timing().is_some());
             let lengths = takeovers.filter_map(|episode| episode.duration);
-            lengths
-                .fold(Duration::ZERO, Duration::saturating_add)
-                .saturating_mul(2)
+            let total = lengths.fold(Duration::ZERO, Duration::saturating_add);
+            total.saturating_mul(2)
         })
     }
 
@@ -214,11 +213,9 @@ impl Specification {
         }
         let duration = self.duration.unwrap_or_else(|| Limits::default().safety);
         let swarms = settings.swarms.iter();
-        let mut reach = swarms
-            .filter_map(|swarm| {
-                swarm.reach(self.recommended.ttl, duration, self.duration.is_some())
-            })
-            .max();
+        let (ttl, is_fixed) = (self.recommended.ttl, self.duration.is_some());
+        let reaches = swarms.filter_map(|swarm| swarm.reach(ttl, duration, is_fixed));
+        let mut reach = reaches.max();
         if settings.has_recommended_faults() {
             reach = reach.max(settings.duration.map(Recommended::reach));
         }

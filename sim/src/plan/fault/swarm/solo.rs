@@ -36,9 +36,8 @@ enum Phase {
 /// Returns the phase of a seed: the first mixes, then each solo once, and then a repeating cycle.
 fn schedule(number: u64, solos: u64, aims_at_steps: bool) -> Phase {
     let Some(later) = number.checked_sub(FIRST_MIXES + solos) else {
-        return number
-            .checked_sub(FIRST_MIXES)
-            .map_or(Phase::Mix, Phase::Solo);
+        let index = number.checked_sub(FIRST_MIXES);
+        return index.map_or(Phase::Mix, Phase::Solo);
     };
     let period = if aims_at_steps { 4 } else { 2 };
     let index = (later / period).checked_rem(solos);
@@ -143,11 +142,9 @@ mod tests {
 
     #[test]
     fn each_solo_runs_once_before_the_cycle_begins() {
-        let phases =
-            |solos, aims| [3, 4, 5, 6, 7, 8, 9].map(|number| schedule(number, solos, aims));
-        let expected = [Mix, Solo(0), Mix, Solo(0), AtSteps, AtSteps, Mix];
-        assert_eq!(phases(1, true), expected);
-        let expected = [Mix, Solo(0), Solo(1), Mix, Solo(0), Mix, Solo(1)];
-        assert_eq!(phases(2, false), expected);
+        let phases = [3, 4, 5, 6, 7, 8, 9, 11].map(|number| schedule(number, 2, true));
+        assert_eq!(phases[..4], [Mix, Solo(0), Solo(1), Mix]);
+        assert_eq!(phases[4..], [Solo(0), AtSteps, AtSteps, Solo(1)]);
+        assert_eq!(schedule(8, 2, false), Mix);
     }
 }

@@ -247,9 +247,8 @@ impl Section {
     /// refused without its token, and then withdrawn with it. Any other step ends that possibility.
     pub(super) fn take_refusal(&mut self, session: LeaseId, withdraws: bool) -> Vec<String> {
         let continues = self.refused.take() == Some(session) && withdraws;
-        let entry = self
-            .entries
-            .pop_if(|last| continues && last.is_bare_refusal);
+        let is_refusal = |last: &mut Entry| continues && last.is_bare_refusal;
+        let entry = self.entries.pop_if(is_refusal);
         entry.map(|entry| entry.steps).unwrap_or_default()
     }
 
@@ -377,14 +376,9 @@ impl Section {
         if self.holders_max > 1 {
             lines.push(format!("  up to {} holders at once", self.holders_max));
         }
-        lines.extend(
-            self.saved
-                .map(|state| format!("  last saved state: {state}")),
-        );
-        lines
-            .iter()
-            .map(|line| OneLine(line).to_string() + "\n")
-            .collect()
+        let saved = self.saved.iter();
+        lines.extend(saved.map(|state| format!("  last saved state: {state}")));
+        String::from_iter(lines.iter().map(|line| OneLine(line).to_string() + "\n"))
     }
 }
 

@@ -171,9 +171,8 @@ impl TokioRuntimes {
     fn remove(&self, runtime: &Arc<TokioRuntime>) {
         self.set_dormant(runtime, false);
         let mut runtimes = self.runtimes.lock();
-        let index = runtimes
-            .iter()
-            .position(|other| Arc::ptr_eq(other, runtime));
+        let is_same = |other: &Arc<TokioRuntime>| Arc::ptr_eq(other, runtime);
+        let index = runtimes.iter().position(is_same);
         let removed = index.map(|index| runtimes.remove(index));
         drop(runtimes);
         drop(removed);
@@ -271,9 +270,8 @@ impl Wake for TaskWaker {
     fn wake_by_ref(self: &Arc<Self>) {
         let now = self.runtime.poll_start.load(Ordering::Relaxed);
         if now != NEVER {
-            self.runtime
-                .used_until
-                .store(now + IN_USE_DURATION, Ordering::Relaxed);
+            let until = now + IN_USE_DURATION;
+            self.runtime.used_until.store(until, Ordering::Relaxed);
             library_panics::on_wake();
         }
         self.task.wake_by_ref();
