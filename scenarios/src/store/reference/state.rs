@@ -86,10 +86,8 @@ pub(crate) fn apply(
     revision: u64,
     limits: &Limits,
 ) -> Changed {
-    let succeeded = transaction
-        .conditions
-        .iter()
-        .all(|test| holds(before, test));
+    let mut conditions = transaction.conditions.iter();
+    let succeeded = conditions.all(|test| holds(before, test));
     let steps = if succeeded {
         &transaction.then
     } else {
@@ -158,11 +156,10 @@ pub(super) fn is_valid_call(call: &Call, limits: &Limits) -> Option<bool> {
                 then,
                 otherwise,
             } = transaction;
+            let has_valid_range = |test: &Condition| is_valid_range(&test.keys, limits);
             let lists = [conditions.len(), then.len(), otherwise.len()];
             let sound = lists.iter().all(|len| *len <= limits.transaction_len_max)
-                && conditions
-                    .iter()
-                    .all(|test| is_valid_range(&test.keys, limits))
+                && conditions.iter().all(has_valid_range)
                 && [then, otherwise].iter().all(|steps| {
                     steps.iter().all(|step| is_valid_step(step, limits))
                         && writes_are_disjoint(steps)
