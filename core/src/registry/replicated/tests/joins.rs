@@ -122,6 +122,7 @@ fn node_that_restarts_during_the_removal_of_its_names_keeps_its_new_name() {
     network.introduce(1);
     while !network.in_flight.is_empty() {
         network.receive(0);
+        while advance(&mut network, 1) {}
     }
     assert!(network.replica(2).has_bulk_work());
     network.settle();
