@@ -220,7 +220,10 @@ impl EventContext<'_> {
         let section = self.outline.section(kind, name);
         let refusal = section.take_refusal(session, effect == Effect::Withdraws);
         let failure = section.failure();
-        let entry = section.request(session, order, self.owner);
+        let key = EntryKey::Request(session, order);
+        section.rekey(session, &key);
+        let entry = section.entry(key.clone(), self.owner);
+        entry.order = order.map(|revision| revision.0);
         entry.steps.extend(refusal);
         if succeeds {
             entry.succeed(self.time, self.shows_waits);
@@ -239,7 +242,6 @@ impl EventContext<'_> {
                 section.count_holders();
             }
             Effect::Withdraws | Effect::Refuses | Effect::Ends => {
-                let key = EntryKey::Request(session, order);
                 section.end(&key, failure, effect == Effect::Refuses);
             }
         }

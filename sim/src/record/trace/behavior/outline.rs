@@ -212,22 +212,13 @@ impl Section {
         self.open.remove(key);
     }
 
-    /// Returns the entry of a request, which has no `order` until it is queued.
-    pub(super) fn request(
-        &mut self,
-        session: LeaseId,
-        order: Option<Revision>,
-        owner: Owner,
-    ) -> &mut Entry {
-        let key = EntryKey::Request(session, order);
-        if !self.is_open(&key)
+    /// Moves the session's request without a token to `key`, unless that is open.
+    pub(super) fn rekey(&mut self, session: LeaseId, key: &EntryKey) {
+        if !self.is_open(key)
             && let Some(position) = self.open.remove(&EntryKey::Request(session, None))
         {
             self.open.insert(key.clone(), position);
         }
-        let entry = self.entry(key, owner);
-        entry.order = order.map(|revision| revision.0);
-        entry
     }
 
     /// Ends an open request, which fails with `failure` unless it has a result.
