@@ -104,10 +104,8 @@ impl Serialize for Variant {
         let omitted = (Skip::SerializingIfDefault, Data::default());
         let fields = self.fields.iter().zip(NAMES);
         let fields = fields.filter(|((skip, _), _)| skip.is_written());
-        let len = fields
-            .clone()
-            .filter(|(field, _)| **field != omitted)
-            .count();
+        let present = fields.clone().filter(|(field, _)| **field != omitted);
+        let len = present.count();
         let (index, variant) = (self.index as u32, NAMES[self.index]);
         let mut output = output.serialize_struct_variant(self.name, index, variant, len)?;
         for (field, name) in fields {
