@@ -1,6 +1,5 @@
 //! Whole nodes on tokio, as programs start them.
 
-mod builder;
 mod config;
 mod interrupted;
 mod lagging;
