@@ -137,8 +137,7 @@ fn first_nonempty(seed: u64, draw: impl Fn(u64) -> Vec<Episode>) -> Option<Vec<E
 
 #[cfg(test)]
 mod tests {
-    use super::Phase::{AtSteps, Mix, Solo};
-    use super::schedule;
+    use super::{Phase::*, schedule};
 
     #[test]
     fn each_solo_runs_once_before_the_cycle_begins() {
