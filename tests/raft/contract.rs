@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use steadfast::store::contract::cases;
 
-use crate::fixture::{Cluster, SimCluster, simulation};
+use crate::fixture::{Cluster, SimCluster, bare_simulation, default_boot};
 
 #[test]
 fn contract_holds_in_simulation() {
     let count = cases::<SimCluster>().len() as u64;
-    simulation("raft_contract", 0..count)
+    bare_simulation("raft_contract", 0..count)
+        .boot(default_boot)
         // The seed selects the case, so none can be omitted.
         .seeds(0..count)
         .end_early()

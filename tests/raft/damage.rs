@@ -12,7 +12,7 @@ use steadfast_sim::{SimRuntime, TestError, World};
 
 use crate::fixture::{
     NODES, Replica, boot_with, delay, ensure, leader, make_leader, options, put, replicas,
-    simulation, until_joined, until_problem, until_status,
+    simulation_without_boot, until_joined, until_problem, until_status,
 };
 
 const LIMIT: Duration = Duration::from_secs(5);
@@ -34,7 +34,7 @@ where
         }
         boot_with(node, options).await
     };
-    simulation(name, 0..3)
+    simulation_without_boot(name, 0..3)
         .boot(boot)
         .faults(|_| {
             // With these disks, one client keeps the logs busy.
@@ -150,7 +150,7 @@ fn follower_on_an_older_copy_of_its_files_is_repaired() {
 
 #[test]
 fn single_voter_that_has_lost_marked_data_does_not_start() {
-    simulation("raft_unrepairable", 0..3)
+    simulation_without_boot("raft_unrepairable", 0..3)
         .nodes(1)
         .boot(|node| boot_with(node, RaftOptions::new([NODES[0]])))
         .run(|world| async move {

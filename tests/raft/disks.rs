@@ -10,7 +10,8 @@ use steadfast_sim::{Key, TestError, World};
 
 use crate::crashes::run_clients;
 use crate::fixture::{
-    CRASH, CUT, NODES, SECOND, SimReplicas, WIPE, ensure, leader, put, simulation,
+    CRASH, CUT, NODES, SECOND, SimReplicas, WIPE, bare_simulation, default_boot, ensure, leader,
+    put, simulation,
 };
 
 fn crash(wipe_disk: bool, node: NodeId, begin: Duration, end: Duration) -> Episode {
@@ -75,7 +76,8 @@ async fn bootstrap_again(world: World) -> Result<(), TestError> {
 
 #[test]
 fn losing_all_disks_bootstraps_a_new_cluster() {
-    simulation("raft_all_disks_lost", 0..4)
+    bare_simulation("raft_all_disks_lost", 0..4)
+        .boot(default_boot)
         .faults(|_| vec![Episode::during(WIPE, Target::All, SECOND * 3..SECOND * 4)])
         .plan(|plan| plan.limits.safety = SECOND * 30)
         .checkers(|| {

@@ -13,7 +13,7 @@ use steadfast::store::contract::Harness;
 use steadfast::store::{Limits, RaftOptions, RaftStatus, RaftStore, Revision, Store};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 use steadfast_sim::fault::{Delay, Episode, Fault, Start, Target, Trigger};
-use steadfast_sim::{SimRuntime, Test, TestError, World, test};
+use steadfast_sim::{Plan, SimRuntime, Test, TestError, World, test};
 
 /// Timeout for one seed on a loaded machine.
 pub(crate) const WATCHDOG: Duration = Duration::from_secs(300);
@@ -133,15 +133,35 @@ pub(crate) async fn boot_with(
     Ok(())
 }
 
-/// Returns a test of nodes with [`options`], with a safety limit of one minute. By default, it
-/// runs only the first few of `seeds`.
+/// Starts the replica of a simulated node with [`options`].
+pub(crate) async fn default_boot(node: Node<SimRuntime>) -> Result<(), TestError> {
+    boot_with(node, options()).await
+}
+
+/// Sets the safety limit to one minute.
+pub(crate) fn limit_to_a_minute(plan: &mut Plan) {
+    plan.limits.safety = Duration::from_secs(60);
+}
+
+/// Returns a test that sets neither `boot` nor `plan`. By default, it runs only the first few of
+/// `seeds`.
 #[track_caller]
-pub(crate) fn simulation(name: &'static str, seeds: Range<u64>) -> Test {
+pub(crate) fn bare_simulation(name: &'static str, seeds: Range<u64>) -> Test {
     test(name)
         .seeds(steadfast_tests::seeds(seeds))
         .watchdog(WATCHDOG)
-        .boot(|node| boot_with(node, options()))
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
+}
+
+/// Returns a [`bare_simulation`] with a safety limit of one minute.
+#[track_caller]
+pub(crate) fn simulation_without_boot(name: &'static str, seeds: Range<u64>) -> Test {
+    bare_simulation(name, seeds).plan(limit_to_a_minute)
+}
+
+/// Returns a test of nodes with [`options`], with a safety limit of one minute.
+#[track_caller]
+pub(crate) fn simulation(name: &'static str, seeds: Range<u64>) -> Test {
+    simulation_without_boot(name, seeds).boot(default_boot)
 }
 
 /// Returns an episode that isolates the target, and loses the messages in flight.

@@ -12,8 +12,8 @@ use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::{SimRuntime, TestError, World};
 
 use crate::fixture::{
-    CUT, WIPE, boot_with, ensure, leader, lock, make_leader, on_note, replica_of, simulation,
-    status, until_status,
+    CUT, WIPE, boot_with, ensure, leader, lock, make_leader, on_note, replica_of,
+    simulation_without_boot, status, until_status,
 };
 
 const LIMIT: Duration = Duration::from_secs(5);
@@ -118,7 +118,7 @@ async fn remove_during_a_join(world: World) -> Result<(), TestError> {
 
 #[test]
 fn removal_keeps_a_node_that_joins_at_the_same_time() {
-    simulation("raft_removal_and_join", 0..5)
+    simulation_without_boot("raft_removal_and_join", 0..5)
         .nodes(5)
         .boot(boot)
         .faults(|_| {
@@ -137,7 +137,7 @@ fn removal_keeps_a_node_that_joins_at_the_same_time() {
 #[test]
 fn node_of_the_old_cluster_does_not_block_a_join_after_a_restore() {
     let lost = |node| replaced(Target::Node(NodeId(node)), "lose two");
-    simulation("raft_stale_peer", 0..3)
+    simulation_without_boot("raft_stale_peer", 0..3)
         .boot(|node| boot_among(node, 3))
         .faults(move |_| vec![lost(1), lost(2)])
         .run(|world| async move {

@@ -8,7 +8,8 @@ use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
 use crate::fixture::{
-    NODES, SECOND, boot_with, cut, delay, ensure, leader, make_leader, simulation, status,
+    NODES, SECOND, boot_with, cut, delay, ensure, leader, make_leader, simulation_without_boot,
+    status,
 };
 use crate::incidents::Incidents;
 
@@ -30,7 +31,7 @@ fn slow_follower(name: &'static str, slow: Fault, target: Target, incidents: Inc
             .snapshot_bytes(64 << 10);
         boot_with(node, options).await
     };
-    simulation(name, 0..2)
+    simulation_without_boot(name, 0..2)
         .boot(boot)
         .checker(move || incidents.clone())
         .faults(move |_| {

@@ -7,7 +7,10 @@ use steadfast::store::RaftOptions;
 use steadfast_sim::fault::{Episode, ExtendedFault, Target};
 use steadfast_sim::{TestError, World};
 
-use crate::fixture::{NODES, boot_with, delay, ensure, leader, make_leader, put, simulation};
+use crate::fixture::{
+    NODES, bare_simulation, boot_with, default_boot, delay, ensure, leader, make_leader, put,
+    simulation,
+};
 
 /// The duration of a synced append on a simulated disk.
 const FSYNC: Duration = Duration::from_micros(550);
@@ -47,7 +50,7 @@ async fn median(
 fn check(name: &'static str, node: NodeId, delay: Duration, idle: Duration, busy: Duration) {
     // The default options take no snapshot during the test.
     let boot = |node| boot_with(node, RaftOptions::new(NODES));
-    simulation(name, 0..1)
+    bare_simulation(name, 0..1)
         .boot(boot)
         .plan(move |plan| {
             plan.topology.delay_min = delay;
@@ -112,7 +115,9 @@ fn append_does_not_time_out_if_a_fault_point_makes_it_large() {
     // Usually small, but longer than a chunk.
     const LEN: usize = 9_000;
     // The point `store.small_message` fires in only some seeds.
-    let test = simulation("raft_small_messages", 0..1).seeds(0..10);
+    let test = bare_simulation("raft_small_messages", 0..1)
+        .boot(default_boot)
+        .seeds(0..10);
     let test = test.end_early().plan(|plan| {
         plan.topology.delay_min = DELAY;
         plan.topology.delay_max = DELAY;

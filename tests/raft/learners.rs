@@ -10,7 +10,7 @@ use steadfast::store::{KeyRange, RaftOptions, RaftStatus, RaftStore};
 use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
-use crate::fixture::{CRASH, SECOND, Systems, ensure, lock, on_note, simulation};
+use crate::fixture::{CRASH, SECOND, Systems, ensure, lock, on_note, simulation_without_boot};
 use crate::incidents::Incidents;
 
 const LIMIT: Duration = Duration::from_secs(15);
@@ -51,7 +51,7 @@ async fn boot(node: Node<SimRuntime>, setup: Setup) -> Result<(), TestError> {
 }
 
 fn systems(name: &'static str, setup: Setup) -> Test {
-    simulation(name, 0..2)
+    simulation_without_boot(name, 0..2)
         .nodes(5)
         .boot(move |node| boot(node, setup))
         .checker(|| Incidents::default().without("n4 was removed"))

@@ -12,7 +12,7 @@ use steadfast_sim::{SimRuntime, Test, TestError, World};
 
 use crate::fixture::{
     CRASH, NODES, Replica, SECOND, SimReplicas, boot_with, cut, ensure, leader, on_note, options,
-    put, simulation, status,
+    put, simulation_without_boot, status,
 };
 use crate::matching::assert_matches;
 
@@ -32,7 +32,9 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
 /// Returns a test of the three voters and `spares` nodes that are not members.
 #[track_caller]
 pub(crate) fn with_spares(name: &'static str, seeds: u64, spares: u32) -> Test {
-    simulation(name, 0..seeds).nodes(3 + spares).boot(boot)
+    simulation_without_boot(name, 0..seeds)
+        .nodes(3 + spares)
+        .boot(boot)
 }
 
 /// Returns the leader, once it has committed a write.

@@ -10,7 +10,7 @@ use steadfast::supervision::{ChildSpec, Strategy, SupervisorSpec};
 use steadfast::{Context, System, SystemBuilder, SystemError};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
-use crate::fixture::{NODES, SECOND, Systems, ensure, lock, simulation};
+use crate::fixture::{NODES, SECOND, Systems, bare_simulation, ensure, lock};
 use crate::manual_workers::{archiver_spec, scheduler_spec};
 use crate::matching::assert_matches;
 
@@ -45,7 +45,7 @@ async fn boot(node: Node<SimRuntime>, worker: Option<Worker>) -> Result<(), Test
 
 #[track_caller]
 fn cluster(name: &'static str, worker: Option<Worker>) -> Test {
-    simulation(name, 0..2)
+    bare_simulation(name, 0..2)
         .boot(move |node| boot(node, worker))
         .plan(|plan| plan.limits.safety = SECOND * 90)
         .end_early()

@@ -9,8 +9,8 @@ use steadfast_sim::fault::{Corruption, Episode, Fault, Target};
 use steadfast_sim::{Test, TestError, World};
 
 use crate::fixture::{
-    CRASH, NODES, SECOND, boot_with, delay, ensure, leader, on_note, put, replica_of, simulation,
-    status, store_of, until_joined, until_problem, until_status,
+    CRASH, NODES, SECOND, boot_with, delay, ensure, leader, on_note, put, replica_of,
+    simulation_without_boot, status, store_of, until_joined, until_problem, until_status,
 };
 use crate::incidents::Incidents;
 
@@ -35,7 +35,9 @@ fn options(nodes: &[NodeId]) -> RaftOptions {
 #[track_caller]
 fn cluster(name: &'static str, seeds: Range<u64>, nodes: &'static [NodeId]) -> Test {
     let boot = move |node| boot_with(node, options(nodes));
-    simulation(name, seeds).nodes(nodes.len() as u32).boot(boot)
+    simulation_without_boot(name, seeds)
+        .nodes(nodes.len() as u32)
+        .boot(boot)
 }
 
 /// Writes until the key `oldest` is purged from every log, and the cluster is idle.

@@ -8,7 +8,9 @@ use steadfast::store::contract::Harness as _;
 use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{TestError, World};
 
-use crate::fixture::{Cluster, NODES, SECOND, cut, ensure, leader, put, simulation};
+use crate::fixture::{
+    Cluster, NODES, SECOND, bare_simulation, cut, default_boot, ensure, leader, put, simulation,
+};
 
 /// Returns the start and end of a node's fault. The intervals do not overlap.
 fn turn(node: usize) -> (Duration, Duration) {
@@ -96,7 +98,8 @@ async fn write_without_quorum(world: World) -> Result<(), TestError> {
 
 #[test]
 fn log_of_an_isolated_leader_stays_bounded() {
-    simulation("raft_isolated_leader", 0..3)
+    bare_simulation("raft_isolated_leader", 0..3)
+        .boot(default_boot)
         .faults(|_| vec![cut(Target::All, CUT_AT..HEALED)])
         .plan(|plan| plan.limits.safety = Duration::from_secs(90))
         .run(write_without_quorum);

@@ -12,8 +12,8 @@ use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
 use crate::fixture::{
-    CRASH, CUT, NODES, SECOND, SimReplicas, boot_with, delay, ensure, make_leader, on_note, put,
-    simulation, status, store_of,
+    CRASH, CUT, NODES, SECOND, SimReplicas, bare_simulation, boot_with, default_boot, delay,
+    ensure, make_leader, on_note, put, simulation, simulation_without_boot, status, store_of,
 };
 use crate::incidents::Incidents;
 
@@ -47,7 +47,7 @@ fn slow_from_the_start(nodes: &[NodeId], fsync: Duration) -> Vec<Episode> {
 /// Returns a test with at least one seed for each of [`FSYNCS`].
 #[track_caller]
 fn for_each_fsync(name: &'static str) -> Test {
-    simulation(name, 0..3)
+    bare_simulation(name, 0..3)
         .seeds(0..steadfast::__private::few_or_all(3, 12))
         .plan(|plan| plan.limits.safety = FOREVER)
         .end_early()
@@ -160,6 +160,7 @@ fn slow_majority_elects_a_stable_leader() {
 #[test]
 fn cluster_of_slow_nodes_bootstraps() {
     for_each_fsync("raft_slow_bootstrap")
+        .boot(default_boot)
         .faults(|seed| slow_from_the_start(&NODES, fsync(seed)))
         .run(|world| async move { check_election(&world, 0).await });
 }
@@ -214,7 +215,7 @@ fn steady_load_is_committed_by_followers_that_respond_after_a_heartbeat() {
 
 #[test]
 fn timeout_of_a_membership_change_includes_the_start_of_the_store() {
-    let test = simulation("raft_change_at_start", 0..1).nodes(1);
+    let test = simulation_without_boot("raft_change_at_start", 0..1).nodes(1);
     let test = test.boot(async |_: Node<SimRuntime>| Ok::<(), TestError>(()));
     let test = test.faults(|_| slow_from_the_start(&NODES[..1], SECOND));
     test.end_early().run(async |world| {

@@ -12,7 +12,7 @@ use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
 use crate::fixture::{
-    Replica, SECOND, SimReplicas, ensure, leader, lock, on_note, put, replica_of, simulation,
+    Replica, SECOND, SimReplicas, bare_simulation, ensure, leader, lock, on_note, put, replica_of,
     store_of,
 };
 
@@ -40,7 +40,7 @@ async fn boot(node: Node<SimRuntime>, nodes: u32) -> Result<(), TestError> {
 /// Returns a test of `nodes` nodes. The leader's disk stalls for `stall` once `STALL` is
 /// noted.
 fn stalled(name: &'static str, nodes: u32, stall: Duration) -> Test {
-    simulation(name, 0..3)
+    bare_simulation(name, 0..3)
         .nodes(nodes)
         .boot(move |node| boot(node, nodes))
         .faults(move |_| {

@@ -11,7 +11,9 @@ use steadfast::{StoreSettings, System, SystemConfig, SystemError};
 use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
-use crate::fixture::{CRASH, NODES, SECOND, ensure, lock, on_note, simulation};
+use crate::fixture::{
+    CRASH, NODES, SECOND, bare_simulation, ensure, limit_to_a_minute, lock, on_note,
+};
 use crate::incidents::Incidents;
 
 /// The size of a large value, in bytes.
@@ -42,13 +44,19 @@ async fn boot(node: Node<SimRuntime>, nodes: u32, config: SystemConfig) -> Resul
 
 /// Returns a test of systems with a Raft store and the settings that `change` makes.
 #[track_caller]
-fn systems(name: &'static str, nodes: u32, change: impl FnOnce(&mut SystemConfig)) -> Test {
+fn bare_systems(name: &'static str, nodes: u32, change: impl FnOnce(&mut SystemConfig)) -> Test {
     let mut config = SystemConfig::default();
     config.store = Some(StoreSettings::raft());
     change(&mut config);
-    simulation(name, 0..2)
+    bare_simulation(name, 0..2)
         .nodes(nodes)
         .boot(move |node| boot(node, nodes, config.clone()))
+}
+
+/// Returns [`bare_systems`] with a safety limit of one minute.
+#[track_caller]
+fn systems(name: &'static str, nodes: u32, change: impl FnOnce(&mut SystemConfig)) -> Test {
+    bare_systems(name, nodes, change).plan(limit_to_a_minute)
 }
 
 /// Waits until the next start of a node has succeeded or failed.
@@ -165,7 +173,7 @@ fn open_slowly(name: &'static str, open: Duration, limit: Duration) {
     // Reading the log would take over two minutes, so it completes when the episode ends.
     let bytes_per_second = 1_000;
     let slow = ExtendedFault::DiskThroughput { bytes_per_second };
-    systems(name, 1, |config| config.start_limit = limit)
+    bare_systems(name, 1, |config| config.start_limit = limit)
         .plan(move |plan| plan.limits.safety = open * 2)
         .faults(move |_| restart(NODES[0], false, slow, open))
         .run(move |world| async move {
@@ -224,7 +232,7 @@ fn snapshot_is_taken_after_snapshot_bytes() {
 #[test]
 fn identity_file_is_repaired_while_the_node_runs() {
     let incidents = Incidents::default().with("the file `identity` of n1 is damaged or missing");
-    systems("raft_scrub_identity", 1, |_| {})
+    bare_systems("raft_scrub_identity", 1, |_| {})
         .plan(|plan| plan.limits.safety = SECOND * 90)
         .checker(move || incidents.clone())
         .run(|world| async move {
