@@ -279,3 +279,77 @@ impl Probes {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn put(key: &str, second: u64, evidence: Evidence) -> Completion {
+        Completion {
+            kind: Kind::Named("put".to_owned()),
+            key: Some(key.to_owned()),
+            invoked: Duration::from_secs(second),
+            evidence,
+            members: Vec::new(),
+            is_resent: false,
+        }
+    }
+
+    fn ok(key: &str, second: u64) -> Completion {
+        put(key, second, Evidence::Served)
+    }
+
+    fn denied(key: &str, second: u64) -> Completion {
+        put(key, second, Evidence::Denied("timeout".to_owned()))
+    }
+
+    /// Returns the probes after faults that end at 10 s, with hosts that are ready at 12 s.
+    fn probes_after(history: &[Completion]) -> Probes {
+        let mut availability = Availability::default();
+        for completion in history {
+            availability.add(completion);
+        }
+        let recovery = Recovery {
+            last_disturbance: Some(Duration::from_secs(10)),
+            ready: Duration::from_secs(12),
+        };
+        availability.probes(&recovery, |_| false)
+    }
+
+    #[test]
+    fn subject_without_a_success_after_the_faults_is_probed() {
+        let doubts = |history: &[Completion]| -> Vec<Doubt> {
+            let probes = probes_after(history).open.into_values();
+            probes.map(|probe| probe.doubt).collect()
+        };
+        assert!(doubts(&[ok("a", 11)]).is_empty());
+        assert!(doubts(&[denied("a", 13)]).is_empty());
+        assert_eq!(doubts(&[ok("a", 1)]), [Doubt::Untested]);
+        assert_eq!(doubts(&[ok("a", 1), denied("a", 11)]), [Doubt::Denied]);
+        assert_eq!(doubts(&[ok("a", 1), denied("a", 13)]), [Doubt::DeniedLater]);
+        let mut history = vec![ok("a", 1), denied("a", 2), ok("b", 11)];
+        assert!(doubts(&history).is_empty());
+        history.extend([denied("a", 13), ok("b", 14)]);
+        assert_eq!(doubts(&history), [Doubt::Key]);
+    }
+
+    #[test]
+    fn denied_probe_is_an_outage_until_it_is_served() {
+        let mut probes = probes_after(&[ok("a", 1)]);
+        probes.add(&denied("a", 20));
+        probes.end_round();
+        assert!(matches!(probes.verdict(), Verdict::Outage(_)));
+        probes.add(&ok("a", 21));
+        assert_eq!(probes.verdict(), Verdict::Available);
+    }
+
+    #[test]
+    fn silent_round_is_undecided_only_after_a_denial() {
+        let mut untested = probes_after(&[ok("a", 1)]);
+        untested.end_round();
+        assert_eq!(untested.verdict(), Verdict::Untested);
+        let mut doubted = probes_after(&[ok("a", 1), denied("a", 13)]);
+        doubted.end_round();
+        assert!(matches!(doubted.verdict(), Verdict::Undecided(_)));
+    }
+}

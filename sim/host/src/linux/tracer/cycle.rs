@@ -262,3 +262,56 @@ fn operands(code: &[u8], registers: &Registers) -> Option<Vec<u64>> {
     addresses.extend(offsets.map(|offset| opcode.segment.wrapping_add(offset)));
     Some(addresses)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{Registers, operands};
+
+    const RBX: u64 = 0x1_0000_1000;
+
+    /// Returns the addresses of an instruction that `ret` follows, without that of the stack.
+    fn addresses(code: &[u8]) -> Option<Vec<u64>> {
+        macro_rules! zeroed {
+            ($($name:ident)*) => { Registers { $($name: 0),* } };
+        }
+        let mut all = zeroed!(rax rbx rcx rdx rsi rdi rbp rsp r8 r9 r10 r11 r12 r13 r14 r15
+            rip eflags orig_rax cs ss ds es fs gs fs_base gs_base);
+        (all.rbx, all.r12, all.r13, all.rip) = (RBX, 0x10, 0x2000, 0x4000);
+        (all.rsp, all.fs_base, all.rdi, all.rsi) = (0x8000, 0x9000, 0xa000, 0xb000);
+        let padded = [code, &[0xc3; 16]].concat();
+        let mut found = operands(&padded, &all)?;
+        assert_eq!(found.remove(0), all.rsp - 8);
+        Some(found)
+    }
+
+    #[test]
+    fn each_addressing_mode_yields_its_effective_address() {
+        let check = |code: &[u8], expected: &[u64]| {
+            assert_eq!(addresses(code).as_deref(), Some(expected), "{code:02x?}");
+        };
+        check(b"\x89\xd8", &[]); // mov eax, ebx
+        check(b"\x8b\x43\xf8", &[RBX - 8]); // mov eax, [rbx - 8]
+        check(b"\x8b\x44\x24\x10", &[0x8010]); // mov eax, [rsp + 16]
+        check(b"\x43\x8b\x84\xa5\0\x01\0\0", &[0x2140]); // mov eax, [r13 + 4 * r12 + 256]
+        check(b"\x8b\x05\x20\0\0\0", &[0x4026]); // mov eax, [rip + 32]
+        check(b"\x64\x48\x8b\x04\x25\x28\0\0\0", &[0x9028]); // mov rax, fs:[40]
+        check(b"\x67\x8b\x03", &[0x1000]); // mov eax, [ebx]
+        check(b"\xf3\xa4", &[0xa000, 0xb000]); // rep movsb
+        check(b"\xf0\x0f\xb1\x0b", &[RBX]); // lock cmpxchg [rbx], ecx
+        check(b"\xf2\x0f\x38\xf1\x03", &[RBX]); // crc32 eax, dword ptr [rbx]
+        check(b"\xc5\xfe\x6f\x03", &[RBX]); // vmovdqu ymm0, [rbx]
+        check(b"\xc4\xc1\x7e\x6f\x45\0", &[0x2000]); // vmovdqu ymm0, [r13]
+        let scaled = [1, 2, 4, 8, 16, 32, 64].map(|factor| RBX + factor);
+        check(b"\x62\xf1\xfe\x48\x6f\x43\x01", &scaled); // vmovdqu64 zmm0, [rbx + 64]
+    }
+
+    #[test]
+    fn instruction_with_incomparable_effects_is_rejected() {
+        assert_eq!(addresses(b"\x0f\x05"), None); // syscall
+        assert_eq!(addresses(b"\x9c"), None); // pushfq
+        assert_eq!(addresses(b"\x0f\xc7\xf0"), None); // rdrand eax
+        assert_eq!(addresses(b"\x0f\xae\x23"), None); // xsave [rbx]
+        assert_eq!(addresses(b"\x0f\xa3\x03"), None); // bt [rbx], eax
+        assert_eq!(addresses(b"\xc4\xe2\x6d\x90\x04\x8b"), None); // vpgatherdd
+    }
+}
