@@ -205,7 +205,8 @@ async fn make_planned_calls(world: &World, in_calm_phase: bool) {
     };
     let mut calls = cues::planned(plan);
     calls.retain(|call| !is_variation(call.operation));
-    calls.retain(|it| (kind != Kind::Chaotic || it.operation.at >= CALM_PHASE) == in_calm_phase);
+    calls
+        .retain(|call| (kind != Kind::Chaotic || call.operation.at >= CALM_PHASE) == in_calm_phase);
     let make = async |planned: Planned<'_>| {
         let operation = planned.operation;
         planned

@@ -360,8 +360,9 @@ impl Losses {
         name: &'a str,
         node: NodeId,
     ) -> impl Iterator<Item = (NodeId, &'a Instance)> {
-        let own = (self.instances.iter())
-            .filter(move |(_, it)| it.name == name && !it.precedes_drains_of.contains(&node));
+        let own = (self.instances.iter()).filter(move |(_, instance)| {
+            instance.name == name && !instance.precedes_drains_of.contains(&node)
+        });
         own.map(|(process, instance)| (process.node, instance))
     }
 
@@ -424,8 +425,9 @@ impl Losses {
         let is_cast = report.is_of_outbox && !is_actor(&name);
         let exposure = case.disturbances.current();
         let is_in_doubt = exposure.affects_store_of(report.by.node, Cause::Accident);
-        let is_held = instance
-            .is_some_and(|it| !it.is_state_reported && (it.exit.is_none() || it.is_interrupted()));
+        let is_held = instance.is_some_and(|instance| {
+            !instance.is_state_reported && (instance.exit.is_none() || instance.is_interrupted())
+        });
         let (is_real, has_cause) = if is_cast && !misbehaves {
             self.check_cast(report, &name, case)
         } else {
@@ -436,7 +438,8 @@ impl Losses {
             let is_unwritten = instance.is_some() && !is_actor(&name) && is_in_doubt;
             let is_real = match (report.states, report.messages) {
                 (0, 0) => {
-                    misbehaves || instance.is_none_or(|it| it.exit != Some(ExitReason::Normal))
+                    misbehaves
+                        || instance.is_none_or(|instance| instance.exit != Some(ExitReason::Normal))
                 }
                 (0, messages) => !is_actor(&name) || self.unreported(&name) >= messages,
                 _ => is_held || is_repeated || is_unwritten,
@@ -455,9 +458,10 @@ impl Losses {
             });
         }
         if let Some(process) = process.filter(|_| !is_cast) {
-            self.update(process, |it| {
-                it.is_reported |= report.states > 0 || report.messages == 0;
-                it.is_state_reported |= report.states > 0 && (is_held || !is_actor(&it.name));
+            self.update(process, |instance| {
+                instance.is_reported |= report.states > 0 || report.messages == 0;
+                instance.is_state_reported |=
+                    report.states > 0 && (is_held || !is_actor(&instance.name));
             });
         }
         // A report of other messages must not account for a later loss.

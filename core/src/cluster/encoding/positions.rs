@@ -90,7 +90,8 @@ fn is_as_by_name<T: Serialize + DeserializeOwned>(value: &T, copy: &T) -> bool {
         return false;
     };
     own.keys().chain(copied.keys()).all(|place| {
-        let [own, copied, first, second] = [&own, &copied, &first, &second].map(|it| it.get(place));
+        let [own, copied, first, second] =
+            [&own, &copied, &first, &second].map(|map| map.get(place));
         copied == own || copied == first || first != second
     })
 }

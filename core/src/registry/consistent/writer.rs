@@ -703,7 +703,8 @@ impl Writer {
             }
             // The record is this transaction's own, so it has taken effect although its response
             // was lost.
-            if flight.record.is_some() && record.and_then(|it| decoded(&it.value)) == flight.record
+            if flight.record.is_some()
+                && record.and_then(|entry| decoded(&entry.value)) == flight.record
             {
                 return self.commit(flight, modified, out);
             }

@@ -331,7 +331,8 @@ impl Results {
     /// Adds a failure whose predecessors have not all completed. It is not part of the digest or the
     /// journal, so a resumed sweep repeats it.
     pub(crate) fn add_out_of_order(&mut self, result: &SeedResult, failed: FailedRun) {
-        let mut figures = Figures::new(self.scenarios.iter().map(|it| it.name.as_str()));
+        let mut figures =
+            Figures::new(self.scenarios.iter().map(|scenario| scenario.name.as_str()));
         figures.add(result);
         accumulate(&mut self.scenarios, &figures.scenarios);
         self.groups.add(failed);

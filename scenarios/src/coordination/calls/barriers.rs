@@ -37,8 +37,9 @@ fn record(entries: &[Entry], generation: Revision) -> Option<&Entry> {
 
 fn participants(entries: &[Entry], generation: Revision) -> impl Iterator<Item = &Entry> {
     let name = format!("{:016x}", generation.0);
-    let is_member =
-        move |it: &&Entry| it.key.rsplit(|byte| *byte == b'/').nth(1) == Some(name.as_bytes());
+    let is_member = move |entry: &&Entry| {
+        entry.key.rsplit(|byte| *byte == b'/').nth(1) == Some(name.as_bytes())
+    };
     entries.iter().filter(is_member)
 }
 
@@ -223,7 +224,8 @@ impl Client {
         let Some(entries) = self.entries_at(DOUBLE, record.mod_revision).await? else {
             return Ok(());
         };
-        let sessions = Vec::from_iter(participants(&entries, generation).filter_map(|it| it.lease));
+        let sessions =
+            Vec::from_iter(participants(&entries, generation).filter_map(|entry| entry.lease));
         let own = guard.session().id();
         ensure!(self, sessions.len() as u64 == count && sessions.contains(&own), PASS_IS_STORED:
             "{own} entered generation {generation} of {count}, which has {}", listed(&sessions));

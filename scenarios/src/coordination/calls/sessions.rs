@@ -55,9 +55,10 @@ impl Client {
     /// Makes a call.
     pub(crate) fn call(&mut self, call: Call) -> BoxFuture<'_, Checked> {
         match call {
-            Call::Mutex | Call::MultiLock | Call::ReadWriteLock | Call::Semaphore => {
-                self.in_session(Reuse::Any, move |it, used| Box::pin(it.lock(call, used)))
-            }
+            Call::Mutex | Call::MultiLock | Call::ReadWriteLock | Call::Semaphore => self
+                .in_session(Reuse::Any, move |this, used| {
+                    Box::pin(this.lock(call, used))
+                }),
             // The candidates of one session would share their leadership.
             Call::Campaign => self.in_session(Reuse::Idle, |it, used| Box::pin(it.campaign(used))),
             Call::Observe => self.in_session(Reuse::Any, |this, used| Box::pin(this.observe(used))),

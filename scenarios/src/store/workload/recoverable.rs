@@ -477,7 +477,8 @@ mod tests {
                 synced: version(Some(bytes)),
                 latest: version(Some(bytes)),
             };
-            let [copy, again] = [true, false].map(|it| copies.get(&store, &file, it).unwrap());
+            let [copy, again] =
+                [true, false].map(|is_undone| copies.get(&store, &file, is_undone).unwrap());
             assert!(std::sync::Arc::ptr_eq(&copy, &again));
             let (recovered, _) = load(&store, Files::from([(name.clone(), copy)]));
             let vote = recovered.ok().flatten().and_then(|found| found.vote);

@@ -60,7 +60,8 @@ async fn run(
     if !Progress::with(runtime, |progress| progress.nodes.contains_key(name)) {
         return run_here(runtime, name, process).await;
     }
-    if let Some(Turn::Idle(waker)) = Progress::with(runtime, |it| it.turns.insert(name, Turn::Due))
+    if let Some(Turn::Idle(waker)) =
+        Progress::with(runtime, |progress| progress.turns.insert(name, Turn::Due))
     {
         waker.wake();
     }

@@ -132,8 +132,9 @@ impl Classifier {
             }
             Err(error) => {
                 let is_certain = event.kind() == EventType::Fail;
-                let may_exist = (members.iter())
-                    .any(|it| self.indeterminate.contains(it) && !self.reusable.contains(it));
+                let may_exist = (members.iter()).any(|member| {
+                    self.indeterminate.contains(member) && !self.reusable.contains(member)
+                });
                 if !is_certain && (self.is_repetition || !has_unique_values(judgement)) {
                     self.indeterminate.extend(members.iter().cloned());
                 }

@@ -154,7 +154,7 @@ impl Counts {
             holding.members.clear();
         }
         for mut holding in inventory {
-            holding.members.sort_by_key(|it| it.created_at);
+            holding.members.sort_by_key(|member| member.created_at);
             let site = Site::within(&holding.owner, holding.resource.words().0);
             let group = Kind::Resource(holding.resource).of(holding.host, site);
             self.holdings.insert(group, holding);

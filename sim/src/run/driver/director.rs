@@ -162,7 +162,7 @@ impl<'a> Director<'a> {
             return self.stop().await;
         };
         self.publish_counts();
-        if self.query(|it, _| it.census_run.is_some()) {
+        if self.query(|checker, _| checker.census_run.is_some()) {
             return self.take_census().await;
         }
         self.stop_test(policy).await?;
@@ -180,7 +180,7 @@ impl<'a> Director<'a> {
             return;
         }
         self.shared.lock().conclude(now);
-        let tasks = self.query(|it, _| it.tasks.numbers());
+        let tasks = self.query(|checker, _| checker.tasks.numbers());
         inspect(&self.shared, tasks, STALLED_MAX);
         let deadline = self.after(INSPECTION_TIME).as_nanos();
         self.shared

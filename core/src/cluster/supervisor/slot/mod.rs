@@ -619,7 +619,8 @@ impl Slot {
         if let Some(inherited) = self.inherited.take_if(|it| Some(it.start) != start) {
             // While its lease lasts, only a write of this host ends its ownership. The record may
             // have been deleted and created again since.
-            let owned = owned.filter(|it| it.created == inherited.start.0 || inherited.stored == 0);
+            let owned =
+                owned.filter(|owned| owned.created == inherited.start.0 || inherited.stored == 0);
             let stored = if owned.is_some() { 0 } else { inherited.stored };
             fx.push(Effect::DropMessages { stored });
             // The write that released the child has marked this loss already.

@@ -127,9 +127,10 @@ impl Followers {
     /// has made progress since `since`.
     pub(crate) fn purge_limit(&self, since: Timestamp) -> u64 {
         let state = self.0.lock();
-        let active = state.followers.values().filter_map(|it| {
-            it.hold
-                .filter(|hold| hold.transferred_at.max(it.advanced_at) >= since)
+        let active = state.followers.values().filter_map(|follower| {
+            follower
+                .hold
+                .filter(|hold| hold.transferred_at.max(follower.advanced_at) >= since)
         });
         active.map(|hold| hold.after).min().unwrap_or(u64::MAX)
     }

@@ -193,7 +193,7 @@ impl RunArguments {
                 let quick = catalogue.select(&[], "run", |entry| {
                     entry.is_scenario() && (catalogue.builtins.is_quick)(entry.scenario.name())
                 })?;
-                resolved.scenarios = quick.iter().map(|it| it.name().to_owned()).collect();
+                resolved.scenarios = quick.iter().map(|entry| entry.name().to_owned()).collect();
             }
         }
         if self.no_config {

@@ -154,10 +154,11 @@ impl Load {
             )?;
             let reply_by = rejected.deadline.unwrap_or_default() - self.timeout / 8;
             // Only a full mailbox is cleared of the calls that those ahead of them would make late.
-            let is_pending = |it: &&Sent| match journal.iter().find(|entry| entry.0 == it.number) {
-                Some((_, began_at)) => *began_at + self.pace > at,
-                None => it.returned_at > at,
-            };
+            let is_pending =
+                |call: &&Sent| match journal.iter().find(|entry| entry.0 == call.number) {
+                    Some((_, began_at)) => *began_at + self.pace > at,
+                    None => call.returned_at > at,
+                };
             let ahead = sent[..rejected.number as usize].iter().filter(is_pending);
             let handlers = 2 + u32::from(may_fill) * MAILBOX_LEN.min(ahead.count() as u32);
             let is_due = at + (self.pace + TICK) * handlers >= reply_by;

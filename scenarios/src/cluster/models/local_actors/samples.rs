@@ -55,7 +55,7 @@ pub(super) async fn check(world: &World, node: &Node, rng: &mut Rng) -> Checked 
         }
         addresses.push(address);
     }
-    let full = backlogs.iter().filter(|it| **it == MESSAGES_MAX).count();
+    let full = backlogs.iter().filter(|len| **len == MESSAGES_MAX).count();
     let lens = (0..=MESSAGES_MAX).rev();
     let longest = lens.flat_map(|len| backlogs.iter().filter(move |backlog| **backlog == len));
     let longest = Vec::from_iter(longest.copied().take(LISTED_MAX));

@@ -310,7 +310,7 @@ impl<const RELEASE: u32> Planner<RELEASE> {
         )?;
         let limit = match journal.trouble {
             Trouble::None => SLACK,
-            Trouble::FailingHandlers if own.is_some_and(|it| it.may_back_off) => return Ok(()),
+            Trouble::FailingHandlers if own.is_some_and(|own| own.may_back_off) => return Ok(()),
             Trouble::FailingHandlers => SLACK + SECOND,
             Trouble::Any => return Ok(()),
         };
@@ -329,7 +329,8 @@ impl<const RELEASE: u32> Planner<RELEASE> {
             .find(|reminder| reminder.due + SLACK < now + journal.idle_limit);
         expect_matches!("a near reminder prevents a passivation", near, None)?;
         let idle = instance.reminded_at.map(|at| now.saturating_sub(at));
-        let is_in_time = !instance.is_only_reminded || idle.is_some_and(|it| it < SECOND + SLACK);
+        let is_in_time =
+            !instance.is_only_reminded || idle.is_some_and(|idle| idle < SECOND + SLACK);
         expect_matches!("an alarm activates an actor only for its reminders", idle, _ if is_in_time)
     }
 }

@@ -455,7 +455,8 @@ impl Client {
         let read = Read::new(KeyRange::prefix(prefix.as_str()));
         let entries = self.link.store.read(read).await?.entries;
         let entries = entries.iter().filter(|entry| !entry.value.is_empty());
-        let keys = entries.map(|it| String::from_utf8_lossy(&it.key[prefix.len()..]).into_owned());
+        let keys =
+            entries.map(|entry| String::from_utf8_lossy(&entry.key[prefix.len()..]).into_owned());
         expect_eq!(
             "the states in the store",
             Vec::from_iter(keys),

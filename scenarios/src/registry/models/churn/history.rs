@@ -104,7 +104,8 @@ impl History {
         let position = positions.entry(process.node).or_default();
         let claim = self.claims.get(&(key.clone(), process));
         let mut versions = claim.iter().flat_map(|claim| &claim.versions);
-        let version = versions.find(|it| it.end > *position && it.metadata == *metadata);
+        let version =
+            versions.find(|version| version.end > *position && version.metadata == *metadata);
         *position = version.map_or(0, |version| version.start).max(*position);
         version.is_some()
     }

@@ -451,8 +451,9 @@ impl Model {
                     FIELDS.map(|field| owner.meta(field))
                 )?;
                 let mut clashes = owner.scopes();
-                clashes
-                    .retain(|it| observer.list(&it.0).is_ok() && !observer.scopes().contains(it));
+                clashes.retain(|scope| {
+                    observer.list(&scope.0).is_ok() && !observer.scopes().contains(scope)
+                });
                 expect_matches!(
                     "converged scopes",
                     (kind, &clashes[..]),

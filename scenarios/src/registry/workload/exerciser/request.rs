@@ -244,9 +244,10 @@ impl Request {
                 }
                 Err(error) => Err(error.as_ref().clone()),
             },
-            Self::Unregister(removal) => {
-                registry.unregister(removal).await.map(|it| removed(&[it]))
-            }
+            Self::Unregister(removal) => registry
+                .unregister(removal)
+                .await
+                .map(|entry| removed(&[entry])),
             Self::UnregisterMatching(scope, asked, owner) => {
                 let query = query(&asked);
                 let result = registry.unregister_matching(&scope, &query, owner).await;

@@ -179,8 +179,9 @@ impl Subscriber {
 
     fn reset(&mut self, on: &Exerciser, snapshot: &Snapshot, is_resync: bool) {
         let mut filters = self.filters.iter_mut();
-        let filter =
-            filters.find(|it| it.scope == snapshot.scope && query(&it.asked) == snapshot.query);
+        let filter = filters.find(|filter| {
+            filter.scope == snapshot.scope && query(&filter.asked) == snapshot.query
+        });
         let Some(filter) = filter.filter(|filter| is_resync || filter.view.is_none()) else {
             return ensure!(on.runtime, false, NOTICES_MATCH:
                 "no filter awaits a snapshot of {}", snapshot.scope);

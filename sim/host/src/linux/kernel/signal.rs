@@ -567,7 +567,8 @@ pub(super) fn kill(call: Call<'_>, target: i32, thread: Option<i32>, signal: i32
         let signals = &receiver.signals;
         signal == libc::SIGSTOP || !signals.handles(signal) && !signals.ignores(signal)
     };
-    if (libc::SIGSTOP..=libc::SIGTTOU).contains(&signal) && receivers.iter().any(|it| suspends(it))
+    if (libc::SIGSTOP..=libc::SIGTTOU).contains(&signal)
+        && receivers.iter().any(|receiver| suspends(receiver))
     {
         return unsupported("job control");
     }
