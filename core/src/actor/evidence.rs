@@ -185,7 +185,9 @@ impl Step {
     pub(super) fn attest_as<A>(self, runtime: &AnyRuntime, key: &str) {
         if let Some(parts) = self.0 {
             let (actor, key) = (type_name::<A>(), Label::from(key.to_owned()));
-            let phrases = parts.iter().map(|(it, value)| (it.phrase(), value.clone()));
+            let phrases = parts
+                .iter()
+                .map(|(part, value)| (part.phrase(), value.clone()));
             let step = ActorEvidence::Step {
                 actor,
                 key: key.clone(),

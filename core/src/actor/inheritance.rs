@@ -25,7 +25,9 @@ pub(super) fn packer<A: ClusterActor>() -> Packer {
         forget: |mut messages, stored| {
             if let Some(inheritance) = messages.downcast_mut::<Inheritance<A>>() {
                 // The report has only a number, so it does not matter which ones remain.
-                let sends = inheritance.envelopes.extract_if(.., |it| it.must_be_kept());
+                let sends = inheritance
+                    .envelopes
+                    .extract_if(.., |envelope| envelope.must_be_kept());
                 sends.take(stored).for_each(drop);
             }
         },

@@ -154,7 +154,11 @@ impl Intake {
     }
 
     pub(super) fn next_read(&mut self) -> Read {
-        match self.ending.as_mut().and_then(|it| it.request.as_mut()) {
+        match self
+            .ending
+            .as_mut()
+            .and_then(|ending| ending.request.as_mut())
+        {
             None => Read::Wait,
             Some(ExitRequest { remaining: 0, .. }) => Read::Ended,
             Some(request) => {

@@ -160,7 +160,9 @@ impl Reminders {
     }
 
     pub(super) fn messages_mut(&mut self) -> impl Iterator<Item = &mut Value> {
-        self.pending.iter_mut().map(|it| &mut it.message)
+        self.pending
+            .iter_mut()
+            .map(|reminder| &mut reminder.message)
     }
 
     pub(super) fn first_due(&self) -> DueTime {

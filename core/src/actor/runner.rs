@@ -208,7 +208,11 @@ impl<A: Actor> Runner<A> {
 
     /// Returns the sequence numbers of the messages in the mailbox, and of those to itself.
     pub(super) fn backlog(&self) -> [Range<u64>; 2] {
-        let own = self.context.timers.as_ref().map(|it| it.own_numbers());
+        let own = self
+            .context
+            .timers
+            .as_ref()
+            .map(|timers| timers.own_numbers());
         [
             self.intake.numbers(self.mailbox.len()),
             own.unwrap_or_default(),

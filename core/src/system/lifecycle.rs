@@ -153,7 +153,10 @@ impl Parts {
 
     /// Returns the supervisors that have started, oldest first, each with its name.
     fn supervisors(&self) -> Vec<(&'static str, SupervisorRef)> {
-        let application = self.system.as_ref().and_then(|it| it.supervisor().ok());
+        let application = self
+            .system
+            .as_ref()
+            .and_then(|system| system.supervisor().ok());
         let trees = [
             (SYSTEM, self.components.as_ref()),
             (APPLICATION, application),

@@ -114,7 +114,9 @@ impl Components {
         let raft = self.raft.clone();
         move || {
             let peers = node.reporter().peers(node.runtime()).into_iter();
-            let up = peers.filter(|peer| peer.presence.is_up()).map(|it| it.node);
+            let up = peers
+                .filter(|peer| peer.presence.is_up())
+                .map(|peer| peer.node);
             let found = up.chain([node.runtime().node()]);
             #[cfg(feature = "raft")]
             if let Some(status) = raft.as_ref().and_then(crate::store::RaftStore::status) {

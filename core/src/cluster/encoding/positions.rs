@@ -42,7 +42,9 @@ fn verify<T: Serialize + DeserializeOwned>(
         // A field that is only written equals its copy while it has its default value, which
         // proves nothing about the next value.
         let reads_all = to_named(value, Form::Compact).is_ok_and(|named| {
-            fields::are_read(&named, &sites.fields, &|it| decode_named::<T>(it).is_ok())
+            fields::are_read(&named, &sites.fields, &|bytes| {
+                decode_named::<T>(bytes).is_ok()
+            })
         });
         let copied = Contents::of(&copy);
         // Such a field can make up for an omitted one. The elements between them may then merely

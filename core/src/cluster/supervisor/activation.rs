@@ -42,7 +42,9 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
         let batch_len = len_max.saturating_sub(hosts).max(len_max.div_ceil(2));
         let batch_len = runtime.threshold("cluster.activations", batch_len);
         for group in requests.chunks(batch_len * IN_FLIGHT_MAX) {
-            let writes = group.chunks(batch_len).map(|it| create(directory, it));
+            let writes = group
+                .chunks(batch_len)
+                .map(|batch| create(directory, batch));
             let Some(error) = join_all(writes).await.into_iter().find_map(Result::err) else {
                 is_failing = false;
                 continue;
@@ -75,7 +77,10 @@ fn place<'a>(view: &View, batch: &'a [Key]) -> (Vec<(&'a Key, Record)>, Transact
     let mut created = Vec::new();
     let (_, hosts) = view.newest_hosts();
     let mut owners = BTreeSet::new();
-    for key in batch.iter().filter(|it| view.activations.contains_key(it)) {
+    for key in batch
+        .iter()
+        .filter(|key| view.activations.contains_key(key))
+    {
         let mut record = Record::new(Vec::new().into());
         let nodes = hosts.choices(&key.scope, &record);
         if let Some(node) = placement::by_hash(key, &record, &nodes) {

@@ -369,7 +369,10 @@ impl<'a> Children<'a> {
         if let Effect::Request { .. } | Effect::Close | Effect::Abort | Effect::Settled = effect {
             mode.record_progress(now);
         }
-        let instance = self.entries.get(key).and_then(|it| it.instance.as_ref());
+        let instance = self
+            .entries
+            .get(key)
+            .and_then(|entry| entry.instance.as_ref());
         attest_rebalancing(hub.runtime(), &effect, instance);
         match (effect, instance) {
             (Effect::Request { terms }, Some(instance)) => {
@@ -394,7 +397,10 @@ impl<'a> Children<'a> {
             (Effect::AwaitSends, _) => mode.record_progress(now),
             (Effect::AwaitRoom, _) => self.due.extend([key.clone()]),
             (Effect::DropMessages { stored }, _) => {
-                let messages = self.entries.get_mut(key).and_then(|it| it.messages.take());
+                let messages = self
+                    .entries
+                    .get_mut(key)
+                    .and_then(|entry| entry.messages.take());
                 if let Some((messages, packer)) = messages.zip(child_type.packer) {
                     (packer.forget)(messages, stored);
                 }

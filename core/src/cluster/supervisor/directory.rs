@@ -153,7 +153,10 @@ impl Directory {
     pub(super) fn change<T>(&self, change: impl FnOnce(&mut View) -> T) -> T {
         let mut view = self.view.lock();
         let output = change(&mut view);
-        let host = view.changed.as_mut().and_then(|it| it.waker.take());
+        let host = view
+            .changed
+            .as_mut()
+            .and_then(|changed| changed.waker.take());
         let senders = std::mem::take(&mut view.settled);
         drop(view);
         host.into_iter().chain(senders).for_each(Waker::wake);

@@ -323,7 +323,11 @@ impl<'a> Writes<'a> {
         let mut is_confirmed = false;
         while self.offer.record.as_ref() != Some(record) {
             // The write of another record is abandoned, and may still take effect.
-            let writing = self.offer.writing.take().filter(|it| it.record == *record);
+            let writing = self
+                .offer
+                .writing
+                .take()
+                .filter(|write| write.record == *record);
             let writing = writing.unwrap_or_else(|| HostWrite {
                 record: record.clone(),
                 outcome: self.put_host(record, delay),

@@ -249,7 +249,9 @@ impl Backend for Consistent {
     fn audit(&self) -> Vec<Label> {
         let (host, state) = (&self.shared.host, self.shared.lock());
         let view = &state.view;
-        let mut problems = view.table.audit(&|it| !host.is_local(it) || host.lives(it));
+        let mut problems = view
+            .table
+            .audit(&|process| !host.is_local(process) || host.lives(process));
         problems.extend(self.shared.readers.check_len(&view.table).err());
         let (visible, seen) = (view.entries.len(), view.table.counts().0);
         if visible != seen {

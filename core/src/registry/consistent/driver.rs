@@ -286,7 +286,9 @@ impl Driver<'_> {
             let response = self.store.transact(transaction).await;
             if let Ok(done) = &response {
                 // Only the watch has the cause of another node's removal.
-                let watched = self.shared.until(|it| !it.writer.overtakes_watch(done));
+                let watched = self
+                    .shared
+                    .until(|state| !state.writer.overtakes_watch(done));
                 timeout(runtime, config.retry, watched).await.unwrap_or(());
             }
             let has_failed = response.is_err();

@@ -374,7 +374,9 @@ impl State {
                 is_fresh: first.is_none(),
             });
         }
-        let in_order = claims.iter().filter_map(|it| writes.remove(&it.store_key));
+        let in_order = claims
+            .iter()
+            .filter_map(|claim| writes.remove(&claim.store_key));
         let writes = in_order.map(|(_, write)| write).collect();
         Ok((Plan::Register(claims), writes))
     }

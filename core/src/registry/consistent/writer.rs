@@ -709,7 +709,11 @@ impl Writer {
                 return self.commit(flight, modified, out);
             }
             session.written = modified;
-            let read = flight.writes.iter().filter(|_| is_direct).map(|it| &it.key);
+            let read = flight
+                .writes
+                .iter()
+                .filter(|_| is_direct)
+                .map(|write| &write.key);
             seen = states(read, found(done));
         } else if flight.awaits == Awaited::Fence {
             session.written = done.revision;

@@ -359,7 +359,11 @@ mod tests {
             } else {
                 assert_eq!(map.remove(&key), model.remove(&key));
             }
-            assert!(map.pages.iter().all(|it| it.last == it[it.len() - 1].0));
+            assert!(
+                map.pages
+                    .iter()
+                    .all(|page| page.last == page[page.len() - 1].0)
+            );
             assert_eq!(map.get(&random), model.get(&random));
             if step % 500 == 0 {
                 clones.push((map.clone(), model.clone()));

@@ -128,7 +128,9 @@ impl Slot {
                 if let State::Idle(wait) = &mut self.state {
                     *wait = Wait::Nothing;
                 }
-                let stable_at = self.instance().map(|it| it.started_at + env.policy.period);
+                let stable_at = self
+                    .instance()
+                    .map(|instance| instance.started_at + env.policy.period);
                 let stable_at = stable_at.filter(|at| record.is_on_probation() && env.now < *at);
                 stable_at.unwrap_or(Timestamp::MAX)
             }
@@ -191,7 +193,10 @@ impl Slot {
             // Mail stays in the record for any other host, unless the record is about to be deleted.
             has_leftover: self.inherited.is_some()
                 || stored.record.phase == Phase::Stopping && self.waiting_mail(env).is_some(),
-            loses_sends: self.inherited.as_ref().is_some_and(|it| it.loses_sends),
+            loses_sends: self
+                .inherited
+                .as_ref()
+                .is_some_and(|inherited| inherited.loses_sends),
             is_stable: exited.map_or_else(
                 || running.has_run && instance.is_some_and(has_lasted),
                 |exited| exited.is_stable,
@@ -282,7 +287,10 @@ impl Slot {
     /// Keeps an actor's interruption beyond the deletion of its record, until an instance hands over.
     fn interruption(&self, is_deletion: bool, env: &Env<'_>) -> Option<Interruption> {
         let record = &env.stored?.record;
-        let is_interrupted = match self.exit().map(|it| (&it.termination, it.run.has_run)) {
+        let is_interrupted = match self
+            .exit()
+            .map(|exit| (&exit.termination, exit.run.has_run))
+        {
             Some((Termination::Finished | Termination::Stopped(_), _)) => {
                 let is_marked = env.kind.is_on_demand && env.hosts.may_be_marked(env.key);
                 return is_marked.then_some(Interruption::Clear);

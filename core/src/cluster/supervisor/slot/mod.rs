@@ -362,7 +362,9 @@ impl Inherited {
         Self {
             start: (created, starts + 1),
             has_sends,
-            loses_sends: packed.as_ref().map_or(has_sends, |it| !it.is_complete),
+            loses_sends: packed
+                .as_ref()
+                .map_or(has_sends, |packed| !packed.is_complete),
             mail: packed.map(|packed| packed.mail),
             stored: 0,
         }
@@ -598,7 +600,10 @@ impl Slot {
             owned.is_none_or(|stored| stored.record.extension.lost_start >= Some(lost.start))
         });
         // The record no longer names this start, so another instance may already be running.
-        if self.instance().is_some_and(|it| Some(it.start) != start) {
+        if self
+            .instance()
+            .is_some_and(|instance| Some(instance.start) != start)
+        {
             self.kill(None, fx);
             if let State::Exited(_, exited) = &self.state {
                 self.state = State::Idle(exited.restart_at.map_or(Wait::Nothing, Wait::Backoff));
@@ -616,7 +621,10 @@ impl Slot {
                 *wait = Wait::Nothing;
             }
         }
-        if let Some(inherited) = self.inherited.take_if(|it| Some(it.start) != start) {
+        if let Some(inherited) = self
+            .inherited
+            .take_if(|inherited| Some(inherited.start) != start)
+        {
             // While its lease lasts, only a write of this host ends its ownership. The record may
             // have been deleted and created again since.
             let owned =

@@ -223,7 +223,10 @@ impl World {
 
     fn put(&mut self, record: Option<Record>) {
         self.commit(|keys| {
-            let created = keys.record.as_ref().map_or(keys.revision, |it| it.created);
+            let created = keys
+                .record
+                .as_ref()
+                .map_or(keys.revision, |old| old.created);
             keys.record = record.map(|record| StoredRecord {
                 record,
                 created,
@@ -354,7 +357,9 @@ impl Model {
         // A host that gives up cannot know whether its release has passed the mail on.
         let reports_mail = |effect: &Effect| matches!(effect, Effect::Report(Problem::MailLost(_)));
         world.has_lost |= is_writing && a.mode.is_over() && effects.iter().any(reports_mail);
-        let has_turn = effects.iter().any(|it| matches!(it, Effect::QueueMove));
+        let has_turn = effects
+            .iter()
+            .any(|effect| matches!(effect, Effect::QueueMove));
         self.perform(world, effects);
         if has_turn {
             self.step(node, Input::Turn { is_optional: false });
@@ -490,7 +495,9 @@ impl Model {
             });
         }
         if world.watch.is_some() {
-            add("A's watch ends", Turn::Event, &|it| it.world.watch = None);
+            add("A's watch ends", Turn::Event, &|node| {
+                node.world.watch = None
+            });
         }
     }
 
