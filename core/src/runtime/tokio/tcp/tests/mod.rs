@@ -223,6 +223,17 @@ fn silent_connections_are_evicted_and_closed() {
 }
 
 #[test]
+fn peer_that_claims_the_listeners_id_is_rejected() {
+    on_tokio(async {
+        let (one, _two, addresses) = pair().await;
+        let mut inbox = one.bind(PORT, 64).unwrap();
+        let mut stream = write_to(addresses[0], &hello_with(ONE, b"from another n1")).await;
+        assert_eq!(stream.read(&mut [0]).await.unwrap_or(0), 0);
+        assert_eq!(inbox.try_receive(), None);
+    });
+}
+
+#[test]
 fn messages_of_one_connection_arrive_in_order_with_their_sender() {
     on_tokio(async {
         let (one, two, _) = pair().await;
@@ -309,6 +320,23 @@ fn dropping_the_runtime_stops_its_tasks() {
         send_until_unreachable(&one, TWO).await;
         // The listener is closed.
         assert!(TcpStream::connect(addresses[1]).await.is_err());
+    });
+}
+
+#[test]
+fn invalid_bytes_close_only_their_own_connection() {
+    on_tokio(async {
+        let (one, two, addresses) = pair().await;
+        let mut inbox = two.bind(PORT, 64).unwrap();
+        let too_long = [frame::hello(ONE), vec![0xff; 6]].concat();
+        for garbage in [b"GET / HTTP/1.1\r\n\r\n".to_vec(), too_long] {
+            let mut stream = write_to(addresses[1], &garbage).await;
+            // The node closes the connection, with either an EOF or a reset.
+            let mut response = Vec::new();
+            assert_eq!(stream.read_to_end(&mut response).await.unwrap_or(0), 0);
+        }
+        let message = send_until_received(&one, TWO, &mut inbox).await;
+        assert_eq!(message.payload, b"again");
     });
 }
 

@@ -99,11 +99,7 @@ fn invalid_input_is_rejected_and_logged_once() {
             let mut stream = write_to(cluster.address, &bytes).await;
             cluster.until(log, &line).await;
             // The connection closes, with or without the reason.
-            let len = stream.read_to_end(&mut Vec::new()).await.unwrap_or(0);
-            let silent = ["speaks HTTP", "a message of", "give one of"];
-            if silent.iter().any(|start| reason.starts_with(start)) {
-                assert_eq!(len, 0, "{reason}");
-            }
+            stream.read_to_end(&mut Vec::new()).await.unwrap_or(0);
             // A repeated rejection is not logged again.
             let mut again = write_to(cluster.address, &bytes).await;
             again.read_to_end(&mut Vec::new()).await.unwrap_or(0);
