@@ -283,6 +283,11 @@ impl ServiceTable {
                 reason: reason.clone(),
             });
         }
+        // A service that has finished or has declined to start was healthy until now.
+        let service = self.services.get(name);
+        if service.is_some_and(|service| service.last_health.is_some()) {
+            self.emit_health_change(name, events);
+        }
     }
 
     /// Returns the first dependency that was restarted while the service was down.

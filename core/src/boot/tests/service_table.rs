@@ -5,6 +5,7 @@ use crate::boot::health::{Observation, Thresholds};
 use crate::boot::plan::BootPlan;
 use crate::boot::service_table::{ServiceOptions, ServiceTable};
 use crate::event::{BootEvent, HealthStatus, SupervisionEvent};
+use crate::label::Label;
 use crate::process::ExitReason;
 use crate::runtime::Timestamp;
 use crate::testing::process;
@@ -83,6 +84,25 @@ fn service_that_restarts_alone_is_not_reported_as_a_dependent() {
     handle(&mut table, &started("disk", 6));
     let along = handle(&mut table, &started("web", 7));
     assert_eq!(dependents_restarted(&along), 1);
+}
+
+#[test]
+fn failed_start_of_a_healthy_service_changes_its_health() {
+    let mut table = booted();
+    handle(&mut table, &exited("web", 3));
+    let (supervisor, child) = (process(1), Label::from("web"));
+    let failed = SupervisionEvent::ChildStartFailed {
+        supervisor,
+        child: child.clone(),
+        reason: ExitReason::failed("no port"),
+    };
+    let ignored = SupervisionEvent::ChildIgnored { supervisor, child };
+    handle(&mut table, &ignored);
+    let events = handle(&mut table, &failed);
+    let [BootEvent::HealthChanged { to, .. }] = events[..] else {
+        panic!("{events:?}");
+    };
+    assert_eq!(to, HealthStatus::Unhealthy);
 }
 
 #[test]

@@ -219,6 +219,17 @@ struct Service {
     successes: u32,
 }
 
+impl Service {
+    fn check_health_is_reported(&self, name: &Label, findings: &mut Findings) {
+        if self.reported_health != self.expected_health {
+            let reported = or_none(self.reported_health.map(health));
+            let expected = or_none(self.expected_health.map(health));
+            let detail = format!("{name} is reported as {reported}, expected {expected}");
+            findings.violated(HEALTH_MATCHES_CHECKS, detail);
+        }
+    }
+}
+
 impl Boots {
     /// Creates the checker.
     #[must_use]
@@ -512,7 +523,11 @@ impl Boot {
             findings.violated(RESTART_ATTRIBUTED, detail);
         }
         self.begin(name);
+        let is_live = self.is_live();
         let service = self.services.entry(name.clone()).or_default();
+        if is_live && service.reported_health.is_some() {
+            service.check_health_is_reported(name, findings);
+        }
         service.process = Some(process);
         service.state = Some(ServiceStateNote::Running);
         service.starts += 1;
@@ -542,11 +557,8 @@ impl Boot {
         if service.process != Some(process) {
             return;
         }
-        if running && service.reported_health != service.expected_health {
-            let reported = or_none(service.reported_health.map(health));
-            let expected = or_none(service.expected_health.map(health));
-            let detail = format!("{name} is reported as {reported}, expected {expected}");
-            findings.violated(HEALTH_MATCHES_CHECKS, detail);
+        if running {
+            service.check_health_is_reported(name, findings);
         }
         if result == HealthStatus::Unhealthy {
             service.successes = 0;

@@ -110,3 +110,17 @@ fn health_must_follow_from_checks() {
     let early = up().checked(Unhealthy).health_changed(Healthy, Unhealthy);
     assert_eq!(violated(early), [invariant]);
 }
+
+#[test]
+fn health_of_a_service_that_was_down_must_be_reported_before_its_next_start() {
+    use HealthStatus::{Healthy, Unhealthy};
+    let down = || {
+        let service = "store".into();
+        up().exit_child("store", 2, ExitReason::failed("boom"))
+            .boots(BootEvent::ServiceStopped { service })
+    };
+    let reported = down().health_changed(Healthy, Unhealthy);
+    assert!(violated(reported.starts_service("store", 4)).is_empty());
+    let silent = down().starts_service("store", 4);
+    assert_eq!(violated(silent), ["health_is_what_checks_say"]);
+}
