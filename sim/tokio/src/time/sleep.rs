@@ -72,7 +72,7 @@ impl Sleep {
     #[must_use]
     pub fn is_elapsed(&self) -> bool {
         match &self.timer {
-            Timer::Simulated { timer } => matches!(timer.state, State::Elapsed),
+            Timer::Simulated { timer } => timer.is_elapsed(),
             Timer::Tokio { sleep } => sleep.is_elapsed(),
         }
     }
@@ -118,6 +118,7 @@ enum State {
     Idle,
     Running {
         sleep: Pin<Box<dyn Future<Output = ()> + Send + Sync>>,
+        due: Timestamp,
         /// The waker of the waiting task.
         waker: Waker,
     },
@@ -130,6 +131,14 @@ impl NodeTimer {
             node,
             deadline,
             state: State::Idle,
+        }
+    }
+
+    fn is_elapsed(&self) -> bool {
+        match self.state {
+            State::Idle => false,
+            State::Running { due, .. } => self.node.now() >= due,
+            State::Elapsed => true,
         }
     }
 
@@ -166,12 +175,13 @@ impl NodeTimer {
         if self.deadline < now {
             return State::Elapsed;
         }
-        // Always fire strictly later than now, or a sleep loop could keep time from advancing.
+        // Even a deadline of now fires later, or a loop of `sleep(ZERO)` would keep time still.
         let ahead = u64::try_from((self.deadline - now).as_nanos()).unwrap_or(u64::MAX);
         let tick = self.node.now().0.saturating_add(ahead) / TICK + 1;
         let due = Timestamp(tick.saturating_mul(TICK));
         State::Running {
             sleep: Box::pin(self.node.sleep_until(due)),
+            due,
             waker: own_waker(waker),
         }
     }

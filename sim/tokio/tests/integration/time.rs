@@ -18,6 +18,7 @@ crate::behaviours! {
     sleep_can_be_reset
     reset_sleep_wakes_its_task
     sleep_reports_its_deadline
+    sleep_is_elapsed_before_it_is_polled_again
     timeout_returns_a_timely_result
     timeout_fires_on_a_pending_future
     timeout_drops_its_future
@@ -122,6 +123,14 @@ async fn sleep_reports_its_deadline() -> (bool, bool, bool) {
     let before = waiting.is_elapsed();
     waiting.as_mut().await;
     (waiting.deadline() == deadline, before, waiting.is_elapsed())
+}
+
+async fn sleep_is_elapsed_before_it_is_polled_again() -> (bool, bool) {
+    let mut waiting = Box::pin(sleep(millis(20)));
+    let polled = timeout(millis(10), waiting.as_mut()).await;
+    let before = polled.is_ok() || waiting.is_elapsed();
+    sleep(millis(20)).await;
+    (before, waiting.is_elapsed())
 }
 
 async fn timeout_returns_a_timely_result() -> Option<u32> {
