@@ -1,4 +1,5 @@
-//! Notifications of changes to files. Opening and reading a file are not reported.
+//! Notifications of changes to files. Opening and reading a file are not reported, and a deletion
+//! is reported at once, even if the file is still open.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -154,13 +155,17 @@ pub(super) fn moved(kernel: &Kernel, inode: Option<u64>) {
     notify_all(kernel, inode, libc::IN_MOVE_SELF, 0, OsStr::new(""));
 }
 
-/// Reports that a file has lost a name.
-pub(super) fn removed(kernel: &Kernel, inode: Option<u64>) {
-    let event = match inode.and_then(|inode| kernel.runtime.files().hard_links(inode)) {
-        Some(1..) => libc::IN_ATTRIB,
-        Some(0) | None => libc::IN_DELETE_SELF,
-    };
-    notify_all(kernel, inode, event, 0, OsStr::new(""));
+/// Reports that a file has lost a name. `kind` is `IN_ISDIR` for a directory.
+pub(super) fn unlinked(kernel: &Kernel, inode: Option<u64>, kind: u32) {
+    notify_all(kernel, inode, libc::IN_ATTRIB | kind, 0, OsStr::new(""));
+    let links = inode.and_then(|inode| kernel.runtime.files().hard_links(inode));
+    if links.unwrap_or(0) == 0 {
+        deleted(kernel, inode);
+    }
+}
+
+pub(super) fn deleted(kernel: &Kernel, inode: Option<u64>) {
+    notify_all(kernel, inode, libc::IN_DELETE_SELF, 0, OsStr::new(""));
 }
 
 pub(super) fn create(call: Call<'_>, flags: i32) -> Outcome {
@@ -180,6 +185,10 @@ fn instance(call: Call<'_>, descriptor: i32) -> nix::Result<Rc<Watcher>> {
 
 pub(super) fn add_watch(call: Call<'_>, descriptor: i32, path: u64, mask: u32) -> Outcome {
     let watcher = instance(call, descriptor)?;
+    let only_new = mask & libc::IN_MASK_CREATE != 0;
+    if mask == 0 || only_new && mask & libc::IN_MASK_ADD != 0 {
+        return fail(Errno::EINVAL);
+    }
     let follow = Follow::when(mask & libc::IN_DONT_FOLLOW == 0);
     let path = At::cwd(path).resolve(call, follow)?;
     let file = Metadata::peek(call.kernel, &path, follow).ok_or(Errno::ENOENT)?;
@@ -187,6 +196,9 @@ pub(super) fn add_watch(call: Call<'_>, descriptor: i32, path: u64, mask: u32) -
         return fail(Errno::ENOTDIR);
     }
     let mut watches = watcher.watches.borrow_mut();
+    if only_new && watches.contains_key(&file.inode) {
+        return fail(Errno::EEXIST);
+    }
     let watch = watches.entry(file.inode).or_insert_with(|| {
         watcher.watches_added.update(|count| count + 1);
         let id = watcher.watches_added.get();

@@ -389,12 +389,13 @@ pub(super) async fn remove(call: Call<'_>, at: At, flags: i32) -> Outcome {
     let inode = changeable(kernel, &path)?;
     if flags & libc::AT_REMOVEDIR == 0 {
         kernel.runtime.files().remove_file(&path).await?;
+        inotify::unlinked(kernel, inode, 0);
         metadata::entry_changed(kernel, &path, libc::IN_DELETE, 0);
     } else {
         kernel.runtime.files().remove_folder(&path, false).await?;
+        inotify::deleted(kernel, inode);
         metadata::entry_changed(kernel, &path, libc::IN_DELETE | libc::IN_ISDIR, 0);
     }
-    inotify::removed(kernel, inode);
     Ok(0)
 }
 
@@ -421,7 +422,7 @@ pub(super) async fn rename(call: Call<'_>, from: At, to: At, flags: u32) -> Outc
     inotify::moved(kernel, moved);
     // Renaming a file onto one of its own links removes nothing.
     let removed = if replaced == moved { None } else { replaced };
-    inotify::removed(kernel, removed);
+    inotify::unlinked(kernel, removed, kind);
     Ok(0)
 }
 

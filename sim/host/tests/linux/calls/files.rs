@@ -151,4 +151,16 @@ on_both_kernels! {
         assert_eq!(events.iter().map(|event| event.mask).collect::<Vec<_>>(), wanted);
         assert_eq!((events[3].cookie, &events[4].name), (events[4].cookie, &Some("new".into())));
     }
+
+    fn watcher_of_a_file_sees_its_link_count_change_before_its_deletion(directory: &Path) {
+        let (watcher, path) = (Inotify::init(InitFlags::IN_NONBLOCK)?, directory.join("file"));
+        fs::write(&path, "text")?;
+        watcher.add_watch(&path, Event::IN_ATTRIB | Event::IN_DELETE_SELF)?;
+        let only_new = Event::from_bits_retain(nix::libc::IN_MASK_CREATE) | Event::IN_MODIFY;
+        assert_eq!(watcher.add_watch(&path, only_new), Err(Errno::EEXIST));
+        assert_eq!(watcher.add_watch(&path, Event::empty()), Err(Errno::EINVAL));
+        fs::remove_file(&path)?;
+        let events = Vec::from_iter(watcher.read_events()?.iter().map(|event| event.mask));
+        assert_eq!(events, [Event::IN_ATTRIB, Event::IN_DELETE_SELF, Event::IN_IGNORED]);
+    }
 }
