@@ -51,7 +51,10 @@ impl<'a> Diagram<'a> {
     /// [`Filter::select`](crate::trace::Filter::select). Intervals, such as faults,
     /// processes and locks, are still drawn.
     #[must_use]
-    pub fn only(mut self, positions: Vec<usize>) -> Self {
+    pub fn only(mut self, mut positions: Vec<usize>) -> Self {
+        positions.retain(|position| *position < self.records.len());
+        positions.sort_unstable();
+        positions.dedup();
         self.selected = Some(positions);
         self
     }

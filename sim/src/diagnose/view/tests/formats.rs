@@ -31,6 +31,19 @@ fn sequence_diagram_is_bounded_and_reports_omissions() {
     assert!(text.contains("960 events omitted"), "{text}");
 }
 
+#[test]
+fn selection_may_be_unsorted_repeated_or_out_of_range() {
+    let run = long(20);
+    let drawn = |positions: &[usize]| {
+        let diagram = Diagram::new(&run.plan, &run.records, &run.outcome).only(positions.to_vec());
+        let mut text = Vec::new();
+        diagram.perfetto(&mut text).unwrap();
+        diagram.mermaid(&mut text).unwrap();
+        String::from_utf8(text).unwrap()
+    };
+    assert_eq!(drawn(&[15, usize::MAX, 12, 12]), drawn(&[12, 15]));
+}
+
 /// Returns the events of a file, grouped by kind.
 fn events(run: &SampleRun) -> BTreeMap<String, Vec<Value>> {
     let mut file = Vec::new();
