@@ -355,7 +355,7 @@ impl StoreResponses {
                     succeeded, done, ..
                 },
             ) => {
-                let before = revision - u64::from(has_changed(done));
+                let before = revision.saturating_sub(has_changed(done).into());
                 let Some(rows) = self.rows.get(&before) else {
                     return;
                 };
@@ -473,7 +473,7 @@ impl StoreResponses {
         for change in changes {
             // The previous value is omitted only if it was compacted.
             let missing = change.before().is_none();
-            let old = self.rows.get(&(revision - 1));
+            let old = self.rows.get(&revision.saturating_sub(1));
             if let Some(old) = old.and_then(|rows| rows.get(change.key())) {
                 if missing {
                     self.oldest_reported.push((revision, now));
@@ -605,7 +605,8 @@ impl StoreResponses {
         for (revision, (changes, at)) in &self.reported {
             let is_explained =
                 self.causes.contains_key(revision) || self.lease_ends.get(revision) == Some(&false);
-            let Some(before) = self.rows.get(&(revision - 1)).filter(|_| !is_explained) else {
+            let before = self.rows.get(&revision.saturating_sub(1));
+            let Some(before) = before.filter(|_| !is_explained) else {
                 continue;
             };
             let candidates = self.open.iter().filter(|(_, invocation)| {
