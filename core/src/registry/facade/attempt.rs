@@ -46,6 +46,7 @@ impl<'a> Attempt<'a> {
                 Effect::ClearDoubt => shared.selection.lock().is_in_doubt = false,
                 Effect::RetireInactive => match self.candidate.take() {
                     Some(candidate) => candidate.retire(),
+                    // Only a switch of the cluster has a standby, and switches take turns.
                     None => shared.retire_standby(),
                 },
                 Effect::RestartDriver => tree.request_driver_restart(node),

@@ -190,8 +190,8 @@ fn owner(names: usize) -> Replica {
     replica
 }
 
-/// Exchanges messages until none remain, and calls `after_batch` between the batches of a snapshot.
-fn exchange(backend: &Replicated, owner: &mut Replica, after_batch: impl Fn()) {
+/// Exchanges messages until none remain, yielding to other threads in between.
+fn exchange(backend: &Replicated, owner: &mut Replica) {
     let shared = &backend.shared;
     let codec = Codec::new("names");
     let now = Timestamp(1);
@@ -213,7 +213,9 @@ fn exchange(backend: &Replicated, owner: &mut Replica, after_batch: impl Fn()) {
             let packet = Packet { from, clock, body };
             shared.step(|replica| replica.receive(packet, now));
             while shared.step(|replica| replica.advance(64, now)) {
-                after_batch();
+                if shared.is_contended() {
+                    std::thread::park_timeout(Duration::from_millis(1));
+                }
             }
         }
     }
@@ -228,14 +230,6 @@ impl Drop for StopOnDrop<'_> {
     }
 }
 
-/// Waits until a thread has increased its counter, or has failed and set `stop`.
-fn await_progress(counter: &AtomicUsize, stop: &AtomicBool) {
-    let before = counter.load(Ordering::Relaxed);
-    while counter.load(Ordering::Relaxed) == before && !stop.load(Ordering::Acquire) {
-        std::thread::park_timeout(Duration::from_millis(1));
-    }
-}
-
 #[test]
 fn readers_see_all_names_of_a_node_or_none_while_local_callers_register() {
     const MANY: usize = 4_000;
@@ -246,12 +240,11 @@ fn readers_see_all_names_of_a_node_or_none_while_local_callers_register() {
         assert_eq!(ready(backend.open_scope(&"s".into(), Keys::Unique)), Ok(()));
         let mut owner = owner(MANY);
         let stop = AtomicBool::new(false);
-        let (reads, registered) = (AtomicUsize::new(0), AtomicUsize::new(0));
+        let registered = AtomicUsize::new(0);
         let last = format!("k{}", MANY - 1);
         std::thread::scope(|scope| {
             let _stop = StopOnDrop(&stop);
             scope.spawn(|| {
-                let _stop = StopOnDrop(&stop);
                 let theirs = Query::all().prefix("k");
                 while !stop.load(Ordering::Acquire) {
                     let first = backend.whereis("s", "k0").expect("the scope is open");
@@ -263,11 +256,9 @@ fn readers_see_all_names_of_a_node_or_none_while_local_callers_register() {
                         assert!(others.iter().all(|lookup| matches!(lookup, Ok(Some(_)))));
                         assert!(entry.is_some() && count == MANY);
                     }
-                    reads.fetch_add(1, Ordering::Relaxed);
                 }
             });
             scope.spawn(|| {
-                let _stop = StopOnDrop(&stop);
                 while !stop.load(Ordering::Acquire) {
                     let number = registered.load(Ordering::Relaxed);
                     let request = Registration::new("s", format!("own{number}"), process(1));
@@ -282,10 +273,7 @@ fn readers_see_all_names_of_a_node_or_none_while_local_callers_register() {
             let all = MemberUpdate::All(vec![member(2)]);
             shared.step(|replica| replica.update_members(all, Timestamp(1)));
             let before = registered.load(Ordering::Relaxed);
-            exchange(&backend, &mut owner, || {
-                await_progress(&reads, &stop);
-                await_progress(&registered, &stop);
-            });
+            exchange(&backend, &mut owner);
             let during = registered.load(Ordering::Relaxed) - before;
             assert_eq!(backend.count("s", &Query::all().prefix("k")), Ok(MANY));
             assert!(during > 10, "{during} registrations in between");
