@@ -570,6 +570,13 @@ pub(crate) mod tests {
         assert_eq!(totals.seeds.range(), 0..9);
     }
 
+    #[test]
+    fn timed_sweep_without_a_result_keeps_only_its_first_seed() {
+        let mut results = Results::new(runs(NAMES.len(), "5..100", "1/1"), NAMES);
+        results.drop_unstarted_seeds();
+        assert_eq!(results.runs().seeds.range(), 5..6);
+    }
+
     /// Completes all runs, in small batches.
     fn completed(runs: RunSet) -> Results {
         let mut results = Results::new(runs, NAMES);
