@@ -287,8 +287,8 @@ impl Results {
             .iter()
             .flat_map(|group| group.seeds.iter().copied());
         let last = failed.chain(self.last.map(|last| last.seed)).max();
-        let started = last.map_or(0, |seed| seed.saturating_add(1));
-        self.runs = self.runs.before(started);
+        let last = last.unwrap_or_else(|| self.runs.seeds.range().start);
+        self.runs = self.runs.before(last.saturating_add(1));
     }
 
     /// Returns the planned runs, up to the seed at which the sweep stopped, if any.
