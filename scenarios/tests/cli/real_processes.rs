@@ -24,6 +24,12 @@ fn real_run_passes_and_leaves_no_processes() {
 }
 
 #[test]
+fn real_run_without_a_history_prints_no_operation_counts() {
+    let output = Steadfast::new().run("run --world real locks --seeds 0 --for 1s");
+    output.assert_stdout_contains("passed     -      -         -        -");
+}
+
+#[test]
 fn partitions_drop_packets_in_a_network_namespace() {
     let steadfast = Steadfast::new();
     // A seed in whose plan a link is cut.
