@@ -290,15 +290,19 @@ fn write_summary(report: &Report, worst: ExitCode, output: &mut Output) {
     for run in &report.runs {
         let figures = &run.figures;
         let operations = figures.operations;
+        let count = |count| match operations.attempted {
+            0 => "-".to_owned(),
+            _ => with_separators(count),
+        };
         table.row([
             run.scenario.clone(),
             run.seed.to_string(),
             run.nodes.to_string(),
             run.outcome.clone(),
-            with_separators(operations.attempted),
-            with_separators(operations.acknowledged),
-            with_separators(operations.refused),
-            with_separators(run.unknown),
+            count(operations.attempted),
+            count(operations.acknowledged),
+            count(operations.refused),
+            count(run.unknown),
             format!("{} of {}", run.faults.effective, run.faults.planned),
             figures.processes.to_string(),
             quarters(figures, |sample| sample.memory >> 20) + " MiB",
