@@ -37,7 +37,8 @@ use crate::telemetry::spans;
 ///
 /// # Cancel safety
 ///
-/// See [`Engine`] for the guarantees of all operations.
+/// See [`Engine`] for the guarantees of all operations. A request that is no longer polled counts
+/// against `in_flight_max` until its future is dropped, even after its timeout.
 ///
 /// # Examples
 ///
