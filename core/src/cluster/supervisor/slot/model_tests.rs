@@ -496,7 +496,7 @@ impl Model {
         }
         if world.watch.is_some() {
             add("A's watch ends", Turn::Event, &|node| {
-                node.world.watch = None
+                node.world.watch = None;
             });
         }
     }
