@@ -57,7 +57,10 @@ mod tests {
                 let name = call
                     .strip_prefix('"')
                     .or_else(|| code.split(&constant).nth(1));
-                names.extend(name.and_then(|it| it.split('"').next()).map(str::to_owned));
+                names.extend(
+                    name.and_then(|rest| rest.split('"').next())
+                        .map(str::to_owned),
+                );
             }
         }
     }

@@ -569,7 +569,9 @@ fn assert_released_items_remain(lines: &BTreeSet<String>) {
 /// Asserts that an exhaustive `match` on an enum of the last release still compiles.
 fn assert_exhaustive_enums_have_not_grown(lines: &BTreeSet<String>) {
     let released: BTreeSet<&str> = include_str!("public_items_released.txt").lines().collect();
-    let exhaustive = released.iter().filter(|it| !it.contains("non_exhaustive"));
+    let exhaustive = released
+        .iter()
+        .filter(|line| !line.contains("non_exhaustive"));
     let prefixes: Vec<String> = exhaustive
         .filter_map(|line| line.strip_prefix("enum ")?.split([' ', '<']).next())
         .map(|path| format!("variant {path}::"))

@@ -184,7 +184,9 @@ async fn check_remains(sites: &[Site], rng: &mut Rng) -> Checked {
         let mut leases = store.leases().await?;
         for site in sites {
             let client = site.client(rng, String::new());
-            client.pool(|pool| leases.retain(|lease| pool.iter().all(|it| it.id() != *lease)));
+            client.pool(|pool| {
+                leases.retain(|lease| pool.iter().all(|session| session.id() != *lease))
+            });
         }
         let mut entries = store.read(Read::new(KeyRange::all())).await?.entries;
         entries.retain(|entry| entry.lease.is_some() && is_request(&entry.key));

@@ -225,7 +225,9 @@ pub(super) struct Exposure<'a>(&'a Disturbances, &'a [Disturbance]);
 
 impl<'a> Exposure<'a> {
     fn of(self, cause: Cause) -> impl Iterator<Item = &'a Disturbance> {
-        self.1.iter().filter(move |it| it.cause >= cause)
+        self.1
+            .iter()
+            .filter(move |disturbance| disturbance.cause >= cause)
     }
 
     pub(super) fn has(self, cause: Cause) -> bool {

@@ -128,7 +128,9 @@ impl Drains {
             must_exit: if may_outlive_lease { &[] } else { &drain.found },
             must_hand_over: if is_strict { &drain.marked } else { &[] },
             has_other_host: !exposure.may_suspend()
-                && spare.iter().any(|it| is_up(it) && drain.hosts.contains(it)),
+                && spare
+                    .iter()
+                    .any(|node| is_up(node) && drain.hosts.contains(node)),
             // After an accident, a write may arrive once more.
             may_be_undrained: drain.overlaps_undrain
                 || has_accident && self.undrained.contains(&node),

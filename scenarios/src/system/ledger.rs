@@ -114,7 +114,9 @@ impl Ledger {
 
     /// Returns the nodes that have been ready and are certainly not drained, with their drains so far.
     pub(super) fn undrained(&self, nodes: &[NodeId]) -> Vec<(NodeId, Option<Drains>)> {
-        let all = nodes.iter().map(|it| (*it, self.drained.get(it).copied()));
+        let all = nodes
+            .iter()
+            .map(|node| (*node, self.drained.get(node).copied()));
         let undrained = all.filter(|(_, drains)| drains.is_none_or(|drains| drains.is_undone));
         undrained
             .filter(|(node, _)| self.has_been_ready(*node))

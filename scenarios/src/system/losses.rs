@@ -211,7 +211,9 @@ impl Losses {
                 self.update(*process, |instance| instance.is_local = true);
             }
             Note::Works(process) => self.update(*process, |instance| instance.has_work = true),
-            Note::Finishes(process) => self.update(*process, |it| it.has_finished = true),
+            Note::Finishes(process) => {
+                self.update(*process, |instance| instance.has_finished = true)
+            }
             Note::CallsOthers(process) => self.callers.extend([*process]),
             Note::Lost {
                 process,
@@ -230,7 +232,10 @@ impl Losses {
             Note::Inspects(member) => self.inspectors.extend([*member]),
             Note::Begins(Topic::Drain(node)) => self.begin_drains(*node),
             Note::Migrates(process) => {
-                let name = self.instances.get(process).map(|it| it.name.clone());
+                let name = self
+                    .instances
+                    .get(process)
+                    .map(|instance| instance.name.clone());
                 self.migrating.extend(name.map(|name| (name, *process)));
             }
             Note::Stops(member) | Note::StartFails(member) => self.stopping.extend([*member]),
@@ -315,7 +320,10 @@ impl Losses {
 
     /// Returns the nodes that have run a cluster child.
     pub(super) fn hosts(&self) -> BTreeSet<NodeId> {
-        let children = self.instances.iter().filter(|(_, it)| !it.is_local);
+        let children = self
+            .instances
+            .iter()
+            .filter(|(_, instance)| !instance.is_local);
         children.map(|(process, _)| process.node).collect()
     }
 
@@ -369,13 +377,16 @@ impl Losses {
     /// Returns whether a child has a loss that may fail the current drains of a node: one on that
     /// node, or messages that a failed start on another has dropped.
     pub(super) fn has_loss(&self, name: &str, node: NodeId) -> bool {
-        self.during_drains(name, node).any(|(host, it)| {
+        self.during_drains(name, node).any(|(host, instance)| {
             if host != node {
                 // The first instance after the move may fail before its start is recorded.
-                let is_arriving = !it.has_work || it.came_from == Some(node);
-                return is_arriving && it.has_dropped && it.is_interrupted();
+                let is_arriving = !instance.has_work || instance.came_from == Some(node);
+                return is_arriving && instance.has_dropped && instance.is_interrupted();
             }
-            it.is_reported || it.has_dropped || it.is_interrupted() || it.has_crashed
+            instance.is_reported
+                || instance.has_dropped
+                || instance.is_interrupted()
+                || instance.has_crashed
         })
     }
 
@@ -386,7 +397,9 @@ impl Losses {
     }
 
     fn unhandled<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Message> {
-        self.messages.values().filter(move |it| &*it.to == name)
+        self.messages
+            .values()
+            .filter(move |message| &*message.to == name)
     }
 
     fn unreported(&self, name: &str) -> usize {
@@ -502,7 +515,11 @@ impl Losses {
                 case.violated(REPORT_IS_TRUE, detail, subject(name));
             }
         }
-        for (id, message) in self.messages.iter().filter(|(_, it)| it.is_accepted) {
+        for (id, message) in self
+            .messages
+            .iter()
+            .filter(|(_, message)| message.is_accepted)
+        {
             case.count(MESSAGE_RULE, !message.is_on_crashed_node);
             let reported = self.reported.entry(message.to.clone()).or_default();
             if !message.is_on_crashed_node && *reported == 0 {
@@ -511,7 +528,11 @@ impl Losses {
             }
             *reported -= usize::from(!message.is_on_crashed_node);
         }
-        for (process, instance) in self.instances.iter().filter(|(_, it)| it.has_work) {
+        for (process, instance) in self
+            .instances
+            .iter()
+            .filter(|(_, instance)| instance.has_work)
+        {
             // An inspector's instances are the means of the comparison, and change no state.
             if self.inspectors.contains(&member_of(*process)) {
                 continue;

@@ -98,7 +98,9 @@ async fn request(
         Change::RemoveFromStore => RaftStore::remove_node(raft, node, limit).await?,
         Change::AddLearner(voter) => {
             RaftStore::add_learner(raft, *voter, limit).await?;
-            let is_voter = raft.status().is_none_or(|it| it.voters.contains(voter));
+            let is_voter = raft
+                .status()
+                .is_none_or(|status| status.voters.contains(voter));
             ensure!(world, is_voter, CONFIRMED_HOLDS: "`add_learner` has demoted {voter}");
         }
         Change::Voters(voters) => RaftStore::change_voters(raft, voters.clone(), limit).await?,

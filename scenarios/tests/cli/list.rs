@@ -33,7 +33,10 @@ fn invariants_are_listed_with_their_names_and_stored_keys() {
     text.assert_stdout_contains(" books/every_failure_is_settled\n");
     let list = steadfast.json("list --invariants --format json");
     let checkers = list["checkers"].as_array().unwrap();
-    let plan = checkers.iter().find(|it| it["key"] == "plan").unwrap();
+    let plan = checkers
+        .iter()
+        .find(|checker| checker["key"] == "plan")
+        .unwrap();
     assert_eq!(plan["invariants"][0]["key"], "the plan can be run");
     assert_eq!(plan["invariants"][0]["name"], "the plan is valid");
 }

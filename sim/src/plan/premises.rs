@@ -19,9 +19,13 @@ pub struct Premises {
 impl Premises {
     /// Returns what a plan has in common with those of `others` seeds.
     pub(crate) fn common(plan: &Plan, others: &[Plan]) -> Self {
-        let is_fixed = |episode: &&Episode| others.iter().all(|it| it.episodes.contains(episode));
-        let is_shared =
-            |operation: &&Operation| others.iter().all(|it| it.operations.contains(operation));
+        let is_fixed =
+            |episode: &&Episode| others.iter().all(|other| other.episodes.contains(episode));
+        let is_shared = |operation: &&Operation| {
+            others
+                .iter()
+                .all(|other| other.operations.contains(operation))
+        };
         Self {
             episodes: plan.episodes.iter().filter(is_fixed).cloned().collect(),
             operations: plan.operations.iter().filter(is_shared).cloned().collect(),
@@ -38,7 +42,8 @@ impl Premises {
             |a, b| a.fault.word() == b.fault.word(),
             |_, _| true,
         ];
-        let is_due = |it: &&Episode| !matches!(it.start, Start::At(at) if at > plan.limits.safety);
+        let is_due =
+            |episode: &&Episode| !matches!(episode.start, Start::At(at) if at > plan.limits.safety);
         for is_alike in groupings {
             for episode in plan.episodes.iter().filter(is_due) {
                 let count = |episodes: &[Episode]| {

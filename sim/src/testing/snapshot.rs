@@ -450,7 +450,9 @@ fn check_logs(stable: &StableTrace, replay: &AnnotatedRun) -> Result<(), String>
 /// every timestamp. It is the first model, unless the plan has a fault whose effect differs
 /// between the models.
 fn exact_snapshot_model(scenario: &dyn Scenario, seed: u64) -> SimulationModel {
-    let differs = |it: &Episode| it.fault.is_clock() || matches!(it.fault, Fault::Crash { .. });
+    let differs = |episode: &Episode| {
+        episode.fault.is_clock() || matches!(episode.fault, Fault::Crash { .. })
+    };
     // If the plan cannot be generated, the run reports why.
     match plan_of_seed(scenario, seed) {
         Some(plan) if !plan.episodes.iter().any(differs) => SimulationModel::V1,

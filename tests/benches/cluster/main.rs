@@ -176,7 +176,10 @@ fn resident(process: u32) -> String {
 fn cpu_time(process: u32) -> Duration {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap();
     let fields = stat.rsplit_once(") ").unwrap().1.split(' ');
-    let ticks = fields.skip(11).take(2).map(|it| it.parse::<u64>().unwrap());
+    let ticks = fields
+        .skip(11)
+        .take(2)
+        .map(|field| field.parse::<u64>().unwrap());
     Duration::from_millis(ticks.sum::<u64>() * 10)
 }
 

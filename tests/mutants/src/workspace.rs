@@ -436,6 +436,9 @@ mod tests {
         second.retain_built();
         second.built().unwrap();
         let found = second.mutants.iter().filter(|mutant| second.has(mutant));
-        assert_eq!(BTreeSet::from_iter(found.map(|it| it.number)), compiled);
+        assert_eq!(
+            BTreeSet::from_iter(found.map(|mutant| mutant.number)),
+            compiled
+        );
     }
 }

@@ -136,7 +136,9 @@ async fn check_deferred(system: &System, addresses: Vec<ActorRef<Desk<true>>>) {
 #[test]
 fn deferred_reply_in_the_named_encoding_arrives_or_fails_promptly() {
     desks("deferred").run_systems(async |_, all| {
-        let named = all.iter().map(|it| it.actor::<Desk<true>>("a").unwrap());
+        let named = all
+            .iter()
+            .map(|system| system.actor::<Desk<true>>("a").unwrap());
         check_deferred(&all[0], named.collect()).await;
         Ok(())
     });

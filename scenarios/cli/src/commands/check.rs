@@ -261,7 +261,10 @@ fn find_anomalies(
     }
     let report = &check_file(open(&arguments.file)?, arguments.input.map(format), model)
         .map_err(|error| unreadable(&arguments.file, &error))?;
-    let mut explanations = report.findings.iter().map(|it| it.explanation.as_str());
+    let mut explanations = report
+        .findings
+        .iter()
+        .map(|finding| finding.explanation.as_str());
     let (word, code) = match report.verdict {
         FileVerdict::Valid => ("valid", ExitCode::Passed),
         FileVerdict::Invalid => ("invalid", ExitCode::Violated),

@@ -169,7 +169,11 @@ fn confirm_pass(
     match replayed {
         Replayed::Passed { note, warnings, .. } => {
             let warnings = warnings.iter().map(|warning| format!("warning: {warning}"));
-            for line in note.iter().map(|it| format!("note: {it}")).chain(warnings) {
+            for line in note
+                .iter()
+                .map(|note| format!("note: {note}"))
+                .chain(warnings)
+            {
                 output.line(line);
             }
             first.run.report.outcome = Outcome::Passed;

@@ -72,7 +72,11 @@ pub(crate) fn require_assertions(
     named: &[String],
     builtins: &Builtins,
 ) -> Option<CommandError> {
-    let scenarios: Vec<&str> = totals.scenarios.iter().map(|it| it.name.as_str()).collect();
+    let scenarios: Vec<&str> = totals
+        .scenarios
+        .iter()
+        .map(|scenario| scenario.name.as_str())
+        .collect();
     let declared = (builtins.assertions_of)(&scenarios);
     let built_in = declared.into_iter().flatten().copied();
     for name in named.iter().map(String::as_str).chain(built_in) {

@@ -206,7 +206,10 @@ fn host(
 
 /// Rejects an entry of `upgrades` that has no command, and no earlier upgrade to roll back.
 fn check_rollbacks(table: &HostTable) -> Result<(), Mistake> {
-    let first = table.upgrades.iter().min_by_key(|it| it.at.get_ref().0);
+    let first = table
+        .upgrades
+        .iter()
+        .min_by_key(|upgrade| upgrade.at.get_ref().0);
     match first.filter(|first| first.command.is_none() && first.server.is_none()) {
         Some(rollback) => Err(Mistake::at(
             &rollback.at,

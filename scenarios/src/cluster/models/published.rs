@@ -200,7 +200,11 @@ impl Case<'_> {
         for system in self.systems {
             let mut entries = system.registry()?.members(GROUPS, &self.name)?;
             entries.extend(system.registry()?.lookup(NAMES, &self.name)?);
-            let found = Vec::from_iter(entries.iter().map(|it| (it.process, it.metadata.clone())));
+            let found = Vec::from_iter(
+                entries
+                    .iter()
+                    .map(|entry| (entry.process, entry.metadata.clone())),
+            );
             let expected = instance.map_or(vec![], |id| vec![(id, metadata(id)); 2]);
             expect_eq!("the entries of an actor", found, expected)?;
             for entry in &entries {
@@ -237,7 +241,10 @@ impl Case<'_> {
         self.address
             .call(Request::Run([steps, vec![Step::Sleep], later].concat()))
             .await?;
-        if expected.iter().any(|it| it.1 == Some(ExitReason::Killed)) {
+        if expected
+            .iter()
+            .any(|exit| exit.1 == Some(ExitReason::Killed))
+        {
             self.world.sleep(IDLE_MAX).await;
         }
         for (node, process) in running {
@@ -337,7 +344,9 @@ impl Case<'_> {
             }
         }
         // Only the first of these activates a cluster actor, so the others wait for its name.
-        let calls = lasting.iter().map(|it| it.call(Request::Run(vec![])));
+        let calls = lasting
+            .iter()
+            .map(|address| address.call(Request::Run(vec![])));
         for next in promptly(self.world, "a call by name", PROMPT, join_all(calls)).await? {
             expect_matches!("a name reaches the next instance", next, Ok(id) if *id != self.instance)?;
         }

@@ -32,7 +32,9 @@ struct Attendance {
 
 /// Returns the record of a generation, unless that has ended.
 fn record(entries: &[Entry], generation: Revision) -> Option<&Entry> {
-    entries.iter().find(|it| it.create_revision == generation)
+    entries
+        .iter()
+        .find(|entry| entry.create_revision == generation)
 }
 
 fn participants(entries: &[Entry], generation: Revision) -> impl Iterator<Item = &Entry> {
@@ -68,7 +70,9 @@ impl Client {
         let holders = self.entries(SINGLE, &name).await?;
         ensure!(self, holders.len() <= 1, GRANT_FITS:
             "the barrier has {} holders, expected one", holders.len());
-        let is_stored = holders.iter().any(|it| is_own(it, guard.session(), token));
+        let is_stored = holders
+            .iter()
+            .any(|holder| is_own(holder, guard.session(), token));
         ensure!(is_stored && guard.is_held(), "a barrier stays held":
             "{token} of the barrier {name:?} was lost")?;
         let release = || BarrierGuard::release(guard);

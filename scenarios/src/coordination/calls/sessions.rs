@@ -60,7 +60,9 @@ impl Client {
                     Box::pin(this.lock(call, used))
                 }),
             // The candidates of one session would share their leadership.
-            Call::Campaign => self.in_session(Reuse::Idle, |it, used| Box::pin(it.campaign(used))),
+            Call::Campaign => {
+                self.in_session(Reuse::Idle, |this, used| Box::pin(this.campaign(used)))
+            }
             Call::Observe => self.in_session(Reuse::Any, |this, used| Box::pin(this.observe(used))),
             Call::Barrier => self.in_session(Reuse::Any, |this, used| Box::pin(this.barrier(used))),
             Call::DoubleBarrier => {

@@ -119,7 +119,9 @@ impl Client {
                 Some(_) => Value::from(self.rng.between(0, 1_000_000).to_string()),
                 None => Value::from(self.rng.one_of(&["", "x", "y", "z"])),
             };
-            self.history(|it: &mut Proposals| *it.possible.entry(value.clone()).or_default() += 1);
+            self.history(|proposals: &mut Proposals| {
+                *proposals.possible.entry(value.clone()).or_default() += 1
+            });
             let proposal = Consensus::propose(&consensus, &value, self.limit);
             let result = self
                 .or_cancel(self.in_time("propose", self.limit, proposal))
@@ -130,7 +132,9 @@ impl Client {
                 ConsensusError::Aborted { .. } | ConsensusError::TimedOut { pending: false, .. },
             )) = result
             {
-                self.history(|it: &mut Proposals| *it.possible.entry(value).or_default() -= 1);
+                self.history(|proposals: &mut Proposals| {
+                    *proposals.possible.entry(value).or_default() -= 1
+                });
             }
             self.check_decision(result.transpose()?);
         }

@@ -298,7 +298,10 @@ impl Model<'_> {
                     self.store.stall_watches(false);
                     self.store.deliver_late().await;
                     self.heal().await?;
-                    let found = registry.list(NAMES)?.pop().map(|it| it.metadata.clone());
+                    let found = registry
+                        .list(NAMES)?
+                        .pop()
+                        .map(|entry| entry.metadata.clone());
                     expect_eq!(
                         "the metadata, and whether its holder lives",
                         (

@@ -161,7 +161,9 @@ fn plan(plan: &mut Plan) {
     fault_profiles::set_length_and_faults(plan, fault_profiles::replicas);
     let end = plan.limits.safety - HEALED_TIME;
     let episodes = std::mem::take(&mut plan.episodes).into_iter();
-    plan.episodes = episodes.filter_map(|it| truncate(it, end)).collect();
+    plan.episodes = episodes
+        .filter_map(|episode| truncate(episode, end))
+        .collect();
     let mut rng = Rng::new(plan.seed, "members");
     let changes = rng.between(4, 16);
     plan.operations = rng.operations(changes, end, NODES, &Change::weighted(), 1);

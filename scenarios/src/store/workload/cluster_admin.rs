@@ -99,7 +99,10 @@ impl<'a> LeaderCalls<'a> {
 
     /// Requests a transfer of leadership. One to another node must start a new term.
     pub(crate) async fn transfer_lead(&self, to: NodeId, timeout: Duration) {
-        let before = self.replica.status().filter(|it| it.leader != Some(to));
+        let before = self
+            .replica
+            .status()
+            .filter(|status| status.leader != Some(to));
         let call = self.replica.transfer_lead(to, timeout);
         let holds = |after: RaftStatus| before.is_none_or(|before| after.term > before.term);
         self.check("transfer_lead", timeout, call, holds).await;
@@ -119,7 +122,10 @@ impl<'a> LeaderCalls<'a> {
     /// Requests these voters, and returns whether the change was confirmed.
     async fn change_voters(&self, voters: &BTreeSet<NodeId>) -> bool {
         let call = self.replica.change_voters(voters.iter().copied(), TIMEOUT);
-        let is_repeated = self.replica.status().is_some_and(|it| it.voters == *voters);
+        let is_repeated = self
+            .replica
+            .status()
+            .is_some_and(|status| status.voters == *voters);
         let holds = |status: RaftStatus| is_changed(self.node, voters, &status.voters, is_repeated);
         let done = self.check("change_voters", TIMEOUT, call, holds).await;
         if done {

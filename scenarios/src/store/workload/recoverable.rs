@@ -409,11 +409,17 @@ mod tests {
         let names = ["a", "b", "large", "log", "log-1"].map(name);
         let large = vec![0_u8; len];
         let contents = [Some(LOG), Some(LOG), Some(&large[..]), Some(LOG), None].map(version);
-        let mut files = Vec::from_iter(names.iter().zip(contents).map(|(name, it)| FileVersions {
-            name,
-            synced: it,
-            latest: it,
-        }));
+        let mut files =
+            Vec::from_iter(
+                names
+                    .iter()
+                    .zip(contents)
+                    .map(|(name, content)| FileVersions {
+                        name,
+                        synced: content,
+                        latest: content,
+                    }),
+            );
         let mut checker = Recoverable::default();
         let mut findings = Findings::new();
         replica.durable.vote = Some((1, NODE));

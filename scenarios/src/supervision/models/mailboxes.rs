@@ -87,7 +87,10 @@ impl Model<'_> {
     /// Accepts the waiting messages in order, for as long as they fit.
     fn refill(&mut self) -> Checked {
         while !self.closed
-            && self.waiting.front().is_some_and(|it| self.has_room(it.0))
+            && self
+                .waiting
+                .front()
+                .is_some_and(|waiter| self.has_room(waiter.0))
             && let Some((message, mut sending)) = self.waiting.pop_front()
         {
             self.messages.push_back(message);

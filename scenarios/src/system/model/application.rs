@@ -208,7 +208,10 @@ impl Script {
     }
 
     pub(super) fn conduct(&self, part: Part) -> Option<Conduct> {
-        self.parts.iter().find(|it| it.0 == part).map(|it| it.1)
+        self.parts
+            .iter()
+            .find(|entry| entry.0 == part)
+            .map(|entry| entry.1)
     }
 
     /// Returns whether the part calls the cluster actor as it stops.

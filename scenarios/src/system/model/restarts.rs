@@ -205,7 +205,10 @@ impl Disk {
             )?;
             expect_eq!("the voters", status()?.voters, ids(&[1]))?;
             let found = status()?.bytes_max;
-            let applied = self.unconfirmed_quotas.drain(..).find(|it| *it == found);
+            let applied = self
+                .unconfirmed_quotas
+                .drain(..)
+                .find(|quota| *quota == found);
             self.quota = quota.or(applied).or(self.quota);
             quota = self.quota;
         } else {
@@ -255,7 +258,10 @@ async fn check_components(system: &System, settings: &Settings) -> Checked {
         expect_eq!("the registry's settings", registry.config(), &expected)?;
     }
     let status = system.status().await;
-    let scopes = status.names.into_iter().map(|it| (it.scope, it.keys));
+    let scopes = status
+        .names
+        .into_iter()
+        .map(|names| (names.scope, names.keys));
     expect_eq!("the scopes", scopes.collect(), expected.scopes)?;
     expect_eq!("the cluster name", &status.cluster, &config.cluster)?;
     expect_eq!(

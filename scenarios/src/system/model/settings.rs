@@ -280,7 +280,10 @@ impl Settings {
             Some("7180".into())
         )?;
         expect_eq!("serialization keeps each setting", &parsed, config)?;
-        let fixed = config.peers.values().filter(|it| !it.ends_with(":0"));
+        let fixed = config
+            .peers
+            .values()
+            .filter(|address| !address.ends_with(":0"));
         let fixed = fixed.map(|address| address.trim().to_lowercase());
         let is_alone = config.peers.is_empty();
         let mut invalid = self.invalid();

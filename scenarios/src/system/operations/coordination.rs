@@ -171,7 +171,10 @@ pub(super) async fn overview(caller: &mut Caller) -> Outcome {
     let is_of = |places: &[QueuePlace], session: &Session| matches!(places, [place] if place.session == Some(session.id()) && place.node == node);
     let find = |status: &Status| {
         let lock = status.locks.iter().find(|lock| lock.name == *name);
-        let election = status.elections.iter().find(|it| it.name == *name);
+        let election = status
+            .elections
+            .iter()
+            .find(|election| election.name == *name);
         let ids = status.sessions.iter().map(|session| session.session);
         let sessions = ids.filter(|id| [first.id(), second.id()].contains(id));
         (lock.cloned(), election.cloned(), sessions.count())

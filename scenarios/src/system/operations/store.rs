@@ -268,7 +268,9 @@ pub(super) async fn prefix(caller: &mut Caller) -> Outcome {
     let read = Read::new(KeyRange::all()).at(revision);
     let mut stored = unless!(whole.read(read.clone()).await, ReadError::Compacted { .. });
     let mut seen = unless!(store.read(read).await, ReadError::Compacted { .. });
-    stored.entries.retain(|it| it.value.as_bytes() != FOREIGN);
+    stored
+        .entries
+        .retain(|entry| entry.value.as_bytes() != FOREIGN);
     for entry in &mut seen.entries {
         entry.key = [prefix.as_bytes(), &entry.key].concat().into();
     }

@@ -194,7 +194,11 @@ impl Run {
     fn ends(mut self, expected: &str) {
         self.0.finish(&mut self.1);
         let first = self.1.violations().first();
-        assert_eq!(first.map_or(OK, |it| &it.invariant), expected, "{first:?}");
+        assert_eq!(
+            first.map_or(OK, |violation| &violation.invariant),
+            expected,
+            "{first:?}"
+        );
     }
 }
 

@@ -13,7 +13,10 @@ fn plans_have_each_variation() {
     let scenario = crate::system::scenario();
     let plans = Vec::from_iter((0..200).map(|seed| scenario.plan(seed)));
     for (index, variation) in Variation::ALL.into_iter().enumerate() {
-        let count = plans.iter().filter(|it| variation.of(it).is_some()).count();
+        let count = plans
+            .iter()
+            .filter(|plan| variation.of(plan).is_some())
+            .count();
         assert!((3..100).contains(&count), "{count} of variation {index}");
     }
 }

@@ -103,7 +103,10 @@ pub(super) fn cue(plan: &Plan, operation: &Operation) -> Cue {
 /// Returns the duration of that fault, if the plan has one.
 pub(super) fn outage(plan: &Plan, operation: &Operation) -> Option<Duration> {
     let start = cue(plan, operation).start();
-    let faults = plan.episodes.iter().filter(|it| it.start == start);
+    let faults = plan
+        .episodes
+        .iter()
+        .filter(|episode| episode.start == start);
     faults.filter_map(|episode| episode.duration).max()
 }
 

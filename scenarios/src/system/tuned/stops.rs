@@ -165,7 +165,9 @@ async fn stop_all(
         Some(_) => round_trip * 2,
         None => rng.one_of(&[round_trip, round_trip * 4, ms(500), ms(5_000)]),
     };
-    let (late, early): (Vec<_>, _) = all.iter().partition(|it| Some(it.config().id) == last);
+    let (late, early): (Vec<_>, _) = all
+        .iter()
+        .partition(|system| Some(system.config().id) == last);
     let mut is_clean = true;
     for systems in [early, late] {
         let stops = systems.into_iter().map(|system| {

@@ -263,7 +263,10 @@ impl Probes {
                 probe.denials, probe.last_error
             ));
         }
-        let mut silent = self.open.iter().filter(|(_, it)| it.round == Round::Silent);
+        let mut silent = self
+            .open
+            .iter()
+            .filter(|(_, probe)| probe.round == Round::Silent);
         if let Some((subject, _)) =
             (silent.clone()).find(|(_, probe)| probe.needs_success(self.has_any_succeeded))
         {

@@ -40,7 +40,12 @@ pub(super) async fn repeat(runtime: &SimRuntime, schedule: &Schedule) -> Result<
         join_all(steps.map(|(name, _, process)| run(runtime, name, process)))
     };
     let limit = schedule.duration + schedule.grace + schedule.timeout;
-    let selectors = try_join_all(schedule.selectors.iter().map(|it| it.repeat(runtime)));
+    let selectors = try_join_all(
+        schedule
+            .selectors
+            .iter()
+            .map(|selector| selector.repeat(runtime)),
+    );
     let selectors = world.within(schedule.duration, selectors);
     let (results, selected) = join(world.within(limit, run_all(Role::Client)), selectors).await;
     selected.transpose()?;
@@ -65,7 +70,10 @@ async fn run(
     {
         waker.wake();
     }
-    until(runtime, |it| !matches!(it.turns.get(name), Some(Turn::Due))).await;
+    until(runtime, |progress| {
+        !matches!(progress.turns.get(name), Some(Turn::Due))
+    })
+    .await;
     match Progress::with(runtime, |progress| progress.turns.remove(name)) {
         Some(Turn::Ended(result)) => result,
         Some(Turn::Idle(_) | Turn::Due) | None => Ok(()),
@@ -104,6 +112,8 @@ pub(super) async fn serve(runtime: &SimRuntime, name: &'static str, process: &Ar
         if is_interrupted(runtime, name) {
             return;
         }
-        Progress::with(runtime, |it| it.turns.insert(name, Turn::Ended(result)));
+        Progress::with(runtime, |progress| {
+            progress.turns.insert(name, Turn::Ended(result))
+        });
     }
 }

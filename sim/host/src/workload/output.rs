@@ -125,7 +125,8 @@ impl Reader {
 
     /// Returns whether the unfinished last line of a program is JSON that a signal has cut short.
     pub(crate) fn is_truncated(&self, line: &[u8]) -> bool {
-        self.role == Role::Host && Objects::split(line).is_some_and(|it| !it.unfinished.is_empty())
+        self.role == Role::Host
+            && Objects::split(line).is_some_and(|objects| !objects.unfinished.is_empty())
     }
 
     /// Processes a line of the program `name`. Returns `false` if it is ordinary output.

@@ -132,7 +132,8 @@ impl Comparisons {
     /// Describes the first kind whose denials are too many to be chance.
     pub(super) fn describe_outage(&self) -> Option<String> {
         let mut comparisons = self.0.iter();
-        let (kind, comparison) = comparisons.find(|(_, it)| it.probability() < SIGNIFICANCE)?;
+        let (kind, comparison) =
+            comparisons.find(|(_, comparison)| comparison.probability() < SIGNIFICANCE)?;
         Some(format!(
             "the system has stopped serving a part of the {kind}: the first {} of the run \
              succeeded, but when the clients ran again without faults, {} of {} did not complete \

@@ -300,7 +300,11 @@ impl Schedule {
         let unused = self.duration.saturating_sub(duration);
         let faults = async { Ok(self.end_faults_after(runtime, duration).await) };
         let has_late = early.len() < hosts.len();
-        let selectors = try_join_all(self.selectors.iter().map(|it| it.run(runtime, has_late)));
+        let selectors = try_join_all(
+            self.selectors
+                .iter()
+                .map(|selector| selector.run(runtime, has_late)),
+        );
         let (healed, ..) = try_join3(faults, rollout::run(runtime, self), selectors).await?;
 
         world.sleep(POLL_INTERVAL).await;

@@ -208,7 +208,9 @@ async fn run_round(runtime: &SimRuntime, schedule: &Schedule) {
     });
     let shared = (shared.iter()).map(|(name, process)| run_again(runtime, name, process));
     let is_over = |repetition: &Repetition| repetition.due.is_empty();
-    let own = until(runtime, |it| it.repetition.as_ref().is_some_and(is_over));
+    let own = until(runtime, |progress| {
+        progress.repetition.as_ref().is_some_and(is_over)
+    });
     join(join_all(shared), own).await;
     with(runtime, Repetition::end_round);
 }

@@ -61,8 +61,9 @@ impl Selector {
             }
         }
         // A change of the hosts can leave a system without a leader, as a fault can.
-        let has_changed =
-            |it: &mut Progress| !it.wanted_versions.is_empty() || !it.exited.is_empty();
+        let has_changed = |progress: &mut Progress| {
+            !progress.wanted_versions.is_empty() || !progress.exited.is_empty()
+        };
         let is_disturbed = has_late_host
             || Progress::with(runtime, has_changed)
             || host::has_effective_fault(runtime);
@@ -116,7 +117,9 @@ impl Selector {
 
     /// Runs the command once, and returns the words that it has printed. There is at least one.
     async fn attempt(&self, runtime: &SimRuntime) -> Result<Vec<String>, String> {
-        Progress::with(runtime, |it| it.selections.insert(self.name, Vec::new()));
+        Progress::with(runtime, |progress| {
+            progress.selections.insert(self.name, Vec::new())
+        });
         let running = platform::run(self.name, self.process.clone());
         let result = host::world(runtime).within(PROBE_TIME_MAX, running).await;
         let words = Progress::with(runtime, |progress| progress.selections.remove(self.name));

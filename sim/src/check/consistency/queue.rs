@@ -165,12 +165,20 @@ pub(super) fn check(
     }
     let mut anomalies = Vec::<Anomaly>::new();
     for anomaly in queues.values().flat_map(|queue| queue.anomalies(delivery)) {
-        if anomalies.iter().all(|it| it.invariant != anomaly.invariant) {
+        if anomalies
+            .iter()
+            .all(|known| known.invariant != anomaly.invariant)
+        {
             anomalies.push(anomaly);
         }
     }
     // A reused value puts all other anomalies in doubt, and a hidden loss is only a possibility.
-    anomalies.sort_by_key(|it| (it.invariant != REUSED_VALUE, it.invariant == HIDDEN_LOSS));
+    anomalies.sort_by_key(|anomaly| {
+        (
+            anomaly.invariant != REUSED_VALUE,
+            anomaly.invariant == HIDDEN_LOSS,
+        )
+    });
     anomalies
 }
 
@@ -236,7 +244,11 @@ impl<'a> Contents<'a> {
         if let Some(undrained) = self.find(UNDRAINED_QUEUE, text, is_undrained) {
             return Some(undrained);
         }
-        let missing = self.messages.values().filter(|it| it.is_missing()).count();
+        let missing = self
+            .messages
+            .values()
+            .filter(|message| message.is_missing())
+            .count();
         let removals = &self.blind_removals;
         // An indeterminate dequeue explains at most one missing message, and a drain any number.
         let is_certain =

@@ -65,8 +65,12 @@ impl Actors {
     /// Returns the spawned actors whose spawner and address are both gone.
     pub(super) fn orphans(&self) -> Vec<(Source, Site)> {
         let helpers = self.helpers.values().filter(|helper| !helper.is_referenced);
-        let orphan =
-            |it: &Helper| Some((self.spawners[&it.spawner].clone()?, actor_site(it.actor)));
+        let orphan = |helper: &Helper| {
+            Some((
+                self.spawners[&helper.spawner].clone()?,
+                actor_site(helper.actor),
+            ))
+        };
         helpers.filter_map(orphan).collect()
     }
 

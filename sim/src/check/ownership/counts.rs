@@ -132,7 +132,8 @@ impl Counts {
     /// Returns each group's count, without the rises after `time`.
     pub(crate) fn until(&self, time: u64) -> impl Iterator<Item = (&Group, usize)> {
         let counts = self.rises.iter();
-        let counts = counts.map(move |(group, it)| (group, it.partition_point(|at| *at <= time)));
+        let counts =
+            counts.map(move |(group, rises)| (group, rises.partition_point(|at| *at <= time)));
         counts.filter(|(_, count)| *count > 0)
     }
 
@@ -148,7 +149,13 @@ impl Counts {
     /// Replaces the resources of all processes. Those from before `since` are less likely to leak.
     pub(crate) fn set_inventory(&mut self, since: u64, mut inventory: Vec<Holding>) {
         // Of the processes with one name, that with the most new members counts.
-        let new = |it: &Holding| it.members.iter().filter(|it| it.created_at > since).count();
+        let new = |holding: &Holding| {
+            holding
+                .members
+                .iter()
+                .filter(|member| member.created_at > since)
+                .count()
+        };
         inventory.sort_by_key(|holding| (new(holding), holding.members.len()));
         for holding in self.holdings.values_mut() {
             holding.members.clear();

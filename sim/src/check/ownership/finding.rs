@@ -129,7 +129,9 @@ impl Finding {
                     Kind::Actors => actors,
                     Kind::Libraries => format!("{} that libraries spawned", counted("task")),
                     Kind::Unjoined => format!("the results of {tasks}"),
-                    Kind::Resource(it) => format!("{} {} of {function}", self.count, it.words().1),
+                    Kind::Resource(resource) => {
+                        format!("{} {} of {function}", self.count, resource.words().1)
+                    }
                 };
                 format!("orphan: {members} leak: {growth}")
             }

@@ -67,7 +67,9 @@ impl LogLine {
     /// Returns `None` if the line's level is below that of a warning. In a file, it must have one.
     pub(crate) fn written(text: &str, sink: Sink) -> Option<Self> {
         let mut words = text.split(|c: char| !c.is_ascii_uppercase());
-        if let Some(level) = words.find(|it| LOW_LEVELS.contains(it) || HIGH_LEVELS.contains(it)) {
+        if let Some(level) =
+            words.find(|word| LOW_LEVELS.contains(word) || HIGH_LEVELS.contains(word))
+        {
             return HIGH_LEVELS.contains(&level).then(|| Self::warning(text));
         }
         let letters = (sink != Sink::File).then(|| letters(text))?;
@@ -153,7 +155,8 @@ mod tests {
             (OPAQUE, "ERROR denied", Output, false, Possibly),
             (OPAQUE, "10 sent, 0 failed", Output, true, Possibly),
         ] {
-            let logged = LogLine::written(text, sink).map_or(No, |it| it.covers(error, is_final));
+            let logged =
+                LogLine::written(text, sink).map_or(No, |line| line.covers(error, is_final));
             assert_eq!(logged, expected, "{text}");
         }
     }

@@ -77,7 +77,8 @@ impl Ownership {
     }
 
     fn examines(&self, site: &Site) -> bool {
-        (self.allowed.as_ref()).is_some_and(|allowed| !allowed.iter().any(|it| site.matches(it)))
+        (self.allowed.as_ref())
+            .is_some_and(|allowed| !allowed.iter().any(|pattern| site.matches(pattern)))
     }
 
     /// Counts an occurrence of a problem.

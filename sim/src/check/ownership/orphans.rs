@@ -139,7 +139,10 @@ impl Suspect<'_> {
         let purpose = &task.purpose;
         // Without its connections, a detached task cannot be distinguished from a service.
         let is_detached = self.is_detached() && !task.spawn.is_in_process;
-        let is_half_open = self.upstream.or(request).is_some_and(|it| it.is_half_open);
+        let is_half_open = self
+            .upstream
+            .or(request)
+            .is_some_and(|connection| connection.is_half_open);
         let is_forsaken = request.is_none() && purpose.spawner == Spawner::Failed;
         let is_late = !self.serves_request() && self.siblings.succeeded > 0;
         // The job of a request may still fail.
@@ -238,7 +241,11 @@ impl Ownership {
             let upstream = task.purpose.link.filter(|link| Some(*link) != request);
             let suspect = Suspect {
                 number: *number,
-                site: task.spawn.site.as_ref().filter(|it| self.examines(it))?,
+                site: task
+                    .spawn
+                    .site
+                    .as_ref()
+                    .filter(|site| self.examines(site))?,
                 task,
                 siblings: self.tasks.sites.get(&task.group(Kind::Tasks)?)?,
                 request: request.map(|link| surroundings.connection(link.end)),
@@ -307,7 +314,11 @@ impl Ownership {
             })
         };
         // The task that reaches its deadline may end the others of its connection.
-        let timed = self.tasks.running.values().filter(|it| has_deadline(it));
+        let timed = self
+            .tasks
+            .running
+            .values()
+            .filter(|task| has_deadline(task));
         let timed: BTreeSet<_> = timed
             .filter_map(|task| Some(task.purpose.origin?.end))
             .collect();
@@ -315,7 +326,8 @@ impl Ownership {
             let Suspect { number, task, .. } = suspect;
             let wait = task.wait.as_ref()?;
             let origin = task.purpose.origin;
-            let may_end = has_deadline(task) || origin.is_some_and(|it| timed.contains(&it.end));
+            let may_end =
+                has_deadline(task) || origin.is_some_and(|link| timed.contains(&link.end));
             let verdict = |operations| suspect.verdict(operations, is_idle(wait), may_end);
             let may_be_service = task.spawn.is_in_process && suspect.siblings.spawned == 1;
             let (problem, cause) = match verdict(&wait.observed) {

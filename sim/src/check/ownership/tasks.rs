@@ -282,7 +282,11 @@ impl Tasks {
         if purpose.origin == Some(link) || link.is_accepted && is_inherited && previous.is_none() {
             purpose.origin = Some(link);
             purpose.has_used_origin = true;
-        } else if link.is_accepted || purpose.origin.is_some_and(|it| it.remote == link.remote) {
+        } else if link.is_accepted
+            || purpose
+                .origin
+                .is_some_and(|origin| origin.remote == link.remote)
+        {
             // It serves several clients, or reconnects by itself.
             purpose.origin = None;
             purpose.has_used_origin = false;
@@ -306,7 +310,10 @@ impl Tasks {
         };
         let links = [parent.purpose.link.filter(is_open), parent.purpose.origin];
         // A request that the parent serves takes precedence over the connections that it has opened.
-        links.into_iter().flatten().min_by_key(|it| !it.is_accepted)
+        links
+            .into_iter()
+            .flatten()
+            .min_by_key(|link| !link.is_accepted)
     }
 
     fn polled(&mut self, now: u64, number: u64, timers: Timers) -> Option<()> {

@@ -152,7 +152,8 @@ impl ChildList {
         let mut earlier = self.children[..position].iter();
         if is_initial
             && !is_retry
-            && let Some(skipped) = earlier.find(|it| it.is_initial && it.attempted_at.is_none())
+            && let Some(skipped) =
+                earlier.find(|child| child.is_initial && child.attempted_at.is_none())
         {
             let detail = format!("{id} was started before {}", skipped.id);
             report(START_ORDER, detail);

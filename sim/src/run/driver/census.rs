@@ -250,7 +250,8 @@ impl Director<'_> {
             ends.push(now);
             self.update(|run| record(run, now));
             if let Some(since) = runs.checked_sub(level.max(runs / 4))
-                && (!self.survey(|it| it.has_risen(ends[since])) || self.events() >= events_max)
+                && (!self.survey(|survey| survey.has_risen(ends[since]))
+                    || self.events() >= events_max)
             {
                 break;
             }
@@ -376,7 +377,9 @@ impl Director<'_> {
             let mut state = self.shared.lock();
             let ownership = &mut state.journal.ownership;
             let run = ownership.census_run.as_ref();
-            let since = run.map_or(0, |it| *it.early.first().unwrap_or(&it.clients_started_at));
+            let since = run.map_or(0, |run| {
+                *run.early.first().unwrap_or(&run.clients_started_at)
+            });
             ownership.counts.set_inventory(since, holdings);
             annotate_counts(&mut state, now);
         }

@@ -119,7 +119,8 @@ fn simulate(
         has_faults: !plan.episodes.is_empty(),
         ..CensusRun::default()
     });
-    let reads_logs = (policy.as_ref()).is_some_and(|it| it.reads_logs.load(Ordering::Relaxed));
+    let reads_logs =
+        (policy.as_ref()).is_some_and(|policy| policy.reads_logs.load(Ordering::Relaxed));
     let _dispatcher = reads_logs.then(install_log_subscriber);
     let runtime = Runtime::with_seed_and_config(plan.scheduler_seed, Config::default());
     // Dropped before the runtime, so that the destructors of remaining tasks have no

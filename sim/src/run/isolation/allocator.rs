@@ -112,7 +112,9 @@ unsafe impl GlobalAlloc for CachingAllocator {
         let class = Class::of(layout);
         // SAFETY: the caller gives up a block that was allocated for this layout.
         unsafe {
-            if !class.is_some_and(|class| CACHE.try_with(|it| it.push(class, block)) == Ok(true)) {
+            if !class
+                .is_some_and(|class| CACHE.try_with(|cache| cache.push(class, block)) == Ok(true))
+            {
                 System.dealloc(block, class.map_or(layout, Class::layout));
             }
         }

@@ -219,7 +219,10 @@ pub(super) fn is_bare_plan(value: &Value) -> bool {
 
 /// Removes the list of assertions that a user may add to a capsule or a plan.
 pub(super) fn take_reaches(path: &Path, value: &mut Value) -> Result<Vec<String>, CapsuleError> {
-    let Some(list) = value.as_object_mut().and_then(|it| it.remove("reaches")) else {
+    let Some(list) = value
+        .as_object_mut()
+        .and_then(|object| object.remove("reaches"))
+    else {
         return Ok(Vec::new());
     };
     serde_json::from_value(list).map_err(|error| CapsuleError::Field {

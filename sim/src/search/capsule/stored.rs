@@ -132,7 +132,11 @@ impl StoredRun {
     }
 
     pub(crate) fn for_hosts(mut self, new: &[&str], nodes: u32) -> Self {
-        let Some(origin) = self.origin.as_mut().filter(|it| !it.hosts.is_empty()) else {
+        let Some(origin) = self
+            .origin
+            .as_mut()
+            .filter(|origin| !origin.hosts.is_empty())
+        else {
             return self;
         };
         let old = &origin.hosts;

@@ -291,8 +291,9 @@ impl Examiner<'_> {
                 && seeds.insert(*seed)
         });
         let mut sites = BTreeSet::new();
-        let further =
-            Vec::from_iter(faulty.extract_if(.., |(_, (it, _))| !sites.insert(it.site.clone())));
+        let further = Vec::from_iter(
+            faulty.extract_if(.., |(_, (finding, _))| !sites.insert(finding.site.clone())),
+        );
         faulty.extend(further);
         faulty.truncate(if self.policy.checks_tasks {
             CHECKED_PROCESS_SEEDS_MAX

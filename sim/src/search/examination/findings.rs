@@ -160,7 +160,11 @@ pub(crate) fn first_findings(
         .iter()
         .filter(|(_, finding)| finding.problem == Problem::PossiblyLoggedError);
     logged.extend(possibly.map(|(_, finding)| finding.site.clone()));
-    found.extend(unread.into_iter().filter(|it| !logged.contains(&it.1.site)));
+    found.extend(
+        unread
+            .into_iter()
+            .filter(|entry| !logged.contains(&entry.1.site)),
+    );
     found.retain(|(seed, _)| is_selected(*seed));
     found.sort_by_key(|(seed, finding)| (finding.problem, finding.site.clone(), *seed));
     found.dedup_by_key(|(_, finding)| (finding.problem, finding.site.clone()));

@@ -58,7 +58,8 @@ impl Examiner<'_> {
             }
         }
         let findings = first_findings(self.policy, |_| true)?;
-        let is_undecided = (findings.iter()).any(|it| it.1.problem == Problem::UnexaminedGrowth);
+        let is_undecided =
+            (findings.iter()).any(|entry| entry.1.problem == Problem::UnexaminedGrowth);
         result.is_inconclusive |= self.policy.denies_findings() && is_undecided;
         result.warnings.extend(warnings(self.policy)?);
         self.describe_obligations(&mut result)?;
@@ -99,7 +100,8 @@ impl Examiner<'_> {
         if (self.is_interrupted)() {
             return Err("it was interrupted".to_owned());
         }
-        run_isolated(self.scenario, source, Keep::Report, watchdog).map_err(|it| it.to_string())
+        run_isolated(self.scenario, source, Keep::Report, watchdog)
+            .map_err(|error| error.to_string())
     }
 }
 
@@ -140,7 +142,9 @@ pub fn examine(
 /// Returns whether leaks, orphans and swallowed errors fail the runs of a scenario.
 #[must_use]
 pub fn checks_tasks(scenario: &dyn Scenario) -> bool {
-    scenario.policy().is_some_and(|it| it.denies_findings())
+    scenario
+        .policy()
+        .is_some_and(|policy| policy.denies_findings())
 }
 
 /// Returns the observations in the order of their arrival.

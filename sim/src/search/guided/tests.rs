@@ -88,12 +88,19 @@ fn mutation_neither_stacks_faults_nor_lengthens_them() {
         let is_crash = |episode: &&Episode| episode.fault == CRASH;
         let (crashes, others): (Vec<_>, Vec<_>) = changed.episodes.iter().partition(is_crash);
         assert!(others.is_empty() || others == [&slow], "{others:?}");
-        let mut periods = Vec::from_iter(crashes.iter().map(|it| match (&it.start, it.duration) {
-            (Start::At(at), Some(length)) if length <= seconds(2) && it.target != on(3) => {
-                [*at, *at + length]
-            }
-            _ => panic!("{it:?}"),
-        }));
+        let mut periods =
+            Vec::from_iter(
+                crashes
+                    .iter()
+                    .map(|crash| match (&crash.start, crash.duration) {
+                        (Start::At(at), Some(length))
+                            if length <= seconds(2) && crash.target != on(3) =>
+                        {
+                            [*at, *at + length]
+                        }
+                        _ => panic!("{crash:?}"),
+                    }),
+            );
         periods.sort_unstable();
         assert!(periods.concat().is_sorted(), "{periods:?}");
     }

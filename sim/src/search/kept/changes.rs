@@ -71,7 +71,11 @@ fn foreign_fault(scenario: &dyn Scenario, stored: &StoredRun) -> Option<String> 
             .flat_map(|plan| &plan.episodes)
             .map(|episode| episode.fault.word()),
     );
-    let mut kinds = stored.plan.episodes.iter().map(|it| it.fault.word());
+    let mut kinds = stored
+        .plan
+        .episodes
+        .iter()
+        .map(|episode| episode.fault.word());
     let kind = kinds.find(|kind| !known.contains(kind))?;
     Some(format!(
         "the capsule has the fault `{kind}`, which the test no longer generates"

@@ -29,7 +29,11 @@ pub(crate) fn plans_of(
     let seeds = Vec::from_iter(seeds);
     let all = || {
         let _quiet = Quiet::new();
-        Vec::from_iter(seeds.iter().filter_map(|it| catch(|| generate(*it)).ok()))
+        Vec::from_iter(
+            seeds
+                .iter()
+                .filter_map(|seed| catch(|| generate(*seed)).ok()),
+        )
     };
     match isolate(GENERATION_LIMIT, all) {
         Ok(Ending::Returned(plans)) => plans,

@@ -125,7 +125,9 @@ pub fn replay_stored(
         stored,
         near: Neighbourhood::new(scenario, &plan, anchors, watchdog),
         key: &capsule.outcome,
-        missing: origin.map(|it| it.depends_on.clone()).unwrap_or_default(),
+        missing: origin
+            .map(|origin| origin.depends_on.clone())
+            .unwrap_or_default(),
         reports,
         samples: 0,
         doubt: None,
@@ -303,7 +305,10 @@ impl Search<'_> {
         }
         doubts.extend(missing_premises(self.scenario, self.stored));
         doubts.extend((!self.missing.is_empty()).then(|| missing_events(&self.missing)));
-        doubts.extend(self.rate().and_then(|it| weak_evidence(it, self.samples)));
+        doubts.extend(
+            self.rate()
+                .and_then(|rate| weak_evidence(rate, self.samples)),
+        );
         let changed = match changed_inputs(self.scenario, self.stored)[..] {
             [] => "no recorded input has changed".to_owned(),
             ref inputs => format!("changed since its recording: {}", inputs.join(", ")),

@@ -116,9 +116,16 @@ impl<'a> Neighbourhood<'a> {
             }
         }
         let variants = [false, true].map(|scheduled| {
-            RECOUNTS.map(|by| self.recounted(self.plan, by, |it| self.is_premise(it) == scheduled))
+            RECOUNTS.map(|by| {
+                self.recounted(self.plan, by, |episode| {
+                    self.is_premise(episode) == scheduled
+                })
+            })
         });
-        let recounted = variants.into_iter().flatten().filter(|it| it != self.plan);
+        let recounted = variants
+            .into_iter()
+            .flatten()
+            .filter(|plan| plan != self.plan);
         let name = "a nearby schedule (a fault at another occurrence of its event)";
         neighbours.extend(recounted.map(|plan| (plan, name.to_owned())));
         Ok(neighbours)
@@ -134,7 +141,9 @@ impl<'a> Neighbourhood<'a> {
     }
 
     fn is_premise(&self, episode: &Episode) -> bool {
-        self.premises.as_ref().is_some_and(|it| it.has(episode))
+        self.premises
+            .as_ref()
+            .is_some_and(|premises| premises.has(episode))
     }
 
     fn is_scheduled(&self, anchor: &Anchor) -> bool {
@@ -181,10 +190,16 @@ impl<'a> Neighbourhood<'a> {
             }
         }
         let mut anchored = None;
-        let plan = self.recounted(&plan, RECOUNTS[choose("count", RECOUNTS.len())], |it| {
-            !self.is_premise(it)
-        });
-        let anchors = Vec::from_iter(self.anchors.iter().filter(|it| !self.is_scheduled(it)));
+        let plan = self.recounted(
+            &plan,
+            RECOUNTS[choose("count", RECOUNTS.len())],
+            |episode| !self.is_premise(episode),
+        );
+        let anchors = Vec::from_iter(
+            self.anchors
+                .iter()
+                .filter(|anchor| !self.is_scheduled(anchor)),
+        );
         if number.is_multiple_of(2) && !anchors.is_empty() {
             let anchor = anchors[choose("anchor", anchors.len())];
             let skip = SKIPS[choose("skip", SKIPS.len())];

@@ -43,7 +43,11 @@ impl<A: ClusterActor<Reply: fmt::Debug>> Requests<A> for Calls<A::Message> {
         to: ActorRef<A>,
         number: u64,
     ) -> BoxFuture<'static, Result<String, ActorError>> {
-        Box::pin(async move { to.call(self.0(number)).await.map(|it| format!("{it:?}")) })
+        Box::pin(async move {
+            to.call(self.0(number))
+                .await
+                .map(|reply| format!("{reply:?}"))
+        })
     }
 
     fn replay(&self, key: Label, state: Option<&[u8]>, number: u64) -> Option<Replayed> {

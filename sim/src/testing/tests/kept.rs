@@ -258,7 +258,8 @@ fn external_kill_of_a_probe_fails_the_replay() {
     let capsule = shrunk_capsule();
     let scenario = ScenarioBuilder::new("kept", "is killed").drive(|world| async move {
         // Only a probe postpones the fault beyond the run.
-        let is_postponed = |it: &Episode| matches!(it.start, Start::At(at) if at.as_secs() > 1_000);
+        let is_postponed =
+            |episode: &Episode| matches!(episode.start, Start::At(at) if at.as_secs() > 1_000);
         if world.plan().episodes.iter().any(is_postponed) {
             record_external_kill("db");
         }

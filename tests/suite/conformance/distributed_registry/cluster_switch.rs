@@ -161,7 +161,9 @@ fn switch_replaces_the_values_of_an_earlier_use_at_the_limit() {
 
 #[test]
 fn switch_that_fills_the_store_frees_it_again() {
-    let test = cluster(3).system(|it| with_store(it).configure(|it| it.quota_bytes = Some(20_000)));
+    let test = cluster(3).system(|builder| {
+        with_store(builder).configure(|config| config.quota_bytes = Some(20_000))
+    });
     test.run(|world| async move {
         let [first, ..] = registries(&world).await;
         for field in 0..300 {
@@ -178,7 +180,8 @@ fn switch_that_fills_the_store_frees_it_again() {
 
 #[test]
 fn invalid_record_is_reported() {
-    let test = cluster(3).system(|it| with_store(it).configure(|it| it.cluster = "shop".into()));
+    let test = cluster(3)
+        .system(|builder| with_store(builder).configure(|config| config.cluster = "shop".into()));
     test.run(|world| async move {
         registries(&world).await;
         let key = "steadfast/registry-backend/shop/choice";

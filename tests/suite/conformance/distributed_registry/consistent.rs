@@ -310,7 +310,9 @@ fn deletion_of_a_value_that_has_not_arrived_lasts_with_every_backend() {
 
 #[test]
 fn full_store_degrades_the_registry_and_accepts_a_deletion() {
-    let test = cluster(3).system(|it| consistent(it).configure(|it| it.quota_bytes = Some(20_000)));
+    let test = cluster(3).system(|builder| {
+        consistent(builder).configure(|config| config.quota_bytes = Some(20_000))
+    });
     test.run(|world| async move {
         let [first, ..] = registries(&world).await;
         first.put_meta("old", "x".repeat(200)).await?;

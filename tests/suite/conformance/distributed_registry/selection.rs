@@ -130,7 +130,12 @@ fn node_leaves_the_clusters_backend_only_on_request_and_reports_it() {
         let split = "uses the backend replicated, but n1 uses consistent";
         assert!(second.health().detail.contains(split));
         assert_eq!(first.health().status, HealthStatus::Degraded);
-        assert!(world.incidents().iter().any(|it| it.what.contains(split)));
+        assert!(
+            world
+                .incidents()
+                .iter()
+                .any(|incident| incident.what.contains(split))
+        );
         Ok(())
     });
 }

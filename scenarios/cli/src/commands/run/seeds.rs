@@ -381,7 +381,10 @@ impl<'a> SeedSweep<'a> {
         output: &mut Output,
     ) -> Result<ControlFlow<()>, CommandError> {
         let planned = &result.planned;
-        let counts = self.operations.as_mut().and_then(|it| it.take(result.seed));
+        let counts = self
+            .operations
+            .as_mut()
+            .and_then(|operations| operations.take(result.seed));
         self.builder.add_counts(counts.unwrap_or_default());
         // Only a guided sweep changes the plans of its seeds.
         let is_from_seed = true;

@@ -157,8 +157,11 @@ fn shaped_kinds(table: &FaultsTable) -> Vec<Random> {
 /// Returns whether a sweep has a kind as a default that many programs give no occasion for, such as a
 /// failed sync. A journal has only the planned kinds, and not the file's settings.
 pub(crate) fn is_optional(name: &str, is_planned: impl Fn(&str) -> bool) -> bool {
-    let among =
-        |kinds: &'static [Random]| KINDS.into_iter().filter(|it| kinds.contains(&it.random));
+    let among = |kinds: &'static [Random]| {
+        KINDS
+            .into_iter()
+            .filter(|kind| kinds.contains(&kind.random))
+    };
     among(&SHAPED_KINDS).any(|kind| kind.name == name)
         && among(&DEFAULT_KINDS).all(|kind| is_planned(kind.name))
 }

@@ -122,7 +122,9 @@ impl RandomFaults {
 
     /// Draws the episodes of the targets. For the swarm, each selector is a further node.
     fn draw(&self, swarm: Swarm, seed: u64, topology: &Topology) -> Vec<Episode> {
-        let count = self.targets.partition_point(|it| it.0 <= topology.nodes);
+        let count = self
+            .targets
+            .partition_point(|target| target.0 <= topology.nodes);
         let (nodes, selectors) = self.targets.split_at(count);
         let extended = Topology {
             nodes: topology.nodes + selectors.len() as u32,

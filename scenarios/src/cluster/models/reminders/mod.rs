@@ -235,7 +235,9 @@ impl Client {
             .await?;
         let row = self.database.table().rows.get(key).cloned();
         let is_stored = entry.is_some_and(|entry| has_mark(&entry.value))
-            || row.and_then(|it| it.state).is_some_and(|it| has_mark(&it))
+            || row
+                .and_then(|row| row.state)
+                .is_some_and(|state| has_mark(&state))
             || self.journal.lock().deleted.contains(&mark);
         expect_matches!("a reply follows its checkpoint", &mark, _ if is_stored)?;
         self.check_alarms().await?;
@@ -345,7 +347,12 @@ impl Client {
         for key in KEYS {
             let value = |kind| {
                 let key = format!("steadfast-{kind}/{NAME}/{key}");
-                Some(&*entries.iter().find(|it| *it.key == *key.as_bytes())?.value)
+                Some(
+                    &*entries
+                        .iter()
+                        .find(|entry| *entry.key == *key.as_bytes())?
+                        .value,
+                )
             };
             let alarm = value("cluster/alarms")
                 .and_then(|bytes| Some(u64::from_be_bytes(*bytes.first_chunk()?)));
@@ -372,7 +379,9 @@ impl Client {
             // One read has both, because each can cause the other.
             let read = Read::new(KeyRange::prefix("steadfast-cluster/"));
             let entries = self.link.store.read(read).await?.entries;
-            let mut keys = entries.iter().map(|it| String::from_utf8_lossy(&it.key));
+            let mut keys = entries
+                .iter()
+                .map(|entry| String::from_utf8_lossy(&entry.key));
             let left = keys.find(|key| key.contains("/alarms/") || key.contains("/children/"));
             if left.is_none() && !self.link.deliver_late().await {
                 return Ok(());

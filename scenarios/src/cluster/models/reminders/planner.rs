@@ -379,7 +379,12 @@ impl<const RELEASE: u32> Actor for Planner<RELEASE> {
                 let now = context.runtime().unix_time();
                 self.check(self.check_firing(&name, id, now));
                 self.instance.reminded_at = Some(now);
-                let failures = self.journal.lock().attempts.get(&id).map_or(0, |it| it.0);
+                let failures = self
+                    .journal
+                    .lock()
+                    .attempts
+                    .get(&id)
+                    .map_or(0, |attempt| attempt.0);
                 self.journal.lock().attempts.insert(id, (failures + 1, now));
                 let reminder = (context.key().to_owned(), name.clone());
                 self.journal.lock().unfinished.push(reminder.clone());
@@ -387,7 +392,10 @@ impl<const RELEASE: u32> Actor for Planner<RELEASE> {
                 is_deleted = self.follow(script, failures, context).await?;
                 // After a fault, the checkpoint of this handler may still fail.
                 if self.journal.lock().trouble != Trouble::Any {
-                    self.journal.lock().unfinished.retain(|it| *it != reminder);
+                    self.journal
+                        .lock()
+                        .unfinished
+                        .retain(|other| *other != reminder);
                 }
                 self.pending.retain(|_, pending| pending.id != id);
                 if let Some((name, Some(next))) = self.instance.firing.take() {

@@ -333,7 +333,12 @@ impl Client {
     }
 
     async fn value(&self, key: &str) -> Checked<Option<Vec<u8>>> {
-        Ok(self.link.store.get(key).await?.map(|it| it.value.to_vec()))
+        Ok(self
+            .link
+            .store
+            .get(key)
+            .await?
+            .map(|entry| entry.value.to_vec()))
     }
 
     /// Stores a sample with a new instance, which then stops. Returns the stored bytes.
@@ -448,7 +453,11 @@ impl Client {
             self.model.active.keys().cloned().collect()
         )?;
         let keys_in = |place| {
-            let stored = self.model.stored.iter().filter(|(_, it)| it.place == place);
+            let stored = self
+                .model
+                .stored
+                .iter()
+                .filter(|(_, stored)| stored.place == place);
             Vec::from_iter(stored.map(|(key, _)| key.clone()))
         };
         let prefix = store_key("");

@@ -86,7 +86,11 @@ impl Model {
             .stored
             .get(key)
             .map_or(&Sample::Initial, |stored| &stored.sample);
-        if self.active.get(key).is_some_and(|it| it.sample != *stored) {
+        if self
+            .active
+            .get(key)
+            .is_some_and(|active| active.sample != *stored)
+        {
             self.save(key);
         }
     }

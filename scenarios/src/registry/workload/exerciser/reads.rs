@@ -204,7 +204,11 @@ impl Exerciser {
     pub(crate) fn read(&self, rng: &mut Rng) {
         let registry = &self.registry;
         let key = self.domain.key(rng);
-        let holders = Vec::from_iter(self.entries().map(|it| Some(it.process)).chain([None]));
+        let holders = Vec::from_iter(
+            self.entries()
+                .map(|entry| Some(entry.process))
+                .chain([None]),
+        );
         let holder = rng.one_of(&holders);
         let limit = rng.one_of(&[None, None, Some(1), Some(3)]);
         self.select(

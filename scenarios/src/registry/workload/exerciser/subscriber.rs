@@ -311,7 +311,9 @@ impl Exerciser {
                 subscriber.subscription.add(&scope, query(&asked))?;
                 subscriber.added(self, scope, asked);
             }
-            _ => drop(slot.take_if(|it| !it.receive(self, rng.one_of(&[1, usize::MAX])))),
+            _ => drop(
+                slot.take_if(|subscriber| !subscriber.receive(self, rng.one_of(&[1, usize::MAX]))),
+            ),
         }
         Ok(())
     }

@@ -187,7 +187,9 @@ impl Incarnation {
             FailureEvent::Settled { failure, how } => {
                 // The standard error accounting follows an escalation.
                 if let (Some(what), Settlement::Escalated) = (self.unsettled.remove(failure), how) {
-                    self.resolve(&what, |it| matches!(it, Reader::Any | Reader::Parent(_)));
+                    self.resolve(&what, |reader| {
+                        matches!(reader, Reader::Any | Reader::Parent(_))
+                    });
                 }
             }
             FailureEvent::Incident { what, .. } => self.resolve(what, |_| true),

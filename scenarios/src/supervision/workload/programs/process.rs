@@ -160,7 +160,10 @@ impl Program {
             return None;
         };
         group.add(context.id());
-        let caller = context.callers().first().map(|it| (context.id(), *it));
+        let caller = context
+            .callers()
+            .first()
+            .map(|caller| (context.id(), *caller));
         group.state.lock().callers.extend(caller);
         Some(Self {
             context,

@@ -161,7 +161,10 @@ async fn submit_one(call: Call<'_>, id: u64, pointer: u64) -> Outcome<()> {
     let description = call.description(request.descriptor)?;
     let notified = request.counter.map(|counter| call.description(counter));
     let notified = notified.transpose()?;
-    if kernel.aio.with(id, |it| it.events.len() >= it.capacity)? {
+    if kernel
+        .aio
+        .with(id, |context| context.events.len() >= context.capacity)?
+    {
         return fail(Errno::EAGAIN);
     }
     let counter = match notified.as_ref().map(|handle| &handle.object) {
@@ -174,7 +177,9 @@ async fn submit_one(call: Call<'_>, id: u64, pointer: u64) -> Outcome<()> {
         request: address,
         result: perform(call, &request, &description).await?,
     };
-    kernel.aio.with(id, |it| it.events.push_back(event))?;
+    kernel
+        .aio
+        .with(id, |context| context.events.push_back(event))?;
     if let Some(counter) = counter {
         // A full counter is readable already.
         drop(counter.write(&1_u64.to_ne_bytes()));

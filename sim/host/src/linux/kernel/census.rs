@@ -272,7 +272,10 @@ pub(super) fn on_fatal_signal(kernel: &Kernel, info: Info) {
 /// Lists the resources of all processes, and reports the problems of those that still run.
 pub(super) fn inventory() -> Vec<Holding> {
     let mut holdings = Vec::new();
-    for machine in Machine::all().iter().filter(|it| is_alive(&it.runtime)) {
+    for machine in Machine::all()
+        .iter()
+        .filter(|machine| is_alive(&machine.runtime))
+    {
         let mut add = |owner, resource, members, descriptors_max| {
             let limit = match resource {
                 Resource::Threads => Some(THREADS_MAX),
@@ -306,7 +309,11 @@ pub(super) fn inventory() -> Vec<Holding> {
             let Record { creator, usage, .. } = &kernel.record;
             if let Some((creator, child)) = creator.clone().zip(describe_child(&kernel)) {
                 let children = descendants.entry((creator, Resource::Children));
-                let has_timeout = kernel.threads.borrow().values().all(|it| has_timeout(it));
+                let has_timeout = kernel
+                    .threads
+                    .borrow()
+                    .values()
+                    .all(|thread| has_timeout(thread));
                 children.or_default().push(Member {
                     has_timeout,
                     ..usage.member(child)

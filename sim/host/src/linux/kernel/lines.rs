@@ -138,7 +138,9 @@ impl Lines {
         for writer in self.writers() {
             let (mut own, others) = self.partition(writer);
             match Objects::split(&own.bytes) {
-                Some(it) if is_all_evidence(&it, is_evidence) => own.take_line(is_evidence, lines),
+                Some(objects) if is_all_evidence(&objects, is_evidence) => {
+                    own.take_line(is_evidence, lines)
+                }
                 Some(objects) if !objects.unfinished.is_empty() && ender != Some(writer) => {
                     unfinished.push((writer, own.bytes));
                 }

@@ -61,8 +61,9 @@ impl<'a> Dependencies<'a> {
         }
         for list in lists {
             let appends = list.appends.iter();
-            let mut unread: Vec<_> =
-                (appends.filter(|it| it.seen.is_none() && is_committed[it.writer])).collect();
+            let mut unread: Vec<_> = (appends
+                .filter(|append| append.seen.is_none() && is_committed[append.writer]))
+            .collect();
             unread.dedup_by_key(|append| append.writer);
             dependencies.add_appends(list, &unread);
             dependencies.add_reads(list, &unread);

@@ -73,7 +73,9 @@ pub(super) fn lost_append(list: &List<'_>, reader: &str) -> Option<Anomaly> {
 pub(super) fn partial_commit(lists: &[List<'_>], reader: &str) -> Option<Anomaly> {
     let mut sightings = BTreeMap::<Id, Vec<_>>::new();
     for list in lists {
-        let indeterminate = list.ordered().filter(|it| !is_ok(&list.history[it.writer]));
+        let indeterminate = list
+            .ordered()
+            .filter(|append| !is_ok(&list.history[append.writer]));
         for (append, seen) in indeterminate.filter_map(|append| Some((append, append.seen?))) {
             let sighting = (list.key, append.value, seen.reader);
             sightings.entry(append.writer).or_default().push(sighting);

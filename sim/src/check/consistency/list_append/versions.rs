@@ -102,7 +102,9 @@ impl<'a> List<'a> {
     }
 
     fn append_by(&self, writer: Id, index: usize) -> Option<&Append<'a>> {
-        self.appends.get(index).filter(|it| it.writer == writer)
+        self.appends
+            .get(index)
+            .filter(|append| append.writer == writer)
     }
 
     fn add(&mut self, id: Id, step: Step<'a>) -> Result<(), Anomaly> {
@@ -146,7 +148,9 @@ impl<'a> List<'a> {
 
     fn extend_order(&mut self, read: &Read<'_>) -> Result<(), Anomaly> {
         let pairs = self.ordered().zip(read.list);
-        let common = pairs.take_while(|(known, it)| known.value == *it).count();
+        let common = pairs
+            .take_while(|(known, value)| known.value == *value)
+            .count();
         let further = self.identify(read, common)?;
         if let (Some(known), Some(value)) = (self.at(common), read.list.get(common)) {
             let mut readers: Vec<Id> = known.seen.iter().map(|seen| seen.reader).collect();
@@ -210,10 +214,15 @@ impl<'a> List<'a> {
     }
 
     fn check_own_appends(&self, read: &Read<'_>) -> Result<(), Anomaly> {
-        let own = self.appends[read.own.clone()].iter().map(|it| it.value);
+        let own = self.appends[read.own.clone()]
+            .iter()
+            .map(|append| append.value);
         let end = &read.list[read.list.len().saturating_sub(own.len())..];
-        let is_read =
-            |first: &&Append<'_>| first.seen.is_some_and(|it| it.position < read.list.len());
+        let is_read = |first: &&Append<'_>| {
+            first
+                .seen
+                .is_some_and(|seen| seen.position < read.list.len())
+        };
         let later = self.append_by(read.reader, read.own.end);
         let key = self.key;
         let text = if let Some(later) = later.filter(is_read) {

@@ -177,7 +177,10 @@ fn is_due_to_name(reason: &ExitReason, is_start: bool) -> bool {
     // A supervisor passes on the failed start of its child in a `Shutdown`.
     let is_failure = matches!(reason, ExitReason::Error(_))
         || is_start && matches!(reason, ExitReason::Shutdown(_));
-    is_failure && causes.iter().any(|it| reason.to_string().ends_with(it))
+    is_failure
+        && causes
+            .iter()
+            .any(|cause| reason.to_string().ends_with(cause))
 }
 
 impl Window {

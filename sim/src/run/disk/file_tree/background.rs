@@ -46,7 +46,12 @@ impl FileTree {
 
     /// Applies the writes that are due at `now`.
     pub(super) fn apply_due_writes(&mut self, now: u64) {
-        if self.background.0.first().is_some_and(|it| it.due <= now) {
+        if self
+            .background
+            .0
+            .first()
+            .is_some_and(|write| write.due <= now)
+        {
             self.apply_writes(|write| write.due <= now);
         }
     }

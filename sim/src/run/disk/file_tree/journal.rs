@@ -234,7 +234,11 @@ impl FileTree {
         while let Some(record) = self.journal.in_flight.pop_front_if(|next| next.time <= now) {
             self.commit_if_due(record.time);
             // A sync of the file may have overtaken the writeback.
-            if record.entry.content().is_ok_and(|it| it.has_changes()) {
+            if record
+                .entry
+                .content()
+                .is_ok_and(|content| content.has_changes())
+            {
                 self.journal.running.push_back(record);
             }
         }

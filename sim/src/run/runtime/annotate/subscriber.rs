@@ -189,7 +189,10 @@ impl Subscriber for LogSubscriber {
 
     fn exit(&self, id: &Id) {
         let entered = &mut self.spans.lock().entered;
-        if let Some(position) = entered.iter().rposition(|it| it.span == id.into_u64()) {
+        if let Some(position) = entered
+            .iter()
+            .rposition(|entry| entry.span == id.into_u64())
+        {
             entered.remove(position);
         }
     }

@@ -98,7 +98,8 @@ pub(crate) fn supports_clock_faults() -> bool {
 }
 
 fn reject_clock_faults(mut plans: impl Iterator<Item = Plan>) -> Result<(), String> {
-    let has_clock_fault = |plan: &Plan| plan.episodes.iter().any(|it| it.fault.is_clock());
+    let has_clock_fault =
+        |plan: &Plan| plan.episodes.iter().any(|episode| episode.fault.is_clock());
     plans.find(has_clock_fault).map_or(Ok(()), |plan| {
         Err(format!(
             "seed {} has a clock fault, which cannot affect `SystemTime` and \

@@ -76,7 +76,10 @@ impl Census {
     /// [`Test::allow_site`](crate::Test::allow_site).
     #[must_use]
     pub fn count(&self, site: &str) -> usize {
-        let counts = self.counts.iter().filter(|(_, it, _)| it.matches(site));
+        let counts = self
+            .counts
+            .iter()
+            .filter(|(_, other, _)| other.matches(site));
         counts.map(|(.., count)| count).sum()
     }
 

@@ -55,7 +55,10 @@ pub(crate) fn without_restarts(mut plan: Plan, host: NodeId) -> Plan {
         }
     }
     // Only the run can determine whether a placeholder, such as the busiest node, is `host`.
-    let has_restarts = plan.episodes.iter().any(|it| it.fault.ends_program());
+    let has_restarts = plan
+        .episodes
+        .iter()
+        .any(|episode| episode.fault.ends_program());
     if has_restarts && plan.topology.ids().any(|id| id == host) {
         return with_protection(plan, host);
     }
@@ -70,7 +73,12 @@ pub(crate) fn with_protection(mut plan: Plan, host: NodeId) -> Plan {
 
 /// Returns the host that [`with_protection`] has left to the injector.
 pub(crate) fn protected_host(plan: &Plan) -> Option<NodeId> {
-    Some(plan.operations.iter().find(|it| it.action == PROTECT)?.node)
+    Some(
+        plan.operations
+            .iter()
+            .find(|operation| operation.action == PROTECT)?
+            .node,
+    )
 }
 
 /// Returns the plan that the test's code sees.

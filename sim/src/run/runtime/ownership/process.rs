@@ -196,7 +196,10 @@ impl ProcessTasks {
                 if let Some(number) = read(*address).and_then(|task| self.running.get(&task)) {
                     on_task(state, now, *number, TaskEvent::Logged(line));
                 }
-            } else if let Some(error) = self.errors.take(now, |it| line.accounts_for(&it.message)) {
+            } else if let Some(error) = self
+                .errors
+                .take(now, |error| line.accounts_for(&error.message))
+            {
                 state.journal.ownership.on_late_log(error.number);
             } else {
                 self.lines.add(now, line);

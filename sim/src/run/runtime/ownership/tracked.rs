@@ -265,7 +265,14 @@ impl Drop for Running {
     fn drop(&mut self) {
         let instance = self.instance.as_deref();
         // The waker must be dropped outside the lock.
-        drop(instance.map(|it| it.shared.inspections.wakers.lock().remove(&self.number)));
+        drop(instance.map(|instance| {
+            instance
+                .shared
+                .inspections
+                .wakers
+                .lock()
+                .remove(&self.number)
+        }));
         if let Some(instance) = instance
             && self.has_callers
             && matches!(self.end, TaskChange::Returned | TaskChange::Dropped)

@@ -49,7 +49,10 @@ pub(super) fn check_panics(instance: &NodeInstance, metrics: &RuntimeMetrics, po
     {
         // The lock also exempts the reading of debug information from the check for real I/O.
         let mut state = instance.shared.lock();
-        let place = caught.place.as_deref().and_then(|it| it.rsplit_once(':'));
+        let place = caught
+            .place
+            .as_deref()
+            .and_then(|place| place.rsplit_once(':'));
         let place = place.map_or("", |(line, _column)| line);
         // The function that has panicked is unknown.
         let site = Site::at(place.into(), place.into());

@@ -160,7 +160,9 @@ fn can_finish(rest: &[&Sample], states: &[State], isolation: Isolation) -> bool 
     (0..rest.len()).any(|index| {
         let mut others = rest.to_vec();
         let sample = others.remove(index);
-        let is_early = others.iter().any(|it| it.is_ok() && it.end < sample.start);
+        let is_early = others
+            .iter()
+            .any(|other| other.is_ok() && other.end < sample.start);
         let next = match isolation {
             _ if sample.outcome == Outcome::Failed => None,
             Isolation::ReadCommitted => sample.commit(states, states),

@@ -136,7 +136,11 @@ impl<'a> Shapes<'a> {
     #[must_use]
     pub fn turn(&self, seed: u64) -> Turn {
         let Some((shape, rounds)) = self.shape_of(seed) else {
-            let mixed = |end| (0..end).filter(|it| self.shape_of(*it).is_none()).count() as u64;
+            let mixed = |end| {
+                (0..end)
+                    .filter(|seed| self.shape_of(*seed).is_none())
+                    .count() as u64
+            };
             return Turn::Mixed(seed / CYCLE * mixed(CYCLE) + mixed(seed % CYCLE));
         };
         let key = Key::new(seed, "shape");

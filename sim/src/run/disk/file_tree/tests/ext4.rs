@@ -244,7 +244,9 @@ fn posix_disk_reports_whether_ext4_allows_a_loss() {
         let mut tree = run(FileSystem::Posix, &[('f', 1)], &[*start, *rest].concat());
         let losses = tree.crash(None, Detailed).into_iter();
         let details = losses.map(|loss| loss.details.unwrap());
-        let found: Vec<_> = details.map(|it| (it.on_ext4, it.remainder)).collect();
+        let found: Vec<_> = details
+            .map(|detail| (detail.on_ext4, detail.remainder))
+            .collect();
         assert_eq!(found, [(Some(*on_ext4), *remainder)], "{start:?} {rest:?}");
     }
 }
