@@ -1,6 +1,7 @@
 //! A database of the user's own for the states of cluster actors.
 
 use std::future::poll_fn;
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::task::Poll;
 use std::time::Duration;
@@ -9,7 +10,8 @@ use super::error::ActorResult;
 use crate::cluster::ChildError;
 use crate::cluster::truncated;
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, BoxFuture, panic_text, timeout};
+use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Timestamp, panic_text, timeout};
+use crate::sync::Mutex;
 use crate::types::{ErrorCause, FencingToken};
 
 /// The timeout of a load or save, and the time for which a checkpoint is retried.
@@ -51,7 +53,8 @@ impl Checkpoint {
 ///
 /// Keep a row with a token, a sequence number and a state for each key, also after the state is
 /// deleted. The two numbers keep out the writes of stale instances, and writes that arrive late.
-/// Each method has 10 seconds. Calls may be concurrent. After a failed save, each of its
+/// Calls may be concurrent. Each has 10 seconds. A load or save has longer while earlier ones keep
+/// succeeding, so that it can wait for their connection. After a failed save, each of its
 /// checkpoints is retried on its own. A failed load fails the actor.
 ///
 /// # Writing an implementation
@@ -188,20 +191,59 @@ impl<D: CheckpointStore> Database for D {
     }
 }
 
-/// Runs a call of the database within its timeout. A panic becomes an error, so that it does not use
-/// up the restarts of a system component.
-pub(super) async fn guarded<T>(
-    runtime: &AnyRuntime,
-    mut call: BoxFuture<'_, ActorResult<T>>,
-) -> Result<T, Label> {
-    let call = poll_fn(|task| {
-        let polled = catch_unwind(AssertUnwindSafe(|| call.as_mut().poll(task)));
-        polled.unwrap_or_else(|panic| {
-            Poll::Ready(Err(format!("panic: {}", panic_text(&*panic)).into()))
-        })
-    });
-    let limit = runtime.time_limit("steadfast.limit.database", LIMIT);
-    let result = timeout(runtime, limit, call).await;
-    let result = result.unwrap_or_else(|elapsed| Err(elapsed.into()));
-    result.map_err(|error| truncated(&ErrorCause::new(&*error).to_string()))
+/// The timeout of the concurrent calls of one database.
+///
+/// A call may wait for a connection that earlier calls are using. If that wait counted, a busy
+/// database would fail whole batches, and their retries would only lengthen its queue. A call's time
+/// therefore starts again if the last call to succeed was an earlier one. Only finitely many are.
+#[derive(Default)]
+pub(super) struct CallTimeout {
+    /// The start and the end of the last successful call.
+    last_success: Mutex<Option<Range<Timestamp>>>,
+}
+
+impl CallTimeout {
+    /// Runs a call. A panic becomes an error, so that it does not use up the restarts of a system
+    /// component.
+    pub(super) async fn run<T>(
+        &self,
+        runtime: &AnyRuntime,
+        mut call: BoxFuture<'_, ActorResult<T>>,
+    ) -> Result<T, Label> {
+        let mut call = poll_fn(|task| {
+            let polled = catch_unwind(AssertUnwindSafe(|| call.as_mut().poll(task)));
+            polled.unwrap_or_else(|panic| {
+                Poll::Ready(Err(format!("panic: {}", panic_text(&*panic)).into()))
+            })
+        });
+        let limit = runtime.time_limit("steadfast.limit.database", LIMIT);
+        let started_at = runtime.now();
+        let result = match timeout(runtime, limit, &mut call).await {
+            Ok(result) => result,
+            Err(elapsed) => loop {
+                let Some(extension) = self.extension(started_at, limit, runtime.now()) else {
+                    break Err(elapsed.into());
+                };
+                if let Ok(result) = timeout(runtime, extension, &mut call).await {
+                    break result;
+                }
+            },
+        };
+        if result.is_ok() {
+            *self.last_success.lock() = Some(started_at..runtime.now());
+        }
+        result.map_err(|error| truncated(&ErrorCause::new(&*error).to_string()))
+    }
+
+    /// Returns the time that a call has left because an earlier one has succeeded.
+    fn extension(
+        &self,
+        started_at: Timestamp,
+        limit: Duration,
+        now: Timestamp,
+    ) -> Option<Duration> {
+        let last = self.last_success.lock().clone()?;
+        let deadline = last.end + limit;
+        (last.start <= started_at && now < deadline).then(|| deadline.since(now))
+    }
 }

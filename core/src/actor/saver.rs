@@ -12,7 +12,7 @@ use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 
-use super::checkpoint::{Checkpoint, Database, guarded};
+use super::checkpoint::{CallTimeout, Checkpoint, Database};
 use crate::cluster::{Fence, batch_len_max, transact_batch};
 use crate::label::Label;
 use crate::process::reply::{ReplySender, reply};
@@ -81,6 +81,7 @@ type Request = (Save, ReplySender<Outcome>);
 pub(super) struct Saver {
     pub(super) actor_type: Label,
     pub(super) database: Option<Arc<dyn Database>>,
+    call_timeout: CallTimeout,
     loads: Semaphore,
     single_saves: Semaphore,
     requests: Address<Request>,
@@ -98,6 +99,7 @@ impl Saver {
         let saver = Arc::new(Self {
             actor_type: actor_type.into(),
             database,
+            call_timeout: CallTimeout::default(),
             loads: Semaphore::new(CALLS_MAX),
             single_saves: Semaphore::new(CALLS_MAX),
             requests: mailbox.address(),
@@ -126,7 +128,8 @@ impl Saver {
         token: FencingToken,
     ) -> Result<Option<Vec<u8>>, Label> {
         let _permit = self.loads.acquire().await;
-        guarded(runtime, self.database()?.load(key, token)).await
+        let load = self.database()?.load(key, token);
+        self.call_timeout.run(runtime, load).await
     }
 
     /// Makes one attempt. Each batch ahead of it ends within a timeout.
@@ -149,7 +152,7 @@ impl Saver {
             let _permit = self.single_saves.acquire().await;
             self.database()?.save(&[checkpoint]).await
         };
-        guarded(runtime, Box::pin(save)).await
+        self.call_timeout.run(runtime, Box::pin(save)).await
     }
 
     fn database(&self) -> Result<&dyn Database, &'static str> {
@@ -219,7 +222,7 @@ impl Saver {
     ) {
         let (rows, instances): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
         let save = Box::pin(async { self.database()?.save(&rows).await });
-        let outcome = match guarded(runtime, save).await {
+        let outcome = match self.call_timeout.run(runtime, save).await {
             Ok(()) => Outcome::Saved(Revision::NONE),
             Err(problem) if rows.len() == 1 => Outcome::Failed(problem),
             Err(_) => Outcome::BatchFailed,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::checkpoint::{Checkpoint, Database, guarded};
+use super::checkpoint::{CallTimeout, Checkpoint, Database};
 use super::definition::ClusterActor;
 use super::error::ActorResult;
 use super::evidence::attest_fact;
@@ -70,7 +70,8 @@ pub(super) async fn page(
                 rows => rows.map(Some),
             }
         };
-        let rows = guarded(directory.runtime(), Box::pin(list)).await;
+        let timeout = CallTimeout::default();
+        let rows = timeout.run(directory.runtime(), Box::pin(list)).await;
         let rows = rows.map_err(ChildError::States)?;
         let rows = rows.ok_or(ChildError::ListUnsupported)?;
         if rows.iter().any(|row| *row.key == *after) {

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use steadfast::SystemBuilder;
 use steadfast::actor::{
-    Actor, ActorContext, ActorRef, ActorResult, ActorType, Checkpoint, ClusterActor,
+    Actor, ActorContext, ActorRef, ActorResult, ActorType, Checkpoint, CheckpointStore,
+    ClusterActor,
 };
 use steadfast::cluster::ChildError;
 use steadfast::coordination::FencingToken;
@@ -111,6 +112,38 @@ fn stop_waits_for_saves_that_outlast_its_limit() {
                 .values()
                 .all(|row| row.state.is_some())
         );
+        Ok(())
+    });
+}
+
+/// A pool with one connection.
+#[derive(Default)]
+struct Pool(tokio::sync::Mutex<()>);
+
+impl CheckpointStore for Pool {
+    async fn load(&self, key: &str, token: FencingToken) -> ActorResult<Option<Vec<u8>>> {
+        let _connection = self.0.lock().await;
+        Connection.load(key, token).await
+    }
+
+    async fn save(&self, checkpoints: &[Checkpoint]) -> ActorResult {
+        let _connection = self.0.lock().await;
+        Connection.save(checkpoints).await
+    }
+}
+
+#[test]
+fn saves_that_queue_for_one_slow_connection_lose_no_state_in_a_stop() {
+    let settings = || ActorType::new().checkpoints(Pool::default());
+    let test = cluster("one_connection", 100, settings).nodes(1);
+    test.end_early().run_first(async |world, system| {
+        let database = world.shared_state::<Database>();
+        call_all(&system, 0..200, || Request::Add(1)).await;
+        database.table().save_latency = SECOND * 9;
+        assert!(system.stop().await);
+        let table = database.table();
+        let saved = table.rows.values().filter(|row| row.state.is_some());
+        assert_eq!(saved.count(), 200);
         Ok(())
     });
 }
