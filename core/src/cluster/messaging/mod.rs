@@ -9,7 +9,7 @@
 //! | `open_calls.rs` | the limit on deferred replies |
 //! | | |
 //! | `caller.rs`, `endpoint.rs` | the deadline and the trace of a call, and the mailboxes that have a name |
-//! | `peer.rs`, `transport.rs` | requests to other nodes, and their flow control |
+//! | `peer.rs`, `transport.rs`, `waiter.rs` | requests to other nodes, and their flow control |
 //! | `letter.rs`, `courier.rs`, `outbox.rs` | the messages in the queues, the effects of a queue, and its timers |
 //! | `hub.rs` | the state that senders share with the driver |
 //! | `task.rs`, `incoming.rs` | tasks, and requests from other nodes |
@@ -38,6 +38,7 @@ mod peer;
 mod queue;
 mod task;
 mod transport;
+mod waiter;
 
 pub(crate) use caller::Caller;
 pub(super) use driver::run_driver;

@@ -9,7 +9,8 @@ use serde::de::DeserializeOwned;
 
 use super::frame::Response;
 use super::letter;
-use super::transport::{PendingRequest, Request, Transport, Waiter};
+use super::transport::{PendingRequest, Request, Transport};
+use super::waiter::Waiter;
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{ReceiverError, Rejection};
 use crate::cluster::message::{self, Encoding, Message, truncated};

@@ -12,7 +12,7 @@ use super::frame::{CALLER, Envelope, Frame, Lane, Mode};
 use super::link::{ACK_DELAY, Epoch, Link, RETRY_MIN};
 use super::peer::{Outcome, Peer, QUEUED_MAX, QueueId, RequestKind};
 use crate::cluster::deadline::Deadline;
-use crate::cluster::error::{Interruption, ReceiverError, Rejection, RemoteError, WAITS_MAX};
+use crate::cluster::error::{Interruption, ReceiverError, RemoteError, WAITS_MAX};
 use crate::cluster::message::{Encoding, Message};
 use crate::cluster::wire;
 use crate::failure::Severity;
@@ -22,7 +22,7 @@ use crate::process::{Node, ProcessId};
 use crate::runtime::audit::{
     ClusterEvidence, Concern, Evidence, ExtendedEvidence, UpgradeEvidence,
 };
-use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId, Observer as _, Timestamp};
+use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId, Timestamp};
 use crate::sync::Mutex;
 use crate::types::Member;
 
@@ -66,7 +66,7 @@ pub(crate) enum Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    const fn frame(self, id: u64) -> Frame<'a> {
+    pub(super) const fn frame(self, id: u64) -> Frame<'a> {
         match self {
             Self::Message(envelope, ..) => Frame::Message(id, envelope),
             Self::Task(name, version, encoding) => Frame::Task(id, name, version, encoding),
@@ -74,7 +74,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    const fn kind(self) -> RequestKind {
+    pub(super) const fn kind(self) -> RequestKind {
         match self {
             Self::Message(envelope, ..) => match envelope.mode {
                 Mode::Cast | Mode::Send | Mode::Call => RequestKind::Delivery,
@@ -111,7 +111,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    const fn lane(self) -> Lane {
+    pub(super) const fn lane(self) -> Lane {
         match self {
             Self::Message(envelope, ..) => envelope.lane,
             Self::Task(..) | Self::Monitor(_) | Self::Probe(_) => Lane::NONE,
@@ -142,7 +142,7 @@ pub(crate) struct State {
 }
 
 impl State {
-    const fn next_number(&mut self) -> u64 {
+    pub(super) const fn next_number(&mut self) -> u64 {
         self.last_number += 1;
         self.last_number
     }
@@ -231,7 +231,7 @@ impl Transport {
         }
     }
 
-    fn report_limit(&self, limit: LinkLimit) -> LinkLimit {
+    pub(super) fn report_limit(&self, limit: LinkLimit) -> LinkLimit {
         let (node, subject) = match limit {
             LinkLimit::Monitors(node) => (node, "monitors"),
             LinkLimit::Bytes(node) => (node, "bytes"),
@@ -307,7 +307,7 @@ impl Transport {
             .pending
     }
 
-    fn queue(
+    pub(super) fn queue(
         self: &Arc<Self>,
         mut state: MutexGuard<'_, State>,
         to: NodeId,
@@ -349,7 +349,7 @@ impl Transport {
     }
 }
 
-fn wake_driver(mut state: MutexGuard<'_, State>) {
+pub(super) fn wake_driver(mut state: MutexGuard<'_, State>) {
     let wake = DriverWake(state.driver.take());
     drop(state);
     drop(wake);
@@ -377,90 +377,6 @@ pub(super) struct Queued {
     /// The future of its response, unless it is a cast.
     pub(super) pending: Option<PendingRequest>,
     pub(super) wake: DriverWake,
-}
-
-/// The registration of a [`Waiter`] with a link.
-struct WaitEntry {
-    epoch: Epoch,
-    /// The key among the waiters of that link.
-    key: (Lane, u64),
-}
-
-/// A request that may have to wait for a link or for credit.
-pub(super) struct Waiter {
-    transport: Arc<Transport>,
-    pub(super) to: NodeId,
-    waiting: Option<WaitEntry>,
-    /// The error to return if the wait times out.
-    pub(super) cause: Rejection,
-}
-
-impl Waiter {
-    pub(super) fn new(transport: &Arc<Transport>, to: NodeId) -> Self {
-        Self {
-            transport: transport.clone(),
-            to,
-            waiting: None,
-            cause: Rejection::Unreachable(to),
-        }
-    }
-
-    pub(super) fn poll(
-        &mut self,
-        request: Request<'_>,
-        body: &[u8],
-        waker: &Waker,
-    ) -> Poll<Result<Queued, Rejection>> {
-        let mut state = self.transport.lock();
-        if !state.is_open {
-            return Poll::Ready(Err(Rejection::Stopped));
-        }
-        if let Some(WaitEntry { epoch, key }) = self.waiting.take() {
-            match state.peers.get_mut(&self.to) {
-                Some(peer) if peer.link.epoch() == epoch => drop(peer.waiters.remove(&key)),
-                // The caller backs off before it starts another link.
-                Some(_) | None => return Poll::Ready(Err(Rejection::Unreachable(self.to))),
-            }
-        }
-        let number = state.next_number();
-        let runtime = self.transport.runtime();
-        let peer = state.peer(runtime, self.to);
-        if request.kind() == RequestKind::Task && peer.is_at_limit(runtime, RequestKind::Task) {
-            drop(state);
-            let limit = self.transport.report_limit(LinkLimit::Tasks(self.to));
-            return Poll::Ready(Err(Rejection::NotStarted(limit.to_string().into())));
-        }
-        let credit = runtime.threshold("cluster.messaging.credit", Lane::MESSAGES_MAX);
-        let Some(lane) = peer.blocked_on(request.lane(), credit) else {
-            if peer.link.needs_positions() && request.frame(0).encoding().is_named() {
-                // The link was established after the caller chose the encoding.
-                waker.wake_by_ref();
-                return Poll::Pending;
-            }
-            return Poll::Ready(Ok(self.transport.queue(state, self.to, request, body)));
-        };
-        runtime.sometimes("steadfast.cluster.sender_lacks_credit", lane != Lane::NONE);
-        peer.waiters.insert((lane, number), waker.clone());
-        self.waiting = Some(WaitEntry {
-            epoch: peer.link.epoch(),
-            key: (lane, number),
-        });
-        match peer.link.established() {
-            Some(_) => self.cause = Rejection::Full,
-            None => wake_driver(state),
-        }
-        Poll::Pending
-    }
-}
-
-impl Drop for Waiter {
-    fn drop(&mut self) {
-        if let Some(WaitEntry { key, .. }) = &self.waiting
-            && let Some(peer) = self.transport.lock().peers.get_mut(&self.to)
-        {
-            peer.waiters.remove(key);
-        }
-    }
 }
 
 /// A request that awaits its response. Dropping it cancels the request on the other node.
