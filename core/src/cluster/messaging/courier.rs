@@ -110,7 +110,11 @@ impl Carrier<Posted> for Courier<'_> {
             mode: Mode::Locate,
             ..posted.letter.envelope(holder)
         };
-        let request = Request::Message(envelope, None, None);
+        let request = Request::Message {
+            envelope,
+            queue: None,
+            caller: None,
+        };
         let mut waiter = Waiter::new(self.transport, holder.node());
         if let Poll::Ready(Ok(queued)) = waiter.poll(request, &[], &self.waits.waker) {
             self.waits.locating = queued.pending;
@@ -144,8 +148,11 @@ impl Carrier<Posted> for Courier<'_> {
             encoding: letter.encode(self.transport, node)?,
             ..letter.envelope(target.holder)
         };
-        let queue = target.holder.tracks(letter.mode).then_some(waits.id);
-        let request = Request::Message(envelope, queue, letter.caller.as_ref());
+        let request = Request::Message {
+            envelope,
+            queue: target.holder.tracks(letter.mode).then_some(waits.id),
+            caller: letter.caller.as_ref(),
+        };
         let waiter = waits.credit.take().filter(|waiter| waiter.to == node);
         let mut waiter = waiter.unwrap_or_else(|| Waiter::new(self.transport, node));
         let Poll::Ready(queued) = waiter.poll(request, letter.body.bytes(), &waits.waker) else {

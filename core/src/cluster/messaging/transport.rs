@@ -58,8 +58,14 @@ pub(crate) enum LinkLimit {
 /// A request, before it has an ID.
 #[derive(Clone, Copy)]
 pub(crate) enum Request<'a> {
-    /// A message, with the queue of the outbox that is notified when it is settled.
-    Message(Envelope<'a>, Option<QueueId>, Option<&'a Caller>),
+    Message {
+        envelope: Envelope<'a>,
+        /// The queue of the outbox that is notified when the message is settled.
+        queue: Option<QueueId>,
+        /// The deadline and the trace, if the message is a call to an actor.
+        caller: Option<&'a Caller>,
+    },
+    /// The name and version of a task, and the encoding of its input.
     Task(&'a str, u32, Encoding),
     Monitor(ProcessId),
     Probe(ProcessId),
@@ -68,7 +74,7 @@ pub(crate) enum Request<'a> {
 impl<'a> Request<'a> {
     pub(super) const fn frame(self, id: u64) -> Frame<'a> {
         match self {
-            Self::Message(envelope, ..) => Frame::Message(id, envelope),
+            Self::Message { envelope, .. } => Frame::Message(id, envelope),
             Self::Task(name, version, encoding) => Frame::Task(id, name, version, encoding),
             Self::Monitor(process) | Self::Probe(process) => Frame::Monitor(id, process),
         }
@@ -76,7 +82,7 @@ impl<'a> Request<'a> {
 
     pub(super) const fn kind(self) -> RequestKind {
         match self {
-            Self::Message(envelope, ..) => match envelope.mode {
+            Self::Message { envelope, .. } => match envelope.mode {
                 Mode::Cast | Mode::Send | Mode::Call => RequestKind::Delivery,
                 Mode::Locate => RequestKind::Query,
             },
@@ -86,23 +92,9 @@ impl<'a> Request<'a> {
         }
     }
 
-    const fn mode(self) -> Option<Mode> {
-        match self {
-            Self::Message(envelope, ..) => Some(envelope.mode),
-            Self::Task(..) | Self::Monitor(_) | Self::Probe(_) => None,
-        }
-    }
-
-    const fn queue(self) -> Option<QueueId> {
-        match self {
-            Self::Message(_, queue, _) => queue,
-            Self::Task(..) | Self::Monitor(_) | Self::Probe(_) => None,
-        }
-    }
-
     fn describe(self) -> String {
         match self {
-            Self::Message(envelope, ..) => {
+            Self::Message { envelope, .. } => {
                 let mode = format!("{:?}", envelope.mode).to_lowercase();
                 format!("{mode} to {}/{}", envelope.scope, envelope.name)
             }
@@ -113,7 +105,7 @@ impl<'a> Request<'a> {
 
     pub(super) const fn lane(self) -> Lane {
         match self {
-            Self::Message(envelope, ..) => envelope.lane,
+            Self::Message { envelope, .. } => envelope.lane,
             Self::Task(..) | Self::Monitor(_) | Self::Probe(_) => Lane::NONE,
         }
     }
@@ -315,17 +307,21 @@ impl Transport {
         body: &[u8],
     ) -> Queued {
         let id = state.next_number();
-        if matches!(request, Request::Message(..)) {
-            state.counts.sent += 1;
-        }
+        let (queue, caller) = match request {
+            Request::Message { queue, caller, .. } => {
+                state.counts.sent += 1;
+                (queue, caller)
+            }
+            Request::Task(..) | Request::Monitor(_) | Request::Probe(_) => (None, None),
+        };
         let peer = state.peer(self.runtime(), to);
-        if let Request::Message(.., Some(caller)) = request {
+        if let Some(caller) = caller {
             let caller = caller.encode(self.runtime().now());
             peer.write(&Frame::Cancel(CALLER), &caller, None);
         }
         let frame = request.frame(id);
-        peer.write(&frame, body, request.queue());
-        let is_cast = request.mode() == Some(Mode::Cast);
+        peer.write(&frame, body, queue);
+        let is_cast = matches!(frame, Frame::Message(_, envelope) if envelope.mode == Mode::Cast);
         self.attest(|from| ClusterEvidence::Requested {
             from,
             id,
