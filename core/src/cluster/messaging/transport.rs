@@ -32,6 +32,10 @@ const MONITOR_QUEUED_MAX: usize = 16 << 20;
 /// The minimum interval between two reports of the same problem.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
+/// The number of low bits that count within one hub in the number of a request, waiter or epoch. The
+/// high bits are the hub's number, which allows 2^20 hubs per incarnation with 2^44 numbers each.
+const COUNTER_BITS: u32 = 44;
+
 #[derive(Debug, thiserror::Error)]
 #[error("messaging with {0} fails: {1}")]
 struct Problem(NodeId, Label);
@@ -127,7 +131,7 @@ pub(crate) struct State {
     pub(crate) is_open: bool,
     pub(crate) driver: Option<Waker>,
     pub(crate) counts: Counts,
-    /// The earliest time of the next [`Problem`] with a limit, or with a type that this node has.
+    /// The earliest time of the next report of a [`Problem`], by subject.
     reports: BTreeMap<Label, Timestamp>,
     /// The last number used for a request, a waiter or an epoch.
     last_number: u64,
@@ -164,7 +168,7 @@ impl Transport {
     pub(super) fn new(node: Node) -> Arc<Self> {
         // A system that starts again within one incarnation must not reuse epochs.
         let state = Mutex::new(State {
-            last_number: node.next_hub_number() << 44,
+            last_number: node.next_hub_number() << COUNTER_BITS,
             ..State::default()
         });
         Arc::new(Self { node, state })
@@ -202,8 +206,8 @@ impl Transport {
         });
     }
 
-    /// Reports a problem, unless its `subject` has had a recent report. Every request of a busy
-    /// sender may have it.
+    /// Reports a problem at most once per [`REPORT_INTERVAL`] and `subject`, because every request
+    /// of a busy sender can hit the same problem.
     pub(super) fn report(&self, node: NodeId, subject: &str, problem: impl FnOnce() -> Label) {
         let now = self.runtime().now();
         let mut state = self.lock();
@@ -317,6 +321,7 @@ impl Transport {
         let peer = state.peer(self.runtime(), to);
         if let Some(caller) = caller {
             let caller = caller.encode(self.runtime().now());
+            // This cancels nothing. Earlier releases ignore the frame, so it can carry the caller.
             peer.write(&Frame::Cancel(CALLER), &caller, None);
         }
         let frame = request.frame(id);

@@ -36,6 +36,10 @@ impl Waiter {
         }
     }
 
+    /// Queues the request once the link is established and has room and credit for it.
+    ///
+    /// Before each poll, the caller must encode `body` as [`Transport::encoding_for`] requires. An
+    /// outdated encoding wakes `waker` at once, so a caller that keeps it would spin.
     pub(super) fn poll(
         &mut self,
         request: Request<'_>,
