@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use super::closing::Limits;
 use super::exit::Problem;
+use super::listing::{ChildLocation, ClusterChild};
 use super::record::{self, Record};
-use super::view::{ChildLocation, ClusterChild, PendingChanges, REQUESTS_MAX, View};
+use super::view::{PendingChanges, REQUESTS_MAX, View};
 use crate::cluster::error::Rejection;
 use crate::coordination::Coordinator;
 use crate::label::Label;

@@ -3,9 +3,9 @@
 //! The request only writes a key. The node's host hands over its children, lists the node in each
 //! record until the child has started elsewhere, and marks any loss in the write that releases it.
 
+use super::listing::ChildLocation;
 use super::record::{self, Record, StoredRecord};
 use super::requests::Requests;
-use super::view::ChildLocation;
 use crate::cluster::error::ChildError;
 use crate::runtime::{Clock as _, Identity as _, NodeId};
 use crate::store::{Compare, KeyRange, LeaseId, Operation, Read, Reserve, Revision, Transaction};

@@ -17,7 +17,7 @@
 //! | `handover.rs`, `rounds.rs`, `moves.rs`, `contacts.rs` | the timeline of one handover, the order and pace of many, and the links to other hosts |
 //! | `closing.rs`, `last_voter.rs` | the state machines of the handovers before a node stops, and before the store loses its quorum |
 //! | `mode.rs`, `slot/` | the state machines of a host, and of one child on it |
-//! | `alarms.rs`, `view.rs` | the times of actors' reminders, and a node's knowledge of the store |
+//! | `alarms.rs`, `listing.rs`, `view.rs` | the times of actors' reminders, the public description of a child, and a node's knowledge of the store |
 //! | | |
 //! | `senders.rs` | the policy for the blocked messages of children |
 //! | `directory.rs` | that view, as the node's processes share it |
@@ -49,6 +49,7 @@ mod handover;
 mod host;
 mod instances;
 mod last_voter;
+mod listing;
 mod mail;
 mod mode;
 mod moves;
@@ -81,6 +82,7 @@ pub(crate) use exit::Ending;
 pub(super) use follow::run_directory;
 pub(crate) use handover::STOP_GRACE;
 pub(super) use instances::HostSettings;
+pub use listing::{ChildLocation, ClusterChild};
 pub(crate) use mail::Mail;
 #[cfg(fuzzing)]
 pub(crate) use record::{HostRecord, Record};
@@ -95,6 +97,5 @@ pub(crate) use states::encode_loadable;
 pub(crate) use states::{Deployment, Fence, STATE_LEN_MAX, Survey, Visit};
 pub(crate) use suspension::SharedVoter;
 pub(super) use tenure::run_host;
-pub use view::{ChildLocation, ClusterChild};
 #[cfg(feature = "raft")]
 pub(crate) use {follow::depart_early, last_voter::Quorum, suspension::Voter};

@@ -12,10 +12,11 @@ use std::time::Duration;
 
 use super::alarms::Alarm;
 use super::directory::{Directory, batch_len_max};
+use super::listing::ClusterChild;
 use super::record::{self, Record, StoredRecord};
 use super::requests::{Requests, revived};
 use super::states::{Fence, Survey};
-use super::view::{ClusterChild, View};
+use super::view::View;
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::ChildError;
 use crate::cluster::handle::Cluster;

@@ -6,6 +6,7 @@ use std::task::Waker;
 
 use super::alarms::{Alarm, Alarms};
 use super::closing::Closing;
+use super::listing::{ChildLocation, ClusterChild};
 use super::mail::Mail;
 use super::placement::{Hosts, StoredHost};
 use super::record::{self, HostRecord, Phase, Record, StoredRecord};
@@ -13,40 +14,12 @@ use super::records::Records;
 use super::slot::MailPlace;
 use crate::cluster::error::Rejection;
 use crate::label::Label;
-use crate::runtime::{NodeId, Timestamp};
+use crate::runtime::Timestamp;
 use crate::store::{Entry, LeaseId, Reading, Revision};
 use crate::types::Key;
 
 /// The number of children to activate or to fetch beyond which senders must retry.
 pub(super) const REQUESTS_MAX: usize = 4_096;
-
-/// A cluster child, as listed by [`Cluster::children`](crate::cluster::Cluster::children).
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ClusterChild {
-    /// The name of its type.
-    pub child_type: Label,
-    /// Its name.
-    pub name: Label,
-    /// The node that runs it, if any.
-    pub location: ChildLocation,
-    /// The number of restarts that count against its limit.
-    pub restarts: u32,
-    /// The reason why it cannot start, for example that no node can decode its state.
-    pub problem: Option<Label>,
-}
-
-/// The location of a cluster child.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum ChildLocation {
-    /// This node holds the lease under which the child runs.
-    Node(NodeId),
-    /// The child is waiting for a node to start it.
-    Pending,
-    /// The child exceeded its restart limit. Contains its last failure.
-    GivenUp(Label),
-}
 
 /// The changes that this node's host has yet to consider.
 #[derive(Default)]
