@@ -139,7 +139,7 @@ async fn create(directory: &Directory, batch: &[Key]) -> Result<(), TransactErro
                 created: done.revision,
                 modified: done.revision,
             };
-            view.learn(key, done.revision, Some(stored));
+            view.merge_record(key, done.revision, Some(stored));
         }
         batch.iter().for_each(|key| view.settle_activation(key));
     });

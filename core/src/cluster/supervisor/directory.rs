@@ -188,7 +188,7 @@ impl Directory {
     /// wakes the waker afterwards.
     pub(crate) fn locate(&self, key: &Key, creator: Option<&Waker>) -> Result<NodeId, Rejection> {
         let mut view = self.view.lock();
-        let location = view.locate(key);
+        let location = view.newest_location(key);
         // An invalid name would fail a whole batch of fetches, or of the host's writes.
         if location.is_none()
             && let Err(invalid) = self.check_name(key)
@@ -198,7 +198,7 @@ impl Directory {
         let is_pending = location
             .as_ref()
             .map_or(creator.is_some(), |at| *at == ChildLocation::Pending);
-        let has_changed = view.ask(key) | (is_pending && view.want(key));
+        let has_changed = view.request_fetch(key) | (is_pending && view.request_local_start(key));
         // The view must stay locked, so that the request does not follow the creation of the record.
         let creator = creator.filter(|_| location.is_none());
         if let Some(creator) = creator {
@@ -270,7 +270,7 @@ impl Directory {
         let mut pending = 0;
         let mut given_up = 0;
         for stored in view.records.watched.values() {
-            match view.location(&stored.record) {
+            match view.watched_location(&stored.record) {
                 ChildLocation::Node(_) => {}
                 ChildLocation::Pending => pending += 1,
                 ChildLocation::GivenUp(_) => given_up += 1,

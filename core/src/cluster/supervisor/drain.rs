@@ -83,7 +83,7 @@ impl Requests<'_> {
         let view = self.directory.view.lock();
         let hosts = &view.hosts;
         hosts.drained_at(node).ok_or(ChildError::Undrained(node))?;
-        let is_here = |record: &Record| view.location(record) == ChildLocation::Node(node);
+        let is_here = |record: &Record| view.watched_location(record) == ChildLocation::Node(node);
         let is_awaited = |record: &Record| record.extension.left.contains(&node);
         // A child whose type was removed must not block every later drain. Missing offers alone do
         // not show that, because a host that restarts, lags or is suspended has none.

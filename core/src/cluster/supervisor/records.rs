@@ -48,7 +48,7 @@ impl Records {
     }
 
     /// Adds a record that a transaction has shown at `revision`. Returns `true` if it is news.
-    pub(super) fn learn(
+    pub(super) fn merge(
         &mut self,
         key: &Key,
         revision: Revision,

@@ -1,7 +1,7 @@
 //! The transactions that replace the watch while it is behind.
 //!
 //! Unlike a read, a transaction does not wait for this node's replica. Each one also reads the hosts,
-//! so a host never learns of a record without learning whether it still had its lease.
+//! so a host that receives a record can also check whether it still had its lease.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
         // This also clears what an earlier process has left.
         directory.change(|view| {
             view.behind_since = None;
-            view.asked.clear();
+            view.to_fetch.clear();
         });
         let is_due = |view: &View| view.is_cut_off || view.records.expected > view.watched_at();
         directory.until(is_due).await;
@@ -55,11 +55,12 @@ async fn keep_fetching<T>(directory: &Directory) -> T {
     let runtime = directory.runtime();
     let mut is_reported = false;
     loop {
-        let is_due =
-            |view: &View| !view.asked.is_empty() || view.newest_hosts().0 < view.records.expected;
+        let is_due = |view: &View| {
+            !view.to_fetch.is_empty() || view.newest_hosts().0 < view.records.expected
+        };
         directory.until(is_due).await;
         // Taking all of them keeps busy names from starving the others.
-        let keys = Vec::from_iter(std::mem::take(&mut directory.view.lock().asked));
+        let keys = Vec::from_iter(std::mem::take(&mut directory.view.lock().to_fetch));
         runtime.sometimes("steadfast.cluster.record_is_fetched", !keys.is_empty());
         let len_max = batch_len_max(directory.store());
         let mut batches = keys.chunks(runtime.threshold("cluster.directory.fetches", len_max));
@@ -91,7 +92,7 @@ async fn read(
         .transact(Transaction::of(reads.chain([hosts])));
     let done = done.await.map_err(RefreshFailed)?;
     if let Some(hosts) = done.readings().last() {
-        directory.change(|view| view.learn_hosts(done.revision, hosts));
+        directory.change(|view| view.merge_hosts(done.revision, hosts));
     }
     Ok(done)
 }
@@ -102,7 +103,7 @@ async fn fetch(directory: &Directory, keys: &[Key]) -> Result<(), RefreshFailed>
     directory.change(|view| {
         for (key, reading) in keys.iter().zip(done.readings()) {
             let stored = reading.entries.first().map(StoredRecord::read);
-            view.learn(key, done.revision, stored);
+            view.merge_record(key, done.revision, stored);
         }
     });
     Ok(())
@@ -133,10 +134,10 @@ pub(super) async fn scan_page(
     });
     let owned = Vec::from_iter(owned);
     let has_unseen = directory.change(|view| {
-        let learn = |(key, stored): (Key, _)| view.learn(&key, Revision::NONE, Some(stored));
+        let merge = |(key, stored): (Key, _)| view.merge_record(&key, Revision::NONE, Some(stored));
         owned
             .into_iter()
-            .map(learn)
+            .map(merge)
             .fold(false, |any, is_news| any | is_news)
     });
     let runtime = directory.runtime();

@@ -351,7 +351,7 @@ fn arrival(
             reason: extension.problem.clone().unwrap_or_else(unknown),
         }));
     }
-    if matches!(view.location(record), ChildLocation::Node(at) if at != node) {
+    if matches!(view.watched_location(record), ChildLocation::Node(at) if at != node) {
         return Some(Err(ChildError::UnavailableNode(node)));
     }
     extension.left.is_empty().then_some(Ok(()))

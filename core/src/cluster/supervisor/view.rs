@@ -66,8 +66,8 @@ pub(super) struct View {
     pub(super) is_cut_off: bool,
     /// The time since which the watch has failed to deliver a known change; see `refresh.rs`.
     pub(super) behind_since: Option<Timestamp>,
-    /// The children that senders have looked up since then.
-    pub(super) asked: BTreeSet<Key>,
+    /// The children that senders have looked up since then, and whose records are yet to be fetched.
+    pub(super) to_fetch: BTreeSet<Key>,
     /// The actors that senders wait for, and that have had no record since. A request that outlived
     /// a record would start its actor again after it has stopped.
     pub(super) activations: BTreeMap<Key, Waker>,
@@ -144,9 +144,14 @@ impl View {
         }
     }
 
-    /// See [`Records::learn`].
-    pub(super) fn learn(&mut self, key: &Key, at: Revision, stored: Option<StoredRecord>) -> bool {
-        let is_news = self.records.learn(key, at, stored);
+    /// See [`Records::merge`].
+    pub(super) fn merge_record(
+        &mut self,
+        key: &Key,
+        at: Revision,
+        stored: Option<StoredRecord>,
+    ) -> bool {
+        let is_news = self.records.merge(key, at, stored);
         if is_news {
             self.review(key);
             self.settle_if_created(key);
@@ -173,7 +178,7 @@ impl View {
     }
 
     /// Adds the keys other than children, as a transaction has shown them.
-    pub(super) fn learn_hosts(&mut self, at: Revision, reading: &Reading) {
+    pub(super) fn merge_hosts(&mut self, at: Revision, reading: &Reading) {
         let (known_at, known) = self.newest_hosts();
         if at <= known_at {
             return;
@@ -199,16 +204,16 @@ impl View {
     }
 
     /// Records that a sender needs a child. Returns `true` if the record must be fetched.
-    pub(super) fn ask(&mut self, key: &Key) -> bool {
+    pub(super) fn request_fetch(&mut self, key: &Key) -> bool {
         // A watch that keeps up delivers the record by itself.
-        if self.behind_since.is_none() || self.asked.len() >= REQUESTS_MAX {
+        if self.behind_since.is_none() || self.to_fetch.len() >= REQUESTS_MAX {
             return false;
         }
-        self.asked.insert(key.clone())
+        self.to_fetch.insert(key.clone())
     }
 
     /// Makes the host of a stopping node start a child if no other node can. Returns `true` if so.
-    pub(super) fn want(&mut self, key: &Key) -> bool {
+    pub(super) fn request_local_start(&mut self, key: &Key) -> bool {
         let stored = self.records.get(key);
         let refused = stored.map_or(&[][..], |stored| &stored.record.extension.refused);
         let is_wanted = self.closing.takes_requests()
@@ -225,12 +230,12 @@ impl View {
     }
 
     /// Returns the location of a child whose record is from the watch.
-    pub(super) fn location(&self, record: &Record) -> ChildLocation {
+    pub(super) fn watched_location(&self, record: &Record) -> ChildLocation {
         location(record, &self.hosts)
     }
 
     /// Returns the newest known location of a child, if it exists.
-    pub(super) fn locate(&self, key: &Key) -> Option<ChildLocation> {
+    pub(super) fn newest_location(&self, key: &Key) -> Option<ChildLocation> {
         Some(location(
             &self.records.get(key)?.record,
             self.newest_hosts().1,
@@ -241,7 +246,7 @@ impl View {
         ClusterChild {
             child_type: key.scope.clone(),
             name: key.name.clone(),
-            location: self.location(record),
+            location: self.watched_location(record),
             restarts: record.restarts,
             problem: self.problem(key, record),
         }

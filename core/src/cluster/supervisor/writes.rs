@@ -275,7 +275,7 @@ impl<'a> Writes<'a> {
                 (key.clone(), input)
             }));
             if let Some(done) = done {
-                self.learn(batch, &done)?;
+                self.update_view(batch, &done)?;
             }
         }
         Ok(inputs)
@@ -283,7 +283,7 @@ impl<'a> Writes<'a> {
 
     /// Updates the view from a completed batch. One that has failed has read each of its records,
     /// and then the host's key.
-    fn learn(&self, batch: Vec<(Key, Write)>, done: &Transacted) -> Result<(), Fenced> {
+    fn update_view(&self, batch: Vec<(Key, Write)>, done: &Transacted) -> Result<(), Fenced> {
         // A record that another host has taken must not pass for one that this host has released.
         if done
             .readings()
@@ -304,7 +304,7 @@ impl<'a> Writes<'a> {
                     created: if is_new { revision } else { write.created },
                     modified: revision,
                 });
-                view.learn(&key, revision, found.next().unwrap_or(written));
+                view.merge_record(&key, revision, found.next().unwrap_or(written));
             }
         });
         Ok(())

@@ -414,9 +414,9 @@ impl Model {
     }
 
     /// Adds the store's current record to what A knows.
-    fn learn(&self, node: &mut Node) {
+    fn fetch_record(&self, node: &mut Node) {
         let (revision, record) = (node.world.store.revision, node.world.store.record.clone());
-        node.world.a.is_due |= node.records.learn(&self.key, revision, record);
+        node.world.a.is_due |= node.records.merge(&self.key, revision, record);
     }
 
     fn fetch_hosts(node: &mut Node) {
@@ -530,7 +530,7 @@ impl Model {
             add("the write returns", Turn::Fair, &|node| {
                 node.world.a.in_flight.remove(index);
                 node.world.apply(write);
-                self.learn(node);
+                self.fetch_record(node);
                 self.step(node, written(WriteOutcome::Known));
             });
             add("the write times out", Turn::Event, &|node| {
@@ -559,7 +559,7 @@ impl Model {
             add("A fetches", Turn::Fair, &|node| {
                 Self::fetch_hosts(node);
                 if is_asked {
-                    self.learn(node);
+                    self.fetch_record(node);
                 }
             });
         }
@@ -696,7 +696,7 @@ impl Model {
                 node.world.a.has_scanned = true;
                 Self::fetch_hosts(node);
                 if node.world.owner() == Some(A) {
-                    self.learn(node);
+                    self.fetch_record(node);
                 }
             });
             if self.ignores(Without::Rescan) {
