@@ -48,12 +48,18 @@ pub(super) struct Snapshot {
     pub(super) is_wanted: bool,
 }
 
+/// Mail that has its own key in the store.
+pub(super) struct StoredMail {
+    /// The placeholder for it in the actor's record.
+    reference: Box<Mail>,
+    resolved: Box<Mail>,
+}
+
 #[derive(Default)]
 pub(super) struct View {
     pub(super) records: Records,
     pub(super) alarms: Alarms,
-    /// The mail that has its own key, after its reference.
-    pub(super) mails: BTreeMap<Key, (Box<Mail>, Box<Mail>)>,
+    pub(super) mails: BTreeMap<Key, StoredMail>,
     /// The hosts at the watch's revision. A conclusion about all children needs these.
     pub(super) hosts: Arc<Hosts>,
     /// The hosts that a transaction has shown. They are void once the watch reaches its revision.
@@ -116,8 +122,8 @@ impl View {
         {
             reference = Some(mail.clone());
             match self.mails.get(key) {
-                Some((known, resolved)) if known == mail => {
-                    mail.clone_from(resolved);
+                Some(known) if known.reference == *mail => {
+                    mail.clone_from(&known.resolved);
                     mail_place = MailPlace::Key;
                 }
                 _ if self.watched_at() < *modified => mail_place = MailPlace::Unknown,
@@ -288,13 +294,12 @@ impl View {
             self.review(&key);
             self.records.apply(&key, stored.clone());
             self.settle_if_created(&key);
-            match stored
-                .as_ref()
-                .map(|stored| &stored.record.extension.problem)
-            {
+            match &stored {
                 None => self.alarms.on_passivation(&key),
-                Some(Some(_)) => self.alarms.on_failed_start(&key),
-                Some(None) => {}
+                Some(stored) if stored.record.extension.problem.is_some() => {
+                    self.alarms.on_failed_start(&key);
+                }
+                Some(_) => {}
             }
             return Some(key).zip(stored);
         }
@@ -303,8 +308,13 @@ impl View {
             return None;
         }
         if let Some(actor) = record::parse_mail_key(key) {
-            match entry.and_then(|entry| record::read_mail(&entry.value)) {
-                Some(mail) => self.mails.insert(actor, (mail.reference(), mail)),
+            let mail = entry.and_then(|entry| record::read_mail(&entry.value));
+            let stored = mail.map(|resolved| StoredMail {
+                reference: resolved.reference(),
+                resolved,
+            });
+            match stored {
+                Some(stored) => self.mails.insert(actor, stored),
                 None => self.mails.remove(&actor),
             };
             return None;
