@@ -33,9 +33,9 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
     let runtime = directory.runtime();
     let mut is_failing = false;
     loop {
-        let is_requested = || !directory.view.lock().activations.is_empty();
+        let is_requested = || !directory.view.lock().activations.requests().is_empty();
         directory.requested.until(is_requested).await;
-        let requests = Vec::from_iter(directory.view.lock().activations.keys().cloned());
+        let requests = Vec::from_iter(directory.view.lock().activations.requests().keys().cloned());
         // Each host of a batch takes a comparison too.
         let len_max = batch_len_max(directory.store());
         let hosts = directory.view.lock().newest_hosts().1.nodes().count();
@@ -49,7 +49,7 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
                 is_failing = false;
                 continue;
             };
-            withdraw(&mut directory.view.lock(), &requests);
+            directory.view.lock().activations.withdraw(&requests);
             if !is_failing {
                 is_failing = true;
                 let failure = directory
@@ -64,13 +64,6 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
     }
 }
 
-/// Ends requests without waking their senders, which repeat them after their backoff.
-fn withdraw(view: &mut View, requests: &[Key]) {
-    for key in requests {
-        view.activations.remove(key);
-    }
-}
-
 /// Places the children that are still requested. Returns their records, and the write of them.
 fn place<'a>(view: &View, batch: &'a [Key]) -> (Vec<(&'a Key, Record)>, Transaction) {
     let mut transaction = Transaction::default();
@@ -79,7 +72,7 @@ fn place<'a>(view: &View, batch: &'a [Key]) -> (Vec<(&'a Key, Record)>, Transact
     let mut owners = BTreeSet::new();
     for key in batch
         .iter()
-        .filter(|key| view.activations.contains_key(key))
+        .filter(|key| view.activations.requests().contains_key(key))
     {
         let mut record = Record::new(Vec::new().into());
         let nodes = hosts.choices(&key.scope, &record);
@@ -107,7 +100,7 @@ async fn create(directory: &Directory, batch: &[Key]) -> Result<(), TransactErro
         let mut view = directory.view.lock();
         let (created, transaction) = place(&view, batch);
         if created.is_empty() {
-            withdraw(&mut view, batch);
+            view.activations.withdraw(batch);
             return Ok(());
         }
         (created, transaction, view.watched_at())
@@ -141,7 +134,7 @@ async fn create(directory: &Directory, batch: &[Key]) -> Result<(), TransactErro
             };
             view.merge_record(key, done.revision, Some(stored));
         }
-        batch.iter().for_each(|key| view.settle_activation(key));
+        batch.iter().for_each(|key| view.activations.settle(key));
     });
     Ok(())
 }

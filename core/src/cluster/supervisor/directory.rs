@@ -158,7 +158,7 @@ impl Directory {
             .changed
             .as_mut()
             .and_then(|changed| changed.waker.take());
-        let senders = std::mem::take(&mut view.settled);
+        let senders = view.activations.take_settled();
         drop(view);
         host.into_iter().chain(senders).for_each(Waker::wake);
         self.changed.notify_all();
@@ -222,8 +222,9 @@ impl Directory {
     fn request_activation(&self, view: &mut View, key: &Key, task: &Waker) {
         let runtime = self.runtime();
         let requests_max = runtime.tuned("cluster.directory.requests", REQUESTS_MAX, 2);
-        if view.activations.len() < requests_max || view.activations.contains_key(key) {
-            view.request_activation(key, task);
+        let requests = view.activations.requests();
+        if requests.len() < requests_max || requests.contains_key(key) {
+            view.request_activation(key, Some(task));
         }
     }
 

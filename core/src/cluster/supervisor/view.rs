@@ -55,6 +55,37 @@ pub(super) struct StoredMail {
     resolved: Box<Mail>,
 }
 
+/// The actors that senders or reminders wait for, and that have had no record since. A request that
+/// outlived a record would start its actor again after it has stopped.
+#[derive(Default)]
+pub(super) struct Activations {
+    requests: BTreeMap<Key, Option<Waker>>,
+    /// The senders whose requests have ended, to be woken once the view is unlocked.
+    settled: Vec<Waker>,
+}
+
+impl Activations {
+    pub(super) const fn requests(&self) -> &BTreeMap<Key, Option<Waker>> {
+        &self.requests
+    }
+
+    /// Ends a request, and schedules the wakeup of its senders.
+    pub(super) fn settle(&mut self, key: &Key) {
+        self.settled.extend(self.requests.remove(key).flatten());
+    }
+
+    /// Ends requests without waking their senders, which repeat them after their backoff.
+    pub(super) fn withdraw(&mut self, keys: &[Key]) {
+        for key in keys {
+            self.requests.remove(key);
+        }
+    }
+
+    pub(super) fn take_settled(&mut self) -> Vec<Waker> {
+        std::mem::take(&mut self.settled)
+    }
+}
+
 #[derive(Default)]
 pub(super) struct View {
     pub(super) records: Records,
@@ -74,11 +105,7 @@ pub(super) struct View {
     pub(super) behind_since: Option<Timestamp>,
     /// The children that senders have looked up since then, and whose records are yet to be fetched.
     pub(super) to_fetch: BTreeSet<Key>,
-    /// The actors that senders wait for, and that have had no record since. A request that outlived
-    /// a record would start its actor again after it has stopped.
-    pub(super) activations: BTreeMap<Key, Waker>,
-    /// The senders whose requests have ended, to be woken once the view is unlocked.
-    pub(super) settled: Vec<Waker>,
+    pub(super) activations: Activations,
     /// `None` while this node is not a host.
     pub(super) changed: Option<PendingChanges>,
     /// The latest lease of this node's host.
@@ -165,21 +192,18 @@ impl View {
         is_news
     }
 
-    /// Requests an actor's activation unless it has a record. Replaces the waker of an earlier request.
-    pub(super) fn request_activation(&mut self, key: &Key, task: &Waker) {
+    /// Requests an actor's activation unless it has a record. The waker of an earlier request stays,
+    /// unless `sender` replaces it.
+    pub(super) fn request_activation(&mut self, key: &Key, sender: Option<&Waker>) {
         if self.records.get(key).is_none() {
-            self.activations.insert(key.clone(), task.clone());
+            let waker = self.activations.requests.entry(key.clone()).or_default();
+            *waker = sender.cloned().or_else(|| waker.take());
         }
     }
 
-    /// Ends the request for an actor's activation, and wakes its senders.
-    pub(super) fn settle_activation(&mut self, key: &Key) {
-        self.settled.extend(self.activations.remove(key));
-    }
-
     fn settle_if_created(&mut self, key: &Key) {
-        if self.activations.contains_key(key) && self.records.get(key).is_some() {
-            self.settle_activation(key);
+        if self.activations.requests.contains_key(key) && self.records.get(key).is_some() {
+            self.activations.settle(key);
         }
     }
 

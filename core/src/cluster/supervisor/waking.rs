@@ -1,7 +1,6 @@
 //! The driver of `alarms.rs`, which activates actors for their reminders.
 
 use std::convert::Infallible;
-use std::task::Waker;
 
 use super::alarms::{Alarm, AlarmTime, Now, WAKING_MAX};
 use super::directory::Directory;
@@ -56,10 +55,7 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
                     && view.hosts.responsible_for_alarm(actor) == Some(own)
             };
             for actor in view.alarms.turn(now, waking_max, must_activate) {
-                // The waker of a waiting sender must stay.
-                if !view.activations.contains_key(&actor) {
-                    view.request_activation(&actor, Waker::noop());
-                }
+                view.request_activation(&actor, None);
             }
             view.alarms.pause(now)
         };
