@@ -52,10 +52,7 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
             directory.view.lock().activations.withdraw(&requests);
             if !is_failing {
                 is_failing = true;
-                let failure = directory
-                    .coordinator
-                    .node()
-                    .failure(ActivationFailed(error));
+                let failure = directory.node().failure(ActivationFailed(error));
                 failure.report(Severity::Warning);
             }
             runtime.sleep(directory.retry_delay()).await;

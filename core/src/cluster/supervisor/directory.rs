@@ -150,6 +150,13 @@ impl Directory {
         self.changed.until(|| condition(&self.view.lock())).await;
     }
 
+    /// Waits until the watch is loaded and has reached a revision, so that the caller's next message
+    /// does not see an earlier record.
+    pub(super) async fn catch_up(&self, revision: Revision) {
+        let has_reached = |view: &View| view.records.revision >= Some(revision);
+        self.until(has_reached).await;
+    }
+
     /// Changes the view atomically, and wakes the host and all other waiters.
     pub(super) fn change<T>(&self, change: impl FnOnce(&mut View) -> T) -> T {
         let mut view = self.view.lock();

@@ -26,7 +26,7 @@ impl Requests<'_> {
             .await?;
         let earlier = marked.readings().find_map(|read| read.entries.first());
         let drained_since = earlier.map_or(marked.revision, |mark| mark.create_revision);
-        self.catch_up(marked.revision).await;
+        self.directory.catch_up(marked.revision).await;
         let mut remaining = Vec::new();
         // Each check visits all children, which is too slow for every change of the view.
         loop {
@@ -137,7 +137,7 @@ impl Requests<'_> {
             .then([Operation::delete(record::drained_key(node))]);
         let unmarked = self.store.transact(unmark).await?;
         if unmarked.succeeded {
-            self.catch_up(unmarked.revision).await;
+            self.directory.catch_up(unmarked.revision).await;
         }
         Ok(unmarked.succeeded)
     }

@@ -91,7 +91,7 @@ fn update(
             Phase::GivenUp(reason) => DirectoryError::GivenUp(key.clone(), reason),
             Phase::Unreadable => DirectoryError::Unreadable(key.clone()),
         };
-        let failure = directory.coordinator.node().failure(error);
+        let failure = directory.node().failure(error);
         failure.about([Concern::Child(key)]).report(Severity::Error);
     }
 }

@@ -91,9 +91,7 @@ impl Hold {
     /// until the view includes the writes of the earlier ones.
     pub(crate) async fn credentials(&self, directory: &Directory) -> (FencingToken, Fence) {
         let revision = self.stored.modified;
-        directory
-            .until(|view| view.records.revision >= Some(revision))
-            .await;
+        directory.catch_up(revision).await;
         let fence = Fence::of_instance(&self.key, &self.stored);
         (FencingToken(revision), fence)
     }
@@ -145,9 +143,7 @@ impl Cluster {
     /// Returns the directory once its view is loaded. The caller must enforce the timeout.
     pub(crate) async fn loaded_directory(&self) -> Result<Arc<Directory>, ChildError> {
         let directory = self.0.directory.clone().ok_or(ChildError::NoStore)?;
-        directory
-            .until(|view| view.records.revision.is_some())
-            .await;
+        directory.catch_up(Revision::NONE).await;
         Ok(directory)
     }
 }

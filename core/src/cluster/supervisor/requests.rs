@@ -73,16 +73,8 @@ impl<'a> Requests<'a> {
         Self { directory, store }
     }
 
-    /// Waits for the view, so that the caller's next message does not see an earlier record.
-    pub(super) async fn catch_up(&self, revision: Revision) {
-        let directory = self.directory;
-        directory
-            .until(|view| view.records.revision >= Some(revision))
-            .await;
-    }
-
     pub(crate) async fn load_view(&self) {
-        self.catch_up(Revision::NONE).await;
+        self.directory.catch_up(Revision::NONE).await;
     }
 
     pub(super) async fn read(&self, key: &Key) -> Result<Option<StoredRecord>, ChildError> {
@@ -172,7 +164,7 @@ impl<'a> Requests<'a> {
             }
         };
         directory.attest(key, revision, true);
-        self.catch_up(revision).await;
+        self.directory.catch_up(revision).await;
         Ok(())
     }
 
@@ -236,7 +228,7 @@ impl<'a> Requests<'a> {
         let Some(stored) = self.read(key).await? else {
             return Ok(None);
         };
-        self.catch_up(stored.modified).await;
+        self.directory.catch_up(stored.modified).await;
         Ok(Some(
             self.directory.view.lock().describe(key, &stored.record),
         ))

@@ -70,9 +70,7 @@ fn store_error(error: impl Error + Send + Sync + 'static) -> SuspensionError {
 
 /// Ends the suspension that a node finds at its start, which usually has restored the quorum.
 pub(super) async fn resume_at_start(directory: &Directory, voter: &dyn Voter) {
-    directory
-        .until(|view| view.records.revision.is_some())
-        .await;
+    directory.catch_up(Revision::NONE).await;
     if directory.view.lock().is_suspended {
         resume(directory, voter, PROBE_LIMIT).await;
     }
