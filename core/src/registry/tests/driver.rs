@@ -2,7 +2,6 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use futures_util::FutureExt as _;
 
@@ -13,9 +12,7 @@ use crate::process::ProcessId;
 use crate::registry::data::{Cause, Key, Query, Registration, RegistryChange};
 use crate::registry::{BackendSpec, Notice, Registry, RegistryConfig, SwitchError};
 use crate::supervision::ChildSpec;
-use crate::testing::TestRuntime;
-
-const MILLISECOND: Duration = Duration::from_millis(1);
+use crate::testing::{TestRuntime, millis};
 
 /// The observed state of a backend's driver.
 #[derive(Default)]
@@ -55,7 +52,7 @@ async fn supervised(fixture: &Fixture) -> (Arc<Driver>, Registry<TestRuntime>) {
     let driver = Arc::new(Driver::default());
     let config = RegistryConfig::new();
     let registry = fixture.start_on(driven(&driver), config).await;
-    fixture.sleep(MILLISECOND).await;
+    fixture.sleep(millis(1)).await;
     (driver, registry)
 }
 
@@ -68,12 +65,12 @@ fn switch_stops_the_old_driver_and_starts_the_new_one() {
         assert!(!fixture.node.is_alive(old.process()));
         let new = Arc::new(Driver::default());
         registry.switch_to(driven(&new), WITHIN).await.unwrap();
-        fixture.sleep(MILLISECOND).await;
+        fixture.sleep(millis(1)).await;
         assert_eq!((old.starts(), new.starts()), (1, 1));
         assert!(fixture.node.is_alive(new.process()));
         // The parent supervisor now runs the new driver.
         fixture.kill(new.process()).await;
-        fixture.sleep(MILLISECOND).await;
+        fixture.sleep(millis(1)).await;
         assert_eq!((old.starts(), new.starts()), (1, 2));
     });
 }
@@ -89,7 +86,7 @@ fn switch_cancelled_after_commit_still_replaces_the_driver() {
             assert_eq!(own.switch_to(spec, WITHIN).now_or_never(), None);
         });
         assert_eq!(switch.result().await, Some(()));
-        fixture.sleep(MILLISECOND).await;
+        fixture.sleep(millis(1)).await;
         assert!(!fixture.node.is_alive(old.process()));
         assert_eq!(new.starts(), 1);
         assert!(fixture.node.is_alive(new.process()));

@@ -1,15 +1,13 @@
 //! Tests of name locks.
 
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use futures_util::FutureExt as _;
 
 use super::fixture::{LIMIT, for_all_backends};
 use crate::registry::facade::{KeyLocks, LockRequest};
 use crate::runtime::Clock;
-
-const MILLISECOND: Duration = Duration::from_millis(1);
+use crate::testing::millis;
 
 #[test]
 fn name_locks_are_fifo_and_independent() {
@@ -18,29 +16,29 @@ fn name_locks_are_fifo_and_independent() {
         let runtime = fixture.node.runtime().clone();
         let started_at = runtime.now();
         let mut tasks = Vec::new();
-        for number in 0..6_u32 {
+        for number in 0..6_u64 {
             let registry = fixture.registry.clone();
             let order = order.clone();
             tasks.push(fixture.spawn(async move {
                 let runtime = registry.node().runtime();
-                runtime.sleep(MILLISECOND * number).await;
+                runtime.sleep(millis(number)).await;
                 let name = if number % 2 == 0 { "even" } else { "odd" };
                 let guard = registry.lock("names", name, LIMIT).await.unwrap();
                 order.lock().unwrap().push(number);
-                runtime.sleep(MILLISECOND * 100).await;
+                runtime.sleep(millis(100)).await;
                 drop(guard);
             }));
         }
         // A waiter that times out leaves nothing in the queue.
-        runtime.sleep(MILLISECOND * 10).await;
-        let late = fixture.registry.lock("names", "even", MILLISECOND).await;
+        runtime.sleep(millis(10)).await;
+        let late = fixture.registry.lock("names", "even", millis(1)).await;
         assert!(late.is_err());
         for task in tasks {
             task.result().await;
         }
         let order = order.lock().unwrap().clone();
         assert_eq!(order, [0, 1, 2, 3, 4, 5]);
-        assert_eq!(runtime.now().since(started_at), MILLISECOND * 301);
+        assert_eq!(runtime.now().since(started_at), millis(301));
         assert_eq!(fixture.registry.shared().locks.len(), 0);
     });
 }
