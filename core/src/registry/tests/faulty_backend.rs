@@ -27,11 +27,11 @@ pub(super) struct Faults {
     /// While true, writes apply immediately but their responses are withheld.
     late: AtomicBool,
     waiting: Mutex<Vec<Waker>>,
-    pub(super) no_export: AtomicBool,
-    pub(super) no_import: AtomicBool,
+    pub(super) reject_export: AtomicBool,
+    pub(super) reject_import: AtomicBool,
     pub(super) import_panics: AtomicBool,
-    pub(super) import_loses: AtomicBool,
-    pub(super) no_change: AtomicBool,
+    pub(super) import_drops_last_entry: AtomicBool,
+    pub(super) reject_writes: AtomicBool,
     /// Whether a drain succeeds. It has no effect.
     pub(super) can_drain: AtomicBool,
     health: Mutex<Option<HealthStatus>>,
@@ -48,7 +48,7 @@ impl Faults {
         waiting.into_iter().for_each(Waker::wake);
     }
 
-    pub(super) fn report(&self, health: HealthStatus) {
+    pub(super) fn set_health(&self, health: HealthStatus) {
         *self.health.lock().unwrap() = Some(health);
     }
 
@@ -118,7 +118,7 @@ impl FaultyBackend {
     }
 
     fn write<T: Send + 'static>(&self, write: impl FnOnce(&Local) -> Response<T>) -> Response<T> {
-        match fail_if(&self.faults.no_change, "write rejected") {
+        match fail_if(&self.faults.reject_writes, "write rejected") {
             Ok(()) => self.faults.respond(write(&self.inner)),
             Err(error) => Answer::Now(Err(error)),
         }
@@ -263,21 +263,21 @@ impl Backend for FaultyBackend {
     }
 
     fn export(&self) -> Result<BackendSnapshot, RegistryError> {
-        fail_if(&self.faults.no_export, "export refused")?;
+        fail_if(&self.faults.reject_export, "export refused")?;
         let mut snapshot = self.inner.export()?;
         snapshot.remote_entries = self.remote.lock().unwrap().len();
         Ok(snapshot)
     }
 
     fn import(&self, mut snapshot: BackendSnapshot) -> Result<(), RegistryError> {
-        fail_if(&self.faults.no_import, "import refused")?;
+        fail_if(&self.faults.reject_import, "import refused")?;
         let panics = self.faults.import_panics.load(Ordering::SeqCst);
         assert!(!panics, "injected panic");
         let hook = self.faults.during_import.lock().unwrap().take();
         if let Some(hook) = hook {
             hook();
         }
-        if self.faults.import_loses.load(Ordering::SeqCst) {
+        if self.faults.import_drops_last_entry.load(Ordering::SeqCst) {
             snapshot.entries.pop();
         }
         self.inner.import(snapshot)

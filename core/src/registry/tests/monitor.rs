@@ -48,12 +48,12 @@ fn health_change_is_emitted_once_after_the_threshold() {
     on_faulty_backend(async |fixture| {
         let (faults, registry) = monitored(&fixture, MonitorConfig::new()).await;
 
-        faults.report(Unhealthy);
+        faults.set_health(Unhealthy);
         fixture.sleep(SECOND * 5 / 2).await;
         assert_eq!(transitions(&fixture), []);
         fixture.sleep(SECOND * 3).await;
         assert_eq!(transitions(&fixture), [(Healthy, Unhealthy)]);
-        faults.report(Healthy);
+        faults.set_health(Healthy);
         fixture.sleep(SECOND * 5).await;
         let expected = [(Healthy, Unhealthy), (Unhealthy, Healthy)];
         assert_eq!(transitions(&fixture), expected);
@@ -65,7 +65,7 @@ fn health_change_is_emitted_once_after_the_threshold() {
 fn restarted_monitor_reports_the_recovery() {
     on_faulty_backend(async |fixture| {
         let (faults, _registry) = monitored(&fixture, MonitorConfig::new()).await;
-        faults.report(Unhealthy);
+        faults.set_health(Unhealthy);
         fixture.sleep(SECOND * 5).await;
         let mut events = fixture.node.runtime().events().into_iter();
         let monitor = events.find_map(|event| {
@@ -75,7 +75,7 @@ fn restarted_monitor_reports_the_recovery() {
             path.ends_with("/monitor").then_some(process)
         });
         fixture.kill(monitor.unwrap()).await;
-        faults.report(Healthy);
+        faults.set_health(Healthy);
         fixture.sleep(SECOND * 5).await;
         assert_eq!(transitions(&fixture).last(), Some(&(Unhealthy, Healthy)));
     });
@@ -85,7 +85,7 @@ fn restarted_monitor_reports_the_recovery() {
 fn failing_writes_mark_a_backend_unhealthy() {
     on_faulty_backend(async |fixture| {
         let (faults, registry) = monitored(&fixture, MonitorConfig::new()).await;
-        faults.no_change.store(true, Ordering::SeqCst);
+        faults.reject_writes.store(true, Ordering::SeqCst);
         let process = fixture.idle_process();
         for _ in 0..10 {
             let registration = Registration::new("names", "a", process);
@@ -112,7 +112,7 @@ fn drain_suspends_the_failover_until_a_switch() {
         let (faults, spec) = FaultyBackend::spec("faulty");
         let options = SwitchOptions::within(SECOND);
         registry.switch_to(spec, options).await.unwrap();
-        faults.report(Unhealthy);
+        faults.set_health(Unhealthy);
         fixture.sleep(SECOND * 5).await;
         assert_eq!(registry.backend_kind(), "memory");
     });
@@ -125,7 +125,7 @@ fn failover_that_has_begun_does_not_undo_a_drain() {
         let (faults, registry) = monitored(&fixture, monitor).await;
         faults.can_drain.store(true, Ordering::SeqCst);
         faults.delay_responses(true);
-        faults.report(Unhealthy);
+        faults.set_health(Unhealthy);
         let respond = async {
             fixture.sleep(SECOND * 7 / 2).await;
             faults.delay_responses(false);
@@ -148,15 +148,15 @@ fn lossy_failover_is_rejected_with_an_incident() {
         let process = fixture.idle_process();
         let registration = Registration::new("names", "a", process);
         registry.register(registration).await.unwrap();
-        faults.no_export.store(true, Ordering::SeqCst);
-        faults.report(Unhealthy);
+        faults.reject_export.store(true, Ordering::SeqCst);
+        faults.set_health(Unhealthy);
         fixture.sleep(SECOND * 7 / 2).await;
         assert_eq!(registry.backend_kind(), "faulty");
         assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
         let incidents = incidents(&fixture);
         assert_eq!(incidents.len(), 1, "{incidents:?}");
         assert!(incidents[0].contains("export refused"), "{incidents:?}");
-        faults.no_export.store(false, Ordering::SeqCst);
+        faults.reject_export.store(false, Ordering::SeqCst);
         fixture.sleep(SECOND).await;
         assert_eq!(registry.backend_kind(), "partitioned");
         assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));

@@ -132,8 +132,8 @@ fn failed_import_keeps_the_old_backend() {
         for number in 0..3 {
             let (faults, spec) = FaultyBackend::spec("failing");
             let flags = [
-                &faults.no_import,
-                &faults.import_loses,
+                &faults.reject_import,
+                &faults.import_drops_last_entry,
                 &faults.import_panics,
             ];
             flags[number].store(true, Ordering::SeqCst);
@@ -166,7 +166,7 @@ fn failed_import_keeps_the_old_backend() {
 fn failed_export_keeps_the_old_backend() {
     on_faulty_backend(async |fixture| {
         let process = fixture.holder_of("a").await;
-        fixture.faults.no_export.store(true, Ordering::SeqCst);
+        fixture.faults.reject_export.store(true, Ordering::SeqCst);
         let spec = fixture.spec(Kind::Memory);
         let rejected = fixture.registry.switch_to(spec, WITHIN).await;
         assert!(matches!(rejected, Err(SwitchError::Export(_))));
