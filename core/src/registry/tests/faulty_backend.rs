@@ -157,7 +157,10 @@ impl Backend for FaultyBackend {
         &self,
         requests: Vec<Registration>,
     ) -> Answer<Result<Vec<Registered>, (usize, RegistryError)>> {
-        self.faults.respond(self.inner.register_all(requests))
+        match fail_if(&self.faults.reject_writes, "write rejected") {
+            Ok(()) => self.faults.respond(self.inner.register_all(requests)),
+            Err(error) => Answer::Now(Err((0, error))),
+        }
     }
 
     fn unregister(&self, removal: Removal) -> Response<RegistryEntry> {
