@@ -284,10 +284,7 @@ impl ServiceTable {
             });
         }
         // A service that has finished or has declined to start was healthy until now.
-        let service = self.services.get(name);
-        if service.is_some_and(|service| service.last_health.is_some()) {
-            self.emit_health_change(name, events);
-        }
+        self.emit_health_change(name, events);
     }
 
     /// Returns the first dependency that was restarted while the service was down.
@@ -313,6 +310,10 @@ impl ServiceTable {
         let Some(service) = self.services.get_mut(name) else {
             return;
         };
+        if service.last_health.is_none() && service.state == ServiceState::Down {
+            // Its first start has failed, so it has no health from which a later one could change.
+            return;
+        }
         let (to, detail) = service.health();
         let detail = detail.clone();
         let previous = service.last_health.replace(to);
