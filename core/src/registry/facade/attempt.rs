@@ -16,6 +16,7 @@ pub(super) struct Attempt<'a> {
     phase: Phase,
     gate: Option<ClosedGate<'a>>,
     /// The new backend of a switch of this node alone, if it reserves names before it is active.
+    /// Unlike the standby of a cluster's switch, it holds no entries yet and must receive no exits.
     candidate: Option<Arc<dyn Backend>>,
 }
 
