@@ -56,7 +56,7 @@ impl Phase {
             (Self::Paused, Input::Vote) => (Self::Voted, &[]),
             // The switch cannot commit without this node, so changes need not wait for the outcome.
             (Self::Starting, Input::Fail | Input::End) => (Self::Ended, &[RetireInactive]),
-            (Self::Paused, Input::Fail | Input::End) => (Self::Ended, &[OpenGate, RetireInactive]),
+            (Self::Paused, Input::Fail | Input::End) => (Self::Ended, &[RetireInactive, OpenGate]),
             // The others may have committed. A change in the old backend would then be lost.
             (Self::Voted, Input::Fail) => (Self::InDoubt, &[ReportDoubt]),
             (Self::Voted | Self::InDoubt, Input::End) => {
@@ -137,9 +137,17 @@ mod tests {
     }
 
     #[test]
+    fn undone_switch_retires_the_new_backend_before_it_opens_the_gate() {
+        for phase in [Phase::Paused, Phase::Voted, Phase::InDoubt] {
+            let (_, effects) = phase.step(Input::End);
+            assert!(effects.ends_with(&[Effect::RetireInactive, Effect::OpenGate]));
+        }
+    }
+
+    #[test]
     fn failure_opens_the_gate_only_before_the_vote() {
         let before = effects(&[Input::Pause, Input::Fail]);
-        assert!(before.contains(&Effect::OpenGate));
+        assert!(before.ends_with(&[Effect::RetireInactive, Effect::OpenGate]));
         let after = effects(&[Input::Pause, Input::Vote, Input::Fail]);
         assert_eq!(after, [Effect::CloseGate, Effect::ReportDoubt]);
     }
