@@ -224,18 +224,15 @@ fn cancelled_switch_unblocks_writes() {
     on_faulty_backend(async |fixture| {
         let process = fixture.idle_process();
         fixture.faults.delay_responses(true);
-        let registry = fixture.registry.clone();
-        let early = fixture.spawn(async move {
-            let registration = Registration::new("names", "early", process);
-            registry.register(registration).await.is_ok()
-        });
+        let own = fixture.clone();
+        let early = fixture.spawn(async move { own.register("names", "early", process).await });
         fixture.sleep(millis(1)).await;
         let switch = fixture.spawn_switch(Kind::Memory);
         fixture.sleep(millis(1)).await;
         fixture.kill(switch.process).await;
         fixture.faults.delay_responses(false);
         fixture.register("names", "late", process).await;
-        assert_eq!(early.result().await, Some(true));
+        assert_eq!(early.result().await, Some(()));
         assert_eq!(fixture.registry.backend_kind(), "faulty");
     });
 }
