@@ -1,5 +1,6 @@
-//! Notifications of changes to files. Opening and reading a file are not reported, and a deletion
-//! is reported at once, even if the file is still open.
+//! Notifications of changes to files. Opening and reading a file are not reported. The removal of a
+//! file's last name sends `IN_DELETE_SELF` and ends its watches at once. Linux defers both until the
+//! file is closed, and reports the writes in between.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -70,7 +71,7 @@ fn encode(id: i32, event: u32, cookie: u32, name: &OsStr) -> Vec<u8> {
 
 impl Watcher {
     pub(super) fn events(&self) -> Events {
-        Events::new(self.arrivals.get(), 0).with(libc::EPOLLIN, self.available() > 0)
+        Events::new(self.arrivals.get(), 0).with(libc::EPOLLIN, !self.queue.borrow().is_empty())
     }
 
     pub(super) fn available(&self) -> usize {
