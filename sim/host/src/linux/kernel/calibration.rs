@@ -1,9 +1,14 @@
 //! Recognizes a loop that measures its own speed.
 //!
-//! Such a loop multiplies its work until the clock shows a difference, and computation takes no
-//! simulated time. Its CPU time is not repeatable, and the number of its readings does not
-//! distinguish it from a busy thread. But it keeps a number that grows by the same factor from one
-//! reading to the next but one. Only while there is such a number do the readings take time.
+//! Computation takes no simulated time, so a loop such as this one would never end:
+//!
+//! ```text
+//! do { n *= 2; start = now(); work(n); } while (now() - start < 10 ms);
+//! ```
+//!
+//! Its CPU time is not repeatable, and a busy thread reads the clock just as often. The loop is
+//! therefore recognized by `n`: a number in a register or on the stack that grows by the same factor
+//! from each sample to the next. While there is such a number, each reading of the clock takes time.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -15,14 +20,19 @@ use crate::platform::memory::field;
 /// The number of readings before each search. Most turns have fewer.
 const DISTANCE: u32 = 8;
 
+/// The number of readings per sample. A loop may read the clock both before and after its work.
+const SAMPLE_STRIDE: u32 = 2;
+
 /// The number of consecutive samples in which a number must have grown by the same factor.
 const SAMPLES: u32 = 5;
 
 /// The range of that number. It excludes most hashes and addresses.
 const NUMBERS: std::ops::Range<u32> = 4..1 << 28;
 
-/// The least factor, and its greatest relative change. .NET adds a quarter with each reading.
+/// The least factor between two samples. .NET's loop has 1.25 per reading, and so 1.56 per sample.
 const FACTOR_MIN: f64 = 1.4;
+
+/// The greatest relative difference between two consecutive factors.
 const TOLERANCE: f64 = 0.125;
 
 /// The part of the stack that is sampled, in bytes.
@@ -53,13 +63,16 @@ pub(super) struct Calibration {
 
 /// The treatment of a reading.
 pub(super) enum Verdict {
-    /// It takes no time. The next one to observe is this many readings later, if any.
-    Continue(Option<u32>),
+    /// It takes no time, and the next one to observe is this many readings later.
+    ObserveAfter(u32),
+    /// It takes no time, and no later one in this turn is observed.
+    StopObserving,
     Pause(Duration),
 }
 
 impl Calibration {
-    /// Ends a turn other than by a pause. `is_at_reading` means that it had too many readings.
+    /// Discards the search after a turn that has not ended in a pause. `is_at_reading` is whether the
+    /// thread was preempted, as it is when it exceeds a turn's limit on readings.
     pub(super) fn end_turn(&mut self, is_at_reading: bool) {
         *self = Self {
             is_waiting: is_at_reading,
@@ -74,15 +87,18 @@ impl Calibration {
 
     /// Observes a thread that is about to read a clock.
     pub(super) fn observe(&mut self, call: Call<'_>) -> Verdict {
-        // A loop may read the clock both before and after its work.
-        if self.pauses.is_multiple_of(2) {
+        // Once the readings take time, all of them are observed, so some must be skipped here.
+        if self.pauses.is_multiple_of(SAMPLE_STRIDE) {
             self.add(&sample(call));
         }
         if self.candidates.is_empty() {
             (self.samples, self.pauses) = (0, 0);
-            return Verdict::Continue((!self.is_waiting).then_some(DISTANCE));
+            if self.is_waiting {
+                return Verdict::StopObserving;
+            }
+            return Verdict::ObserveAfter(DISTANCE);
         } else if self.samples < SAMPLES {
-            return Verdict::Continue(Some(2));
+            return Verdict::ObserveAfter(SAMPLE_STRIDE);
         }
         let pause = PAUSE_MIN.saturating_mul(2_u32.saturating_pow(self.pauses));
         self.pauses += 1;
@@ -138,4 +154,29 @@ fn sample(call: Call<'_>) -> Vec<u32> {
         .into_iter()
         .chain(words)
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_number_that_grows_by_a_steady_factor_remains_a_candidate() {
+        for (name, series, remains) in [
+            ("doubling", [8, 16, 32, 64, 128], true),
+            (".NET", [1000, 1562, 2441, 3815, 5960], true),
+            ("within tolerance", [10, 20, 40, 80, 175], true),
+            ("beyond tolerance", [10, 20, 40, 80, 185], false),
+            ("linear", [100, 200, 300, 400, 500], false),
+            ("slow", [1000, 1250, 1562, 1953, 2441], false),
+            ("too small", [2, 4, 8, 16, 32], false),
+            ("too large", [2, 4, 8, 16, 32].map(|n| n << 23), false),
+        ] {
+            let mut calibration = Calibration::default();
+            for value in series {
+                calibration.add(&[1000, value]);
+            }
+            assert_eq!(calibration.candidates.len(), usize::from(remains), "{name}");
+        }
+    }
 }

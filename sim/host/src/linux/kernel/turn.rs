@@ -361,13 +361,12 @@ fn run_turn(
             Stop::Timeout if readings.taken() > 1 => return report::spinning(call, Spin::OnClock),
             Stop::Timeout => return report::spinning(call, Spin::Plain),
         };
-        match calibration.observe(call) {
-            Verdict::Continue(later) => {
-                let next = later.map(|later| observed + later);
-                readings = Readings::set(readings.counter, observed, next);
-            }
+        let next = match calibration.observe(call) {
+            Verdict::ObserveAfter(later) => Some(observed + later),
+            Verdict::StopObserving => None,
             Verdict::Pause(pause) => return Ok(Turn::Measurement(pause)),
-        }
+        };
+        readings = Readings::set(readings.counter, observed, next);
     }
 }
 
