@@ -1,4 +1,7 @@
 //! The classes of a timeline's entries, and the order within a class.
+//!
+//! [`selection`](super::selection) defines *anchors*, and [`calls`](super::calls) defines *named* and
+//! *related* objects and their *changes*.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -16,18 +19,21 @@ pub(super) enum Class {
     Subject,
     /// An error that a host printed just before it exited and stayed down.
     Fatal,
+    /// The start or end of an injected fault, or a node's crash, pause or restart.
     Fault,
     /// A change of leader, or a line that may announce one.
     Leader,
     /// A write of a [`Retry`](super::retries::Retry).
     Retry,
+    /// A logged warning or error, a timeout, or a failed connection or task.
     Warning,
+    /// Data that a crash has lost.
     Loss,
     /// A loss that the program does not seem to have noticed.
     UnreadLoss,
     /// A call that a disk fault has failed.
     DiskFailure,
-    /// A change of a named or related object. The module [`calls`](super::calls) has these terms.
+    /// A change of a named or related object.
     Change,
     /// A failed call on such an object.
     Failure,
@@ -39,22 +45,29 @@ pub(super) enum Class {
     Write,
     /// A call on a related object, or a call or log that mentions a named one.
     Related,
-    /// Any other call, unless it is `Unrelated`.
+    /// Any other call that has no objects, or all others if the failure names none.
     Other,
     /// A call on other objects than those that the failure names.
     Unrelated,
+    /// An ordinary log or line of output.
     Info,
     /// Any other record of the explanation.
     Record,
     /// A TCP write of a client.
     Request,
+    /// A TCP write of a node, or a datagram.
     Traffic,
+    /// A debug log, or a routine consequence of a fault.
     Debug,
 }
 
 impl Class {
     /// Returns the score of the entry with this rank in the class. It falls hyperbolically from that
     /// of the first entry, so that a large class cannot displace the first entries of the others.
+    ///
+    /// The first scores form tiers, whose order must hold: the subject, fatal errors, likely causes
+    /// (890 to 950), named objects (860), context (550 to 740), noise (480) and unrelated calls. The
+    /// tests of `timeline` check several of these orderings, so run them after any change.
     pub(super) const fn score(self, rank: usize) -> usize {
         let (first, halved_at) = match self {
             Self::Subject => (1_000, 8),
@@ -81,6 +94,25 @@ impl Class {
             Self::Debug => (480, 5),
         };
         first * halved_at / (halved_at + rank)
+    }
+
+    /// Returns `true` if the first of many similar entries stands for all of them.
+    const fn collapses_series(self) -> bool {
+        matches!(self, Self::Warning | Self::DiskFailure | Self::Failure)
+    }
+
+    /// Returns `true` if an entry can count as rare before the first anchor. In the other classes,
+    /// that would favour the messages of a program's start, each of which occurs only once.
+    const fn is_rare_before_anchors(self) -> bool {
+        matches!(
+            self,
+            Self::Warning
+                | Self::Named
+                | Self::Related
+                | Self::Other
+                | Self::Request
+                | Self::Traffic
+        )
     }
 }
 
@@ -115,7 +147,8 @@ struct Member {
 /// The entries of a class whose distances are counted together, in order, by their position.
 pub(super) type Lane<'a> = Vec<(usize, Kind<'a>)>;
 
-/// Orders the members of a class, most relevant first.
+/// Orders the members of a class, most relevant first. Calls have a lane for each named object and
+/// for each kind of caller. The keys only distinguish the lanes.
 pub(super) fn order(
     class: Class,
     lanes: &BTreeMap<usize, Lane<'_>>,
@@ -145,7 +178,6 @@ fn costs(class: Class, members: &Lane<'_>, anchors: &[usize]) -> Vec<(usize, Can
             position: *position,
         });
     }
-    // The messages of a start are all rare.
     let first_anchor = anchors.iter().min().copied().unwrap_or(0);
     let mut ordered = Vec::new();
     for mut similar in kinds.into_values() {
@@ -154,8 +186,7 @@ fn costs(class: Class, members: &Lane<'_>, anchors: &[usize]) -> Vec<(usize, Can
         let last = similar[count - 1].position;
         similar.sort_by_key(|member| (member.distance, Reverse(member.position)));
         let nearest = similar[0].distance;
-        if matches!(class, Class::Warning | Class::DiskFailure | Class::Failure) && count > RARE_MAX
-        {
+        if class.collapses_series() && count > RARE_MAX {
             // The first stands for the series. The last is shown only if there is room.
             ordered.push((
                 nearest.isqrt(),
@@ -168,21 +199,9 @@ fn costs(class: Class, members: &Lane<'_>, anchors: &[usize]) -> Vec<(usize, Can
             continue;
         }
         for (repeats, Member { distance, position }) in similar.into_iter().enumerate() {
-            let cost = if count <= RARE_MAX
-                && (position > first_anchor
-                    || matches!(
-                        class,
-                        Class::Warning
-                            | Class::Named
-                            | Class::Related
-                            | Class::Other
-                            | Class::Request
-                            | Class::Traffic
-                    )) {
-                distance.isqrt()
-            } else {
-                distance
-            };
+            let is_rare =
+                count <= RARE_MAX && (position > first_anchor || class.is_rare_before_anchors());
+            let cost = if is_rare { distance.isqrt() } else { distance };
             ordered.push((cost + repeats, Candidate::single(position)));
         }
     }
@@ -194,7 +213,7 @@ fn costs(class: Class, members: &Lane<'_>, anchors: &[usize]) -> Vec<(usize, Can
 pub(super) struct Kind<'a> {
     /// The source of an annotation.
     program: Option<&'a Label>,
-    /// The target of a log, or else the text without numbers.
+    /// The target of a log, or else the text [`without_values`].
     text: String,
     /// The line of a log's macro call.
     line: Option<u32>,
@@ -209,6 +228,8 @@ pub(super) fn line_kind(line: &str) -> Kind<'static> {
     }
 }
 
+/// Keeps only the letters that are not hexadecimal digits, so that IDs vanish as numbers do. Words
+/// lose the letters `a` to `f` too, so similar words can merge, but the result is never printed.
 fn without_values(text: &str) -> String {
     text.replace(
         |character: char| !character.is_alphabetic() || character.is_ascii_hexdigit(),
