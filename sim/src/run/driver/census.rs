@@ -1,4 +1,12 @@
 //! The end of a census run: repeats the workload and lets time pass, to see which counts keep growing.
+//!
+//! A [`Group`] is counted together, and its *members* are the live tasks or resources of one site on
+//! one host. Waits are limited by a number of [events](Director::events). There are four phases:
+//!
+//! 1. A few *early* repetitions of the workload show which groups grow.
+//! 2. A wait lets the temporary members end.
+//! 3. If some remain, many *late* repetitions show whether their number has a bound.
+//! 4. If no group leaks so far, repetitions alternate with long *pauses*.
 
 use std::collections::BTreeMap;
 use std::task::Waker;
@@ -19,27 +27,40 @@ use crate::run::scenario::BoxFuture;
 /// The time after each run of the workload in which its tasks can end.
 const SETTLING_TIME: Duration = Duration::from_secs(1);
 
-/// The maximum numbers of repetitions that select the growing sites, and that test those for a bound.
-const EARLY_MAX: usize = 4;
-const LATE_MAX: usize = 252;
+/// The limits of a series of repetitions.
+#[derive(Clone, Copy)]
+struct Series {
+    runs_max: usize,
+    /// The series ends when no count has risen in this many runs, nor in the last quarter of all.
+    level_runs: usize,
+    /// The number of events after which the series ends, once it has had `level_runs` runs.
+    events_max: Option<u64>,
+}
 
-/// The numbers of repetitions without growth that end each series.
-const EARLY_LEVEL: usize = 2;
+const EARLY: Series = Series {
+    runs_max: 4,
+    level_runs: 2,
+    events_max: None,
+};
+
+/// The [`Series::runs_max`] and [`Series::level_runs`] of the late repetitions.
+const LATE_MAX: usize = 252;
 const LATE_LEVEL: usize = 4;
 
 /// The first step of a wait.
 pub(super) const STEP_MIN: Duration = Duration::from_millis(100);
 
-/// The number of events that the wait takes in any case, unless the test's own run took more. Every
-/// passing test pays for them.
+/// The least number of events in a short wait. Every census run pays for one, even without a leak.
 const SHORT_WAIT_EVENTS: u64 = 5_000;
 
-/// The number while a site may leak, and its multiple of the test's own run if that is more.
+/// The least number of events in a long wait, which continues only while a group may leak.
 const LONG_WAIT_EVENTS: u64 = 100_000;
-const LONG_WAIT_FACTOR: u64 = 10;
 
-/// That multiple in a test with processes, and the number of their turns that count as an event.
+/// The events of a long wait as a multiple of the test's own, without and with processes.
+const LONG_WAIT_FACTOR: u64 = 10;
 const PROCESS_WAIT_FACTOR: u64 = 3;
+
+/// The number of turns of an operating-system process that count as one event.
 const TURNS_PER_EVENT: u64 = 3;
 
 /// The maximum number of repetitions that each follow a pause.
@@ -111,30 +132,16 @@ impl Director<'_> {
 
     async fn observe_growth(&self) -> Result<(), Aborted> {
         let own_events = self.events();
-        self.sleep_and_count(SETTLING_TIME).await?;
-        let start = self.shared.now();
-        let early = |run: &mut CensusRun, end| run.early.push(end);
-        self.update(|run| early(run, start));
-        // A crash would reset the counts.
-        self.shared.lock().progress.survives_disk_failures = true;
-        self.repeat(EARLY_LEVEL, EARLY_MAX, u64::MAX, early).await?;
         let (short, factor) = if self.has_processes() {
             (SHORT_WAIT_EVENTS, PROCESS_WAIT_FACTOR)
         } else {
             (own_events.max(SHORT_WAIT_EVENTS), LONG_WAIT_FACTOR)
         };
         let long = (own_events * factor).max(LONG_WAIT_EVENTS);
-        let peaks = self.survey(|survey| survey.counts());
-        let may_leak = |survey: &Survey<'_>| survey.has_kept_growth() || survey.has_suspect();
-        self.let_members_end(|survey, events| events < short || events < long && may_leak(survey))
-            .await?;
-        let mut baseline = self.shared.now();
-        self.update(|run| run.late.push(baseline));
+        self.repeat_early().await?;
+        self.wait_after_early(short, long).await?;
         let counts = self.survey(|survey| survey.counts());
-        if self.test_for_bound(&peaks, long).await? {
-            // The members that have ended may have hidden a leak, which the pauses then show.
-            baseline = self.shared.now();
-        }
+        let baseline = self.repeat_late(long).await?;
         let is_open = self.survey(|survey| !survey.has_leak() && !survey.is_near_limit());
         if is_open && !counts.is_empty() && !self.repeats_faults() {
             self.update(|run| run.pauses.push(baseline));
@@ -145,47 +152,71 @@ impl Director<'_> {
         Ok(())
     }
 
-    /// Makes the late repetitions if the early ones have left members, and gives theirs `events_max`
-    /// to end. `peaks` are the counts before the first wait. Returns `true` if a group appeared to
-    /// leak before they could end.
-    async fn test_for_bound(
-        &self,
-        peaks: &BTreeMap<Group, usize>,
-        events_max: u64,
-    ) -> Result<bool, Aborted> {
-        let record = |run: &mut CensusRun, end| run.late.push(end);
-        let repeat = |runs_max| self.repeat(LATE_LEVEL, runs_max, events_max / 2, record);
-        let waits_again = self.shared.behaviors.waits_after_repetitions;
-        if waits_again {
-            let fallen = self.survey(|survey| survey.fallen(peaks));
+    async fn repeat_early(&self) -> Result<(), Aborted> {
+        self.sleep_and_count(SETTLING_TIME).await?;
+        let start = self.shared.now();
+        self.update(|run| run.early.push(start));
+        // A crash would reset the counts.
+        self.shared.lock().progress.survives_disk_failures = true;
+        self.repeat(EARLY, |run, end| run.early.push(end)).await
+    }
+
+    /// Waits for `short` events, and for up to `long` while a group may leak.
+    async fn wait_after_early(&self, short: u64, long: u64) -> Result<(), Aborted> {
+        let peaks = self.survey(|survey| survey.counts());
+        let may_leak = |survey: &Survey<'_>| survey.has_kept_growth() || survey.has_suspect();
+        self.let_members_end(|survey, events| events < short || events < long && may_leak(survey))
+            .await?;
+        let end = self.shared.now();
+        self.update(|run| run.late.push(end));
+        if self.shared.behaviors.waits_after_repetitions {
+            let fallen = self.survey(|survey| survey.fallen(&peaks));
             self.update(|run| run.fallen = fallen);
         }
+        Ok(())
+    }
+
+    /// Makes the late repetitions if the early ones have left members, and then waits for up to
+    /// `events_max` events for the new members to end. Returns the time from which the pauses
+    /// measure growth.
+    async fn repeat_late(&self, events_max: u64) -> Result<u64, Aborted> {
+        let start = self.shared.now();
         if !self.survey(|survey| survey.has_kept_growth()) {
-            return Ok(false);
-        } else if !waits_again {
-            return repeat(LATE_MAX).await.map(|()| false);
+            return Ok(start);
         }
-        let (start, mut runs_max) = (self.shared.now(), LATE_MAX);
+        let record = |run: &mut CensusRun, end| run.late.push(end);
+        let mut series = Series {
+            runs_max: LATE_MAX,
+            level_runs: LATE_LEVEL,
+            events_max: Some(events_max / 2),
+        };
+        // Earlier simulation models have no further waits, and their capsules must replay unchanged.
+        if !self.shared.behaviors.waits_after_repetitions {
+            return self.repeat(series, record).await.map(|()| start);
+        }
         // Temporary members would keep the count rising for the whole series, so try a short one first.
         if self.survey(|survey| survey.has_mixed_group()) {
-            repeat(LATE_LEVEL).await?;
-            runs_max -= LATE_LEVEL;
+            series.runs_max = LATE_LEVEL;
+            self.repeat(series, record).await?;
             self.let_members_end(|survey, events| events < events_max && survey.has_risen(start))
                 .await?;
             if !self.survey(|survey| survey.has_risen(start)) {
-                return Ok(false);
+                return Ok(start);
             }
+            series.runs_max = LATE_MAX - LATE_LEVEL;
         }
-        repeat(runs_max).await?;
+        self.repeat(series, record).await?;
+        // A count near a limit of the simulator may have prevented all repetitions.
         if self.shared.now() == start {
-            return Ok(false);
+            return Ok(start);
         }
         let growing = self.survey(|survey| survey.growing());
         self.update(|run| run.growing = growing);
         let had_leak = self.survey(|survey| survey.has_leak());
         self.let_members_end(|survey, events| events < events_max && survey.has_suspect())
             .await?;
-        Ok(had_leak)
+        // The members that have just ended may have hidden a leak, which the pauses then show.
+        Ok(if had_leak { self.shared.now() } else { start })
     }
 
     /// Waits while `condition` holds, unless a count approaches a limit of the simulator.
@@ -206,7 +237,7 @@ impl Director<'_> {
         mut counts: BTreeMap<Group, usize>,
         pause_events: u64,
     ) -> Result<(), Aborted> {
-        let failure = self.update(|run| run.failure.clone());
+        let earlier = self.update(|run| run.failure.take());
         for _ in 0..PAUSES_MAX {
             let has_grown = || {
                 let present = self.survey(|survey| survey.counts());
@@ -224,24 +255,21 @@ impl Director<'_> {
         }
         // Correct clients may fail after days, for example because a session has expired.
         self.update(|run| {
-            let late = std::mem::replace(&mut run.failure, failure);
+            let late = std::mem::replace(&mut run.failure, earlier);
             run.omission = late.map(|why| format!("they failed after a long pause: {why}"));
         });
         Ok(())
     }
 
-    /// Repeats the workload until the counts have been level for `level` runs and a quarter of all, or
-    /// a limit is reached. Passes the end of each run to `record`.
+    /// Repeats the workload within the limits of `series`, and passes the end of each run to `record`.
     async fn repeat(
         &self,
-        level: usize,
-        runs_max: usize,
-        events: u64,
+        series: Series,
         record: impl Fn(&mut CensusRun, u64),
     ) -> Result<(), Aborted> {
-        let events_max = self.events().saturating_add(events);
+        let events_limit = series.events_max.map(|events| self.events() + events);
         let mut ends = vec![self.shared.now()];
-        for runs in 1..=runs_max {
+        for runs in 1..=series.runs_max {
             if self.survey(|survey| survey.is_near_limit()) {
                 break;
             }
@@ -249,9 +277,9 @@ impl Director<'_> {
             let now = self.shared.now();
             ends.push(now);
             self.update(|run| record(run, now));
-            if let Some(since) = runs.checked_sub(level.max(runs / 4))
+            if let Some(since) = runs.checked_sub(series.level_runs.max(runs / 4))
                 && (!self.survey(|survey| survey.has_risen(ends[since]))
-                    || self.events() >= events_max)
+                    || events_limit.is_some_and(|limit| self.events() >= limit))
             {
                 break;
             }
@@ -324,6 +352,7 @@ impl Director<'_> {
             self.shared.tokio.set_timer_resolution(step / 4);
             waited += self.take_step(step).await?;
         }
+        // An abort skips this reset, which is harmless because it also ends the run.
         self.shared.tokio.set_timer_resolution(Duration::ZERO);
         Ok(())
     }
@@ -359,7 +388,8 @@ impl Director<'_> {
         (self.shared.policy.as_ref()).is_some_and(|policy| policy.has_processes)
     }
 
-    /// Nothing shows the purpose of a process's resources, so a leak that needs faults must grow too.
+    /// Returns `true` if each repetition also repeats the faults. The resources of a process reveal a
+    /// leak only by their growth, so a leak that needs a fault must recur.
     fn repeats_faults(&self) -> bool {
         self.has_processes() && !self.shared.plan.episodes.is_empty()
     }
