@@ -556,6 +556,7 @@ const BANS: &[Ban] = &[
             "sim/src/run/isolation/libc_sockets/",
             "sim/src/run/runtime/node/instance.rs",
             "sim/src/run/isolation/libc_threads.rs",
+            "sim/src/run/isolation/threads.rs",
             "sim/src/run/os/stuck_thread.rs",
             "sim/src/run/runtime/clock/libc_clocks.rs",
             "sim/src/run/runtime/ownership/process.rs",

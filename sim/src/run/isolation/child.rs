@@ -12,7 +12,16 @@ use nix::unistd::{ForkResult, Pid};
 use tracing::dispatcher::{Dispatch, set_default};
 use tracing::subscriber::NoSubscriber;
 
-use crate::run::isolation::Stopwatch;
+use super::{Stopwatch, threads};
+
+/// The name of a thread that executes a run.
+pub(super) const RUN_THREAD: &str = "run";
+
+/// The maximum time for the main thread to block after starting its only test.
+const MAIN_BLOCK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The exit code of a child whose body panicked, as for any Rust program.
+const EXIT_PANICKED: i32 = 101;
 
 /// An error from forking a process.
 #[derive(Debug, thiserror::Error)]
@@ -111,7 +120,7 @@ pub(crate) fn fork(body: impl FnOnce()) -> Result<Child, ForkError> {
 
 /// Fails if this process has more than one thread.
 fn check_single_threaded() -> Result<(), ForkError> {
-    match thread_count().map_err(ForkError::Uncounted)? {
+    match threads::count().map_err(ForkError::Uncounted)? {
         1 => Ok(()),
         threads => Err(ForkError::Threads { threads }),
     }
@@ -122,7 +131,7 @@ fn check_single_threaded() -> Result<(), ForkError> {
 pub(crate) fn fork_beside_waiting_main(body: impl FnOnce()) -> Result<Child, ForkError> {
     let since = Stopwatch::start();
     loop {
-        let threads = thread_count().map_err(ForkError::Uncounted)?;
+        let threads = threads::count().map_err(ForkError::Uncounted)?;
         let waits = threads::is_main_asleep().map_err(ForkError::Uncounted)?;
         if threads == 2 && waits {
             return fork_now(body);
@@ -188,69 +197,9 @@ pub(super) fn with_current_subscriber<T>(
     }
 }
 
-/// The name of a thread that executes a run.
-pub(super) const RUN_THREAD: &str = "run";
-
 /// Returns whether the calling thread is a lone thread.
 pub(super) fn is_lone() -> bool {
     ROLE.get() != ThreadRole::Ordinary
-}
-
-pub(crate) use threads::{count as thread_count, count};
-
-/// The maximum time for the main thread to block after starting its only test.
-const MAIN_BLOCK_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The threads of this process, read from `/proc`.
-#[cfg(not(target_os = "macos"))]
-mod threads {
-    use std::{fs, io};
-
-    use crate::run::os::Stat;
-
-    pub(crate) fn count() -> io::Result<usize> {
-        Ok(fs::read_dir("/proc/self/task")?.count())
-    }
-
-    /// Returns whether the main thread is asleep, which implies that it is not the caller.
-    pub(super) fn is_main_asleep() -> io::Result<bool> {
-        let main = format!("/proc/self/task/{}", std::process::id());
-        Ok(Stat::read(main.as_ref())?.state == 'S')
-    }
-}
-
-/// The threads of this process, read with `proc_pidinfo`.
-#[cfg(target_os = "macos")]
-#[expect(unsafe_code, reason = "macOS has no /proc")]
-mod threads {
-    use std::io;
-    use std::mem::MaybeUninit;
-
-    use nix::libc::{self, proc_taskinfo};
-
-    pub(crate) fn count() -> io::Result<usize> {
-        usize::try_from(task_info()?.pti_threadnum).map_err(io::Error::other)
-    }
-
-    /// Returns whether the caller is not the main thread and is the only running one.
-    pub(super) fn is_main_asleep() -> io::Result<bool> {
-        // SAFETY: the function has no preconditions.
-        let is_main = unsafe { libc::pthread_main_np() } == 1;
-        Ok(!is_main && task_info()?.pti_numrunning == 1)
-    }
-
-    fn task_info() -> io::Result<proc_taskinfo> {
-        let mut info = MaybeUninit::<proc_taskinfo>::uninit();
-        let size = size_of::<proc_taskinfo>() as libc::c_int;
-        let process = nix::unistd::getpid().as_raw();
-        let buffer = info.as_mut_ptr().cast();
-        // SAFETY: the buffer is writable and has the given size.
-        if unsafe { libc::proc_pidinfo(process, libc::PROC_PIDTASKINFO, 0, buffer, size) } != size {
-            return Err(io::Error::last_os_error());
-        }
-        // SAFETY: the call wrote all of the structure.
-        Ok(unsafe { info.assume_init() })
-    }
 }
 
 /// Forks and runs `body` in the child. The child then exits without running exit handlers
@@ -277,9 +226,6 @@ fn fork_now(body: impl FnOnce()) -> Result<Child, ForkError> {
         }
     }
 }
-
-/// The exit code of a child whose body panicked, as for any Rust program.
-const EXIT_PANICKED: i32 = 101;
 
 /// Exits the process without running exit handlers or flushing buffers, which are copies of
 /// the parent's.

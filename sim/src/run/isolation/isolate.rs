@@ -9,9 +9,8 @@ use nix::unistd::Pid;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::child::{
-    ChildExit, ForkError, RUN_THREAD, count as thread_count, fork, is_lone, with_current_subscriber,
-};
+use super::child::{ChildExit, ForkError, RUN_THREAD, fork, is_lone, with_current_subscriber};
+use super::threads;
 use crate::run::os::{FRAME_MAX, FrameError, PanicMessage, read_frame, write_frame};
 use crate::run::panic::payload_text;
 
@@ -108,7 +107,7 @@ enum Unsent {
 #[must_use]
 pub fn is_single_threaded() -> bool {
     // Isolation by fork is unavailable if threads cannot be counted.
-    thread_count().is_ok_and(|threads| threads == 1)
+    threads::count().is_ok_and(|threads| threads == 1)
 }
 
 /// Runs `work` in a forked child, on a thread with fresh state, and returns its result. The

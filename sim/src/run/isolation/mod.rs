@@ -28,6 +28,7 @@ mod real_io;
 mod relay;
 #[cfg(test)]
 mod tests;
+mod threads;
 
 pub use child::ForkError;
 pub(crate) use child::{Child, fork, on_lone_thread};
