@@ -34,8 +34,8 @@ pub enum ForkError {
         /// The number of threads.
         threads: usize,
     },
-    /// The threads could not be counted because `/proc` is unavailable. Nothing was forked.
-    #[error("cannot count the threads of the process in /proc/self/task")]
+    /// The threads could not be inspected, for example without `/proc`. Nothing was forked.
+    #[error("cannot read the number or state of the process's threads")]
     Uncounted(#[source] io::Error),
     /// The `fork` system call failed. A retry may succeed.
     #[error("fork failed")]
@@ -43,6 +43,10 @@ pub enum ForkError {
     /// The thread to fork from could not be spawned. A retry may succeed.
     #[error("cannot spawn the thread to fork from")]
     NoThread(#[source] io::Error),
+    /// The main thread kept running instead of waiting for the thread to fork from, so a child
+    /// could inherit its locks. Nothing was forked; a retry may succeed.
+    #[error("cannot fork: timed out waiting for the main thread to block")]
+    MainThreadBusy,
 }
 
 /// A forked child. Dropping the handle does not terminate it; see [`Child::wait`].
@@ -128,17 +132,22 @@ fn check_single_threaded() -> Result<(), ForkError> {
 
 /// Runs `body` in a forked child of a process whose main thread only waits for the calling
 /// thread, as when a harness runs a single test. The child is single-threaded.
-pub(crate) fn fork_beside_waiting_main(body: impl FnOnce()) -> Result<Child, ForkError> {
+///
+/// The caller must ensure that the main thread, once asleep, stays blocked until the fork.
+/// This function can only check that it is asleep at one instant.
+pub(super) fn fork_beside_waiting_main(body: impl FnOnce()) -> Result<Child, ForkError> {
     let since = Stopwatch::start();
     loop {
         let threads = threads::count().map_err(ForkError::Uncounted)?;
-        let waits = threads::is_main_asleep().map_err(ForkError::Uncounted)?;
-        if threads == 2 && waits {
+        if threads != 2 {
+            return Err(ForkError::Threads { threads });
+        }
+        if threads::is_main_asleep().map_err(ForkError::Uncounted)? {
             return fork_now(body);
         }
         // The main thread may not have blocked yet.
-        if threads != 2 || since.elapsed() > MAIN_BLOCK_TIMEOUT {
-            return Err(ForkError::Threads { threads });
+        if since.elapsed() > MAIN_BLOCK_TIMEOUT {
+            return Err(ForkError::MainThreadBusy);
         }
         thread::yield_now();
     }
@@ -246,7 +255,7 @@ pub(super) fn end_with_parent(parent: Pid) {
     let result = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
     // The parent may have exited before the death signal was set.
     if result.is_err() || nix::unistd::getppid() != parent {
-        exit_now(EXIT_PANICKED);
+        exit_now(nix::libc::EXIT_FAILURE);
     }
 }
 
