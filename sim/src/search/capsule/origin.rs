@@ -13,8 +13,20 @@ use crate::run::Scenario;
 use crate::trace::render::{Domain, domain};
 use crate::trace::{EventKind, FaultEvent, NetEvent, Record, TraceEvent, without_locations};
 
-/// The maximum number of preconditions in a capsule.
+/// The maximum number of preconditions in a capsule. A missing one only causes a warning, so any
+/// subset is valid, and the alphabetically first are kept.
 const PRECONDITIONS_MAX: usize = 32;
+
+/// The number of random neighbours to try if the failure rate is unknown, and if it is 100%.
+const SAMPLES_UNMEASURED: u32 = 20;
+const SAMPLES_ALWAYS_FAILING: u32 = 10;
+
+/// The number to try for each measured run at any other rate, and the limit of their total.
+const SAMPLES_PER_RUN: u32 = 4;
+const SAMPLES_MAX: u32 = 300;
+
+/// The probability below which a series of passes is not attributed to chance.
+const SIGNIFICANCE: f64 = 0.02;
 
 /// The plan of a failure before it was shrunk, and the events that the failure depended on.
 ///
@@ -28,22 +40,26 @@ pub struct CapsuleOrigin {
     pub(crate) plan: Plan,
     /// The [`preconditions`] among the events that led to the shrunk failure.
     pub(crate) depends_on: BTreeSet<String>,
+    /// The files of the real machine that the run has read. Empty without process hosts.
     #[serde(default, skip_serializing_if = "InstalledFiles::is_empty")]
     pub(crate) installed_files: InstalledFiles,
-    /// The names of the first nodes.
+    /// The names of a test's hosts, in the order of their node IDs. Empty if it names none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) hosts: Vec<String>,
-    /// The number of faults that were premises. Only a test has it.
+    /// The number of faults that a test has in every seed. `None` for any other scenario.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) scheduled: Option<usize>,
+    /// The events that preceded the last timed faults. Empty without such faults or a trace.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) anchors: Vec<Anchor>,
+    /// `None` unless the scenario is a test. A user deletes it to end the warning that the bug may
+    /// remain, which a rate without runs still causes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) nearby: Option<FailureRate>,
-    /// Whether the failure of a test was shrunk, even without a result.
+    /// Whether shrinking has run on a test's failure, even if it found no smaller plan.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) shrunk: bool,
-    /// The [`signature`] of the failure.
+    /// The [`signature`] of the failure. Capsules before release 0.1.6 have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) failure: Option<String>,
 }
@@ -61,18 +77,22 @@ impl FailureRate {
     /// Returns the number of neighbours to try. The rate is only an estimate, and a change to the
     /// program can lower it.
     pub(crate) fn samples(self) -> u32 {
-        if self.failed == self.runs {
-            10
+        if self.runs == 0 {
+            SAMPLES_UNMEASURED
+        } else if self.failed == self.runs {
+            SAMPLES_ALWAYS_FAILING
         } else {
-            self.runs.saturating_mul(4).min(300)
+            self.runs.saturating_mul(SAMPLES_PER_RUN).min(SAMPLES_MAX)
         }
     }
 
-    /// Returns `true` if so many `passed` neighbours have a chance of under 2% with the bug. That
-    /// is the chance that all failures fall among the recorded runs.
+    /// Returns `true` if `passed` neighbours without a failure are unlikely while the bug remains.
+    ///
+    /// With the bug, old and new runs are equally likely to fail. The probability that all failures
+    /// are among the old ones is then at most `(runs / (runs + passed)) ^ failed`.
     pub(crate) fn is_refuted_by(self, passed: u32) -> bool {
         let share = f64::from(self.runs) / (f64::from(self.runs) + f64::from(passed));
-        self.failed > 0 && share.powf(self.failed.into()) < 0.02
+        self.failed > 0 && share.powf(self.failed.into()) < SIGNIFICANCE
     }
 }
 
@@ -150,28 +170,23 @@ pub(crate) fn preconditions(
     let mut preconditions = BTreeSet::new();
     for record in &run.trace {
         if let TraceEvent::Fault(FaultEvent::Fired { episode, .. }) = record.event {
-            let aim = plan
-                .episodes
-                .get(episode as usize)
-                .and_then(|episode| Aim::of(&episode.start));
-            let episode = run.report.episodes.get(episode as usize);
-            if let Some(fault) = episode
-                .filter(|episode| episode.effective)
-                .map(|episode| &episode.fault)
+            let index = episode as usize;
+            let report = run.report.episodes.get(index);
+            let Some(report) = report.filter(|report| report.effective) else {
+                continue;
+            };
+            let fault = &report.fault;
+            let events = kinds
+                .iter()
+                .copied()
+                .chain(notes.iter().map(String::as_str));
+            preconditions.extend(events.map(|event| format!("{event} before {fault}")));
+            preconditions.insert(format!("an effective {fault}"));
+            if let Some(planned) = plan.episodes.get(index)
+                && let Some(aim) = Aim::of(&planned.start)
+                && let Choice::Named(moment, _) = aim.moment
             {
-                let events = kinds
-                    .iter()
-                    .copied()
-                    .chain(notes.iter().map(String::as_str));
-                preconditions.extend(events.map(|event| format!("{event} before {fault}")));
-                preconditions.insert(format!("an effective {fault}"));
-                if let Some(Aim {
-                    moment: Choice::Named(moment, _),
-                    ..
-                }) = aim
-                {
-                    preconditions.insert(format!("an effective {fault} after {moment}"));
-                }
+                preconditions.insert(format!("an effective {fault} after {moment}"));
             }
         } else if is_relevant(record) {
             if let Some(text) = record.note() {

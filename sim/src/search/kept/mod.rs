@@ -25,9 +25,6 @@ use crate::run::isolation::IsolationError;
 use crate::run::runtime::ownership::census_run::is_census;
 use crate::run::{Keep, Scenario, Source, Watchdog, run_reaching};
 
-/// The number of random neighbours if the capsule has no [`FailureRate`].
-const SAMPLES_DEFAULT: u32 = 20;
-
 const BUDGET: Budget = Budget {
     records: 750_000,
     runs_min: 50,
@@ -217,11 +214,7 @@ impl Search<'_> {
             }
         }
         let before = self.reports.len();
-        for number in 0..self
-            .rate()
-            .filter(|rate| rate.runs > 0)
-            .map_or(SAMPLES_DEFAULT, FailureRate::samples)
-        {
+        for number in 0..self.rate().unwrap_or_default().samples() {
             if self.near.work.exceeds(BUDGET) {
                 break;
             }
