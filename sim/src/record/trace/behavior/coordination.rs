@@ -5,7 +5,7 @@ use steadfast::event::{BarrierEvent, ConsensusEvent, CounterEvent, ElectionEvent
 use steadfast::runtime::NodeId;
 use steadfast::store::{LeaseId, Revision};
 
-use super::outline::{Entry, EntryKey, Kind, Outline, Owner, Status};
+use super::outline::{EntryKey, Kind, Outline, Owner, Status, Step};
 use super::retries::Retries;
 
 /// The effect of a step on its request.
@@ -20,7 +20,6 @@ enum Effect {
     Holds,
     Acquires,
     Withdraws,
-    Refuses,
     Ends,
 }
 
@@ -37,7 +36,7 @@ pub(super) struct EventContext<'a> {
 impl EventContext<'_> {
     #[rustfmt::skip]
     pub(super) fn lock(self, event: &LockEvent) {
-        use Effect::{Acquires, Continues, Ends, Queues, Refuses, Withdraws};
+        use Effect::{Acquires, Continues, Ends, Queues, Withdraws};
         use LockEvent as E;
         // A session can have several requests without a token, so select this event's by its kind.
         if let E::Queued { lock, session, kind, .. } | E::Refused { lock, session, kind, .. }
@@ -60,18 +59,18 @@ impl EventContext<'_> {
             E::Queued { lock, session, token, ahead, .. } =>
                 (lock, session, Some(*token), None, if *ahead > 0 { Queues } else { Continues }),
             E::Granted { lock, session, token, .. } =>
-                (lock, session, Some(*token), Some("acquired"), Acquires),
-            E::Refused { lock, session, .. } => (lock, session, None, Some("refused"), Refuses),
+                (lock, session, Some(*token), Some("acquired".into()), Acquires),
+            E::Refused { lock, session, .. } => (lock, session, None, Some(Step::Refused), Ends),
             E::Withdrawn { lock, session, token, .. } =>
-                (lock, session, *token, Some("withdrawn"), Withdraws),
+                (lock, session, *token, Some("withdrawn".into()), Withdraws),
             E::Downgraded { lock, session, token, .. } =>
-                (lock, session, Some(*token), Some("downgraded"), Continues),
+                (lock, session, Some(*token), Some("downgraded".into()), Continues),
             E::RevocationRequested { lock, session, token, .. } =>
-                (lock, session, Some(*token), Some("revocation requested"), Continues),
+                (lock, session, Some(*token), Some("revocation requested".into()), Continues),
             E::Released { lock, session, token, .. } =>
-                (lock, session, Some(*token), Some("released"), Ends),
+                (lock, session, Some(*token), Some("released".into()), Ends),
             E::Lost { lock, session, token, .. } =>
-                (lock, session, Some(*token), Some("lost"), Ends),
+                (lock, session, Some(*token), Some("lost".into()), Ends),
             E::Removed { .. } => return,
         };
         let order = token.map(|FencingToken(revision)| revision);
@@ -80,26 +79,27 @@ impl EventContext<'_> {
 
     #[rustfmt::skip]
     pub(super) fn election(self, event: &ElectionEvent) {
-        use Effect::{Acquires, Continues, Ends, Queues, Refuses, Withdraws};
+        use Effect::{Acquires, Continues, Ends, Queues, Withdraws};
         use ElectionEvent as E;
         let (election, session, term, step, effect) = match event {
             E::Campaigned { election, session, term, ahead: 0 } =>
-                (election, session, Some(*term), "campaigned", Continues),
+                (election, session, Some(*term), "campaigned".into(), Continues),
             E::Campaigned { election, session, term, .. } =>
-                (election, session, Some(*term), "campaigned", Queues),
+                (election, session, Some(*term), "campaigned".into(), Queues),
             E::Elected { election, session, term, .. } =>
-                (election, session, Some(*term), "elected", Acquires),
+                (election, session, Some(*term), "elected".into(), Acquires),
             E::Resumed { election, session, term } =>
-                (election, session, Some(*term), "resumed", Acquires),
+                (election, session, Some(*term), "resumed".into(), Acquires),
             E::Proclaimed { election, session, term } =>
-                (election, session, Some(*term), "proclaimed", Continues),
-            E::Refused { election, session, .. } => (election, session, None, "refused", Refuses),
+                (election, session, Some(*term), "proclaimed".into(), Continues),
+            E::Refused { election, session, .. } =>
+                (election, session, None, Step::Refused, Ends),
             E::Withdrawn { election, session, term } =>
-                (election, session, *term, "withdrawn", Withdraws),
+                (election, session, *term, "withdrawn".into(), Withdraws),
             E::Resigned { election, session, term, .. } =>
-                (election, session, Some(*term), "resigned", Ends),
+                (election, session, Some(*term), "resigned".into(), Ends),
             E::Lost { election, session, term, .. } =>
-                (election, session, Some(*term), "lost", Ends),
+                (election, session, Some(*term), "lost".into(), Ends),
             E::Removed { .. } | E::Observed { .. } => return,
         };
         let order = term.map(|FencingToken(revision)| revision);
@@ -109,21 +109,21 @@ impl EventContext<'_> {
     #[rustfmt::skip]
     pub(super) fn barrier(self, event: &BarrierEvent) {
         use BarrierEvent as E;
-        use Effect::{Continues, Ends, Holds, Passes, Refuses, Withdraws};
+        use Effect::{Continues, Ends, Holds, Passes, Withdraws};
         let (barrier, session, generation, step, effect) = match event {
             E::Held { barrier, session, generation } =>
-                (barrier, session, Some(*generation), "held", Holds),
+                (barrier, session, Some(*generation), "held".into(), Holds),
             E::Arrived { barrier, session, generation, .. } =>
-                (barrier, session, Some(*generation), "arrived", Continues),
+                (barrier, session, Some(*generation), "arrived".into(), Continues),
             E::Passed { barrier, generation, .. } if *generation == Revision::NONE =>
                 return self.operation(Kind::Barrier, barrier, None, "passed while not held".into()),
             E::Passed { barrier, session, generation } =>
-                (barrier, session, Some(*generation), "passed", Passes),
+                (barrier, session, Some(*generation), "passed".into(), Passes),
             E::Left { barrier, session, generation } =>
-                (barrier, session, Some(*generation), "left", Ends),
+                (barrier, session, Some(*generation), "left".into(), Ends),
             E::Withdrawn { barrier, session, generation } =>
-                (barrier, session, *generation, "withdrawn", Withdraws),
-            E::Refused { barrier, session, .. } => (barrier, session, None, "refused", Refuses),
+                (barrier, session, *generation, "withdrawn".into(), Withdraws),
+            E::Refused { barrier, session, .. } => (barrier, session, None, Step::Refused, Ends),
             E::Lifted { barrier, generation } => {
                 self.outline.section(Kind::Barrier, barrier).lift(*generation);
                 return self.operation(Kind::Barrier, barrier, Some(*generation), "lifted".into());
@@ -153,21 +153,21 @@ impl EventContext<'_> {
     pub(super) fn consensus(mut self, event: &ConsensusEvent) {
         use ConsensusEvent as E;
         let (instance, step) = match event {
-            E::Proposed { instance, value } => (instance, format!("proposed {value}")),
-            E::Committed { instance, value, .. } => (instance, format!("decided {value}")),
-            E::Aborted { instance, .. } => (instance, "aborted".to_owned()),
-            E::TimedOut { instance, .. } => (instance, "timed out".to_owned()),
+            E::Proposed { instance, value } => (instance, Step::Other(format!("proposed {value}"))),
+            E::Committed { instance, value, .. } =>
+                (instance, Step::Other(format!("decided {value}"))),
+            E::Aborted { instance, .. } => (instance, "aborted".into()),
+            E::TimedOut { instance, .. } => (instance, Step::TimedOut),
         };
         if let E::Committed { .. } = event {
             self.succeed();
         }
         let key = EntryKey::Task(self.owner.node, self.owner.name.clone().into());
         let section = self.outline.section(Kind::Consensus, instance);
-        let Entry { steps, has_timed_out, .. } = section.entry(key, self.owner);
-        let is_retry = std::mem::replace(has_timed_out, matches!(event, E::TimedOut { .. }));
+        let steps = &mut section.entry(key, self.owner).steps;
         // A proposal that repeats one that has timed out takes its place.
         match steps.as_slice() {
-            [.., proposal, _timeout] if is_retry && *proposal == step => drop(steps.pop()),
+            [.., proposal, Step::TimedOut] if *proposal == step => drop(steps.pop()),
             _ => steps.push(step),
         }
     }
@@ -189,7 +189,8 @@ impl EventContext<'_> {
     fn operation(mut self, kind: Kind, name: &str, order: Option<Revision>, step: String) {
         self.succeed();
         let section = self.outline.section(kind, name);
-        let entry = section.add(self.owner, order.map(|revision| revision.0), vec![step]);
+        let order = order.map(|revision| revision.0);
+        let entry = section.add(self.owner, order, vec![Step::Other(step)]);
         entry.status = Status::Succeeded;
     }
 
@@ -197,7 +198,7 @@ impl EventContext<'_> {
         self.fail();
         let section = self.outline.section(kind, name);
         let failure = section.failure();
-        let entry = section.add(self.owner, None, vec!["refused".to_owned()]);
+        let entry = section.add(self.owner, None, vec![Step::Refused]);
         entry.status = failure;
     }
 
@@ -208,13 +209,13 @@ impl EventContext<'_> {
         name: &str,
         session: LeaseId,
         order: Option<Revision>,
-        step: Option<&str>,
+        step: Option<Step>,
         effect: Effect,
     ) {
         let succeeds = matches!(effect, Effect::Acquires | Effect::Passes | Effect::Holds);
         if succeeds {
             self.succeed();
-        } else if effect == Effect::Refuses {
+        } else if step == Some(Step::Refused) {
             self.fail();
         }
         let section = self.outline.section(kind, name);
@@ -228,7 +229,7 @@ impl EventContext<'_> {
         if succeeds {
             entry.succeed(self.time, self.shows_waits);
         }
-        entry.steps.extend(step.map(str::to_owned));
+        entry.steps.extend(step);
         match effect {
             // The wait for a simple barrier has no later event that would end it.
             Effect::Passes => {}
@@ -241,9 +242,7 @@ impl EventContext<'_> {
                 entry.held_on = self.node;
                 section.count_holders();
             }
-            Effect::Withdraws | Effect::Refuses | Effect::Ends => {
-                section.end(&key, failure, effect == Effect::Refuses);
-            }
+            Effect::Withdraws | Effect::Ends => section.end(&key, failure),
         }
     }
 }

@@ -93,6 +93,30 @@ pub(super) enum EntryKey {
     Cluster,
 }
 
+/// A step of an entry. Those that a later step can absorb have variants of their own.
+#[derive(PartialEq, Eq)]
+pub(super) enum Step {
+    Refused,
+    TimedOut,
+    Other(String),
+}
+
+impl Step {
+    fn text(&self) -> &str {
+        match self {
+            Self::Refused => "refused",
+            Self::TimedOut => "timed out",
+            Self::Other(text) => text,
+        }
+    }
+}
+
+impl From<&str> for Step {
+    fn from(text: &str) -> Self {
+        Self::Other(text.to_owned())
+    }
+}
+
 /// A sequence of steps whose order does not depend on the schedule.
 #[derive(Default)]
 pub(super) struct Entry {
@@ -105,14 +129,10 @@ pub(super) struct Entry {
     is_hidden: bool,
     /// Whether the order is that of a later entry.
     precedes: bool,
-    /// Whether its only step is a refusal.
-    is_bare_refusal: bool,
-    /// Whether its last step is the timeout of a proposal.
-    pub(super) has_timed_out: bool,
     epoch: u64,
     /// The position among the section's entries, if they have a meaningful order.
     pub(super) order: Option<u64>,
-    pub(super) steps: Vec<String>,
+    pub(super) steps: Vec<Step>,
     /// The node on which the owner currently holds the object.
     pub(super) held_on: Option<NodeId>,
     /// The node of a request that has not ended.
@@ -121,9 +141,9 @@ pub(super) struct Entry {
 
 impl Entry {
     /// Adds a step, unless it repeats the last one.
-    pub(super) fn push_once(&mut self, step: &str) {
-        if self.steps.last().is_none_or(|last| last != step) {
-            self.steps.push(step.to_owned());
+    pub(super) fn push_once(&mut self, step: Step) {
+        if self.steps.last() != Some(&step) {
+            self.steps.push(step);
         }
     }
 
@@ -132,7 +152,7 @@ impl Entry {
         // A request that fits beside those ahead of it is granted at the instant of its queueing.
         let has_waited = self.queued_at.is_some_and(|queued_at| queued_at < now);
         if self.status != Status::Succeeded && has_waited && shows_waits {
-            self.steps.push("waited".to_owned());
+            self.steps.push("waited".into());
         }
         self.status = Status::Succeeded;
     }
@@ -158,12 +178,7 @@ pub(super) struct Section {
 
 impl Section {
     /// Adds an entry that no later event continues.
-    pub(super) fn add(
-        &mut self,
-        owner: Owner,
-        order: Option<u64>,
-        steps: Vec<String>,
-    ) -> &mut Entry {
+    pub(super) fn add(&mut self, owner: Owner, order: Option<u64>, steps: Vec<Step>) -> &mut Entry {
         self.entries.push_mut(Entry {
             owner,
             epoch: self.epoch,
@@ -220,23 +235,23 @@ impl Section {
     }
 
     /// Ends an open request, which fails with `failure` unless it has a result.
-    pub(super) fn end(&mut self, key: &EntryKey, failure: Status, is_refused: bool) {
+    pub(super) fn end(&mut self, key: &EntryKey, failure: Status) {
         if let (Some(position), EntryKey::Request(session, _)) = (self.open.remove(key), key) {
             let entry = &mut self.entries[position];
             (entry.held_on, entry.active_on) = (None, None);
             if entry.status == Status::Pending {
                 entry.status = failure;
             }
-            entry.is_bare_refusal = is_refused && entry.steps.len() == 1;
+            let is_refused = entry.steps.last() == Some(&Step::Refused);
             self.refused = is_refused.then_some(*session);
         }
     }
 
     /// Removes and returns the refusal that a withdrawal continues: a queued request that fails is
     /// refused without its token, and then withdrawn with it. Any other step ends that possibility.
-    pub(super) fn take_refusal(&mut self, session: LeaseId, withdraws: bool) -> Vec<String> {
+    pub(super) fn take_refusal(&mut self, session: LeaseId, withdraws: bool) -> Vec<Step> {
         let continues = self.refused.take() == Some(session) && withdraws;
-        let is_refusal = |last: &mut Entry| continues && last.is_bare_refusal;
+        let is_refusal = |last: &mut Entry| continues && last.steps == [Step::Refused];
         let entry = self.entries.pop_if(is_refusal);
         entry.map(|entry| entry.steps).unwrap_or_default()
     }
@@ -249,13 +264,13 @@ impl Section {
             format!("requested {kind}")
         };
         self.unqueued.push(((session, kind), self.entries.len()));
-        self.add(owner, None, vec![step]);
+        self.add(owner, None, vec![Step::Other(step)]);
     }
 
     /// Opens the oldest such request for the session's next event.
     pub(super) fn open_unqueued(&mut self, session: LeaseId, kind: LockKind) {
-        let mut requests = self.unqueued.iter();
-        if let Some(index) = requests.position(|(requester, _)| *requester == (session, kind)) {
+        let is_own = |(requester, _): &((LeaseId, LockKind), usize)| *requester == (session, kind);
+        if let Some(index) = self.unqueued.iter().position(is_own) {
             let (_, position) = self.unqueued.remove(index);
             self.open.insert(EntryKey::Request(session, None), position);
         }
@@ -271,8 +286,8 @@ impl Section {
     }
 
     pub(super) fn count_holders(&mut self) {
-        let open = self.open.values().map(|position| &self.entries[*position]);
-        let holders = open.filter(|entry| entry.held_on.is_some()).count();
+        let is_held = |position: &&usize| self.entries[**position].held_on.is_some();
+        let holders = self.open.values().filter(is_held).count();
         self.holders_max = self.holders_max.max(holders);
     }
 
@@ -337,13 +352,14 @@ impl Section {
                 !entry.precedes,
                 entry.owner.name.clone(),
                 node,
-                Vec::from_iter(entry.steps.iter().map(|step| mask(step))),
+                Vec::from_iter(entry.steps.iter().map(|step| mask(step.text()))),
             )
         });
         let has_line_per_step = matches!(kind, Kind::Actor | Kind::Process | Kind::Logs);
         let has_several = self.entries.len() > 1;
         let mut lines = vec![kind.title(name)];
         for Entry { owner, steps, .. } in self.entries {
+            let steps = Vec::from_iter(steps.iter().map(Step::text));
             let heading = match (owner.node, names, owner.name.as_str()) {
                 (Some(node), NodeNames::Kept, "") => format!("on {node}"),
                 (Some(node), NodeNames::Kept, name) => format!("{name} on {node}"),
@@ -365,8 +381,9 @@ impl Section {
         if self.holders_max > 1 {
             lines.push(format!("  up to {} holders at once", self.holders_max));
         }
-        let saved = self.saved.iter();
-        lines.extend(saved.map(|state| format!("  last saved state: {state}")));
+        if let Some(state) = self.saved {
+            lines.push(format!("  last saved state: {state}"));
+        }
         String::from_iter(lines.iter().map(|line| OneLine(line).to_string() + "\n"))
     }
 }
@@ -395,11 +412,12 @@ impl Outline {
 
     /// Ends the requests of a node that has crashed, and therefore emits no event for them.
     pub(super) fn crash(&mut self, node: NodeId) {
-        let sections = self.sections.values_mut();
-        for entry in sections.flat_map(|section| &mut section.entries) {
-            if entry.held_on.or(entry.active_on) == Some(node) {
-                (entry.held_on, entry.active_on) = (None, None);
-                entry.steps.push("node crashed".to_owned());
+        for section in self.sections.values_mut() {
+            for entry in &mut section.entries {
+                if entry.held_on.or(entry.active_on) == Some(node) {
+                    (entry.held_on, entry.active_on) = (None, None);
+                    entry.steps.push("node crashed".into());
+                }
             }
         }
     }

@@ -12,7 +12,7 @@ use steadfast::runtime::NodeId;
 
 use super::coordination::EventContext;
 use super::moves::Moves;
-use super::outline::{Entry, EntryKey, Kind, Outline, Owner, Status};
+use super::outline::{Entry, EntryKey, Kind, Outline, Owner, Status, Step};
 use super::retries::{Retries, Worker};
 use crate::trace::annotation::{
     ActorAction, ActorStep, Annotation, Log, ProgramEvent, SnapshotEvent, Source,
@@ -194,13 +194,13 @@ impl Reader {
                 return;
             }
             E::NameRegistered { registry, key, process, metadata, .. } =>
-                (registry, key, process, registered(metadata)),
+                (registry, key, process, Step::Other(registered(metadata))),
             E::NameUpdated { registry, key, process, metadata, .. } =>
-                (registry, key, process, format!("updated to {metadata}")),
+                (registry, key, process, Step::Other(format!("updated to {metadata}"))),
             E::NameUnregistered { registry, key, process, cause, .. } =>
-                (registry, key, process, unregistered(cause).to_owned()),
+                (registry, key, process, unregistered(cause).into()),
             E::NameRefused { registry, key, process, .. } =>
-                (registry, key, process, "refused".to_owned()),
+                (registry, key, process, Step::Refused),
             E::RegistryStarted { .. } | E::ScopeOpened { .. } | E::ScopeClosed { .. }
             | E::ConflictLost { .. } | E::ResolverFailed { .. } | E::PeerSynced { .. }
             | E::PeerDropped { .. } | E::WatcherResynced { .. } | E::BackendSwitched { .. }
@@ -228,7 +228,7 @@ impl Reader {
             if entry.status == Status::Pending {
                 entry.status = failure;
             }
-            return entry.push_once(&step);
+            return entry.push_once(step);
         }
         entry.steps.push(step);
         if let E::NameRegistered { .. } = event {
@@ -353,7 +353,7 @@ impl Reader {
 
     fn process_step(&mut self, path: Label, node: NodeId, step: String) {
         if let Some(entry) = self.process_entry(path, node) {
-            entry.steps.push(step);
+            entry.steps.push(Step::Other(step));
         }
     }
 
@@ -363,7 +363,7 @@ impl Reader {
         if !worker.is_some_and(|worker| self.retries.is_retrying(&worker)) {
             self.process_step(path, node, step.to_owned());
         } else if let Some(entry) = self.process_entry(path, node) {
-            entry.push_once(step);
+            entry.push_once(step.into());
         }
     }
 
@@ -414,9 +414,9 @@ impl Reader {
             };
         // Without a fault, each failure is the program's own doing.
         if has_failed && self.retries.has_met_fault {
-            entry.push_once(text);
+            entry.push_once(text.into());
         } else {
-            entry.steps.push(text.to_owned());
+            entry.steps.push(text.into());
         }
     }
 
@@ -427,18 +427,13 @@ impl Reader {
             None => format!("on {}", source.name),
         };
         let key = EntryKey::Task(node, source.name.clone());
-        let section = self.outline.section(Kind::Logs, "");
-        section
-            .entry(
-                key,
-                Owner {
-                    name,
-                    node,
-                    path: None,
-                },
-            )
-            .steps
-            .push(log.to_string());
+        let owner = Owner {
+            name,
+            node,
+            path: None,
+        };
+        let entry = self.outline.section(Kind::Logs, "").entry(key, owner);
+        entry.steps.push(Step::Other(log.to_string()));
     }
 }
 
