@@ -63,8 +63,9 @@ impl Outcome {
         let Self::Stalled { bound, .. } = self else {
             return None;
         };
-        let mut all = StallBound::ALL.into_iter();
-        all.find(|known| known.name() == bound)
+        StallBound::ALL
+            .into_iter()
+            .find(|known| known.name() == bound)
     }
 
     /// Returns `true` if the run stalled because it exceeded `bound`.
@@ -151,8 +152,9 @@ impl Violation {
 
     /// Returns the part of the run whose key the violation has, if any.
     pub(crate) fn origin(&self) -> Option<Origin> {
-        let mut all = Origin::ALL.into_iter();
-        all.find(|origin| origin.key() == self.checker)
+        Origin::ALL
+            .into_iter()
+            .find(|origin| origin.key() == self.checker)
     }
 
     /// Returns `true` if the detail is an error of the user's code, or describes that code.
@@ -169,9 +171,10 @@ impl Violation {
     /// Returns the site in a detail from [`format_finding`](Self::format_finding), still quoted.
     pub(crate) fn finding_site(&self) -> Option<&str> {
         let remedy = self.detail.lines().last()?.strip_prefix(Self::REMEDY)?;
-        let forms = [Syntax::Rust, Syntax::TestFile].map(Syntax::allow_site_snippet);
-        let mut forms = forms.into_iter();
-        forms.find_map(|(start, end)| remedy.strip_prefix(start)?.strip_suffix(end))
+        [Syntax::Rust, Syntax::TestFile]
+            .into_iter()
+            .map(Syntax::allow_site_snippet)
+            .find_map(|(start, end)| remedy.strip_prefix(start)?.strip_suffix(end))
     }
 }
 
