@@ -197,7 +197,7 @@ where
 }
 
 /// Runs `work` on the current thread, which has fresh state and exits with its process.
-fn on_this_thread<T>(work: impl FnOnce() -> T) -> Ending<T> {
+pub(super) fn on_this_thread<T>(work: impl FnOnce() -> T) -> Ending<T> {
     match catch_unwind(AssertUnwindSafe(work)) {
         Ok(value) => Ending::Returned(value),
         Err(payload) => Ending::Panicked(payload_text(&*payload)),

@@ -19,7 +19,6 @@ use std::collections::BTreeSet;
 use std::io::{self, PipeReader, Write as _};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::{self, Child, Command, ExitStatus};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -31,11 +30,10 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::child::{ForkError, end_with_parent, fork_beside_waiting_main};
 use super::isolate::{
-    Ending, IsolationError, decode_response, encode_response, is_single_threaded,
+    Ending, IsolationError, decode_response, encode_response, is_single_threaded, on_this_thread,
 };
 use super::output::Output;
 use crate::run::os::{FrameError, FrameReader, read_frame, wait_readable, write_frame};
-use crate::run::panic::payload_text;
 
 /// The environment variable that marks an inner process, and names its test.
 pub(super) const INNER_CALL: &str = "STEADFAST_INNER_CALL";
@@ -279,10 +277,7 @@ where
     let (mut reader, mut writer) = io::pipe()?;
     let child = fork_beside_waiting_main(move || {
         IS_RELAYED.store(true, Ordering::Relaxed);
-        let ending = match catch_unwind(AssertUnwindSafe(|| work(Separation::Process))) {
-            Ok(value) => Ending::Returned(value),
-            Err(payload) => Ending::Panicked(payload_text(&*payload)),
-        };
+        let ending = on_this_thread(|| work(Separation::Process));
         // If the write fails, the parent sees this child exit without a result.
         drop(write_frame(&mut writer, &encode_response(Ok(ending))));
     })?;
