@@ -131,7 +131,7 @@ impl Incidents {
         };
         let name = name_of(child);
         is_actor(&name)
-            && losses.has_returned_at_once(on, name)
+            && losses.has_exited_without_work(on, name)
             && self.has_database.get(&on) == Some(&false)
             && self.has_database.values().any(|has_database| *has_database)
     }

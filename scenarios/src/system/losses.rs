@@ -334,9 +334,9 @@ impl Losses {
         own.into_iter().chain(newest).copied().collect()
     }
 
-    /// Returns whether the latest instance of a child on this incarnation has returned without
+    /// Returns whether the latest instance of a child on this incarnation has exited without
     /// handling a message.
-    pub(super) fn has_returned_at_once(&self, on: Member, name: Label) -> bool {
+    pub(super) fn has_exited_without_work(&self, on: Member, name: Label) -> bool {
         let process = self.latest.get(&(on, name));
         let instance = process.and_then(|process| self.instances.get(process));
         instance.is_some_and(|instance| !instance.has_work && instance.exit.is_some())
