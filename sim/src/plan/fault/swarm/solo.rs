@@ -40,9 +40,11 @@ fn schedule(number: u64, solos: u64, aims_at_steps: bool) -> Phase {
         return index.map_or(Phase::Mix, Phase::Solo);
     };
     let period = if aims_at_steps { 4 } else { 2 };
-    let index = (later / period).checked_rem(solos);
-    let solo = index.map_or(Phase::Mix, Phase::Solo);
-    [Phase::Mix, solo, Phase::AtSteps, Phase::AtSteps][(later % period) as usize]
+    match later % period {
+        1 if solos > 0 => Phase::Solo(later / period % solos),
+        0 | 1 => Phase::Mix,
+        _ => Phase::AtSteps,
+    }
 }
 
 #[derive(Clone, Copy, PartialEq)]
