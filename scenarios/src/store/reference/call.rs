@@ -7,7 +7,7 @@ use steadfast::store::Limits;
 // These types are serialized into trace notes, so their serde names are part of every digest.
 
 type LeaseId = u64;
-type Revision = u64;
+pub(super) type Revision = u64;
 
 /// A key range. Each character of a key represents one byte.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -269,6 +269,14 @@ impl Change {
     pub(crate) const fn before(&self) -> Option<&Row> {
         match self {
             Self::Put { before, .. } | Self::Deleted { before, .. } => before.as_ref(),
+        }
+    }
+
+    /// Returns the change as a watch reports it once the previous row is compacted.
+    pub(crate) fn without_before(&self) -> Self {
+        match self.clone() {
+            Self::Put { row, .. } => Self::Put { row, before: None },
+            Self::Deleted { key, .. } => Self::Deleted { key, before: None },
         }
     }
 }

@@ -13,6 +13,11 @@ use super::call::{
 /// The full state at one revision.
 pub(crate) type Rows = BTreeMap<String, Row>;
 
+/// Returns the state that consists of these rows.
+pub(crate) fn by_key(rows: Vec<Row>) -> Rows {
+    rows.into_iter().map(|row| (row.key.clone(), row)).collect()
+}
+
 fn in_range<'a>(rows: &'a Rows, keys: &'a Keys) -> impl Iterator<Item = &'a Row> {
     rows.values().filter(|row| keys.contains(&row.key))
 }
@@ -176,7 +181,8 @@ pub(super) fn is_valid_call(call: &Call, limits: &Limits) -> Option<bool> {
     }
 }
 
-fn len(text: &str) -> usize {
+/// Returns the size of a key or value in bytes, each of which the model stores as one character.
+pub(super) fn len(text: &str) -> usize {
     text.chars().count()
 }
 

@@ -14,8 +14,8 @@ use crate::common::model::Checked;
 use crate::common::{Rng, difference, ensure, invariants, listed};
 use crate::store::reference::state::{self, Rows};
 use crate::store::reference::{
-    Call, Change, Condition, Found, Keys, Operator, Property, ReadRequest, Rejection, Response,
-    SortBy, Step, StepResult, Transaction, verdict,
+    Call, Change, Condition, Keys, Operator, Property, ReadRequest, Rejection, Response, SortBy,
+    Step, StepResult, Transaction, verdict,
 };
 
 invariants! {
@@ -47,24 +47,13 @@ fn all_keys(at: Option<u64>) -> ReadRequest {
     ReadRequest::new(Keys::Prefix(PREFIX.to_owned()), at)
 }
 
-fn rows(found: &Found) -> Rows {
-    found
-        .rows
-        .iter()
-        .map(|row| (row.key.clone(), row.clone()))
-        .collect()
-}
-
 fn failed<T>(response: &Response) -> Checked<T> {
     Err(format!("a request {}", verdict(response)).into())
 }
 
 /// Returns whether a watch has delivered a change, whose previous row may be compacted.
 fn is_same(delivered: &Change, expected: &Change) -> bool {
-    let mut compacted = expected.clone();
-    let (Change::Put { before, .. } | Change::Deleted { before, .. }) = &mut compacted;
-    *before = None;
-    [expected, &compacted].contains(&delivered)
+    delivered == expected || *delivered == expected.without_before()
 }
 
 #[expect(
@@ -218,7 +207,7 @@ impl<'a> Sampler<'a> {
             other => return failed(&other),
         };
         let before = match done.first() {
-            Some(StepResult::Read(found)) => rows(found),
+            Some(StepResult::Read(found)) => state::by_key(found.rows.clone()),
             _ => Rows::new(),
         };
         let expected = state::apply(&before, &transaction, revision, self.store.limits());
@@ -239,7 +228,7 @@ impl<'a> Sampler<'a> {
     /// Returns the rows at a revision, unless that is compacted.
     async fn rows_at(&self, revision: u64) -> Checked<Option<Rows>> {
         match perform(self.store, &Call::Read(all_keys(Some(revision)))).await {
-            Response::Found(found) => Ok(Some(rows(&found))),
+            Response::Found(found) => Ok(Some(state::by_key(found.rows))),
             Response::Rejected(Rejection::Compacted { .. }) => Ok(None),
             other => self.read_failed(&other),
         }

@@ -4,18 +4,24 @@
     reason = "the other calls and responses do not refer to the history"
 )]
 
-use std::collections::{BTreeMap, BTreeSet};
+mod attribution;
+mod retention;
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use steadfast::store::Limits;
 use steadfast_sim::__private::is_disruptive;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{FaultEvent, Record, TraceEvent};
 
+use self::attribution::{Attribution, Cause};
+use self::retention::{Gap, Retention};
 use super::call::{
-    AMPLE_LIMIT, Call, Change, Keys, Note, Rejection, Response, Step, StepResult, WatchEvent,
+    AMPLE_LIMIT, Call, Change, Keys, Note, Rejection, Response, Revision, StepResult, WatchEvent,
 };
 use super::leases::Leases;
-use super::state::{Rows, apply, bytes, find, is_valid_call};
+use super::state::{Rows, apply, by_key, bytes, find, is_valid_call};
 use super::wording::verdict;
 use crate::common::{checker_metadata, invariants, listed};
 
@@ -36,26 +42,77 @@ invariants! {
 /// The note that the workload records when it stops a store process to force a restart.
 pub(crate) const RESTARTS: &str = "the store is restarted";
 
-/// Maximum delay between the acknowledgement of a revision and its delivery to a watch, in
-/// nanoseconds.
-const WATCH_DELAY_MAX: u64 = 8_000_000_000;
+/// A time or duration in the trace, in nanoseconds.
+type Nanos = u64;
+
+/// Maximum delay between the acknowledgement of a revision and its delivery to a watch.
+const WATCH_DELAY_MAX: Nanos = 8_000_000_000;
 
 /// The result that a client receives if the store did not retain its response.
 const FORGOTTEN: &str = "Unknown(Forgotten)";
 
 /// The revision of an empty store.
-const FIRST: u64 = 1;
+const FIRST: Revision = 1;
 
-/// A call that is in flight or indeterminate.
-#[derive(Debug, Clone)]
+/// The start of a call.
 struct Invocation {
     request: Call,
     /// The time of invocation.
-    at: u64,
+    at: Nanos,
     /// The highest revision returned to any client before the invocation.
-    newest: u64,
+    newest: Revision,
     /// The last compaction acknowledged before the invocation.
-    compacted: u64,
+    compacted: Revision,
+}
+
+/// The calls that are in flight or indeterminate, by name.
+type OpenCalls = BTreeMap<String, Invocation>;
+
+/// A call that has returned.
+struct Completed {
+    invocation: Invocation,
+    response: Response,
+    /// The time of the response.
+    at: Nanos,
+}
+
+/// The changes of a revision.
+struct Reported {
+    changes: Vec<Change>,
+    /// The time at which a watch first reported them.
+    at: Nanos,
+}
+
+/// The history of the store, according to the watches on all keys.
+#[derive(Default)]
+struct Revisions {
+    reported: BTreeMap<Revision, Reported>,
+    /// The full state at each revision, without gaps since the last resync.
+    states: BTreeMap<Revision, Rows>,
+}
+
+impl Revisions {
+    /// Returns the newest revision whose state is known, or `None` before the first watch event.
+    fn known(&self) -> Option<Revision> {
+        self.states.keys().next_back().copied()
+    }
+
+    /// Returns whether the checks of a revision need no further watch events.
+    fn is_known(&self, revision: Revision) -> bool {
+        revision < FIRST || Some(revision) <= self.known()
+    }
+
+    /// Returns the state to which the changes of a revision apply, if it is known.
+    fn before(&self, revision: Revision) -> Option<&Rows> {
+        self.states.get(&revision.checked_sub(1)?)
+    }
+
+    /// Returns the reported changes of a range of revisions.
+    fn changes(&self, range: RangeInclusive<Revision>) -> impl Iterator<Item = &Change> {
+        self.reported
+            .range(range)
+            .flat_map(|(_, reported)| &reported.changes)
+    }
 }
 
 /// Checks the calls that store clients record against a reference model: a map from keys to
@@ -77,50 +134,29 @@ struct Invocation {
 #[derive(Default)]
 pub(crate) struct StoreResponses {
     limits: Option<Limits>,
-    /// The changes of each revision, and the time at which a watch first reported them.
-    reported: BTreeMap<u64, (Vec<Change>, u64)>,
-    /// The full state at each revision, without gaps since the last resync.
-    rows: BTreeMap<u64, Rows>,
-    known: u64,
-    /// The oldest revision that the history limits retain, by current revision.
-    kept: BTreeMap<u64, u64>,
-    newest: u64,
-    /// The highest requested and the highest acknowledged compaction revision.
-    compaction_requested: u64,
-    compacted: u64,
-    /// The revisions that the store reported as its oldest, and when.
-    oldest_reported: Vec<(u64, u64)>,
-    /// For each resync that skipped changes, the next revision and a time before all of them. Their
-    /// sizes are unknown, so the history limits may have dropped anything older since then.
-    gaps: Vec<(u64, u64)>,
-    /// The invocation time of the call that created each revision, where known.
-    invoked_at: BTreeMap<u64, u64>,
-    open: BTreeMap<String, Invocation>,
-    waiting: BTreeMap<(u64, String), (Invocation, Response, u64)>,
+    revisions: Revisions,
+    /// The highest revision in any response or watch event.
+    newest: Revision,
+    open: OpenCalls,
+    /// The calls to check once the revision in their response is known, by that revision and name.
+    waiting: BTreeMap<Revision, BTreeMap<String, Completed>>,
     /// The events to check once all revisions up to their own are known.
     watch_events: Vec<WatchEvent>,
-    /// The call that created each revision, where known.
-    causes: BTreeMap<u64, String>,
-    /// The revisions that may be the end of a lease, and whether that end would be
-    /// premature.
-    lease_ends: BTreeMap<u64, bool>,
+    retention: Retention,
+    attribution: Attribution,
     leases: Leases,
     /// The time of the first acknowledged change. Before it, the store may have had no leader.
-    available_at: Option<u64>,
+    available_at: Option<Nanos>,
+    /// Whether a disruptive fault or a forced restart has occurred.
     has_faults: bool,
 }
 
 fn without_before(changes: &[Change]) -> Vec<Change> {
-    let changes = changes.iter().cloned();
-    let bare = changes.map(|change| match change {
-        Change::Put { row, .. } => Change::Put { row, before: None },
-        Change::Deleted { key, .. } => Change::Deleted { key, before: None },
-    });
-    bare.collect()
+    changes.iter().map(Change::without_before).collect()
 }
 
 /// Returns the revision that a response refers to.
-const fn revision_of(response: &Response) -> Option<u64> {
+const fn revision_of(response: &Response) -> Option<Revision> {
     match response {
         Response::Found(found) => Some(found.revision),
         Response::Changed { revision, .. }
@@ -142,10 +178,10 @@ impl StoreResponses {
     /// The name of the checker.
     pub(crate) const NAME: &str = "store_answers";
 
-    fn on_invoke(&mut self, call: String, request: Call, now: u64) {
+    fn on_invoke(&mut self, call: String, request: Call, now: Nanos) {
         match request {
             Call::Compact(revision) => {
-                self.compaction_requested = self.compaction_requested.max(revision);
+                self.retention.requested = self.retention.requested.max(revision);
             }
             Call::Revoke(lease) => self.leases.revoke(lease),
             _ => {}
@@ -154,12 +190,18 @@ impl StoreResponses {
             request,
             at: now,
             newest: self.newest,
-            compacted: self.compacted,
+            compacted: self.retention.acknowledged,
         };
         self.open.insert(call, invocation);
     }
 
-    fn on_response(&mut self, call: String, response: Response, now: u64, findings: &mut Findings) {
+    fn on_response(
+        &mut self,
+        call: String,
+        response: Response,
+        now: Nanos,
+        findings: &mut Findings,
+    ) {
         let Some(invocation) = self.open.remove(&call) else {
             return;
         };
@@ -186,7 +228,8 @@ impl StoreResponses {
             return;
         }
         self.check_lease(&invocation, &response, now, &limits, findings);
-        self.check_history(&invocation, &response, now, findings);
+        self.retention
+            .check_response(&invocation, &response, now, findings);
         let Some(revision) = revision_of(&response) else {
             return;
         };
@@ -200,17 +243,22 @@ impl StoreResponses {
             );
             findings.violated(NOT_STALE, detail);
         }
+        self.newest = self.newest.max(revision);
         if changed {
             self.available_at.get_or_insert(now);
-            self.invoked_at.insert(revision, invocation.at);
+            let cause = Cause {
+                call: call.clone(),
+                invoked_at: invocation.at,
+            };
+            self.attribution.add(revision, cause, findings);
         }
-        self.newest = self.newest.max(revision);
-        if changed && let Some(other) = self.causes.insert(revision, call.clone()) {
-            let detail = format!("{call} and {other} both created revision {revision}");
-            findings.violated(REVISION_HAS_CAUSE, detail);
-        }
-        self.waiting
-            .insert((revision, call), (invocation, response, now));
+        let completed = Completed {
+            invocation,
+            response,
+            at: now,
+        };
+        let calls = self.waiting.entry(revision).or_default();
+        calls.insert(call, completed);
         self.check_waiting(findings);
     }
 
@@ -218,7 +266,7 @@ impl StoreResponses {
         &mut self,
         invocation: &Invocation,
         response: &Response,
-        now: u64,
+        now: Nanos,
         limits: &Limits,
         findings: &mut Findings,
     ) {
@@ -266,57 +314,19 @@ impl StoreResponses {
         }
     }
 
-    /// Checks responses that concern compacted or future revisions.
-    fn check_history(
-        &mut self,
-        invocation: &Invocation,
-        response: &Response,
-        now: u64,
-        findings: &mut Findings,
-    ) {
-        let wanted = match &invocation.request {
-            Call::Read(search) => search.at,
-            Call::Compact(revision) | Call::Watch(_, revision) => Some(*revision),
-            _ => None,
-        };
-        let Some(wanted) = wanted else { return };
-        let compacts = matches!(invocation.request, Call::Compact(_));
-        let local = matches!(&invocation.request, Call::Read(search) if search.local);
-        let is_valid = match response {
-            Response::Rejected(Rejection::Compacted { requested, oldest }) => {
-                self.oldest_reported.push((*oldest, now));
-                *requested == wanted && (wanted < *oldest || (compacts && wanted == *oldest))
-            }
-            Response::Rejected(Rejection::Future { requested, newest }) => {
-                *requested == wanted && wanted > *newest && (local || *newest >= invocation.newest)
-            }
-            Response::Compacted => {
-                self.compacted = self.compacted.max(wanted);
-                wanted > invocation.compacted
-            }
-            Response::Watching(from) => *from >= wanted && wanted >= invocation.compacted,
-            Response::Found(found) => {
-                wanted <= found.revision && (local || wanted >= invocation.compacted)
-            }
-            _ => true,
-        };
-        if !is_valid {
-            let detail = format!("`{}` {}", invocation.request, verdict(response));
-            findings.violated(HISTORY_READABLE, detail);
-        }
-    }
-
     /// Checks the pending responses whose revisions are now known.
     fn check_waiting(&mut self, findings: &mut Findings) {
         while let Some(entry) = self.waiting.first_entry()
-            && entry.key().0 <= self.known
+            && self.revisions.is_known(*entry.key())
         {
-            let ((revision, call), (invocation, response, _)) = entry.remove_entry();
-            self.check_response(revision, &call, &invocation, &response, findings);
+            let (revision, calls) = entry.remove_entry();
+            for (call, completed) in &calls {
+                self.check_response(revision, call, completed, findings);
+            }
         }
         let ready = self
             .watch_events
-            .extract_if(.., |event| event.revision <= self.known);
+            .extract_if(.., |event| self.revisions.is_known(event.revision));
         for event in Vec::from_iter(ready) {
             self.check_watch_event(&event, findings);
         }
@@ -324,22 +334,24 @@ impl StoreResponses {
 
     fn check_response(
         &self,
-        revision: u64,
+        revision: Revision,
         call: &str,
-        invocation: &Invocation,
-        response: &Response,
+        completed: &Completed,
         findings: &mut Findings,
     ) {
         let Some(limits) = &self.limits else { return };
-        match (&invocation.request, response) {
+        let invocation = &completed.invocation;
+        match (&invocation.request, &completed.response) {
             (Call::Read(search), Response::Found(found)) => {
                 let at = search.at.unwrap_or(revision);
-                if self.kept.get(&revision).is_some_and(|oldest| at < *oldest) {
+                let oldest = self.retention.oldest_at(revision);
+                if oldest.is_some_and(|oldest| at < oldest) {
                     let detail = format!("{call} reads {at} at {revision}, which is compacted");
                     findings.violated(HISTORY_READABLE, detail);
                 }
                 let nothing = Rows::new();
-                let rows = self.rows.get(&at).or((at < FIRST).then_some(&nothing));
+                let rows = self.revisions.states.get(&at);
+                let rows = rows.or((at < FIRST).then_some(&nothing));
                 let expected = rows.map(|rows| find(rows, search, revision, limits));
                 if let Some(expected) = expected.filter(|expected| expected != found) {
                     let detail = format!(
@@ -355,10 +367,13 @@ impl StoreResponses {
                     succeeded, done, ..
                 },
             ) => {
-                let before = revision.saturating_sub(has_changed(done).into());
-                let Some(rows) = self.rows.get(&before) else {
-                    return;
+                let changed = has_changed(done);
+                let before = if changed {
+                    self.revisions.before(revision)
+                } else {
+                    self.revisions.states.get(&revision)
                 };
+                let Some(rows) = before else { return };
                 let expected = apply(rows, transaction, revision, limits);
                 let success = expected.succeeded;
                 if *succeeded != success || *done != expected.done {
@@ -370,11 +385,10 @@ impl StoreResponses {
                     );
                     findings.violated(MATCHES_MODEL, detail);
                 }
-                let reported = self.reported.get(&revision).filter(|_| before < revision);
-                let same = |(reported, _): &(Vec<Change>, u64)| {
-                    without_before(reported) == without_before(&expected.changes)
-                };
-                if let Some((changes, _)) = reported.filter(|reported| !same(reported)) {
+                if changed
+                    && let Some(Reported { changes, .. }) = self.revisions.reported.get(&revision)
+                    && without_before(changes) != without_before(&expected.changes)
+                {
                     let detail =
                         format!("{call} ({}) made {}", invocation.request, listed(changes));
                     findings.violated(REVISION_HAS_CAUSE, detail);
@@ -432,14 +446,15 @@ impl StoreResponses {
             inside.cloned().collect()
         };
         // A faulty watch can deliver a revision before `from`, and a reversed range would panic.
-        let mut since = self.reported.range(from..);
-        let first = since.find(|(_, (changes, _))| !inside(changes).is_empty());
-        let is_valid = first.is_some_and(|(first, (reported, _))| {
+        let since = self.revisions.reported.range(from..);
+        let mut since = since.map(|(at, reported)| (at, &reported.changes));
+        let first = since.find(|(_, reported)| !inside(reported).is_empty());
+        let is_valid = first.is_some_and(|(first, reported)| {
             first == revision && without_before(&inside(reported)) == without_before(changes)
         });
         // Revisions before a resync are unknown.
-        if !is_valid && self.rows.contains_key(from) {
-            let first = first.map(|(at, (changes, _))| format!("r{at}: {}", listed(changes)));
+        if !is_valid && self.revisions.states.contains_key(from) {
+            let first = first.map(|(at, reported)| format!("r{at}: {}", listed(reported)));
             let detail = format!(
                 "the first change to {keys} since r{from} is {}\nbut the watch reported \
                  r{revision}: {}",
@@ -450,7 +465,7 @@ impl StoreResponses {
         }
     }
 
-    fn on_watch_event(&mut self, event: WatchEvent, now: u64, findings: &mut Findings) {
+    fn on_watch_event(&mut self, event: WatchEvent, now: Nanos, findings: &mut Findings) {
         self.newest = self.newest.max(event.revision);
         let revision = event.revision;
         let changes = &event.changes;
@@ -462,8 +477,11 @@ impl StoreResponses {
                 );
                 findings.violated(WATCH_IS_EXACT, detail);
             }
-            let known = self.reported.entry(revision);
-            let (first, _) = known.or_insert_with(|| (changes.clone(), now));
+            let entry = self.revisions.reported.entry(revision);
+            let Reported { changes: first, .. } = entry.or_insert_with(|| Reported {
+                changes: changes.clone(),
+                at: now,
+            });
             if without_before(first) != without_before(changes) {
                 let (first, changes) = (listed(first), listed(changes));
                 let detail = format!("r{revision} was reported both as {first} and as {changes}");
@@ -473,10 +491,10 @@ impl StoreResponses {
         for change in changes {
             // The previous value is omitted only if it was compacted.
             let missing = change.before().is_none();
-            let old = self.rows.get(&revision.saturating_sub(1));
+            let old = self.revisions.before(revision);
             if let Some(old) = old.and_then(|rows| rows.get(change.key())) {
                 if missing {
-                    self.oldest_reported.push((revision, now));
+                    self.retention.claim(revision, now);
                 } else if change.before() != Some(old) {
                     let detail = format!(
                         "{change} in r{revision} replaces {}, not {old}",
@@ -492,14 +510,15 @@ impl StoreResponses {
     }
 
     /// Applies the known changes up to the first gap.
-    fn advance(&mut self, now: u64, findings: &mut Findings) {
-        if self.known == 0 {
-            self.rows.insert(FIRST, Rows::new());
-            self.known = FIRST;
+    fn advance(&mut self, now: Nanos, findings: &mut Findings) {
+        if self.revisions.states.is_empty() {
+            self.revisions.states.insert(FIRST, Rows::new());
         }
-        while let Some((changes, _)) = self.reported.get(&(self.known + 1)) {
-            let revision = self.known + 1;
-            let mut rows = self.rows.get(&self.known).cloned().unwrap_or_default();
+        while let Some((known, before)) = self.revisions.states.last_key_value()
+            && let Some(Reported { changes, .. }) = self.revisions.reported.get(&(known + 1))
+        {
+            let revision = known + 1;
+            let mut rows = before.clone();
             for change in changes {
                 let old = rows.remove(change.key());
                 let is_valid = match change {
@@ -517,181 +536,13 @@ impl StoreResponses {
                     findings.violated(WATCHES_AGREE, detail);
                 }
             }
-            self.detect_lease_end(revision, now);
-            self.rows.insert(revision, rows);
-            self.known = revision;
-            self.update_retention();
-        }
-    }
-
-    /// Records whether a revision deletes exactly the keys of one lease.
-    fn detect_lease_end(&mut self, revision: u64, now: u64) {
-        let Some(before) = self.rows.get(&self.known) else {
-            return;
-        };
-        let changes = &self.reported[&revision].0;
-        let lease = changes
-            .first()
-            .and_then(|first| before.get(first.key())?.lease);
-        let Some(lease) = lease else { return };
-        let of_lease = before.values().filter(|row| row.lease == Some(lease));
-        let expected = of_lease.map(|row| Change::Deleted {
-            key: row.key.clone(),
-            before: None,
-        });
-        if expected.collect::<Vec<_>>() == without_before(changes) {
-            let early = self.leases.is_alive(lease, now);
-            self.lease_ends.insert(revision, early);
-        }
-    }
-
-    /// Computes the oldest revision that the history limits retain.
-    fn update_retention(&mut self) {
-        let Some(limits) = &self.limits else { return };
-        let newest = self.known;
-        let before = self.kept.get(&(newest - 1)).copied().unwrap_or(0);
-        let mut first = before.max(FIRST + 1);
-        let len = |first: u64| -> usize {
-            let changes = self.reported.range(first..=newest);
-            changes.map(|(_, (changes, _))| changes.len()).sum()
-        };
-        let is_full = |first| {
-            len(first) > limits.history_len_max
-                || limits.history_bytes_max < usize::MAX
-                    && self.old_bytes(first) > limits.history_bytes_max
-        };
-        while first < newest && is_full(first) {
-            first += 1;
-        }
-        let kept = if first > FIRST + 1 { first } else { 0 };
-        self.kept.insert(newest, kept);
-    }
-
-    /// Returns the size of the replaced and deleted versions that are retained from
-    /// revision `first` on.
-    fn old_bytes(&self, first: u64) -> usize {
-        let now = &self.rows[&self.known];
-        let is_old =
-            |key: &str, changed: u64| now.get(key).is_none_or(|row| row.changed != changed);
-        let size = |key: &str, value: &str| key.chars().count() + value.chars().count();
-        let shown = self
-            .rows
-            .get(&first)
-            .into_iter()
-            .flat_map(|rows| rows.values());
-        let shown = shown
-            .filter(|row| row.changed < first && is_old(&row.key, row.changed))
-            .map(|row| size(&row.key, &row.value));
-        let since = self.reported.range(first..=self.known);
-        let since = since
-            .flat_map(|(_, (changes, _))| changes)
-            .map(|change| match change {
-                Change::Put { row, .. } if is_old(&row.key, row.changed) => {
-                    size(&row.key, &row.value)
-                }
-                Change::Put { .. } => 0,
-                Change::Deleted { key, .. } => size(key, ""),
-            });
-        shown.sum::<usize>() + since.sum::<usize>()
-    }
-
-    /// Attributes each unexplained revision to an indeterminate call, or reports a
-    /// violation.
-    fn find_causes(&self, findings: &mut Findings) {
-        let Some(limits) = self.limits.clone() else {
-            return;
-        };
-        let mut matching = Matching::default();
-        for (revision, (changes, at)) in &self.reported {
-            let is_explained =
-                self.causes.contains_key(revision) || self.lease_ends.get(revision) == Some(&false);
-            let before = self.rows.get(&revision.saturating_sub(1));
-            let Some(before) = before.filter(|_| !is_explained) else {
-                continue;
-            };
-            let candidates = self.open.iter().filter(|(_, invocation)| {
-                let Call::Change(transaction) = &invocation.request else {
-                    return false;
-                };
-                let done = apply(before, transaction, *revision, &limits);
-                invocation.at <= *at && without_before(&done.changes) == without_before(changes)
-            });
-            if matching.add(candidates.map(|(call, _)| call.as_str()).collect()) {
-                continue;
-            }
-            let made = listed(changes);
-            if self.lease_ends.contains_key(revision) {
-                let detail = format!("a lease ended early in revision {revision}: {made}");
-                findings.violated(LEASE_LASTS_TTL, detail);
-            } else {
-                let writers = self.describe_writers(*revision, changes);
-                let detail = format!("no request explains revision {revision}: {made}\n{writers}");
-                findings.violated(REVISION_HAS_CAUSE, detail);
+            self.attribution
+                .detect_lease_end(revision, before, changes, &self.leases, now);
+            self.revisions.states.insert(revision, rows);
+            if let Some(limits) = &self.limits {
+                self.retention.update(revision, &self.revisions, limits);
             }
         }
-    }
-
-    /// Lists the calls that may have caused the `changes` of a revision by mistake: the previous
-    /// write to their keys, and the indeterminate ones.
-    fn describe_writers(&self, revision: u64, changes: &[Change]) -> String {
-        let writes = |step: &Step| {
-            changes.iter().any(|change| match step {
-                Step::Put { key, .. } => key == change.key(),
-                Step::Delete(keys) => keys.contains(change.key()),
-                Step::Read(_) => false,
-            })
-        };
-        let open = self.open.iter().filter(|(_, invocation)| {
-            matches!(&invocation.request, Call::Change(change) if change.steps().any(writes))
-        });
-        let open = open.map(|(call, invocation)| format!("{call} ({})", invocation.request));
-        let has_key = |earlier: &Change| changes.iter().any(|change| change.key() == earlier.key());
-        let last = self
-            .reported
-            .range(..revision)
-            .rfind(|(_, (earlier, _))| earlier.iter().any(has_key));
-        let last = last.map(|(at, (earlier, _))| {
-            format!(
-                "r{at} by {}: {}",
-                listed(self.causes.get(at)),
-                listed(earlier)
-            )
-        });
-        format!(
-            "previous write to its keys: {}\nindeterminate writes to them: {}",
-            listed(last),
-            listed(open)
-        )
-    }
-}
-
-/// An assignment of a different call to each revision. Several calls can explain the same
-/// deletion, so an earlier choice may have to be revised.
-#[derive(Default)]
-struct Matching<'a> {
-    /// The calls that could have created each revision.
-    candidates: Vec<Vec<&'a str>>,
-    /// The revision of each assigned call, as an index into `candidates`.
-    assigned: BTreeMap<&'a str, usize>,
-}
-
-impl<'a> Matching<'a> {
-    /// Adds a revision. Returns `false` if no assignment explains it and the earlier ones.
-    fn add(&mut self, candidates: Vec<&'a str>) -> bool {
-        self.candidates.push(candidates);
-        self.assign(self.candidates.len() - 1, &mut BTreeSet::new())
-    }
-
-    /// Searches for an augmenting path.
-    fn assign(&mut self, revision: usize, visited: &mut BTreeSet<&'a str>) -> bool {
-        for call in self.candidates[revision].clone() {
-            let other = self.assigned.get(call).copied();
-            if visited.insert(call) && other.is_none_or(|other| self.assign(other, visited)) {
-                self.assigned.insert(call, revision);
-                return true;
-            }
-        }
-        false
     }
 }
 
@@ -714,14 +565,13 @@ impl Checker for StoreResponses {
                 self.on_response(call, response, now, findings);
             }
             Note::Watched(event) => self.on_watch_event(event, now, findings),
-            Note::Resynced { revision, rows } if revision > self.known => {
-                let rows = rows.into_iter().map(|row| (row.key.clone(), row));
-                self.rows.insert(revision, rows.collect());
-                let mut calls = self.invoked_at.iter().rev();
-                let earlier = calls.find(|(created, _)| **created <= self.known);
-                self.gaps
-                    .push((revision + 1, earlier.map_or(0, |(_, at)| *at)));
-                self.known = revision;
+            Note::Resynced { revision, rows } if !self.revisions.is_known(revision) => {
+                let known = self.revisions.known();
+                self.retention.gaps.push(Gap {
+                    next: revision + 1,
+                    since: known.and_then(|known| self.attribution.time_before_successors(known)),
+                });
+                self.revisions.states.insert(revision, by_key(rows));
                 self.advance(now, findings);
             }
             Note::Lapsed(lease)
@@ -735,40 +585,19 @@ impl Checker for StoreResponses {
     }
 
     fn finish(&mut self, findings: &mut Findings) {
-        self.find_causes(findings);
-        let last = self.reported.values().map(|(_, at)| *at).max().unwrap_or(0);
-        let unreported = self.waiting.iter().next();
-        if let Some(((revision, call), (_, _, at))) = unreported
-            && at + WATCH_DELAY_MAX < last
+        if let Some(limits) = &self.limits {
+            self.attribution
+                .finish(&self.revisions, &self.open, limits, findings);
+        }
+        let reports = self.revisions.reported.values();
+        if let Some(last) = reports.map(|reported| reported.at).max()
+            && let Some((revision, calls)) = self.waiting.first_key_value()
+            && let Some((call, completed)) = calls.first_key_value()
+            && completed.at + WATCH_DELAY_MAX < last
         {
-            let detail = format!("{call} created revision {revision}, but no watch reported it");
+            let detail = format!("{call} returned revision {revision}, but no watch reported it");
             findings.violated(WATCH_IS_EXACT, detail);
         }
-        let kept = self.kept.values().next_back().copied().unwrap_or(0);
-        let oldest = self.compaction_requested.max(kept);
-        let is_premature = |&&(reported, at): &&(u64, u64)| {
-            let mut gaps = self.gaps.iter();
-            reported > oldest && !gaps.any(|&(next, since)| reported <= next && since <= at)
-        };
-        if let Some((reported, _)) = self.oldest_reported.iter().find(is_premature) {
-            let detail = format!(
-                "revisions before {reported} were compacted, but compaction was allowed only \
-                 before {oldest}"
-            );
-            findings.violated(HISTORY_READABLE, detail);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::Matching;
-
-    #[test]
-    fn earlier_choice_is_revised_but_no_call_is_used_twice() {
-        let mut matching = Matching::default();
-        assert!(matching.add(vec!["a", "b"]));
-        assert!(matching.add(vec!["a"]));
-        assert!(!matching.add(vec!["a", "b"]));
+        self.retention.finish(findings);
     }
 }
