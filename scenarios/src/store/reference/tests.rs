@@ -174,6 +174,18 @@ fn change_without_a_request_is_detected() {
 }
 
 #[test]
+fn change_at_or_before_the_empty_revision_is_detected() {
+    const MISMATCH: &str = "an_answer_follows_from_the_state";
+    for revision in [0, 1] {
+        let row = row("x", revision, 1, None);
+        // The response and the watch each violate the rule.
+        let mut violations = History::new().put("one", row, None).violations();
+        violations.retain(|invariant| invariant != "nobody_sees_the_past");
+        assert_eq!(violations, [MISMATCH; 2]);
+    }
+}
+
+#[test]
 fn read_of_a_compacted_revision_is_detected() {
     let mut history = one();
     for revision in 3..8 {

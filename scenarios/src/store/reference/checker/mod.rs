@@ -120,7 +120,7 @@ impl Revisions {
 ///
 /// | invariant | violated when |
 /// |---|---|
-/// | `an_answer_follows_from_the_state` | the result of a read or transaction differs from the model's at the revision in the response |
+/// | `an_answer_follows_from_the_state` | the result of a read or transaction differs from the model's at the revision in the response, or a response or watch reports a change at revision 0 or 1 |
 /// | `nobody_sees_the_past` | a response is older than one that any client received before the request |
 /// | `every_change_was_asked_for` | a revision is explained neither by a call that may have been applied nor by the end of a lease; each call creates at most one revision |
 /// | `watches_agree` | two watches report different changes for one revision, or changes that do not follow from the previous state |
@@ -172,6 +172,16 @@ fn has_changed(done: &[StepResult]) -> bool {
         StepResult::Deleted(count) => *count > 0,
         StepResult::Read(_) => false,
     })
+}
+
+/// Checks that a change follows the empty store. An earlier revision has no previous state, so the
+/// comparisons with the model would skip it.
+fn check_change_revision(reporter: &str, revision: Revision, findings: &mut Findings) {
+    if revision <= FIRST {
+        let detail =
+            format!("{reporter} reported a change at r{revision}, expected one after r{FIRST}");
+        findings.violated(MATCHES_MODEL, detail);
+    }
 }
 
 impl StoreResponses {
@@ -245,6 +255,7 @@ impl StoreResponses {
         }
         self.newest = self.newest.max(revision);
         if changed {
+            check_change_revision(&call, revision, findings);
             self.available_at.get_or_insert(now);
             let cause = Cause {
                 call: call.clone(),
@@ -469,6 +480,7 @@ impl StoreResponses {
         self.newest = self.newest.max(event.revision);
         let revision = event.revision;
         let changes = &event.changes;
+        check_change_revision("a watch", revision, findings);
         if event.keys == Keys::Prefix(String::new()) {
             if revision != event.from {
                 let detail = format!(
