@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::process::{ExitReason, Node};
-use steadfast::runtime::{NodeId, Port};
+use steadfast::runtime::NodeId;
 use steadfast::store::contract::{Harness, cases, quota_cases};
 use steadfast::store::etcd::EtcdOptions;
 use steadfast::store::{Limits, LocalOptions, LocalStore, RaftOptions, RaftStore, Store};
@@ -13,12 +13,9 @@ use steadfast_sim::etcd::Member;
 use steadfast_sim::{Scenario, SimRuntime, TestError, World};
 
 use crate::common::panics;
-use crate::store::workload::{MEMBER, connect_etcd};
+use crate::store::workload::{MEMBER, RESPONSES, connect_etcd};
 
 const NODE: NodeId = NodeId(1);
-
-/// The port on which the responses of the etcd member arrive.
-const RESPONSES: Port = Port(2_378);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Engine {
@@ -143,6 +140,7 @@ async fn drive(world: World) -> Result<(), TestError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::common::assert_passes;
 
     /// Number of schedules per case.
     const SCHEDULES: usize = 5;
@@ -150,22 +148,20 @@ mod tests {
     #[test]
     fn local_store_satisfies_the_contract_in_simulation() {
         let runs = 0..cases::<StoreHarness>().len() * SCHEDULES;
-        crate::common::assert_passes(&*scenario(), runs.map(|run| (run * ENGINES.len()) as u64));
+        assert_passes(&*scenario(), runs.map(|run| (run * ENGINES.len()) as u64));
     }
 
     #[test]
     fn etcd_engine_satisfies_the_contract_in_simulation() {
         let runs = 0..cases::<StoreHarness>().len();
-        crate::common::assert_passes(
-            &*scenario(),
-            runs.map(|run| (run * ENGINES.len() + 1) as u64),
-        );
+        let seeds = runs.map(|run| (run * ENGINES.len() + 1) as u64);
+        assert_passes(&*scenario(), seeds);
     }
 
     #[test]
     fn every_engine_satisfies_the_contract_of_a_full_store() {
         let first = cases::<StoreHarness>().len() * ENGINES.len();
         let runs = quota_cases::<StoreHarness>().len() * ENGINES.len();
-        crate::common::assert_passes(&*scenario(), (first..first + runs).map(|seed| seed as u64));
+        assert_passes(&*scenario(), (first..first + runs).map(|seed| seed as u64));
     }
 }

@@ -16,7 +16,7 @@ use steadfast_sim::{Plan, Scenario, TestError, World};
 
 use crate::common::Rng;
 use crate::store::workload::{
-    CRASH, CUT, Cue, Load, Replicas, SAFETY, VOTERS, boot_replica, frequent_snapshots, scripted,
+    CRASH, CUT, Cue, Load, Replicas, VOTERS, boot_replica, frequent_snapshots, scripted,
     shuffled_voters,
 };
 
@@ -231,11 +231,8 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         "store_corruption",
         "synced data is damaged on one node at a time; no write is lost and the node \
          repairs itself",
+        |plan| plan.episodes = episodes(plan),
     )
-    .plan(|plan| {
-        plan.limits.safety = SAFETY;
-        plan.episodes = episodes(plan);
-    })
     .boot(|node, _plan| boot_replica(node, options(), LOAD))
     .drive(drive)
     .build()

@@ -12,7 +12,7 @@ use steadfast_sim::{Plan, Scenario, TestError, World};
 use crate::common::Rng;
 use crate::common::fault_profiles::with_points;
 use crate::store::workload::{
-    CUT, Cue, Load, Replicas, SAFETY, VOTERS, WIPE, boot_replica, frequent_snapshots, scripted,
+    CUT, Cue, Load, Replicas, VOTERS, WIPE, boot_replica, frequent_snapshots, scripted,
     shuffled_voters,
 };
 
@@ -77,11 +77,8 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         "store_disk_loss",
         "voters lose their disks while the one with data is unreachable; they neither vote nor \
          bootstrap",
+        |plan| plan.episodes = with_points(Script::new(plan).episodes, plan),
     )
-    .plan(|plan| {
-        plan.limits.safety = SAFETY;
-        plan.episodes = with_points(Script::new(plan).episodes, plan);
-    })
     .boot(|node, _plan| boot_replica(node, frequent_snapshots(), LOAD))
     .drive(drive)
     .build()

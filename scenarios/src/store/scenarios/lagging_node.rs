@@ -36,25 +36,26 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         "store_lagging_node",
         "a lagging node takes a backup and crashes while it installs a snapshot; no write is \
          missing",
+        plan,
     )
-    .plan(|plan| {
-        plan.limits.safety = SAFETY;
-        let [lag, crash] = cues(plan);
-        let bytes_per_second = Rng::new(plan.seed, "disk").between(100_000, 1_000_000);
-        let slow = ExtendedFault::DiskThroughput { bytes_per_second };
-        let episodes = vec![
-            lag.starts(CUT, LAGGING, LAG),
-            lag.starts(slow.into(), LAGGING, SAFETY),
-            crash.starts(CRASH, LAGGING, Duration::from_millis(50)),
-        ];
-        plan.episodes = with_points(episodes, plan);
-    })
     .boot(|node, _plan| {
         let options = RaftOptions::new(VOTERS).snapshot_after(SNAPSHOT_AFTER, KEPT);
         boot_replica(node, options, Load::LIGHT)
     })
     .drive(drive)
     .build()
+}
+
+fn plan(plan: &mut Plan) {
+    let [lag, crash] = cues(plan);
+    let bytes_per_second = Rng::new(plan.seed, "disk").between(100_000, 1_000_000);
+    let slow = ExtendedFault::DiskThroughput { bytes_per_second };
+    let episodes = vec![
+        lag.starts(CUT, LAGGING, LAG),
+        lag.starts(slow.into(), LAGGING, SAFETY),
+        crash.starts(CRASH, LAGGING, Duration::from_millis(50)),
+    ];
+    plan.episodes = with_points(episodes, plan);
 }
 
 async fn drive(world: World) -> Result<(), TestError> {

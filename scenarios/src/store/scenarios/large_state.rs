@@ -62,8 +62,8 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         "store_large_state",
         "joins, restarts, snapshots and backups outlast every timeout without an election; the \
          log is bounded in bytes",
+        plan,
     )
-    .plan(plan)
     .boot(|node, plan| {
         let options = options(&node, &plan);
         boot_replica(node, options, Load::LIGHT)
@@ -73,7 +73,6 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 }
 
 fn plan(plan: &mut Plan) {
-    plan.limits.safety = SAFETY;
     let mut rng = Rng::new(plan.seed, "large");
     let cue = loaded(plan);
     let mut slow_disk = |target, low, high| {

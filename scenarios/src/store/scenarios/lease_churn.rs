@@ -9,7 +9,7 @@ use steadfast_sim::{Plan, Scenario, TestError, World};
 
 use crate::common::Rng;
 use crate::common::fault_profiles::with_points;
-use crate::store::workload::{CRASH, Cue, Load, Replicas, SAFETY, VOTERS, boot_replica, scripted};
+use crate::store::workload::{CRASH, Cue, Load, Replicas, VOTERS, boot_replica, scripted};
 
 /// The TTL of the abandoned lease.
 const TTL: Duration = Duration::from_secs(6);
@@ -40,18 +40,19 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         "store_lease_churn",
         "the leader changes more often than a TTL; an abandoned lease expires and renewed ones \
          do not",
+        plan,
     )
-    .plan(|plan| {
-        plan.limits.safety = SAFETY;
-        let changes = (1..=CHANGES).map(|number| change(plan, number));
-        let crashes = changes.filter(|(_, crashes)| *crashes);
-        let down_time = Duration::from_millis(600);
-        let episodes = crashes.map(|(cue, _)| cue.starts_on(CRASH, Target::Leader, down_time));
-        plan.episodes = with_points(episodes.collect(), plan);
-    })
     .boot(|node, _plan| boot_replica(node, RaftOptions::new(VOTERS), LOAD))
     .drive(drive)
     .build()
+}
+
+fn plan(plan: &mut Plan) {
+    let changes = (1..=CHANGES).map(|number| change(plan, number));
+    let crashes = changes.filter(|(_, crashes)| *crashes);
+    let down_time = Duration::from_millis(600);
+    let episodes = crashes.map(|(cue, _)| cue.starts_on(CRASH, Target::Leader, down_time));
+    plan.episodes = with_points(episodes.collect(), plan);
 }
 
 async fn drive(world: World) -> Result<(), TestError> {

@@ -18,7 +18,7 @@ use crate::common::{
 };
 use crate::store::reference::{Note, RESTARTS, StoreResponses};
 use crate::store::workload::{
-    Recoverable, lease_lifecycle_works, run_api_client, small_limits, watch_all_keys,
+    CRASH, CUT, Recoverable, lease_lifecycle_works, run_api_client, small_limits, watch_all_keys,
 };
 
 /// Number of replicas. Single-node runs use the in-memory store.
@@ -183,9 +183,9 @@ fn event_triggered_faults(plan: &Plan) -> Vec<Episode> {
     let count = rng.between(0, 2);
     let node = Target::Node(Target::EVENT_NODE);
     let faults = [
-        (Fault::Crash { wipe_disk: false }, node.clone()),
-        (Fault::Crash { wipe_disk: false }, node.clone()),
-        (Fault::Cut { in_flight: true }, node),
+        (CRASH, node.clone()),
+        (CRASH, node.clone()),
+        (CUT, node),
         (Fault::Hold, Target::disk(Target::EVENT_NODE)),
     ];
     let episodes = (0..count).map(|_| {

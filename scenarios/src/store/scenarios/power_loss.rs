@@ -46,15 +46,14 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     scripted(
         "store_power_loss",
         "all nodes crash at once with torn appends; they recover alone and no write is lost",
+        plan,
     )
-    .plan(plan)
     .boot(|node, _plan| boot_replica(node, frequent_snapshots().snapshot_bytes(64 << 10), LOAD))
     .drive(drive)
     .build()
 }
 
 fn plan(plan: &mut Plan) {
-    plan.limits.safety = SAFETY;
     let mut rng = Rng::new(plan.seed, "power");
     let throughout = |fault, target| Episode::during(fault, target, Duration::ZERO..SAFETY);
     plan.episodes = with_points(vec![throughout(Fault::TornTail, Target::All)], plan);

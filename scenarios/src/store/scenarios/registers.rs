@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::process::Node;
-use steadfast::runtime::{Identity as _, NodeId, Port};
+use steadfast::runtime::{Identity as _, NodeId};
 use steadfast::store::etcd::{EtcdOptions, EtcdStore, Wire};
 use steadfast::store::{RaftOptions, RaftStore, Store};
 use steadfast::supervision::{ChildSpec, Supervisor, SupervisorSpec};
@@ -18,7 +18,7 @@ use crate::common::{
     Handles, await_safety_end, fault_profiles, generate_latency, panics, retry_start,
 };
 use crate::store::workload::{
-    ClientBehavior, Followers, HISTORY, MEMBER, Recoverable, follow, register_client,
+    ClientBehavior, Followers, HISTORY, MEMBER, RESPONSES, Recoverable, follow, register_client,
     with_short_history, with_single_changes,
 };
 
@@ -35,9 +35,6 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 async fn accepts_writes(node: NodeId, store: Store) -> bool {
     store.put("settled", node.to_string()).await.is_ok() && store.get("settled").await.is_ok()
 }
-
-/// The port on which the responses of the etcd members arrive.
-const RESPONSES: Port = Port(2_378);
 
 /// Adds a planted bug to the etcd transport.
 pub(crate) trait WireWrapper: Sync {

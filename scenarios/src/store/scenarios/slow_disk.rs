@@ -31,15 +31,14 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         "store_slow_disk",
         "every fsync takes up to a quarter of the election timeout; a leader is elected and \
          every node accepts writes",
+        plan,
     )
-    .plan(plan)
     .boot(|node, _plan| boot_replica(node, RaftOptions::new(VOTERS), LOAD))
     .drive(drive)
     .build()
 }
 
 fn plan(plan: &mut Plan) {
-    plan.limits.safety = SAFETY;
     let mut rng = Rng::new(plan.seed, "latency");
     let mut delay = |target, low, high| {
         let max = Duration::from_millis(rng.between(low, high));

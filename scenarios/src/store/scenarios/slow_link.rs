@@ -26,11 +26,8 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     scripted(
         "store_slow_link",
         "the largest transactions commit at 10 Mbit/s, without an election or an expired lease",
+        |plan| plan.episodes = vec![ten_megabits(plan)],
     )
-    .plan(|plan| {
-        plan.limits.safety = SAFETY;
-        plan.episodes = vec![ten_megabits(plan)];
-    })
     .boot(|node, _plan| boot_replica(node, RaftOptions::new(VOTERS), LOAD))
     .drive(drive)
     .build()

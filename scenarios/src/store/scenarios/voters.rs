@@ -13,8 +13,8 @@ use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::{Accepts as _, Expected, PlanAction, Rng, actions, cues};
 use crate::store::workload::{
-    AdminCall, CRASH, CUT, ClusterAdmin, LeaderCalls, Load, QuorumProgress, Replicas, SAFETY,
-    boot_replica, scripted,
+    AdminCall, CRASH, CUT, ClusterAdmin, LeaderCalls, Load, QuorumProgress, Replicas, boot_replica,
+    scripted,
 };
 
 type Nodes = BTreeSet<NodeId>;
@@ -78,8 +78,8 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         "store_voters",
         "arbitrary voter sets are requested, retried and reverted under partitions; a connected \
          quorum commits",
+        plan,
     )
-    .plan(plan)
     .boot(|node, plan| boot(node, initial_voters(&plan)))
     .accepts(cues::or(Action::is_known))
     .drive(drive)
@@ -87,15 +87,10 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     .build()
 }
 
-fn all_nodes(plan: &Plan) -> impl Iterator<Item = NodeId> + use<> {
-    (1..=plan.topology.nodes).map(NodeId)
-}
-
 /// Returns the nodes whose bits are set, or the first node if there is none.
 fn select(plan: &Plan, bits: u64) -> Nodes {
-    let mut nodes: Nodes = all_nodes(plan)
-        .filter(|node| bits >> (node.0 - 1) & 1 == 1)
-        .collect();
+    let is_set = |node: &NodeId| bits >> (node.0 - 1) & 1 == 1;
+    let mut nodes: Nodes = plan.topology.ids().filter(is_set).collect();
     if nodes.is_empty() {
         nodes.insert(NodeId(1));
     }
@@ -109,7 +104,6 @@ fn initial_voters(plan: &Plan) -> Nodes {
 fn plan(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "voters");
     plan.topology.nodes = rng.one_of(&[4, 5]);
-    plan.limits.safety = SAFETY;
     let nodes = plan.topology.nodes;
     plan.operations = rng.operations(
         OPERATIONS.into(),
@@ -149,7 +143,7 @@ fn plan(plan: &mut Plan) {
 fn episode(plan: &Plan, rng: &mut Rng, start: Start, crashes: f64, outages: f64) -> Episode {
     let any_node = rng.node(plan.topology.nodes);
     let left = select(plan, rng.between(1, 31));
-    let right = all_nodes(plan).filter(|node| !left.contains(node));
+    let right = plan.topology.ids().filter(|node| !left.contains(node));
     let right = Vec::from_iter(right);
     let mut duration = Duration::from_millis(rng.between(50, 1_200));
     let (fault, target) = if rng.chance(outages) {
@@ -192,7 +186,7 @@ async fn drive(world: World) -> Result<(), TestError> {
     }
     // A deadlock that the last change has caused needs this long to be detected.
     world.sleep(PROGRESS_MAX + Duration::from_secs(1)).await;
-    let all = all_nodes(world.plan()).collect();
+    let all = world.plan().topology.ids().collect();
     ClusterAdmin::new(&world).force_voters(&all).await;
     Replicas(&world).check_data().await
 }

@@ -1,6 +1,5 @@
 //! An etcd transport with one planted bug.
 
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
@@ -36,6 +35,7 @@ pub(super) enum WireBug {
 }
 
 /// A wrapper that adds one bug to the correct transport.
+#[derive(Debug)]
 struct BrokenWire {
     runtime: SimRuntime,
     wire: MemberWire<SimRuntime>,
@@ -44,7 +44,7 @@ struct BrokenWire {
 }
 
 /// The highest revision in any response.
-#[derive(Clone, Default)]
+#[derive(Debug, Clone, Default)]
 struct Highest(Arc<AtomicU64>);
 
 impl Highest {
@@ -143,14 +143,5 @@ impl Wire for BrokenWire {
             let from = present.revision.next();
             self.wire.watch(endpoint, range, from).await
         })
-    }
-}
-
-impl fmt::Debug for BrokenWire {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CarelessWire")
-            .field("wire", &self.wire)
-            .field("slip", &self.bug)
-            .finish_non_exhaustive()
     }
 }

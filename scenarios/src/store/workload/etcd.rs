@@ -12,6 +12,9 @@ use crate::common::model::{Checked, Host, supervise};
 /// The port of the members.
 pub(crate) const MEMBER: Port = Port(2_379);
 
+/// The port on which the members' responses arrive, if a node has only one client.
+pub(crate) const RESPONSES: Port = Port(2_378);
+
 /// Starts a member that serves `store`.
 pub(crate) async fn start_member(host: &Host, store: Store, restrictions: Restrictions) -> Checked {
     let member = Member::restricted(host.node.runtime(), "etcd", store, MEMBER, restrictions);

@@ -27,7 +27,7 @@ mod writers;
 pub(crate) use api_client::{lease_lifecycle_works, run_api_client, small_limits, watch_all_keys};
 pub(crate) use availability::{Availability, WRITES_COMPLETE, hold_session};
 pub(crate) use cluster_admin::{Change, ClusterAdmin, LeaderCalls};
-pub(crate) use etcd::{MEMBER, connect_etcd, start_member};
+pub(crate) use etcd::{MEMBER, RESPONSES, connect_etcd, start_member};
 pub(crate) use follower::{EVERY_CHANGE, Followers, follow, with_single_changes};
 pub(crate) use quorum_progress::{AdminCall, QuorumProgress};
 pub(crate) use recoverable::Recoverable;

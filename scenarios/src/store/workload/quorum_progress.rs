@@ -59,6 +59,7 @@ impl fmt::Display for AdminCall {
 /// | `quorum_commits` | one quorum exists for longer than the limit and commits nothing |
 /// | `confirmed_voters_are_committed` | [`AdminCall::Changed`] has other voters than the last committed entry, or that entry has the node of [`AdminCall::Removed`] |
 /// | `confirmed_transfer_elects_its_target` | the node of [`AdminCall::Transferred`] has not been elected since the request |
+#[derive(Default)]
 pub(crate) struct QuorumProgress {
     limit: Duration,
     running: Nodes,
@@ -77,22 +78,15 @@ pub(crate) struct QuorumProgress {
 }
 
 impl QuorumProgress {
-    pub(crate) const fn new(limit: Duration) -> Self {
+    pub(crate) fn new(limit: Duration) -> Self {
         Self {
             limit,
-            running: Nodes::new(),
-            cuts: BTreeMap::new(),
-            memberships: BTreeMap::new(),
-            logs: BTreeMap::new(),
-            committed: None,
-            quorum: None,
-            elected: Nodes::new(),
-            is_finished: false,
+            ..Self::default()
         }
     }
 
     /// Returns a checker of each [`AdminCall`] that requires no progress, and so allows more faults.
-    pub(crate) const fn confirmations_only() -> Self {
+    pub(crate) fn confirmations_only() -> Self {
         Self::new(Duration::MAX)
     }
 

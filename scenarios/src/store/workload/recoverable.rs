@@ -394,6 +394,18 @@ mod tests {
         }
     }
 
+    fn file<'a>(
+        name: &'a FileName,
+        synced: Option<&'a [u8]>,
+        latest: Option<&'a [u8]>,
+    ) -> FileVersions<'a> {
+        FileVersions {
+            name,
+            synced: version(synced),
+            latest: version(latest),
+        }
+    }
+
     fn exhausted() -> Replica {
         Replica {
             has_joined: true,
@@ -408,18 +420,9 @@ mod tests {
         let name = |name: &str| FileName::new(format!("store/{name}")).unwrap();
         let names = ["a", "b", "large", "log", "log-1"].map(name);
         let large = vec![0_u8; len];
-        let contents = [Some(LOG), Some(LOG), Some(&large[..]), Some(LOG), None].map(version);
-        let mut files =
-            Vec::from_iter(
-                names
-                    .iter()
-                    .zip(contents)
-                    .map(|(name, content)| FileVersions {
-                        name,
-                        synced: content,
-                        latest: content,
-                    }),
-            );
+        let contents = [Some(LOG), Some(LOG), Some(&large[..]), Some(LOG), None];
+        let files = names.iter().zip(contents);
+        let mut files = Vec::from_iter(files.map(|(name, bytes)| file(name, bytes, bytes)));
         let mut checker = Recoverable::default();
         let mut findings = Findings::new();
         replica.durable.vote = Some((1, NODE));
@@ -462,11 +465,8 @@ mod tests {
 
     #[test]
     fn exhausted_budget_defers_all_removals_but_the_first_and_the_samples() {
-        let removal = FileVersions {
-            name: &FileName::new("log").unwrap(),
-            synced: version(Some(LOG)),
-            latest: version(None),
-        };
+        let name = FileName::new("log").unwrap();
+        let removal = file(&name, Some(LOG), None);
         let mut replica = exhausted();
         let due = [false, false, true].map(|is_sampled| replica.is_due(&removal, 1, is_sampled));
         assert_eq!(due, [true, false, true]);
@@ -478,11 +478,7 @@ mod tests {
         let mut copies = Copies::default();
         let damaged = [b"?", &LOG[1..]].concat();
         for bytes in [&LOG[..9], LOG, &damaged[..], LOG, &LOG[..9]] {
-            let file = FileVersions {
-                name: &name,
-                synced: version(Some(bytes)),
-                latest: version(Some(bytes)),
-            };
+            let file = file(&name, Some(bytes), Some(bytes));
             let [copy, again] =
                 [true, false].map(|is_undone| copies.get(&store, &file, is_undone).unwrap());
             assert!(std::sync::Arc::ptr_eq(&copy, &again));
@@ -494,11 +490,8 @@ mod tests {
 
     #[test]
     fn checks_of_a_long_series_of_removals_take_linear_time() {
-        let removal = FileVersions {
-            name: &FileName::new("log").unwrap(),
-            synced: version(Some(LOG)),
-            latest: version(None),
-        };
+        let name = FileName::new("log").unwrap();
+        let removal = file(&name, Some(LOG), None);
         let mut replica = Replica::default();
         let mut bytes_read = 0;
         for len in (0..1_000).rev().map(|files| files << 16) {

@@ -31,9 +31,17 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 type Replica = RaftStore<SimRuntime>;
 
-/// Returns a builder for a scenario that ends with its driver.
-pub(crate) fn scripted(name: &'static str, description: &'static str) -> ScenarioBuilder {
+/// Returns a builder for a scenario that ends with its driver. `complete` fills in its plans.
+pub(crate) fn scripted(
+    name: &'static str,
+    description: &'static str,
+    complete: fn(&mut Plan),
+) -> ScenarioBuilder {
     panics::builder(name, description)
+        .plan(move |plan| {
+            plan.limits.safety = SAFETY;
+            complete(plan);
+        })
         .checker(Recoverable::default)
         .nodes_min(3)
         .simulated_only("its driver calls every node directly and starts the faults")
@@ -195,7 +203,7 @@ impl Replicas<'_> {
         let writes = self.0.shared_state::<Acknowledged>();
         let acknowledged = writes.all();
         let mut earlier: Option<Reading> = None;
-        for node in (1..=self.0.plan().topology.nodes).map(NodeId) {
+        for node in self.0.plan().topology.ids() {
             let reading = self.read(node).await?;
             if let Some(entry) = reading
                 .entries
