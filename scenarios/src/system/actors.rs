@@ -90,24 +90,17 @@ impl Serialize for Wallet {
 
 impl<'de> Deserialize<'de> for Wallet {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let layout = if is_second_release() {
+        let (saved, total, padding) = if is_second_release() {
             let layout = SecondLayout::deserialize(deserializer)?;
-            FirstLayout {
-                saved: layout.saved.cast_unsigned(),
-                total: layout.total.cast_unsigned(),
-                padding: layout.padding,
-            }
+            let [saved, total] = [layout.saved, layout.total].map(i64::cast_unsigned);
+            (saved, total, layout.padding)
         } else {
-            FirstLayout::deserialize(deserializer)?
+            let layout = FirstLayout::deserialize(deserializer)?;
+            (layout.saved, layout.total, layout.padding)
         };
+        let balances = Balances { saved, total };
         Ok(Self {
-            state: State {
-                balances: Balances {
-                    saved: layout.saved,
-                    total: layout.total,
-                },
-                padding: layout.padding,
-            },
+            state: State { balances, padding },
             ..Self::default()
         })
     }

@@ -90,7 +90,7 @@ pub(super) async fn drive(world: World) -> Result<(), TestError> {
         voters: settings.roles.eligible(),
     });
     let removes = has_raft && plan.topology.nodes > 2 && rng.chance(0.25);
-    let node = NodeId(rng.between(1, plan.topology.nodes.into()) as u32);
+    let node = rng.node(plan.topology.nodes);
     let removal_at = rng.time(BUSY_UNTIL / 4, BUSY_UNTIL);
     // A learner would join again, and a node may be the only one that has the database or may vote.
     let is_removable = settings.roles.learner.is_none()
@@ -256,11 +256,8 @@ fn drain_names(world: &World, stop: u32, rng: &mut Rng) {
     let stopping = nodes.iter().filter(|node| target.covers_node(**node));
     for system in stopping.filter_map(|node| system(world, *node)) {
         let seed = rng.between(0, u32::MAX.into());
-        caller::start(
-            world,
-            &system,
-            Call::last(operations::DRAIN_NAMES, seed, &nodes),
-        );
+        let call = Call::last(operations::DRAIN_NAMES, seed, &nodes);
+        caller::start(world, &system, call);
     }
 }
 

@@ -14,6 +14,7 @@ use super::settings::{Deployment, Engine, FAILOVER_TTL, Settings};
 use super::variations::Variation;
 use super::{calm, driver, inspection, node, operations};
 use crate::common::{Rng, cues, fault_profiles, generate_latency, on_note};
+use crate::store::workload::{CRASH, CUT};
 
 /// The time until which faults and most calls begin.
 pub(super) const BUSY_UNTIL: Duration = Duration::from_secs(8);
@@ -140,12 +141,7 @@ fn add_one_accident(plan: &mut Plan, count: u64, rng: &mut Rng) {
     let mut actions = operations::names();
     actions.retain(|name| operations::needs(name) != Needs::Cluster || CALM.contains(name));
     plan.operations = rng.operations(count, BUSY_UNTIL, nodes, &actions, u32::MAX.into());
-    let fault = rng.one_of(&[
-        Fault::Crash { wipe_disk: false },
-        Fault::Pause,
-        Fault::Cut { in_flight: true },
-        ExtendedFault::StoreErrors.into(),
-    ]);
+    let fault = rng.one_of(&[CRASH, Fault::Pause, CUT, ExtendedFault::StoreErrors.into()]);
     let node = Target::Node(rng.node(nodes));
     let at = rng.time(BUSY_UNTIL / 8, BUSY_UNTIL / 2);
     let until = rng.time(at, BUSY_UNTIL);
@@ -176,9 +172,8 @@ fn add_accidents(plan: &mut Plan, count: u64, rng: &mut Rng) {
     add_deletions(plan);
     plan.operations.sort_by_key(|operation| operation.at);
     if Settings::generate(plan).engine != Engine::Memory && rng.chance(0.3) {
-        let crash = Fault::Crash { wipe_disk: false };
         let duration = Duration::from_millis(100);
-        let outage = on_note(driver::POWER_FAILS, crash, Target::All, duration);
+        let outage = on_note(driver::POWER_FAILS, CRASH, Target::All, duration);
         plan.episodes.push(outage);
     }
 }
@@ -222,7 +217,7 @@ fn add_restarts(plan: &mut Plan, rng: &mut Rng) {
             Target::Node(node)
         };
         let at = rng.time(Duration::ZERO, second * 6 / 10);
-        add(Fault::Crash { wipe_disk: false }, target, at, rng);
+        add(CRASH, target, at, rng);
     }
     plan.episodes.extend(episodes);
     if settings.failing_start.is_some() {
@@ -282,9 +277,8 @@ fn add_deletions(plan: &mut Plan) {
 /// Ends leases while the watches of one node may lag, and lets that node use them.
 fn add_revocation(plan: &mut Plan, rng: &mut Rng) {
     let at = rng.time(BUSY_UNTIL / 4, BUSY_UNTIL * 3 / 4);
-    let nodes = u64::from(plan.topology.nodes);
-    let lagging = NodeId(rng.between(1, nodes) as u32);
-    let operator = NodeId(rng.between(1, nodes) as u32);
+    let lagging = rng.node(plan.topology.nodes);
+    let operator = rng.node(plan.topology.nodes);
     let errors = ExtendedFault::StoreErrors.into();
     let lag = at..at + BUSY_UNTIL / 4;
     plan.episodes

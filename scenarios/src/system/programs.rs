@@ -215,14 +215,16 @@ impl Message for Ping {
     const NAME: &str = "ping";
 }
 
-/// Returns the topic of the account with this name.
+/// Returns the child type of the account with this name.
+pub(super) fn account_type(name: &str) -> &'static str {
+    match name {
+        SINGLETON => SINGLETON,
+        _ => ACCOUNTS,
+    }
+}
+
 fn account_topic(name: &str) -> Topic {
-    let child_type = if name == SINGLETON {
-        SINGLETON
-    } else {
-        ACCOUNTS
-    };
-    Topic::Child(RegistryKey::new(child_type, name))
+    Topic::Child(RegistryKey::new(account_type(name), name))
 }
 
 /// Checks the state with which an instance of an account starts.
@@ -275,12 +277,8 @@ fn update_account(context: &Context, name: &str, change: impl FnOnce(&mut Accoun
         return change(account);
     };
     let detail = format!("{} runs after {latest} has started", context.id());
-    let invariant = NO_STALE_INSTANCE;
-    simulator(context).fact(Scope::LeaseOf(context.id()).complaint(
-        invariant,
-        &account_topic(name),
-        detail,
-    ));
+    let scope = Scope::LeaseOf(context.id());
+    simulator(context).fact(scope.complaint(NO_STALE_INSTANCE, &account_topic(name), detail));
 }
 
 /// Complains if an account is killed while it waits for another, or for itself.

@@ -26,8 +26,7 @@ super::operations! {
 
 invariants! {
     FAILED_CALL_IS_ERROR = "a_failed_call_returns_an_error": "a failed call returns an error";
-    pub(super) ACCEPTED_IS_HANDLED = "an_accepted_message_is_handled":
-        "an accepted message is handled";
+    ACCEPTED_IS_HANDLED = "an_accepted_message_is_handled": "an accepted message is handled";
     pub(in crate::system) REJECTED_NOT_DELIVERED = "a_rejected_message_never_arrives":
         "a rejected message is never delivered";
     MAILBOX_SURVIVES = "a_mailbox_survives_a_restart": "a mailbox survives a restart";
@@ -53,15 +52,32 @@ fn revert(caller: &mut Caller) -> Order {
     }
 }
 
+fn failure(caller: &mut Caller) -> Order {
+    if caller.rng.chance(0.5) {
+        Order::Fail
+    } else {
+        Order::Panic
+    }
+}
+
+/// Checks that each accepted message of a call was handled. `results` is in the order of the stamps.
+pub(super) fn check_accepted<E>(caller: &Caller, scope: Scope, results: &[Result<(), E>]) {
+    for (number, result) in (0..).zip(results) {
+        if result.is_ok() && !is_handled(&caller.context, caller.id, number) {
+            let detail = format!("message {number} is missing");
+            caller.complain(scope, ACCEPTED_IS_HANDLED, detail);
+        }
+    }
+}
+
 /// Calls a wallet, and checks that the reply includes all deposits that were acknowledged before.
 async fn checked_call(caller: &Caller, key: &str, order: Order) -> Result<Balances, TestError> {
-    let known = caller
-        .ledger
-        .lock()
-        .wallets
-        .get(key)
-        .map(|wallet| (wallet.acknowledged, wallet.stale));
-    let (acknowledged, was_stale) = known.unwrap_or_default();
+    let known = || {
+        let ledger = caller.ledger.lock();
+        let wallet = ledger.wallets.get(key);
+        wallet.map_or((0, None), |wallet| (wallet.acknowledged, wallet.stale))
+    };
+    let (acknowledged, was_stale) = known();
     let adds = matches!(order, Order::Deposit | Order::Promise(_));
     let least = acknowledged + u64::from(adds);
     let has_checkpoint = adds || matches!(order, Order::Confirm);
@@ -69,12 +85,7 @@ async fn checked_call(caller: &Caller, key: &str, order: Order) -> Result<Balanc
     let state = Wallet::call(&caller.context, &address, (key, Route::Send), order).await?;
     if state.saved < least {
         // Without a checkpoint, an instance cannot know that its lease was revoked.
-        let stale = caller
-            .ledger
-            .lock()
-            .wallets
-            .get(key)
-            .and_then(|wallet| wallet.stale);
+        let (_, stale) = known();
         let stale = stale.filter(|_| !has_checkpoint && stale != was_stale);
         let scope = stale.map_or(Scope::Always, |(process, _)| Scope::LeaseOf(process));
         let detail = format!("{key} has saved {} of {least} deposits", state.saved);
@@ -166,10 +177,8 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
         let order = Order::Stamped(stamp, vec![0; len]);
         Wallet::send(&caller.context, &address, to, order)
     });
-    join_all(sends)
-        .await
-        .into_iter()
-        .collect::<Result<(), _>>()?;
+    let results = join_all(sends).await;
+    results.into_iter().collect::<Result<(), _>>()?;
     checked_call(caller, &key, Order::Read).await?;
     if let Some(number) = (0..8).find(|number| !is_handled(&caller.context, call, *number)) {
         let detail = format!("message {number} is missing");
@@ -206,22 +215,13 @@ pub(super) async fn overload(caller: &mut Caller) -> Outcome {
     }))
     .await;
     Wallet::call(context, &address, to, Order::Read).await?;
-    for (number, result) in (0..).zip(&results) {
-        if result.is_ok() && !is_handled(context, caller.id, number) {
-            let detail = format!("message {number} is missing");
-            caller.complain(Scope::NoAccident, ACCEPTED_IS_HANDLED, detail);
-        }
-    }
+    check_accepted(caller, Scope::NoAccident, &results);
     Ok(())
 }
 
 /// Makes a wallet fail among deposits, none of which may be lost once it is acknowledged.
 pub(super) async fn flaky(caller: &mut Caller) -> Outcome {
-    let failure = if caller.rng.chance(0.5) {
-        Order::Fail
-    } else {
-        Order::Panic
-    };
+    let failure = failure(caller);
     caller.misbehaves(Wallet::key(FLAKY));
     let orders = [Order::Deposit, Order::Tip, failure, Order::Deposit];
     // The failures of concurrent calls can fail each of these.
@@ -325,11 +325,7 @@ pub(super) async fn publish(caller: &mut Caller) -> Outcome {
 pub(super) async fn local(caller: &mut Caller) -> Outcome {
     let address = System::spawn(&caller.system, Wallet::default).await?;
     let address = address.within(caller.limit);
-    let failure = if caller.rng.chance(0.5) {
-        Order::Fail
-    } else {
-        Order::Panic
-    };
+    let failure = failure(caller);
     let orders = [Order::Tip, failure, Order::Tip, Order::Tip];
     let key = caller.own_name();
     let call = |order| Wallet::call(&caller.context, &address, (&key, Route::Local), order);

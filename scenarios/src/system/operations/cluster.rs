@@ -14,20 +14,19 @@ use steadfast::registry::RegistryKey;
 use steadfast::store::{KeyRange, Read, Revoked};
 use steadfast_sim::TestError;
 
-use super::actor::ACCEPTED_IS_HANDLED;
 use super::{Outcome, actor, store};
 use crate::common::{Checks as _, ensure, invariants};
 use crate::system::actors::Wallet;
 use crate::system::caller::{CALL_MAX, CHANGE_IN_EFFECT, Caller};
 use crate::system::drains::DrainResult;
 use crate::system::ledger::simulator;
-use crate::system::messages::{Stamp, announce, check_rejected, is_handled};
+use crate::system::messages::{Stamp, announce, check_rejected};
 use crate::system::misbehaviour::name_of;
 use crate::system::notes::{Note, Route, Scope, Topic};
 use crate::system::placement::{PLACEMENT_APPLIES, was_selected};
 use crate::system::programs::{
     ACCOUNTS, Ending, FLAKY, GROUPS, NAMES, Ping, ROGUES, Request, SERVICES, SINGLETON, Shape,
-    echo_name,
+    account_type, echo_name,
 };
 use crate::system::scripts::Script;
 use crate::system::settings::Deployment;
@@ -132,11 +131,7 @@ pub(super) async fn inspect(caller: &mut Caller) -> Outcome {
     let names = Vec::from_iter(caller.ledger.lock().accounts.keys().cloned());
     let cluster = caller.system.cluster()?;
     for name in &names {
-        let child_type = if name == SINGLETON {
-            SINGLETON
-        } else {
-            ACCOUNTS
-        };
+        let child_type = account_type(name);
         // A kept child that is missing is created again, and then lacks its balance.
         let is_kept = !caller.ledger.lock().short_lived.contains(name);
         if is_kept
@@ -181,8 +176,8 @@ pub(super) async fn flaky(caller: &mut Caller) -> Outcome {
         }
     });
     let messages: Vec<_> = messages.collect();
-    let sends = messages.into_iter().map(|it| address.send(SHORT, it));
-    for sent in join_all(sends).await {
+    let send = |request| address.send(SHORT, request);
+    for sent in join_all(messages.into_iter().map(send)).await {
         caller.context.check_error("send", &sent);
     }
     Ok(())
@@ -271,17 +266,12 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
     }
     // The receiver handles this call after the messages.
     address.call(limit, Request::Deposit).await?;
-    for (index, result) in (0..).zip(&results) {
-        if result.is_ok() && !is_handled(context, call, index) {
-            let scope = if number > KEPT {
-                Scope::Calm
-            } else {
-                Scope::NoAccident
-            };
-            let detail = format!("message {index} is missing");
-            caller.complain(scope, ACCEPTED_IS_HANDLED, detail);
-        }
-    }
+    let scope = if number > KEPT {
+        Scope::Calm
+    } else {
+        Scope::NoAccident
+    };
+    actor::check_accepted(caller, scope, &results);
     Ok(results.into_iter().collect::<Result<(), _>>()?)
 }
 
