@@ -73,6 +73,7 @@ impl Decision {
 /// # })?;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
+#[derive(Clone)]
 pub struct Consensus<R: Runtime = AnyRuntime> {
     instance: Instance,
     runtime: PhantomData<fn() -> R>,
@@ -122,14 +123,6 @@ impl<R: Runtime> Consensus<R> {
     /// Dropping the future has no effect.
     pub async fn learn(&self, within: Duration) -> Result<Option<Decision>, ConsensusError> {
         self.instance.learn(within).await
-    }
-}
-
-impl<R: Runtime> Clone for Consensus<R> {
-    fn clone(&self) -> Self {
-        let instance = self.instance.clone();
-        let runtime = PhantomData;
-        Self { instance, runtime }
     }
 }
 

@@ -75,17 +75,10 @@ impl CoordinatorOptions {
 /// Its supervisor runs one process per session and one that removes withdrawn requests.
 /// When it stops, its sessions are closed, everything held under them is lost, and waiters
 /// receive an error.
+#[derive(Clone)]
 pub struct Coordinator<R: Runtime = AnyRuntime> {
     shared: Arc<Shared>,
     node: Node<R>,
-}
-
-impl<R: Runtime> Clone for Coordinator<R> {
-    fn clone(&self) -> Self {
-        let shared = self.shared.clone();
-        let node = self.node.clone();
-        Self { shared, node }
-    }
 }
 
 impl<R: Runtime> Coordinator<R> {

@@ -50,13 +50,8 @@ use crate::types::Member;
 ///     Ok(())
 /// }
 /// ```
+#[derive(Clone)]
 pub struct Membership<R: Runtime = AnyRuntime>(Arc<Hub>, PhantomData<fn() -> R>);
-
-impl<R: Runtime> Clone for Membership<R> {
-    fn clone(&self) -> Self {
-        Self(self.0.clone(), PhantomData)
-    }
-}
 
 impl<R: Runtime> Membership<R> {
     /// Creates the membership of one incarnation of a node. It is inactive until its driver

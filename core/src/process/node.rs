@@ -73,13 +73,8 @@ struct Shared {
 ///     Ok(())
 /// }
 /// ```
+#[derive(Clone)]
 pub struct Node<R: Runtime = AnyRuntime>(Arc<Shared>, PhantomData<fn() -> R>);
-
-impl<R: Runtime> Clone for Node<R> {
-    fn clone(&self) -> Self {
-        self.cast()
-    }
-}
 
 /// An error spawning a process. The call had no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -56,6 +56,7 @@ use crate::store::Key;
 /// # })?;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
+#[derive(Clone)]
 pub struct Counter<R: Runtime = AnyRuntime> {
     shared: SharedCounter,
     runtime: PhantomData<fn() -> R>,
@@ -127,14 +128,6 @@ impl<R: Runtime> Counter<R> {
         let change = Change::Set { expected, value };
         self.shared.change(change, within).await?;
         Ok(())
-    }
-}
-
-impl<R: Runtime> Clone for Counter<R> {
-    fn clone(&self) -> Self {
-        let shared = self.shared.clone();
-        let runtime = PhantomData;
-        Self { shared, runtime }
     }
 }
 

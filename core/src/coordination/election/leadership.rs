@@ -25,17 +25,12 @@ use crate::types::{FencingToken, LossCause};
 /// not [revoked in the store](Session#lost-sessions). A leader that is paused or does not
 /// check will not notice, so pass the [`term`](Self::term) as a fencing token to every
 /// resource it writes to.
+#[derive(Clone)]
 #[must_use = "a leader leads as long as its leadership exists"]
 pub struct Leadership<R: Runtime = AnyRuntime> {
     state: Arc<LeadershipState>,
     // Dropped last: it may be the last handle that keeps the session open.
     session: Session<R>,
-}
-
-impl<R: Runtime> Clone for Leadership<R> {
-    fn clone(&self) -> Self {
-        Self::new(self.state.clone(), &self.session)
-    }
 }
 
 impl<R: Runtime> Leadership<R> {

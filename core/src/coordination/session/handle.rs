@@ -72,13 +72,8 @@ impl Drop for CloseOnDrop {
 ///     Ok(())
 /// }
 /// ```
+#[derive(Clone)]
 pub struct Session<R: Runtime = AnyRuntime>(Arc<CloseOnDrop>, PhantomData<fn() -> R>);
-
-impl<R: Runtime> Clone for Session<R> {
-    fn clone(&self) -> Self {
-        self.cast()
-    }
-}
 
 impl Session {
     /// Creates the first handle of a session that `process` renews.

@@ -86,6 +86,7 @@ impl Equivalent<StoredKey> for ByHash {
 
 /// A stored key with its hash. Neither resizing the map nor looking up a short key
 /// dereferences a pointer.
+#[derive(PartialEq, Eq)]
 struct StoredKey {
     hash: u64,
     inline: InlineKey,
@@ -109,14 +110,6 @@ impl StoredKey {
         key.is_some_and(|key| *key.name == *probe.name && *key.scope == *probe.scope)
     }
 }
-
-impl PartialEq for StoredKey {
-    fn eq(&self, other: &Self) -> bool {
-        self.hash == other.hash && self.inline == other.inline && self.long == other.long
-    }
-}
-
-impl Eq for StoredKey {}
 
 impl Hash for StoredKey {
     fn hash<S: Hasher>(&self, state: &mut S) {

@@ -65,22 +65,12 @@ pub struct RequestCounts {
 
 /// Sends requests and dispatches their responses. Cheap to clone. The port is released when
 /// the last clone is dropped.
+#[derive(Clone)]
 pub struct Requester<N> {
     network: N,
     port: Port,
     limits: RequestLimits,
     dispatcher: Arc<Dispatcher>,
-}
-
-impl<N: Clone> Clone for Requester<N> {
-    fn clone(&self) -> Self {
-        Self {
-            network: self.network.clone(),
-            port: self.port,
-            limits: self.limits,
-            dispatcher: self.dispatcher.clone(),
-        }
-    }
 }
 
 impl<N> Requester<N>

@@ -50,13 +50,8 @@ use crate::supervision::{Backoff, ChildSpec};
 ///     Ok(())
 /// }
 /// ```
+#[derive(Clone)]
 pub struct RaftStore<R: Runtime = AnyRuntime>(Arc<dyn DynRaftEngine>, PhantomData<fn() -> R>);
-
-impl<R: Runtime> Clone for RaftStore<R> {
-    fn clone(&self) -> Self {
-        Self(self.0.clone(), PhantomData)
-    }
-}
 
 /// The state of one node's member of a replicated store.
 #[derive(Debug, Clone, PartialEq, Eq)]
