@@ -226,16 +226,13 @@ mod tests {
         }
     }
 
-    #[test]
-    fn sleep_of_a_system_task_completes_soon_after_resume() {
-        let executor = Builder::new_current_thread().enable_time().build().unwrap();
-        executor.block_on(async {
-            let clock = TokioClock::new(Handle::current(), Some(Handle::current()));
-            let mut sleep = pin!(clock.sleep_until(clock.now() + HOUR));
-            assert!(sleep.as_mut().now_or_never().is_none());
-            clock.simulate_suspend(HOUR);
-            // Without the recheck, this would take an hour.
-            sleep.await;
-        });
+    #[tokio::test]
+    async fn sleep_of_a_system_task_completes_soon_after_resume() {
+        let clock = TokioClock::new(Handle::current(), Some(Handle::current()));
+        let mut sleep = pin!(clock.sleep_until(clock.now() + HOUR));
+        assert!(sleep.as_mut().now_or_never().is_none());
+        clock.simulate_suspend(HOUR);
+        // Without the recheck, this would take an hour.
+        sleep.await;
     }
 }

@@ -92,18 +92,16 @@ fn byte_order_marks_are_ignored() {
     assert_eq!(load(&root, &issued, "shop").err(), None);
 }
 
-#[test]
-fn nodes_connect_with_a_wildcard_certificate() {
-    on_tokio(async {
-        let directory = tempfile::tempdir().unwrap();
-        let root = Authority::new("ours");
-        let issued = issue(&root.issuer, &named("*.shop"));
-        let files = |node| root.install(directory.path(), node, &issued);
-        let network = async |node| shop().await.tls(files(node));
-        let mut cluster = Exchange::start([network(ONE).await, network(TWO).await]);
-        cluster.step().await;
-        cluster.check().await;
-    });
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_connect_with_a_wildcard_certificate() {
+    let directory = tempfile::tempdir().unwrap();
+    let root = Authority::new("ours");
+    let issued = issue(&root.issuer, &named("*.shop"));
+    let files = |node| root.install(directory.path(), node, &issued);
+    let network = async |node| shop().await.tls(files(node));
+    let mut cluster = Exchange::start([network(ONE).await, network(TWO).await]);
+    cluster.step().await;
+    cluster.check().await;
 }
 
 #[test]
@@ -161,38 +159,36 @@ async fn status_with(system: &System, incidents: usize, warnings: usize) -> Stat
     status.expect("the status changes")
 }
 
-#[test]
-fn expiring_and_unusable_certificates_appear_in_the_status_until_they_are_renewed() {
-    on_tokio(async {
-        let directory = tempfile::tempdir().unwrap();
-        let root = Authority::new("ours");
-        let now = build(TWO, shop().await).unix_time();
-        let end = Duration::from_secs(now.as_secs()) + 48 * HOUR;
-        let issued = root.issue_until("n1.shop", end);
-        let files = root.install(directory.path(), ONE, &issued);
-        let builder = System::builder().peers([(1, "127.0.0.1:0")]);
-        let builder = builder.configure(|config| config.cluster = "shop".into());
-        let system = builder.tls(files.clone()).start().await.unwrap();
-        let status = status_with(&system, 1, 1).await;
-        assert_eq!(status.certificate.unwrap().expires_at, end);
-        assert!(status.incidents[0].what.contains("expires soon"));
-        assert!(status.ready.ok);
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn expiring_and_unusable_certificates_appear_in_the_status_until_they_are_renewed() {
+    let directory = tempfile::tempdir().unwrap();
+    let root = Authority::new("ours");
+    let now = build(TWO, shop().await).unix_time();
+    let end = Duration::from_secs(now.as_secs()) + 48 * HOUR;
+    let issued = root.issue_until("n1.shop", end);
+    let files = root.install(directory.path(), ONE, &issued);
+    let builder = System::builder().peers([(1, "127.0.0.1:0")]);
+    let builder = builder.configure(|config| config.cluster = "shop".into());
+    let system = builder.tls(files.clone()).start().await.unwrap();
+    let status = status_with(&system, 1, 1).await;
+    assert_eq!(status.certificate.unwrap().expires_at, end);
+    assert!(status.incidents[0].what.contains("expires soon"));
+    assert!(status.ready.ok);
 
-        let [foreign, _] = Authority::new("theirs").issue("n1.shop", 4000);
-        let replacement = directory.path().join("replacement");
-        std::fs::write(&replacement, foreign).unwrap();
-        std::fs::rename(replacement, &files.certificate).unwrap();
-        let status = status_with(&system, 2, 2).await;
-        let error = status.certificate.unwrap().reload_error.unwrap();
-        assert!(error.contains("unknown certificate authority"), "{error}");
-        assert!(status.incidents[1].what.contains(&*error));
+    let [foreign, _] = Authority::new("theirs").issue("n1.shop", 4000);
+    let replacement = directory.path().join("replacement");
+    std::fs::write(&replacement, foreign).unwrap();
+    std::fs::rename(replacement, &files.certificate).unwrap();
+    let status = status_with(&system, 2, 2).await;
+    let error = status.certificate.unwrap().reload_error.unwrap();
+    assert!(error.contains("unknown certificate authority"), "{error}");
+    assert!(status.incidents[1].what.contains(&*error));
 
-        // The same key is used again, so that only one file changes.
-        let key = KeyPair::from_pem(&issued[1]).unwrap();
-        let renewed = named("n1.shop").signed_by(&key, &root.issuer).unwrap();
-        root.install(directory.path(), ONE, &[renewed.pem(), issued[1].clone()]);
-        let status = status_with(&system, 2, 0).await;
-        assert!(status.certificate.unwrap().expires_at > end);
-        assert!(system.stop().await);
-    });
+    // The same key is used again, so that only one file changes.
+    let key = KeyPair::from_pem(&issued[1]).unwrap();
+    let renewed = named("n1.shop").signed_by(&key, &root.issuer).unwrap();
+    root.install(directory.path(), ONE, &[renewed.pem(), issued[1].clone()]);
+    let status = status_with(&system, 2, 0).await;
+    assert!(status.certificate.unwrap().expires_at > end);
+    assert!(system.stop().await);
 }

@@ -29,7 +29,7 @@ use super::limits::Limits;
 use super::{TcpNetwork, frame};
 use crate::runtime::tokio::TokioRuntime;
 use crate::runtime::tokio::tests::contract::bind_again;
-use crate::runtime::tokio::tests::{on_current_thread, on_tokio};
+use crate::runtime::tokio::tests::on_current_thread;
 use crate::runtime::{Clock, Inbox, Message, Network, NodeId, Port, SendError, timeout};
 use crate::testing::Log;
 
@@ -180,177 +180,155 @@ impl Relay {
 /// Short enough to keep tests fast, but far above loopback latency.
 const SILENCE: Duration = Duration::from_millis(400);
 
-#[test]
-fn cut_path_is_detected_and_reconnected_after_it_heals() {
-    on_tokio(async {
-        let one = listen().await.silence_limit(SILENCE);
-        let two = listen().await;
-        let relay = Relay::default();
-        let address = relay.start(two.local_address()).await;
-        let one = build(ONE, one.peer(TWO, address));
-        let (_two, mut inbox, _) = receiver(TWO, two);
-        send_until_received(&one, TWO, &mut inbox).await;
-        relay.cut.store(true, Ordering::Relaxed);
-        let before = relay.connections.load(Ordering::Relaxed);
-        // The second connection is attempted because the first gets no response either.
-        while relay.connections.load(Ordering::Relaxed) < before + 2 {
-            one.send(TWO, PORT, b"lost".to_vec()).unwrap();
-            one.sleep(Duration::from_millis(5)).await;
-        }
-        relay.cut.store(false, Ordering::Relaxed);
-        while send_until_received(&one, TWO, &mut inbox).await.payload != b"again" {}
-    });
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cut_path_is_detected_and_reconnected_after_it_heals() {
+    let one = listen().await.silence_limit(SILENCE);
+    let two = listen().await;
+    let relay = Relay::default();
+    let address = relay.start(two.local_address()).await;
+    let one = build(ONE, one.peer(TWO, address));
+    let (_two, mut inbox, _) = receiver(TWO, two);
+    send_until_received(&one, TWO, &mut inbox).await;
+    relay.cut.store(true, Ordering::Relaxed);
+    let before = relay.connections.load(Ordering::Relaxed);
+    // The second connection is attempted because the first gets no response either.
+    while relay.connections.load(Ordering::Relaxed) < before + 2 {
+        one.send(TWO, PORT, b"lost".to_vec()).unwrap();
+        one.sleep(Duration::from_millis(5)).await;
+    }
+    relay.cut.store(false, Ordering::Relaxed);
+    while send_until_received(&one, TWO, &mut inbox).await.payload != b"again" {}
 }
 
-#[test]
-fn silent_connections_are_evicted_and_closed() {
-    on_tokio(async {
-        let two = listen().await.silence_limit(Duration::from_millis(40));
-        let (_two, mut inbox, address) = receiver(TWO, two);
-        let mut vanished = Vec::new();
-        for node in 0..LIMITS.connections_max {
-            let bytes = hello_with(NodeId(100 + node as u32), b"last words");
-            let stream = write_to(address, &bytes).await;
-            assert_eq!(inbox.receive().await.unwrap().payload, b"last words");
-            vanished.push(stream);
-        }
-        let one = build(ONE, listen().await.peer(TWO, address));
-        assert_eq!(send_until_received(&one, TWO, &mut inbox).await.from, ONE);
-        for mut stream in vanished {
-            assert_eq!(stream.read(&mut [0]).await.unwrap_or(0), 0);
-        }
-    });
-}
-
-#[test]
-fn peer_that_claims_the_listeners_id_is_rejected() {
-    on_tokio(async {
-        let (one, _two, addresses) = pair().await;
-        let mut inbox = one.bind(PORT, 64).unwrap();
-        let mut stream = write_to(addresses[0], &hello_with(ONE, b"from another n1")).await;
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn silent_connections_are_evicted_and_closed() {
+    let two = listen().await.silence_limit(Duration::from_millis(40));
+    let (_two, mut inbox, address) = receiver(TWO, two);
+    let mut vanished = Vec::new();
+    for node in 0..LIMITS.connections_max {
+        let bytes = hello_with(NodeId(100 + node as u32), b"last words");
+        let stream = write_to(address, &bytes).await;
+        assert_eq!(inbox.receive().await.unwrap().payload, b"last words");
+        vanished.push(stream);
+    }
+    let one = build(ONE, listen().await.peer(TWO, address));
+    assert_eq!(send_until_received(&one, TWO, &mut inbox).await.from, ONE);
+    for mut stream in vanished {
         assert_eq!(stream.read(&mut [0]).await.unwrap_or(0), 0);
-        assert_eq!(inbox.try_receive(), None);
-    });
+    }
 }
 
-#[test]
-fn messages_of_one_connection_arrive_in_order_with_their_sender() {
-    on_tokio(async {
-        let (one, two, _) = pair().await;
-        let mut inbox = two.bind(PORT, 2_000).unwrap();
-        for number in 0..1_000_u32 {
-            let payload = vec![number as u8; number as usize];
-            one.send(TWO, PORT, payload).unwrap();
-        }
-        for number in 0..1_000_u32 {
-            let message = inbox.receive().await.unwrap();
-            assert_eq!(message.from, ONE);
-            assert_eq!(message.payload, vec![number as u8; number as usize]);
-        }
-    });
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn peer_that_claims_the_listeners_id_is_rejected() {
+    let (one, _two, addresses) = pair().await;
+    let mut inbox = one.bind(PORT, 64).unwrap();
+    let mut stream = write_to(addresses[0], &hello_with(ONE, b"from another n1")).await;
+    assert_eq!(stream.read(&mut [0]).await.unwrap_or(0), 0);
+    assert_eq!(inbox.try_receive(), None);
 }
 
-#[test]
-fn node_sends_to_itself_without_an_address() {
-    on_tokio(async {
-        let one = build(ONE, listen().await);
-        let mut inbox = one.bind(PORT, 1).unwrap();
-        one.send(ONE, PORT, vec![7]).unwrap();
-        assert_eq!(inbox.receive().await.unwrap().from, ONE);
-        let unknown = one.send(NodeId(9), PORT, vec![7]);
-        assert_eq!(unknown, Err(SendError::Unreachable { peer: NodeId(9) }));
-    });
-}
-
-#[test]
-fn stopped_peer_is_unreachable_until_it_restarts() {
-    on_tokio(async {
-        let (one, two, addresses) = pair().await;
-        let mut inbox = two.bind(PORT, 64).unwrap();
-        send_until_received(&one, TWO, &mut inbox).await;
-        two.close().await;
-        send_until_unreachable(&one, TWO).await;
-
-        let (_two, mut inbox, _) = receiver(TWO, bind_again(addresses[1]).await);
-        let message = send_until_received(&one, TWO, &mut inbox).await;
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn messages_of_one_connection_arrive_in_order_with_their_sender() {
+    let (one, two, _) = pair().await;
+    let mut inbox = two.bind(PORT, 2_000).unwrap();
+    for number in 0..1_000_u32 {
+        let payload = vec![number as u8; number as usize];
+        one.send(TWO, PORT, payload).unwrap();
+    }
+    for number in 0..1_000_u32 {
+        let message = inbox.receive().await.unwrap();
         assert_eq!(message.from, ONE);
-        assert_eq!(one.send(TWO, PORT, Vec::new()), Ok(()));
-    });
+        assert_eq!(message.payload, vec![number as u8; number as usize]);
+    }
 }
 
-#[test]
-fn restarted_peer_is_reachable_as_soon_as_it_sends() {
-    on_tokio(async {
-        let (one, two, addresses) = pair().await;
-        let mut at_one = one.bind(PORT, 4).unwrap();
-        two.close().await;
-        drop(two);
-        send_until_unreachable(&one, TWO).await;
-        let network = bind_again(addresses[1]).await.peer(ONE, addresses[0]);
-        let two = build(TWO, network);
-        let mut at_two = two.bind(PORT, 4).unwrap();
-        two.send(ONE, PORT, b"here again".to_vec()).unwrap();
-        assert_eq!(at_one.receive().await.unwrap().payload, b"here again");
-        one.send(TWO, PORT, b"welcome".to_vec()).unwrap();
-        assert_eq!(at_two.receive().await.unwrap().payload, b"welcome");
-    });
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_sends_to_itself_without_an_address() {
+    let one = build(ONE, listen().await);
+    let mut inbox = one.bind(PORT, 1).unwrap();
+    one.send(ONE, PORT, vec![7]).unwrap();
+    assert_eq!(inbox.receive().await.unwrap().from, ONE);
+    let unknown = one.send(NodeId(9), PORT, vec![7]);
+    assert_eq!(unknown, Err(SendError::Unreachable { peer: NodeId(9) }));
 }
 
-#[test]
-fn queue_to_a_peer_that_does_not_read_is_bounded() {
-    on_tokio(async {
-        let silent = TcpListener::bind(LOOPBACK).await.unwrap();
-        let one = build(ONE, listen().await.peer(TWO, silent.local_addr().unwrap()));
-        one.send(TWO, PORT, Vec::new()).unwrap();
-        let (_held, _) = silent.accept().await.unwrap();
-        let rejected = (0..10_000).find_map(|_| one.send(TWO, PORT, vec![0; 64 << 10]).err());
-        assert_eq!(rejected, Some(SendError::QueueFull { peer: TWO }));
-    });
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stopped_peer_is_unreachable_until_it_restarts() {
+    let (one, two, addresses) = pair().await;
+    let mut inbox = two.bind(PORT, 64).unwrap();
+    send_until_received(&one, TWO, &mut inbox).await;
+    two.close().await;
+    send_until_unreachable(&one, TWO).await;
+
+    let (_two, mut inbox, _) = receiver(TWO, bind_again(addresses[1]).await);
+    let message = send_until_received(&one, TWO, &mut inbox).await;
+    assert_eq!(message.from, ONE);
+    assert_eq!(one.send(TWO, PORT, Vec::new()), Ok(()));
 }
 
-#[test]
-fn dropping_the_runtime_stops_its_tasks() {
-    on_tokio(async {
-        let (one, two, addresses) = pair().await;
-        let mut inbox = two.bind(PORT, 64).unwrap();
-        send_until_received(&one, TWO, &mut inbox).await;
-        drop(two);
-        while inbox.receive().await.is_some() {}
-        assert_eq!(inbox.receive().await, None);
-        send_until_unreachable(&one, TWO).await;
-        // The listener is closed.
-        assert!(TcpStream::connect(addresses[1]).await.is_err());
-    });
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restarted_peer_is_reachable_as_soon_as_it_sends() {
+    let (one, two, addresses) = pair().await;
+    let mut at_one = one.bind(PORT, 4).unwrap();
+    two.close().await;
+    drop(two);
+    send_until_unreachable(&one, TWO).await;
+    let network = bind_again(addresses[1]).await.peer(ONE, addresses[0]);
+    let two = build(TWO, network);
+    let mut at_two = two.bind(PORT, 4).unwrap();
+    two.send(ONE, PORT, b"here again".to_vec()).unwrap();
+    assert_eq!(at_one.receive().await.unwrap().payload, b"here again");
+    one.send(TWO, PORT, b"welcome".to_vec()).unwrap();
+    assert_eq!(at_two.receive().await.unwrap().payload, b"welcome");
 }
 
-#[test]
-fn invalid_bytes_close_only_their_own_connection() {
-    on_tokio(async {
-        let (one, two, addresses) = pair().await;
-        let mut inbox = two.bind(PORT, 64).unwrap();
-        let too_long = [frame::hello(ONE), vec![0xff; 6]].concat();
-        for garbage in [b"GET / HTTP/1.1\r\n\r\n".to_vec(), too_long] {
-            let mut stream = write_to(addresses[1], &garbage).await;
-            // The node closes the connection, with either an EOF or a reset.
-            let mut response = Vec::new();
-            assert_eq!(stream.read_to_end(&mut response).await.unwrap_or(0), 0);
-        }
-        let message = send_until_received(&one, TWO, &mut inbox).await;
-        assert_eq!(message.payload, b"again");
-    });
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn queue_to_a_peer_that_does_not_read_is_bounded() {
+    let silent = TcpListener::bind(LOOPBACK).await.unwrap();
+    let one = build(ONE, listen().await.peer(TWO, silent.local_addr().unwrap()));
+    one.send(TWO, PORT, Vec::new()).unwrap();
+    let (_held, _) = silent.accept().await.unwrap();
+    let rejected = (0..10_000).find_map(|_| one.send(TWO, PORT, vec![0; 64 << 10]).err());
+    assert_eq!(rejected, Some(SendError::QueueFull { peer: TWO }));
 }
 
-#[test]
-fn truncated_frame_is_not_delivered() {
-    on_tokio(async {
-        let (_one, two, addresses) = pair().await;
-        let mut inbox = two.bind(PORT, 64).unwrap();
-        let mut bytes = hello_with(ONE, b"whole");
-        frame::write(&mut bytes, PORT, b"torn");
-        bytes.pop();
-        drop(write_to(addresses[1], &bytes).await);
-        assert_eq!(inbox.receive().await.unwrap().payload, b"whole");
-        two.close().await;
-        assert_eq!(inbox.receive().await, None);
-    });
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dropping_the_runtime_stops_its_tasks() {
+    let (one, two, addresses) = pair().await;
+    let mut inbox = two.bind(PORT, 64).unwrap();
+    send_until_received(&one, TWO, &mut inbox).await;
+    drop(two);
+    while inbox.receive().await.is_some() {}
+    assert_eq!(inbox.receive().await, None);
+    send_until_unreachable(&one, TWO).await;
+    // The listener is closed.
+    assert!(TcpStream::connect(addresses[1]).await.is_err());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn invalid_bytes_close_only_their_own_connection() {
+    let (one, two, addresses) = pair().await;
+    let mut inbox = two.bind(PORT, 64).unwrap();
+    let too_long = [frame::hello(ONE), vec![0xff; 6]].concat();
+    for garbage in [b"GET / HTTP/1.1\r\n\r\n".to_vec(), too_long] {
+        let mut stream = write_to(addresses[1], &garbage).await;
+        // The node closes the connection, with either an EOF or a reset.
+        let mut response = Vec::new();
+        assert_eq!(stream.read_to_end(&mut response).await.unwrap_or(0), 0);
+    }
+    let message = send_until_received(&one, TWO, &mut inbox).await;
+    assert_eq!(message.payload, b"again");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn truncated_frame_is_not_delivered() {
+    let (_one, two, addresses) = pair().await;
+    let mut inbox = two.bind(PORT, 64).unwrap();
+    let mut bytes = hello_with(ONE, b"whole");
+    frame::write(&mut bytes, PORT, b"torn");
+    bytes.pop();
+    drop(write_to(addresses[1], &bytes).await);
+    assert_eq!(inbox.receive().await.unwrap().payload, b"whole");
+    two.close().await;
+    assert_eq!(inbox.receive().await, None);
 }

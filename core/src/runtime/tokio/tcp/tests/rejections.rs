@@ -167,17 +167,15 @@ fn misconfigured_nodes_receive_the_rejection_reason() {
     });
 }
 
-#[test]
-fn node_id_is_reusable_after_its_holder_closes() {
-    on_tokio(async {
-        let (_one, mut inbox, address) = receiver(ONE, listen().await.silence_limit(SILENCE));
-        let start = async || build(TWO, listen().await.peer(ONE, address));
-        let first = start().await;
-        let second = start().await;
-        send_until_received(&first, ONE, &mut inbox).await;
-        first.close().await;
-        send_until_received(&second, ONE, &mut inbox).await;
-    });
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_id_is_reusable_after_its_holder_closes() {
+    let (_one, mut inbox, address) = receiver(ONE, listen().await.silence_limit(SILENCE));
+    let start = async || build(TWO, listen().await.peer(ONE, address));
+    let first = start().await;
+    let second = start().await;
+    send_until_received(&first, ONE, &mut inbox).await;
+    first.close().await;
+    send_until_received(&second, ONE, &mut inbox).await;
 }
 
 /// Opens connections that declare long messages and never complete them.
@@ -192,42 +190,38 @@ async fn slow_nodes(address: SocketAddr) -> Vec<TcpStream> {
     slow
 }
 
-#[test]
-fn concurrent_large_messages_are_bounded() {
-    on_tokio(async {
-        // The connections must not time out during the test.
-        let one = listen().await.silence_limit(Duration::from_secs(600));
-        let address = one.local_address();
-        let one = build(ONE, one);
-        let mut open = slow_nodes(address).await;
-        let ended = async {
-            while open.len() > LIMITS.long_messages_max {
-                one.sleep(Duration::from_millis(5)).await;
-                // Connections that are still open have nothing to read.
-                open.retain(|stream| match stream.try_read(&mut [0]) {
-                    Ok(len) => len > 0,
-                    Err(error) => error.kind() == std::io::ErrorKind::WouldBlock,
-                });
-            }
-        };
-        timeout(&one, 12 * TIMEOUT, ended).await.unwrap();
-    });
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn concurrent_large_messages_are_bounded() {
+    // The connections must not time out during the test.
+    let one = listen().await.silence_limit(Duration::from_secs(600));
+    let address = one.local_address();
+    let one = build(ONE, one);
+    let mut open = slow_nodes(address).await;
+    let ended = async {
+        while open.len() > LIMITS.long_messages_max {
+            one.sleep(Duration::from_millis(5)).await;
+            // Connections that are still open have nothing to read.
+            open.retain(|stream| match stream.try_read(&mut [0]) {
+                Ok(len) => len > 0,
+                Err(error) => error.kind() == std::io::ErrorKind::WouldBlock,
+            });
+        }
+    };
+    timeout(&one, 12 * TIMEOUT, ended).await.unwrap();
 }
 
-#[test]
-fn incomplete_large_messages_time_out() {
-    on_tokio(async {
-        let one = listen().await.silence_limit(Duration::from_millis(100));
-        let (_one, mut inbox, address) = receiver(ONE, one);
-        let slow = slow_nodes(address).await;
-        let two = build(TWO, listen().await.peer(ONE, address));
-        let long = vec![7; two.payload_len_max()];
-        two.send(ONE, PORT, long.clone()).unwrap();
-        assert_eq!(inbox.receive().await.unwrap().payload, long);
-        for mut stream in slow {
-            assert_eq!(stream.read(&mut [0]).await.unwrap_or(0), 0);
-        }
-    });
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn incomplete_large_messages_time_out() {
+    let one = listen().await.silence_limit(Duration::from_millis(100));
+    let (_one, mut inbox, address) = receiver(ONE, one);
+    let slow = slow_nodes(address).await;
+    let two = build(TWO, listen().await.peer(ONE, address));
+    let long = vec![7; two.payload_len_max()];
+    two.send(ONE, PORT, long.clone()).unwrap();
+    assert_eq!(inbox.receive().await.unwrap().payload, long);
+    for mut stream in slow {
+        assert_eq!(stream.read(&mut [0]).await.unwrap_or(0), 0);
+    }
 }
 
 #[test]

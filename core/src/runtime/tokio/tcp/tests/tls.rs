@@ -122,44 +122,42 @@ fn nodes_with_mismatched_tls_settings_receive_the_reason() {
     });
 }
 
-#[test]
-fn mismatched_tls_files_fail_the_build() {
-    on_tokio(async {
-        let files = tempfile::tempdir().unwrap();
-        let authority = Authority::new("ours");
-        let other = Authority::new("theirs");
-        let [certificate, key] = authority.issue("n1.shop", YEAR);
-        let [expired, its_key] = authority.issue("n1.shop", 2000);
-        let [_, other_key] = authority.issue("n1.shop", YEAR);
-        let (ours, theirs) = (&authority.certificate, &other.certificate);
-        let cases = [
-            (
-                [theirs, &certificate, &key],
-                "an unknown certificate authority",
-            ),
-            ([ours, &expired, &its_key], "the certificate has expired"),
-            ([ours, &certificate, &other_key], "does not belong to"),
-            ([ours, &key, &key], "the file contains no certificate"),
-        ];
-        let start = async |files: TlsFiles, node| {
-            let network = shop().await.tls(files);
-            let built = TokioRuntime::builder(node).tcp_network(network).build();
-            match built {
-                Err(BuildError::Certificate { problem, .. }) => problem,
-                other => panic!("{other:?}"),
-            }
-        };
-        for (contents, expected) in cases {
-            let problem = start(write(files.path(), ONE, contents), ONE).await;
-            assert!(problem.contains(expected), "{problem}");
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn mismatched_tls_files_fail_the_build() {
+    let files = tempfile::tempdir().unwrap();
+    let authority = Authority::new("ours");
+    let other = Authority::new("theirs");
+    let [certificate, key] = authority.issue("n1.shop", YEAR);
+    let [expired, its_key] = authority.issue("n1.shop", 2000);
+    let [_, other_key] = authority.issue("n1.shop", YEAR);
+    let (ours, theirs) = (&authority.certificate, &other.certificate);
+    let cases = [
+        (
+            [theirs, &certificate, &key],
+            "an unknown certificate authority",
+        ),
+        ([ours, &expired, &its_key], "the certificate has expired"),
+        ([ours, &certificate, &other_key], "does not belong to"),
+        ([ours, &key, &key], "the file contains no certificate"),
+    ];
+    let start = async |files: TlsFiles, node| {
+        let network = shop().await.tls(files);
+        let built = TokioRuntime::builder(node).tcp_network(network).build();
+        match built {
+            Err(BuildError::Certificate { problem, .. }) => problem,
+            other => panic!("{other:?}"),
         }
-        let of_one = authority.files(files.path(), ONE);
-        let problem = start(of_one, TWO).await;
-        assert!(problem.contains("n2.shop"), "{problem}");
-        let missing = TlsFiles::new("nowhere.pem", "n1.pem", "n1.key");
-        let problem = start(missing, ONE).await;
-        assert!(problem.contains("No such file"), "{problem}");
-    });
+    };
+    for (contents, expected) in cases {
+        let problem = start(write(files.path(), ONE, contents), ONE).await;
+        assert!(problem.contains(expected), "{problem}");
+    }
+    let of_one = authority.files(files.path(), ONE);
+    let problem = start(of_one, TWO).await;
+    assert!(problem.contains("n2.shop"), "{problem}");
+    let missing = TlsFiles::new("nowhere.pem", "n1.pem", "n1.key");
+    let problem = start(missing, ONE).await;
+    assert!(problem.contains("No such file"), "{problem}");
 }
 
 #[test]
@@ -216,32 +214,30 @@ fn certificate_that_expires_soon_logs_a_warning() {
     });
 }
 
-#[test]
-fn cluster_migrates_to_tls_node_by_node() {
-    on_tokio(async {
-        let files = tempfile::tempdir().unwrap();
-        let authority = Authority::new("ours");
-        let tls = |node, optional| {
-            let mut files = authority.files(files.path(), node);
-            files.optional = optional;
-            Some(files)
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cluster_migrates_to_tls_node_by_node() {
+    let files = tempfile::tempdir().unwrap();
+    let authority = Authority::new("ours");
+    let tls = |node, optional| {
+        let mut files = authority.files(files.path(), node);
+        files.optional = optional;
+        Some(files)
+    };
+    // The configuration of the two nodes at each step.
+    let steps = [
+        (None, tls(TWO, true)),
+        (tls(ONE, true), tls(TWO, true)),
+        (tls(ONE, true), tls(TWO, false)),
+        (tls(ONE, false), tls(TWO, false)),
+    ];
+    for (one, two) in steps {
+        let network = async |files: Option<TlsFiles>| match files {
+            None => shop().await,
+            Some(files) => shop().await.tls(files),
         };
-        // The configuration of the two nodes at each step.
-        let steps = [
-            (None, tls(TWO, true)),
-            (tls(ONE, true), tls(TWO, true)),
-            (tls(ONE, true), tls(TWO, false)),
-            (tls(ONE, false), tls(TWO, false)),
-        ];
-        for (one, two) in steps {
-            let network = async |files: Option<TlsFiles>| match files {
-                None => shop().await,
-                Some(files) => shop().await.tls(files),
-            };
-            let (one, two, _) = pair_on(network(one).await, network(two).await);
-            let mut inboxes = [&one, &two].map(|node| node.bind(PORT, 64).unwrap());
-            send_until_received(&one, TWO, &mut inboxes[1]).await;
-            send_until_received(&two, ONE, &mut inboxes[0]).await;
-        }
-    });
+        let (one, two, _) = pair_on(network(one).await, network(two).await);
+        let mut inboxes = [&one, &two].map(|node| node.bind(PORT, 64).unwrap());
+        send_until_received(&one, TWO, &mut inboxes[1]).await;
+        send_until_received(&two, ONE, &mut inboxes[0]).await;
+    }
 }
