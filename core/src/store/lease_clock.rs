@@ -150,12 +150,9 @@ mod tests {
     use super::*;
     use crate::store::limits::Limits;
     use crate::store::machine::Command;
+    use crate::testing::at;
 
     const TTL: Duration = Duration::from_secs(10);
-
-    fn at(seconds: u64) -> Timestamp {
-        Timestamp::ZERO + Duration::from_secs(seconds)
-    }
 
     fn clock(leases: &[u64]) -> LeaseClock {
         let mut clock = LeaseClock::default();

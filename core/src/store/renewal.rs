@@ -117,12 +117,9 @@ impl Renewal {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::at;
 
     const TTL: Duration = Duration::from_secs(9);
-
-    fn at(seconds: u64) -> Timestamp {
-        Timestamp::ZERO + Duration::from_secs(seconds)
-    }
 
     #[test]
     fn renewals_are_a_third_of_the_ttl_apart() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use steadfast::runtime::{Clock as _, timeout};
 use steadfast::store::{KeyRange, Read, ReadError, WatchError};
 
-use super::server::{Server, connect, serving, wait_until_serving, with_etcd, with_serving};
+use super::server::{Server, connect, wait_until_serving, with_server, with_serving};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -16,9 +16,7 @@ fn default_server() -> Server {
 
 #[test]
 fn quiet_watch_survives_a_compaction_and_a_restart() {
-    with_etcd(async {
-        let mut server = default_server();
-        let (node, _) = serving(&server).await;
+    with_server(default_server, async |mut server, node, _| {
         let status = server.client().await.status().await.unwrap();
         let version = status.version().split('.').flat_map(str::parse);
         let version: Vec<u32> = version.collect();
@@ -56,9 +54,7 @@ fn quiet_watch_survives_a_compaction_and_a_restart() {
 
 #[test]
 fn slow_watch_skips_no_change_that_the_member_has_queued() {
-    with_etcd(async {
-        let server = default_server();
-        let (node, store) = serving(&server).await;
+    with_server(default_server, async |_server, node, store| {
         let mut watch = store.watch(KeyRange::all()).await.unwrap();
         let progress_is_due = node.runtime().sleep(Duration::from_secs(2));
         // These exceed the stream's flow control window, so most of them wait in the member.

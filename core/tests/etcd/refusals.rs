@@ -11,8 +11,8 @@ use steadfast::store::etcd::{EtcdOptions, EtcdStore};
 use steadfast::store::{KeyRange, Read, Revision, Store, TransactError, Unknown};
 
 use super::server::{
-    Server, access, assert_not_ready, configured, connect, node, serving, session,
-    wait_until_serving, with_etcd, with_server, with_serving,
+    Server, access, assert_not_ready, configured, connect, node, session, wait_until_serving,
+    with_etcd, with_server, with_serving,
 };
 use super::sharing::Account;
 
@@ -78,9 +78,7 @@ async fn free_space(servers: &[Server], store: &Store) {
 
 #[test]
 fn full_store_reports_an_unknown_outcome_and_the_remedy() {
-    with_etcd(async {
-        let server = small();
-        let (_node, store) = serving(&server).await;
+    with_server(small, async |server, _node, store| {
         let rejected = fill(&store).await;
         let granted = store.grant(TIMEOUT).await.unwrap_err().to_string();
         assert!(granted.contains("outcome is unknown"), "{granted}");
@@ -167,9 +165,7 @@ fn history_above_half_of_the_quota_is_reported_once_until_it_is_compacted() {
 
 #[test]
 fn lock_rejected_by_a_full_store_is_free_once_there_is_space() {
-    with_etcd(async {
-        let server = small();
-        let (first_node, store) = serving(&server).await;
+    with_server(small, async |server, first_node, store| {
         let nodes = [first_node, node()];
         let one = session(&nodes[0], connect(&nodes[0], [&server]), TIMEOUT / 4).await;
         let two = session(&nodes[1], connect(&nodes[1], [&server]), TIMEOUT / 4).await;
