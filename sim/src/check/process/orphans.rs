@@ -54,6 +54,7 @@ invariants! {
 /// A raw task is aborted when its handle is dropped, but terminates only at its next poll.
 /// It therefore has a grace period of 50 ms of simulated time, extended on a slow or paused
 /// node. Memory is bounded by the number of live processes and tasks.
+#[derive(Default)]
 pub struct Orphans {
     nodes: BTreeMap<NodeId, NodeState>,
     /// The ends of the grace periods of raw tasks.
@@ -313,12 +314,6 @@ impl Orphans {
             }
             NodeEvent::Paused | NodeEvent::Resumed | NodeEvent::Stopping { .. } => {}
         }
-    }
-}
-
-impl Default for Orphans {
-    fn default() -> Self {
-        Self::new()
     }
 }
 

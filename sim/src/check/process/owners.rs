@@ -17,6 +17,7 @@ invariants! {
 }
 
 /// The live processes that are not being stopped.
+#[derive(Default)]
 pub(super) struct Owners {
     running: BTreeMap<ProcessId, Running>,
     due: Deadlines<ProcessId>,

@@ -26,6 +26,7 @@ use crate::trace::{Record, TraceEvent};
 /// starting or stopping. A supervisor that is killed, or whose node crashes, is exempt.
 /// A restart for a lost or unavailable name may go uncounted if it is delayed by at least 100 ms.
 /// Memory is bounded by the restarts in one period and the number of children.
+#[derive(Default)]
 pub struct RestartBudget {
     counts: RestartCounts,
     rules: RestartRules,
@@ -43,12 +44,6 @@ impl RestartBudget {
             pending: PendingRestarts::new(),
             clocks: ClockTolerance::new(),
         }
-    }
-}
-
-impl Default for RestartBudget {
-    fn default() -> Self {
-        Self::new()
     }
 }
 
