@@ -121,10 +121,7 @@ pub enum ProcessProblem {
 pub fn report_process(runtime: &SimRuntime, name: &str, problem: ProcessProblem, detail: &str) {
     let (shared, node) = (&runtime.0.shared, runtime.0.node);
     let mut state = shared.lock();
-    let checks_tasks = shared
-        .policy
-        .as_ref()
-        .is_some_and(|policy| policy.checks_tasks);
+    let checks_tasks = shared.checks_tasks();
     let (problem, part, applies) = match problem {
         ProcessProblem::Killed => (Problem::KilledChild, "signals", true),
         ProcessProblem::FailedThread => (
@@ -146,12 +143,7 @@ pub fn report_process(runtime: &SimRuntime, name: &str, problem: ProcessProblem,
 /// error cannot show that, so `check_tasks` always does.
 pub fn on_disk_error(runtime: &SimRuntime, has_grown: bool) {
     let shared = &runtime.0.shared;
-    if has_grown
-        || shared
-            .policy
-            .as_ref()
-            .is_some_and(|policy| policy.checks_tasks)
-    {
+    if has_grown || shared.checks_tasks() {
         observe(shared, Observation::DiskError(runtime.0.node));
     }
 }

@@ -15,7 +15,6 @@ use super::incident::{Incident, Incidents};
 use super::runtime::{Census, Shared, SimRuntime, nanoseconds};
 use crate::check::{LedgerEntry, Obligation};
 use crate::plan::Plan;
-use crate::trace::{RunEvent, TraceEvent};
 
 /// A handle to the simulated world. Cheap to clone.
 ///
@@ -211,8 +210,7 @@ impl World {
     pub fn note(&self, text: impl Into<Label>) {
         let text = text.into();
         let now = self.shared.now();
-        let event = TraceEvent::Run(RunEvent::Note { text });
-        self.shared.lock().record(now, None, event);
+        self.shared.lock().record_note(now, None, text);
     }
 
     /// Records a note with a typed value; see [`SimRuntime::fact`].

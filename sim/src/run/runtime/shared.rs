@@ -71,6 +71,13 @@ impl Shared {
         self.backend.is_simulated()
     }
 
+    /// Returns `true` if the run belongs to a test that has called `check_tasks`.
+    pub(crate) fn checks_tasks(&self) -> bool {
+        self.policy
+            .as_ref()
+            .is_some_and(|policy| policy.checks_tasks)
+    }
+
     /// Records the text of a fact as a note, and passes its value to the checkers.
     pub(crate) fn record_fact<F>(&self, node: Option<NodeId>, fact: F)
     where

@@ -206,6 +206,11 @@ impl State {
         self.running_task(host).unwrap_or_else(|| other.into())
     }
 
+    /// Records a note, like any other [event](Self::record).
+    pub(crate) fn record_note(&mut self, now: u64, node: Option<NodeId>, text: Label) {
+        self.record(now, node, TraceEvent::Run(RunEvent::Note { text }));
+    }
+
     /// Records an event and schedules the episode starts and ends that it triggers.
     pub(crate) fn record(&mut self, now: u64, node: Option<NodeId>, event: TraceEvent) {
         if self.journal.is_closed() {

@@ -19,7 +19,7 @@ use crate::run::runtime::annotate::annotate;
 use crate::run::runtime::faults::is_disk_stalled;
 use crate::run::runtime::network::{NOTES_PAYLOADS, transfer_time};
 use crate::run::runtime::{NodeInstance, SimRuntime, State, delay_time};
-use crate::trace::{RunEvent, TraceEvent};
+use crate::trace::TraceEvent;
 
 /// The latency of an operation on a healthy disk.
 pub(super) const OPERATION_TIME: Duration = Duration::from_micros(50);
@@ -153,8 +153,7 @@ pub(crate) fn corrupt(state: &mut State, now: u64, episode: u32, node: NodeId, h
     disk.tree.at(now);
     if let Some(text) = corrupt_file(disk, key, how) {
         state.mark_effective(now, episode);
-        let text = text.into();
-        state.record(now, Some(node), TraceEvent::Run(RunEvent::Note { text }));
+        state.record_note(now, Some(node), text.into());
     }
 }
 

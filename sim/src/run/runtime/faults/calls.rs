@@ -14,7 +14,6 @@ use crate::record::Outcome;
 use crate::run::panic::{latest_panic, panic_location};
 use crate::run::runtime::ownership::{Problem, Site, report};
 use crate::run::runtime::{QueuedEvent, Shared, SimRuntime, State};
-use crate::trace::{RunEvent, TraceEvent};
 
 const CUT: Fault = Fault::Cut { in_flight: true };
 const CRASH: Fault = Fault::Crash { wipe_disk: false };
@@ -167,7 +166,7 @@ fn call(function: &str, scope: Scope<'_>, steps: &[Step]) {
     let own_host = caller.as_ref().map(|caller| caller.0.node);
     if let Err(cause) = apply(&mut state, now, own_host, steps, &targets, &mut commands) {
         let text = format!("{call} has no effect: {cause}").into();
-        state.record(now, None, TraceEvent::Run(RunEvent::Note { text }));
+        state.record_note(now, None, text);
     }
     drop(state);
     for command in commands {

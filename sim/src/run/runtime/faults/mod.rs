@@ -264,8 +264,7 @@ fn lose_page_cache(state: &mut State, now: u64, node: NodeId, incarnation: u32) 
     }
     for text in undone_changes {
         annotate(state, now, node, || ProgramEvent::Undone(text.clone()));
-        let text = text.into();
-        state.record(now, Some(node), TraceEvent::Run(RunEvent::Note { text }));
+        state.record_note(now, Some(node), text.into());
     }
     if is_torn {
         state.mark_effective_on(now, node, |faults| &faults.torn_tail);

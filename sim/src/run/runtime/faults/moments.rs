@@ -7,7 +7,7 @@ use steadfast::runtime::NodeId;
 use crate::run::injector::{Moment, Starts, Subject, generalize, peer};
 use crate::run::runtime::{QueuedEvent, SimRuntime, State};
 use crate::trace::render::without_numbers;
-use crate::trace::{DiskEvent, EventKind, NodeEvent, RunEvent, TraceEvent};
+use crate::trace::{DiskEvent, EventKind, NodeEvent, TraceEvent};
 
 /// Returns whether faults can be aimed at the node. The node of the clients has no moments.
 #[must_use]
@@ -132,7 +132,7 @@ impl State {
 
     fn note_moment(&mut self, now: u64, node: NodeId, kind: &str) {
         let text = format!("a fault starts after {kind}").into();
-        self.record(now, Some(node), TraceEvent::Run(RunEvent::Note { text }));
+        self.record_note(now, Some(node), text);
     }
 
     fn start_aimed(&mut self, now: u64, node: NodeId, peer: Option<NodeId>, starts: Starts) {

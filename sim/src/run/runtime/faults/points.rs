@@ -6,7 +6,6 @@ use crate::fault::ExtendedFault;
 use crate::plan::Key;
 use crate::run::injector::FaultPoints;
 use crate::run::runtime::State;
-use crate::trace::{RunEvent, TraceEvent};
 
 /// The prefixes of the points that belong to another fault than `FaultPoints`.
 const PREFIXES: [(&str, ExtendedFault); 2] = [
@@ -65,7 +64,7 @@ pub(crate) fn fault_point(state: &mut State, now: u64, node: NodeId, name: &'sta
     if is_first {
         state.mark_effective(now, episode);
         let text = format!("the fault point {name} fires").into();
-        state.record(now, Some(node), TraceEvent::Run(RunEvent::Note { text }));
+        state.record_note(now, Some(node), text);
     }
     true
 }

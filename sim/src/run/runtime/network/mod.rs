@@ -23,7 +23,7 @@ use super::ownership::current_task;
 use super::state::State;
 use crate::fault::AnyFault;
 use crate::run::net::packet::SocketPacket;
-use crate::trace::{DropCause, MessageId, NetEvent, RunEvent, TraceEvent};
+use crate::trace::{DropCause, MessageId, NetEvent, TraceEvent};
 
 pub(crate) use bandwidth::{release_throttled, transfer_time};
 pub(crate) use links::Links;
@@ -215,7 +215,7 @@ impl State {
             let len = bytes.len();
             let hash = xxh3_64(bytes);
             let text = format!("{from} sent {len} bytes to {to}:{port}, hash {hash:016x}").into();
-            self.record(now, None, TraceEvent::Run(RunEvent::Note { text }));
+            self.record_note(now, None, text);
         }
         let due = now
             .saturating_add(self.slowed(now, from, delay))

@@ -19,7 +19,7 @@ use crate::run::runtime::ownership::{on_host_error, source, track_program};
 use crate::run::runtime::state::DeadIncarnation;
 use crate::run::runtime::task::{Interest, spawn, wake_on};
 use crate::run::runtime::{QueuedEvent, State, nanoseconds};
-use crate::trace::{NodeEvent, RunEvent, TaskEvent, TraceEvent};
+use crate::trace::{NodeEvent, TaskEvent, TraceEvent};
 
 /// The interval for polling whether a signaled program has exited, in nanoseconds.
 const POLL_INTERVAL: u64 = 1_000_000;
@@ -266,8 +266,7 @@ fn record_exit(state: &mut State, now: u64, node: NodeId, name: &str, error: Opt
         None => format!("{name} has ended"),
         Some(error) => format!("{name} has ended with an error: {error}"),
     };
-    let event = TraceEvent::Run(RunEvent::Note { text: text.into() });
-    state.record(now, Some(node), event);
+    state.record_note(now, Some(node), text.into());
     state
         .event_queue
         .push(now, now, QueuedEvent::ProgramExit(node));

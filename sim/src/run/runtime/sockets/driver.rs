@@ -1,13 +1,24 @@
 //! Runs operations of the socket layer, and applies their events to the world.
 
+use std::io;
 use std::task::Waker;
+
+use steadfast::runtime::{Identity, NodeId};
 
 use super::inspect::on_connection;
 use crate::run::net::event::SocketEvent;
-use crate::run::net::kernel::Kernel;
+use crate::run::net::kernel::{Kernel, crashed};
 use crate::run::runtime::annotate::annotate;
 use crate::run::runtime::{QueuedEvent, SimRuntime, State};
 use crate::trace::annotation::ProgramEvent;
+
+/// Returns the host on which `runtime` opens sockets, or an error if its incarnation has ended.
+pub(super) fn live_host(runtime: &SimRuntime) -> io::Result<NodeId> {
+    if !runtime.0.is_alive() {
+        return Err(crashed());
+    }
+    Ok(runtime.node())
+}
 
 /// Runs `work` under the world's lock, and afterwards wakes the wakers that it has collected.
 pub(super) fn with_state<T>(

@@ -9,7 +9,6 @@ use crate::run::runtime::State;
 use crate::run::runtime::annotate::annotate_as;
 use crate::run::runtime::ownership::{current_task, is_repeated_use, source};
 use crate::trace::annotation::ProgramEvent;
-use crate::trace::{RunEvent, TraceEvent};
 
 /// The number of bytes of a write that its annotation keeps.
 const SHOWN_BYTES_MAX: usize = 1_024;
@@ -163,9 +162,5 @@ pub(super) fn on_connection(
         };
         annotate_owner(state, now, end, event);
     }
-    state.record(
-        now,
-        Some(end.host),
-        TraceEvent::Run(RunEvent::Note { text }),
-    );
+    state.record_note(now, Some(end.host), text);
 }

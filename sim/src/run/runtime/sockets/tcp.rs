@@ -7,7 +7,7 @@ use std::{fmt, io};
 use nix::errno::Errno;
 use steadfast::runtime::Identity;
 
-use super::driver::{with_kernel, with_state};
+use super::driver::{live_host, with_kernel, with_state};
 use super::inspect::{on_read, on_use, on_write};
 use crate::run::net::binding::Binding;
 use crate::run::net::connection::{Close, PeerTimeouts, ReadMode};
@@ -48,10 +48,7 @@ impl PortReservation {
         address: SocketAddr,
         options: &Options,
     ) -> io::Result<Self> {
-        if !runtime.0.is_alive() {
-            return Err(crashed());
-        }
-        let host = runtime.node();
+        let host = live_host(runtime)?;
         let reserved = with_kernel(runtime, |kernel| {
             kernel.sockets.reserve(host, address, options)
         });
@@ -103,10 +100,7 @@ impl TcpListener {
         backlog: u32,
         options: Options,
     ) -> io::Result<Self> {
-        if !runtime.0.is_alive() {
-            return Err(crashed());
-        }
-        let host = runtime.node();
+        let host = live_host(runtime)?;
         let listening = with_kernel(runtime, |kernel| {
             kernel.listen(host, address, backlog, options)
         });
@@ -214,10 +208,7 @@ impl TcpStream {
         to: SocketAddr,
         options: &Options,
     ) -> io::Result<Self> {
-        if !runtime.0.is_alive() {
-            return Err(crashed());
-        }
-        let host = runtime.node();
+        let host = live_host(runtime)?;
         let end = with_state(runtime, |state, now, wakers| {
             let task = state.journal.ownership.tasks.get(current_task());
             let opener = (

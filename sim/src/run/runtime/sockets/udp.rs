@@ -7,9 +7,8 @@ use std::{fmt, io};
 use nix::errno::Errno;
 use steadfast::runtime::Identity;
 
-use super::driver::with_kernel;
+use super::driver::{live_host, with_kernel};
 use crate::run::net::binding::Binding;
-use crate::run::net::kernel::crashed;
 use crate::run::net::options::Options;
 use crate::run::net::readiness::Readiness;
 use crate::run::net::udp::{self, BoundUdp};
@@ -41,10 +40,7 @@ impl UdpSocket {
         address: SocketAddr,
         options: Options,
     ) -> io::Result<Self> {
-        if !runtime.0.is_alive() {
-            return Err(crashed());
-        }
-        let host = runtime.node();
+        let host = live_host(runtime)?;
         let bound = with_kernel(runtime, |kernel| {
             kernel.sockets.bind_udp(host, address, options)
         })?;
