@@ -74,10 +74,10 @@ fn shrink_run(failure: &Failure<'_>, planned: &mut PlannedRun) -> Option<String>
     let remark = if has_inputs && shrunk.before != shrunk.after {
         Some(format!("shrunk: {shrunk}"))
     } else if has_inputs && !shrunk.finished {
-        let limit = failure.shrink.map_or_else(
-            || format!("{} runs", shrunk.runs),
-            |limit| format!("{limit:?}"),
-        );
+        let limit = match failure.shrink {
+            Some(time) => format!("{time:?}"),
+            None => format!("{} runs", shrunk.runs),
+        };
         Some(format!(
             "the faults were not shrunk within {limit}: raise the limit with `.shrink(…)`"
         ))

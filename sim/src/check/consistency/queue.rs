@@ -165,20 +165,14 @@ pub(super) fn check(
     }
     let mut anomalies = Vec::<Anomaly>::new();
     for anomaly in queues.values().flat_map(|queue| queue.anomalies(delivery)) {
-        if anomalies
-            .iter()
-            .all(|known| known.invariant != anomaly.invariant)
-        {
+        let is_same_kind = |known: &Anomaly| known.invariant == anomaly.invariant;
+        if !anomalies.iter().any(is_same_kind) {
             anomalies.push(anomaly);
         }
     }
     // A reused value puts all other anomalies in doubt, and a hidden loss is only a possibility.
-    anomalies.sort_by_key(|anomaly| {
-        (
-            anomaly.invariant != REUSED_VALUE,
-            anomaly.invariant == HIDDEN_LOSS,
-        )
-    });
+    let rank = |invariant: &str| (invariant != REUSED_VALUE, invariant == HIDDEN_LOSS);
+    anomalies.sort_by_key(|anomaly| rank(anomaly.invariant));
     anomalies
 }
 
@@ -244,11 +238,8 @@ impl<'a> Contents<'a> {
         if let Some(undrained) = self.find(UNDRAINED_QUEUE, text, is_undrained) {
             return Some(undrained);
         }
-        let missing = self
-            .messages
-            .values()
-            .filter(|message| message.is_missing())
-            .count();
+        let messages = self.messages.values();
+        let missing = messages.filter(|message| message.is_missing()).count();
         let removals = &self.blind_removals;
         // An indeterminate dequeue explains at most one missing message, and a drain any number.
         let is_certain =

@@ -66,10 +66,8 @@ impl Actors {
     pub(super) fn orphans(&self) -> Vec<(Source, Site)> {
         let helpers = self.helpers.values().filter(|helper| !helper.is_referenced);
         let orphan = |helper: &Helper| {
-            Some((
-                self.spawners[&helper.spawner].clone()?,
-                actor_site(helper.actor),
-            ))
+            let source = self.spawners[&helper.spawner].clone()?;
+            Some((source, actor_site(helper.actor)))
         };
         helpers.filter_map(orphan).collect()
     }

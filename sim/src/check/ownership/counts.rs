@@ -150,11 +150,8 @@ impl Counts {
     pub(crate) fn set_inventory(&mut self, since: u64, mut inventory: Vec<Holding>) {
         // Of the processes with one name, that with the most new members counts.
         let new = |holding: &Holding| {
-            holding
-                .members
-                .iter()
-                .filter(|member| member.created_at > since)
-                .count()
+            let members = holding.members.iter();
+            members.filter(|member| member.created_at > since).count()
         };
         inventory.sort_by_key(|holding| (new(holding), holding.members.len()));
         for holding in self.holdings.values_mut() {

@@ -105,21 +105,15 @@ impl Ownership {
             Kind::Actors => self.actors.add_helpers(group, &mut population),
             Kind::Libraries => {
                 // Each open connection may have a task.
-                let connections = surroundings.connections(group.host);
-                let accepted = connections
-                    .iter()
-                    .filter(|connection| connection.is_accepted)
-                    .count();
+                let connections = surroundings.connections(group.host).into_iter();
+                let accepted = connections.filter(|status| status.is_accepted).count();
                 population.unowned = population.rises.iter().copied().skip(accepted).collect();
                 population.spawns = population.rises.clone();
                 population.spawner_ran_at = self.ran_at(group, |_| true);
             }
             Kind::Unjoined => {
-                let ends = self
-                    .tasks
-                    .unjoined
-                    .values()
-                    .filter(|(other, _)| other == group);
+                let unjoined = self.tasks.unjoined.values();
+                let ends = unjoined.filter(|(other, _)| other == group);
                 population.spawns = ends.map(|(_, time)| *time).collect();
                 population.spawns.sort();
             }
@@ -258,10 +252,9 @@ impl Survey<'_> {
     /// Returns `true` if a longer wait could exceed such a limit.
     pub(crate) fn is_filling(&self) -> bool {
         self.any(|population| {
-            population
-                .limit
-                .is_some_and(|limit| population.rises.len() > limit * 2 / 3)
-                && population.rises.last() > Some(&self.run.last_end())
+            let Population { limit, rises, .. } = population;
+            limit.is_some_and(|limit| rises.len() > limit * 2 / 3)
+                && rises.last() > Some(&self.run.last_end())
         })
     }
 
@@ -302,21 +295,17 @@ impl Survey<'_> {
     /// Returns the groups that leak, and those that could not be examined. `is_complete` is whether
     /// their members have had the time to end.
     pub(crate) fn findings(&self, is_complete: bool) -> Vec<Finding> {
-        let findings = self
-            .samples
+        self.samples
             .iter()
-            .map(|sample| self.finding(sample, is_complete));
-        findings.flatten().collect()
+            .filter_map(|sample| self.finding(sample, is_complete))
+            .collect()
     }
 
     /// Describes a group that grows, but has no finding because keepalive probes may end its members.
     pub(crate) fn omission(&self) -> Option<String> {
-        let mut excused = self
-            .samples
-            .iter()
-            .filter(|sample| self.awaits_keepalive(sample));
-        let sample =
-            excused.find(|sample| sample.population.growth(self.run, self.now).is_some())?;
+        let sample = self.samples.iter().find(|sample| {
+            self.awaits_keepalive(sample) && sample.population.growth(self.run, self.now).is_some()
+        })?;
         let site = &sample.group.site.place;
         Some(format!(
             "{site} grew, but pending keepalive probes may explain that"

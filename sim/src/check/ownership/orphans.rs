@@ -139,10 +139,8 @@ impl Suspect<'_> {
         let purpose = &task.purpose;
         // Without its connections, a detached task cannot be distinguished from a service.
         let is_detached = self.is_detached() && !task.spawn.is_in_process;
-        let is_half_open = self
-            .upstream
-            .or(request)
-            .is_some_and(|connection| connection.is_half_open);
+        let connection = self.upstream.or(request);
+        let is_half_open = connection.is_some_and(|connection| connection.is_half_open);
         let is_forsaken = request.is_none() && purpose.spawner == Spawner::Failed;
         let is_late = !self.serves_request() && self.siblings.succeeded > 0;
         // The job of a request may still fail.
@@ -239,13 +237,10 @@ impl Ownership {
         let suspect = |(number, task): (&u64, &'a Task)| {
             let request = task.purpose.origin.filter(|link| link.is_accepted);
             let upstream = task.purpose.link.filter(|link| Some(*link) != request);
+            let site = task.spawn.site.as_ref();
             let suspect = Suspect {
                 number: *number,
-                site: task
-                    .spawn
-                    .site
-                    .as_ref()
-                    .filter(|site| self.examines(site))?,
+                site: site.filter(|site| self.examines(site))?,
                 task,
                 siblings: self.tasks.sites.get(&task.group(Kind::Tasks)?)?,
                 request: request.map(|link| surroundings.connection(link.end)),
@@ -314,12 +309,9 @@ impl Ownership {
             })
         };
         // The task that reaches its deadline may end the others of its connection.
-        let timed = self
-            .tasks
-            .running
-            .values()
-            .filter(|task| has_deadline(task));
-        let timed: BTreeSet<_> = timed
+        let running = self.tasks.running.values();
+        let timed: BTreeSet<_> = running
+            .filter(|task| has_deadline(task))
             .filter_map(|task| Some(task.purpose.origin?.end))
             .collect();
         let judge = |suspect: Suspect<'_>| {

@@ -279,14 +279,11 @@ impl Tasks {
         }
         // A task was spawned for an accepted connection if that is older, and is the first that it uses.
         let is_inherited = link.opened_at <= task.spawned_at;
+        let is_same_remote = purpose.origin.map(|origin| origin.remote) == Some(link.remote);
         if purpose.origin == Some(link) || link.is_accepted && is_inherited && previous.is_none() {
             purpose.origin = Some(link);
             purpose.has_used_origin = true;
-        } else if link.is_accepted
-            || purpose
-                .origin
-                .is_some_and(|origin| origin.remote == link.remote)
-        {
+        } else if link.is_accepted || is_same_remote {
             // It serves several clients, or reconnects by itself.
             purpose.origin = None;
             purpose.has_used_origin = false;
@@ -310,10 +307,8 @@ impl Tasks {
         };
         let links = [parent.purpose.link.filter(is_open), parent.purpose.origin];
         // A request that the parent serves takes precedence over the connections that it has opened.
-        links
-            .into_iter()
-            .flatten()
-            .min_by_key(|link| !link.is_accepted)
+        let links = links.into_iter().flatten();
+        links.min_by_key(|link| !link.is_accepted)
     }
 
     fn polled(&mut self, now: u64, number: u64, timers: Timers) -> Option<()> {

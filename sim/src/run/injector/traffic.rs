@@ -23,12 +23,10 @@ pub(crate) struct Traffic {
 
 impl Traffic {
     pub(super) fn new(plan: &Plan) -> Self {
+        let mut episodes = plan.episodes.iter();
         Self {
             nodes: plan.topology.nodes,
-            is_needed: plan
-                .episodes
-                .iter()
-                .any(|episode| episode.target.needs_traffic()),
+            is_needed: episodes.any(|episode| episode.target.needs_traffic()),
             used: BTreeSet::new(),
             recent: VecDeque::new(),
         }
@@ -62,12 +60,8 @@ impl Traffic {
         }
         // Unlike an index, a rank rarely changes the choice when shrinking changes the candidates.
         let rank = |from: NodeId, to: NodeId| key.with(from.0.into()).with(to.0.into()).bits();
-        let load = |node| {
-            self.recent
-                .iter()
-                .filter(|link| link.contains(&node))
-                .count()
-        };
+        let recent = &self.recent;
+        let load = |node| recent.iter().filter(|link| link.contains(&node)).count();
         let nodes = (1..=self.nodes).map(NodeId);
         let busiest = nodes.max_by_key(|node| (load(*node), rank(*node, *node)))?;
         let link = self.used.iter().max_by_key(|(from, to)| rank(*from, *to));

@@ -291,9 +291,8 @@ impl Examiner<'_> {
                 && seeds.insert(*seed)
         });
         let mut sites = BTreeSet::new();
-        let further = Vec::from_iter(
-            faulty.extract_if(.., |(_, (finding, _))| !sites.insert(finding.site.clone())),
-        );
+        let further = faulty.extract_if(.., |(_, (group, _))| !sites.insert(group.site.clone()));
+        let further = Vec::from_iter(further);
         faulty.extend(further);
         faulty.truncate(if self.policy.checks_tasks {
             CHECKED_PROCESS_SEEDS_MAX

@@ -160,11 +160,8 @@ pub(crate) fn first_findings(
         .iter()
         .filter(|(_, finding)| finding.problem == Problem::PossiblyLoggedError);
     logged.extend(possibly.map(|(_, finding)| finding.site.clone()));
-    found.extend(
-        unread
-            .into_iter()
-            .filter(|entry| !logged.contains(&entry.1.site)),
-    );
+    unread.retain(|(_, finding)| !logged.contains(&finding.site));
+    found.extend(unread);
     found.retain(|(seed, _)| is_selected(*seed));
     found.sort_by_key(|(seed, finding)| (finding.problem, finding.site.clone(), *seed));
     found.dedup_by_key(|(_, finding)| (finding.problem, finding.site.clone()));

@@ -105,12 +105,8 @@ fn period(episode: &Episode) -> Range<Duration> {
 
 /// Returns the highest number of the selected episodes that may be active at once.
 fn peak(episodes: &[Episode], is_selected: &dyn Fn(&Episode) -> bool) -> usize {
-    let periods = Vec::from_iter(
-        episodes
-            .iter()
-            .filter(|episode| is_selected(episode))
-            .map(period),
-    );
+    let selected = episodes.iter().filter(|episode| is_selected(episode));
+    let periods = Vec::from_iter(selected.map(period));
     let active_at = |time| {
         let is_active = |period: &&Range<Duration>| (period.start..=period.end).contains(&time);
         periods.iter().filter(is_active).count()

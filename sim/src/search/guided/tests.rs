@@ -88,19 +88,14 @@ fn mutation_neither_stacks_faults_nor_lengthens_them() {
         let is_crash = |episode: &&Episode| episode.fault == CRASH;
         let (crashes, others): (Vec<_>, Vec<_>) = changed.episodes.iter().partition(is_crash);
         assert!(others.is_empty() || others == [&slow], "{others:?}");
-        let mut periods =
-            Vec::from_iter(
-                crashes
-                    .iter()
-                    .map(|crash| match (&crash.start, crash.duration) {
-                        (Start::At(at), Some(length))
-                            if length <= seconds(2) && crash.target != on(3) =>
-                        {
-                            [*at, *at + length]
-                        }
-                        _ => panic!("{crash:?}"),
-                    }),
-            );
+        let mut periods = Vec::new();
+        for crash in crashes {
+            let (Start::At(at), Some(length)) = (&crash.start, crash.duration) else {
+                panic!("{crash:?}");
+            };
+            assert!(length <= seconds(2) && crash.target != on(3), "{crash:?}");
+            periods.push([*at, *at + length]);
+        }
         periods.sort_unstable();
         assert!(periods.concat().is_sorted(), "{periods:?}");
     }

@@ -60,10 +60,8 @@ impl<'a> Dependencies<'a> {
             is_committed[append.writer] = true;
         }
         for list in lists {
-            let appends = list.appends.iter();
-            let mut unread: Vec<_> = (appends
-                .filter(|append| append.seen.is_none() && is_committed[append.writer]))
-            .collect();
+            let mut unread = Vec::from_iter(&list.appends);
+            unread.retain(|append| append.seen.is_none() && is_committed[append.writer]);
             unread.dedup_by_key(|append| append.writer);
             dependencies.add_appends(list, &unread);
             dependencies.add_reads(list, &unread);

@@ -102,9 +102,8 @@ impl<'a> List<'a> {
     }
 
     fn append_by(&self, writer: Id, index: usize) -> Option<&Append<'a>> {
-        self.appends
-            .get(index)
-            .filter(|append| append.writer == writer)
+        let append = self.appends.get(index)?;
+        (append.writer == writer).then_some(append)
     }
 
     fn add(&mut self, id: Id, step: Step<'a>) -> Result<(), Anomaly> {
@@ -218,11 +217,8 @@ impl<'a> List<'a> {
             .iter()
             .map(|append| append.value);
         let end = &read.list[read.list.len().saturating_sub(own.len())..];
-        let is_read = |first: &&Append<'_>| {
-            first
-                .seen
-                .is_some_and(|seen| seen.position < read.list.len())
-        };
+        let len = read.list.len();
+        let is_read = |first: &&Append<'_>| first.seen.is_some_and(|seen| seen.position < len);
         let later = self.append_by(read.reader, read.own.end);
         let key = self.key;
         let text = if let Some(later) = later.filter(is_read) {

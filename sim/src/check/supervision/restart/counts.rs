@@ -178,10 +178,8 @@ fn is_due_to_name(reason: &ExitReason, is_start: bool) -> bool {
     // A supervisor passes on the failed start of its child in a `Shutdown`.
     let is_failure = matches!(reason, ExitReason::Error(_))
         || is_start && matches!(reason, ExitReason::Shutdown(_));
-    is_failure
-        && causes
-            .iter()
-            .any(|cause| reason.to_string().ends_with(cause))
+    let is_cause = |cause: &str| reason.to_string().ends_with(cause);
+    is_failure && causes.into_iter().any(is_cause)
 }
 
 impl Window {

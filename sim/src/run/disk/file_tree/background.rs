@@ -46,13 +46,9 @@ impl FileTree {
 
     /// Applies the writes that are due at `now`.
     pub(super) fn apply_due_writes(&mut self, now: u64) {
-        if self
-            .background
-            .0
-            .first()
-            .is_some_and(|write| write.due <= now)
-        {
-            self.apply_writes(|write| write.due <= now);
+        let is_due = |write: &Write| write.due <= now;
+        if self.background.0.first().is_some_and(is_due) {
+            self.apply_writes(is_due);
         }
     }
 

@@ -189,10 +189,8 @@ impl Subscriber for LogSubscriber {
 
     fn exit(&self, id: &Id) {
         let entered = &mut self.spans.lock().entered;
-        if let Some(position) = entered
-            .iter()
-            .rposition(|entry| entry.span == id.into_u64())
-        {
+        let span = id.into_u64();
+        if let Some(position) = entered.iter().rposition(|entry| entry.span == span) {
             entered.remove(position);
         }
     }

@@ -55,10 +55,8 @@ pub(crate) fn without_restarts(mut plan: Plan, host: NodeId) -> Plan {
         }
     }
     // Only the run can determine whether a placeholder, such as the busiest node, is `host`.
-    let has_restarts = plan
-        .episodes
-        .iter()
-        .any(|episode| episode.fault.ends_program());
+    let mut episodes = plan.episodes.iter();
+    let has_restarts = episodes.any(|episode| episode.fault.ends_program());
     if has_restarts && plan.topology.ids().any(|id| id == host) {
         return with_protection(plan, host);
     }
@@ -73,12 +71,9 @@ pub(crate) fn with_protection(mut plan: Plan, host: NodeId) -> Plan {
 
 /// Returns the host that [`with_protection`] has left to the injector.
 pub(crate) fn protected_host(plan: &Plan) -> Option<NodeId> {
-    Some(
-        plan.operations
-            .iter()
-            .find(|operation| operation.action == PROTECT)?
-            .node,
-    )
+    let mut operations = plan.operations.iter();
+    let protection = operations.find(|operation| operation.action == PROTECT)?;
+    Some(protection.node)
 }
 
 /// Returns the plan that the test's code sees.

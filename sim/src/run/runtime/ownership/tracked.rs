@@ -265,14 +265,8 @@ impl Drop for Running {
     fn drop(&mut self) {
         let instance = self.instance.as_deref();
         // The waker must be dropped outside the lock.
-        drop(instance.map(|instance| {
-            instance
-                .shared
-                .inspections
-                .wakers
-                .lock()
-                .remove(&self.number)
-        }));
+        let wakers = instance.map(|instance| &instance.shared.inspections.wakers);
+        drop(wakers.map(|wakers| wakers.lock().remove(&self.number)));
         if let Some(instance) = instance
             && self.has_callers
             && matches!(self.end, TaskChange::Returned | TaskChange::Dropped)

@@ -49,11 +49,8 @@ pub(super) fn check_panics(instance: &NodeInstance, metrics: &RuntimeMetrics, po
     {
         // The lock also exempts the reading of debug information from the check for real I/O.
         let mut state = instance.shared.lock();
-        let place = caught
-            .place
-            .as_deref()
-            .and_then(|place| place.rsplit_once(':'));
-        let place = place.map_or("", |(line, _column)| line);
+        let place = caught.place.as_deref().unwrap_or_default();
+        let place = place.rsplit_once(':').map_or("", |(line, _column)| line);
         // The function that has panicked is unknown.
         let site = Site::at(place.into(), place.into());
         let policy = &instance.shared.policy;

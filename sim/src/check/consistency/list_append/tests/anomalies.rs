@@ -98,11 +98,8 @@ fn final_read_must_have_every_committed_append() {
         ("1+1; check 1=1", Some("unread-append")),
     ] {
         let found = check(&history(text), Isolation::ReadCommitted, Some("check"));
-        assert_eq!(
-            found.first().map(|anomaly| anomaly.invariant),
-            expected,
-            "{text}"
-        );
+        let first = found.first().map(|anomaly| anomaly.invariant);
+        assert_eq!(first, expected, "{text}");
     }
 }
 

@@ -136,11 +136,8 @@ impl<'a> Shapes<'a> {
     #[must_use]
     pub fn turn(&self, seed: u64) -> Turn {
         let Some((shape, rounds)) = self.shape_of(seed) else {
-            let mixed = |end| {
-                (0..end)
-                    .filter(|seed| self.shape_of(*seed).is_none())
-                    .count() as u64
-            };
+            let is_mixed = |seed: &u64| self.shape_of(*seed).is_none();
+            let mixed = |end: u64| (0..end).filter(is_mixed).count() as u64;
             return Turn::Mixed(seed / CYCLE * mixed(CYCLE) + mixed(seed % CYCLE));
         };
         let key = Key::new(seed, "shape");
