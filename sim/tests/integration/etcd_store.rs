@@ -294,16 +294,10 @@ fn watch_misses_nothing_while_the_only_member_restarts() {
 
 #[test]
 fn client_fails_over_when_its_member_is_partitioned() {
+    let cut = Fault::Cut { in_flight: true };
     cluster_test("etcd_failover", 3)
         .boot(|node| async move { boot(node, &MEMBERS).await })
-        .faults(|_| {
-            vec![episode(
-                Fault::Cut { in_flight: true },
-                MEMBERS[0],
-                3_000,
-                20_000,
-            )]
-        })
+        .faults(move |_| vec![episode(cut, MEMBERS[0], 3_000, 20_000)])
         .run(|world| async move {
             let client = world.node(CLIENT).ok_or("the client is down")?;
             let store = over(&client, &MEMBERS)?;

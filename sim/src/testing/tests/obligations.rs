@@ -9,7 +9,7 @@ use super::{SECOND, assert_contains, failure_if_any, output_of, quick};
 use crate::check::Obligation;
 use crate::fault::{Episode, Fault, Target};
 use crate::run::runtime::SimRuntime;
-use crate::trace::fixture::{CRASH, on_node};
+use crate::trace::fixture::{CRASH, on_node, permanent};
 
 const N2: NodeId = NodeId(2);
 
@@ -45,14 +45,9 @@ fn run_waits_for_an_open_obligation_and_fails_once_it_is_overdue() {
     let job = || Obligation::new("the job is done");
     let timed = || job().within(SECOND * 2).unless_node_ends(N2);
     let crash = |from: u32, to| Some(on_node(CRASH, 2, SECOND * from / 2..SECOND * to));
-    let forever = |fault| {
-        let episode = Episode::during(fault, Target::All, SECOND / 2..SECOND);
-        Some(Episode {
-            duration: None,
-            ..episode
-        })
-    };
+    let forever = |fault| Some(permanent(fault, Target::All, SECOND / 2));
     let pause = Some(on_node(Fault::Pause, 2, SECOND / 2..SECOND * 4));
+    let endless = forever(Fault::Pause);
     let late = "at +1.0";
     for (case, obligation, seconds, fault, expected) in [
         ("fulfilled first", job(), 0, None, None),
@@ -63,13 +58,7 @@ fn run_waits_for_an_open_obligation_and_fails_once_it_is_overdue() {
         ("within the limit", timed(), 3, None, None),
         ("after the limit", timed(), 4, None, Some("in 2s: the job")),
         ("a pause extends it", timed(), 4, pause, None),
-        (
-            "a pause ends",
-            timed(),
-            40,
-            forever(Fault::Pause),
-            Some(late),
-        ),
+        ("a pause ends", timed(), 40, endless, Some(late)),
         ("its node crashes", timed(), 40, crash(3, 2), None),
         ("its node is down", timed(), 40, crash(1, 2), None),
     ] {

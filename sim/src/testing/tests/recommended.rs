@@ -13,9 +13,9 @@ use serde::{Deserialize, Serialize};
 use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor};
 use steadfast::process::Context;
 
-use super::{SECOND, assert_contains, failure, idle, quick, stderr_of};
+use super::{SECOND, assert_contains, assert_fails, idle, quick, stderr_of};
 use crate::fault::names::kind_of;
-use crate::fault::{Aim, ExtendedFaultKind, Fault, FaultKind, Start, Swarm};
+use crate::fault::{Aim, Episode, ExtendedFaultKind, Fault, FaultKind, Start, Swarm};
 use crate::plan::Plan;
 use crate::testing::{Test, test};
 
@@ -78,20 +78,12 @@ fn only_default_lengths_follow_the_ttl() {
         (test().swarm(pauses()).duration(ttl), false),
     ] {
         let plans = plans(test, 4);
-        let is_long = |plan: &&Plan| {
-            plan.episodes
-                .iter()
-                .any(|episode| episode.duration > Some(ttl))
-        };
-        let duration = plans
-            .iter()
-            .filter(is_long)
-            .map(|plan| plan.limits.safety)
-            .min();
-        assert_eq!(
-            duration.map(|duration| duration > ttl * 2),
-            outlasts.then_some(true)
-        );
+        let is_long = |episode: &Episode| episode.duration > Some(ttl);
+        let has_long_fault = |plan: &&Plan| plan.episodes.iter().any(is_long);
+        let long = plans.iter().filter(has_long_fault);
+        let shortest = long.map(|plan| plan.limits.safety).min();
+        let is_extended = shortest.map(|duration| duration > ttl * 2);
+        assert_eq!(is_extended, outlasts.then_some(true));
     }
 }
 
@@ -101,11 +93,8 @@ fn recommended_faults_are_survivable_and_end_in_time() {
     for test in tests {
         let plans = plans(test.recommended_faults(), 100);
         let episodes = Vec::from_iter(plans.into_iter().flat_map(|plan| plan.episodes));
-        assert!(
-            episodes
-                .iter()
-                .any(|episode| episode.fault.word() == "reset")
-        );
+        let is_reset = |episode: &Episode| episode.fault.word() == "reset";
+        assert!(episodes.iter().any(is_reset));
         for episode in episodes {
             assert!(episode.fault != Fault::Crash { wipe_disk: true } && !episode.fault.corrupts());
             let start = match (&episode.start, episode.start.timing()) {
@@ -135,13 +124,8 @@ fn each_kind_of_a_swarm_dominates_an_early_seed() {
         .and(FaultKind::NODES)
         .and(FaultKind::CLOCKS);
     let swarm = swarm.extended(1.0, &[ExtendedFaultKind::Stop]).calm(0.0);
-    let kinds = |plan: &Plan| {
-        BTreeSet::from_iter(
-            plan.episodes
-                .iter()
-                .map(|episode| kind_of(episode.fault.word())),
-        )
-    };
+    let kind = |episode: &Episode| kind_of(episode.fault.word());
+    let kinds = |plan: &Plan| BTreeSet::from_iter(plan.episodes.iter().map(kind));
     let seeds = Vec::from_iter(plans(test("kinds").swarm(swarm), 30).iter().map(kinds));
     for kind in seeds.iter().flatten() {
         assert!(seeds.contains(&BTreeSet::from([*kind])), "{kind}");
@@ -215,11 +199,8 @@ fn reading_the_ttl_leaves_the_statics_of_the_runs_unchanged() {
 
 #[test]
 fn loss_behind_constant_replies_fails() {
-    let report = failure(|| run_log::<Log<0, false>>("never"));
-    assert_contains(
-        &report,
-        &["the actor log/", "before an acknowledged change"],
-    );
+    let parts = ["the actor log/", "before an acknowledged change"];
+    assert_fails(&parts, || run_log::<Log<0, false>>("never"));
 }
 
 /// Replies with a constant. `Queue<0>` only rotates its items and never saves, `Queue<1>` saves a sum
@@ -275,10 +256,8 @@ impl<const KIND: u8> ClusterActor for Queue<KIND> {
 #[test]
 fn lost_order_and_a_field_that_is_not_restored_fail() {
     for run in [run_log::<Queue<0>>, run_log::<Queue<1>>] {
-        assert_contains(
-            &failure(|| run("lossy")),
-            &["the actor queue/", "acknowledged change"],
-        );
+        let parts = ["the actor queue/", "acknowledged change"];
+        assert_fails(&parts, || run("lossy"));
     }
     run_log::<Queue<2>>("derived");
 }

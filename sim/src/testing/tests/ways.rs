@@ -7,14 +7,12 @@ use std::{process, thread};
 use steadfast::Context;
 use steadfast::actor::{Actor, ActorContext, ActorResult};
 
-use super::{Test, assert_contains, failure_if_any, stderr_of, test};
+use super::{SECOND, Test, assert_contains, failure_if_any, stderr_of, test};
 use crate::fault::{FaultKind, Swarm};
 use crate::plan::Plan;
 use crate::run::{TestError, World};
 use crate::trace::StableTrace;
 use crate::trace::render::Domain;
-
-const SECOND: Duration = Duration::from_secs(1);
 
 /// The seed on which [`body`] fails without a fault.
 const BAD_SEED: u64 = 13;

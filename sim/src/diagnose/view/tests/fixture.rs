@@ -14,7 +14,7 @@ use steadfast::store::{LeaseId, Revision};
 use crate::fault::{Episode, Fault, Target};
 use crate::plan::Plan;
 use crate::record::Outcome;
-use crate::trace::fixture::{message, pid, spawned, violation};
+use crate::trace::fixture::{delivered, message, pid, spawned, violation};
 use crate::trace::{
     DropCause, FaultEvent, MessageId, NetEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent,
 };
@@ -96,8 +96,7 @@ impl SampleRun {
     }
 
     fn deliver(&mut self, message: MessageId, copy: u8) {
-        let delivered = NetEvent::Delivered { message, copy };
-        self.push(message.to.0, TraceEvent::Net(delivered));
+        self.push(message.to.0, delivered(message, copy));
     }
 
     fn lock(&mut self, node: u32, session: u64, name: &str) {

@@ -6,8 +6,7 @@ use steadfast::runtime::{Clock, Identity, NodeId, Timestamp};
 
 use super::{episode, ms, node, plan, runtime};
 use crate::fault::Fault;
-use crate::run::script::{events, run_workload, script};
-use crate::trace::RunEvent;
+use crate::run::script::{run_workload, script};
 
 /// The start of the clock fault in the tests that sample clocks, in milliseconds.
 const FAULT_START_MS: u64 = 200;
@@ -121,11 +120,9 @@ fn timer_on_a_fast_clock_fires_early_only_in_simulated_time() {
         });
     let drift = Fault::ClockDrift { rate_ppm: 500_000 };
     let run = script.run_passing(&plan([episode(drift, node(1), 300, 1_000)]));
-    let mut notes = events!(run.trace.iter(), Run);
-    let fired =
-        notes.find_map(|(time, event)| matches!(event, RunEvent::Note { .. }).then_some(time));
+    let fired = run.trace.iter().find(|record| record.note().is_some());
     // 300 ms pass at the healthy rate, and the other 600 ms in two thirds of the time.
-    assert_eq!(fired.expect("it fired") / 1_000_000, 700);
+    assert_eq!(fired.expect("it fired").time / 1_000_000, 700);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::fault::{Corruption, Episode, ExtendedFault};
 use crate::run::runtime::{OpenFlags, SimRuntime};
 use crate::run::scenario::TestError;
 use crate::run::script::{run_workload, script};
-use crate::trace::{RunEvent, TraceEvent};
+use crate::trace::Record;
 
 /// The size of each synced append. It is not a multiple of the page size.
 const APPEND: usize = 3_000;
@@ -99,10 +99,8 @@ fn damage(interface: Interface, how: Corruption, seed: u64) -> (bool, Option<Vec
     let [index @ (0 | 1)] = (0..4).filter(is_damaged).collect::<Vec<_>>()[..] else {
         panic!("{interface:?}, seed {seed}: not exactly one file of n1 is damaged");
     };
-    assert!(run.trace.iter().any(|record| matches!(
-        &record.event,
-        TraceEvent::Run(RunEvent::Note { text }) if text.contains(NAMES[index])
-    )));
+    let mut notes = run.trace.iter().filter_map(Record::note);
+    assert!(notes.any(|text| text.contains(NAMES[index])));
     (index == 1, after_crash[index].clone())
 }
 

@@ -16,8 +16,8 @@ use crate::record::{Outcome, Run};
 use crate::run::runtime::SimRuntime;
 use crate::run::script::script;
 use crate::sockets::{TcpListener, TcpStream, address, lookup};
+use crate::trace::Record;
 use crate::trace::fixture::{CRASH, note, on_node};
-use crate::trace::{RunEvent, TraceEvent};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PORT: u16 = 80;
@@ -146,13 +146,8 @@ fn connection_lifecycle_is_recorded_in_the_trace() {
     assert_eq!(run.report.outcome, Outcome::Passed);
     assert_eq!((times.len(), error), (50, None));
     assert!(times.windows(2).all(|pair| pair[1] - pair[0] < SECOND / 8));
-    let notes = run.trace.iter().filter_map(|record| {
-        let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
-            return None;
-        };
-        Some(format!("{:?} {text}", record.node))
-    });
-    let notes: Vec<String> = notes.collect();
+    let line = |record: &Record| Some(format!("{:?} {}", record.node, record.note()?));
+    let notes = Vec::from_iter(run.trace.iter().filter_map(line));
     let expected = [
         "None tcp workload:32768 to n1:80 connected, task workload",
         "Some(NodeId(1)) tcp n1:80 to workload:32768 accepted, task main",
