@@ -263,10 +263,8 @@ impl Probes {
                 probe.denials, probe.last_error
             ));
         }
-        let mut silent = self
-            .open
-            .iter()
-            .filter(|(_, probe)| probe.round == Round::Silent);
+        let is_silent = |probe: &Probe| probe.round == Round::Silent;
+        let mut silent = self.open.iter().filter(|(_, probe)| is_silent(probe));
         if let Some((subject, _)) =
             (silent.clone()).find(|(_, probe)| probe.needs_success(self.has_any_succeeded))
         {

@@ -40,14 +40,10 @@ pub(super) async fn repeat(runtime: &SimRuntime, schedule: &Schedule) -> Result<
         join_all(steps.map(|(name, _, process)| run(runtime, name, process)))
     };
     let limit = schedule.duration + schedule.grace + schedule.timeout;
-    let selectors = try_join_all(
-        schedule
-            .selectors
-            .iter()
-            .map(|selector| selector.repeat(runtime)),
-    );
-    let selectors = world.within(schedule.duration, selectors);
-    let (results, selected) = join(world.within(limit, run_all(Role::Client)), selectors).await;
+    let selectors = schedule.selectors.iter();
+    let selecting = try_join_all(selectors.map(|selector| selector.repeat(runtime)));
+    let selecting = world.within(schedule.duration, selecting);
+    let (results, selected) = join(world.within(limit, run_all(Role::Client)), selecting).await;
     selected.transpose()?;
     let hosts = Vec::from_iter(&schedule.hosts);
     let ready = await_hosts(runtime, &hosts, limit, "the clients ended").await;
@@ -70,10 +66,8 @@ async fn run(
     {
         waker.wake();
     }
-    until(runtime, |progress| {
-        !matches!(progress.turns.get(name), Some(Turn::Due))
-    })
-    .await;
+    let has_run = |progress: &mut Progress| !matches!(progress.turns.get(name), Some(Turn::Due));
+    until(runtime, has_run).await;
     match Progress::with(runtime, |progress| progress.turns.remove(name)) {
         Some(Turn::Ended(result)) => result,
         Some(Turn::Idle(_) | Turn::Due) | None => Ok(()),
@@ -101,9 +95,8 @@ pub(super) async fn serve(runtime: &SimRuntime, name: &'static str, process: &Ar
                 if matches!(progress.turns.get(name), Some(Turn::Due)) {
                     return Poll::Ready(());
                 }
-                progress
-                    .turns
-                    .insert(name, Turn::Idle(context.waker().clone()));
+                let idle = Turn::Idle(context.waker().clone());
+                progress.turns.insert(name, idle);
                 Poll::Pending
             })
         })
@@ -112,8 +105,7 @@ pub(super) async fn serve(runtime: &SimRuntime, name: &'static str, process: &Ar
         if is_interrupted(runtime, name) {
             return;
         }
-        Progress::with(runtime, |progress| {
-            progress.turns.insert(name, Turn::Ended(result))
-        });
+        let ended = Turn::Ended(result);
+        Progress::with(runtime, |progress| progress.turns.insert(name, ended));
     }
 }

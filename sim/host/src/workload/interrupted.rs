@@ -55,9 +55,8 @@ pub(super) async fn run_client(name: &'static str, process: Arc<Process>) -> Res
 /// census begins first.
 async fn await_repetition(runtime: &SimRuntime, name: &'static str, is_wanted: bool) -> bool {
     while !is_interrupted(runtime, name) && !host::is_repeating(runtime) {
-        if repetition::with(runtime, |repetition| repetition.due.contains(name)).unwrap_or(false)
-            == is_wanted
-        {
+        let is_due = repetition::with(runtime, |repetition| repetition.due.contains(name));
+        if is_due.unwrap_or(false) == is_wanted {
             return true;
         }
         host::world(runtime).sleep(POLL_INTERVAL).await;

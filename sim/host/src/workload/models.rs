@@ -75,9 +75,8 @@ pub(super) async fn finish(
     }
     for (name, has_succeeded) in &tally.names {
         let name: String = name.chars().take(QUOTED_MAX).collect();
-        let assertion = Progress::with(runtime, |progress| {
-            intern(progress, &format!("{SUCCEEDS}{name:?}"))
-        });
+        let message = format!("{SUCCEEDS}{name:?}");
+        let assertion = Progress::with(runtime, |progress| intern(progress, &message));
         let assertion = assertion.map_err(|limit| Violation {
             invariant: invariants::CHECKABLE_HISTORY,
             detail: format!("the operations have too many names: {limit}"),

@@ -300,12 +300,9 @@ impl Schedule {
         let unused = self.duration.saturating_sub(duration);
         let faults = async { Ok(self.end_faults_after(runtime, duration).await) };
         let has_late = early.len() < hosts.len();
-        let selectors = try_join_all(
-            self.selectors
-                .iter()
-                .map(|selector| selector.run(runtime, has_late)),
-        );
-        let (healed, ..) = try_join3(faults, rollout::run(runtime, self), selectors).await?;
+        let selectors = self.selectors.iter();
+        let selecting = try_join_all(selectors.map(|selector| selector.run(runtime, has_late)));
+        let (healed, ..) = try_join3(faults, rollout::run(runtime, self), selecting).await?;
 
         world.sleep(POLL_INTERVAL).await;
         await_hosts(runtime, &hosts, self.timeout, "the faults ended").await?;

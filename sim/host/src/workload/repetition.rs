@@ -94,6 +94,12 @@ pub(super) fn with<T>(
     Progress::with(runtime, |progress| progress.repetition.as_mut().map(access))
 }
 
+/// Waits until the repetition has begun and meets `condition`.
+async fn await_state(runtime: &SimRuntime, condition: fn(&Repetition) -> bool) {
+    let is_met = |progress: &mut Progress| progress.repetition.as_ref().is_some_and(condition);
+    until(runtime, is_met).await;
+}
+
 /// Returns whether a client has sent a value again that the system has already.
 pub(super) fn has_resent(runtime: &SimRuntime) -> bool {
     with(runtime, |repetition| repetition.has_resent) == Some(true)
@@ -176,10 +182,7 @@ pub(super) async fn await_service(
 async fn repeat(runtime: &SimRuntime, schedule: &Schedule) -> Verdict {
     runtime.note("the clients run again, to see if the system still serves");
     let world = host::world(runtime);
-    let decided = pin!(until(runtime, |progress| progress
-        .repetition
-        .as_ref()
-        .is_some_and(Repetition::is_decided)));
+    let decided = pin!(await_state(runtime, Repetition::is_decided));
     let rounds = pin!(async {
         loop {
             run_round(runtime, schedule).await;
@@ -207,10 +210,7 @@ async fn run_round(runtime: &SimRuntime, schedule: &Schedule) {
         repetition.due.extend(own.iter().map(|(name, _)| *name));
     });
     let shared = (shared.iter()).map(|(name, process)| run_again(runtime, name, process));
-    let is_over = |repetition: &Repetition| repetition.due.is_empty();
-    let own = until(runtime, |progress| {
-        progress.repetition.as_ref().is_some_and(is_over)
-    });
+    let own = await_state(runtime, |repetition| repetition.due.is_empty());
     join(join_all(shared), own).await;
     with(runtime, Repetition::end_round);
 }

@@ -96,10 +96,8 @@ async fn perform(
     // The run fails if the stop takes too long, or if the host stays down after the faults.
     let has_started =
         |progress: &mut Progress| progress.started_versions.get(name) == Some(&upgrade.version);
-    until(runtime, |progress| {
-        has_started(progress) || progress.exited.contains(name)
-    })
-    .await;
+    let is_over = |progress: &mut Progress| has_started(progress) || progress.exited.contains(name);
+    until(runtime, is_over).await;
     let is_done = Progress::with(runtime, has_started);
     host::sometimes(runtime, upgrade.assertion, is_done && is_witnessed);
     let when = format!("its {action} and the end of the faults");

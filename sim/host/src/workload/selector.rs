@@ -86,10 +86,8 @@ impl Selector {
         let name = self.name;
         let mut key = Key::new(host::seed(runtime), "selector").with_text(name);
         loop {
-            until(runtime, |_| {
-                host::awaits_selection(runtime, self.placeholder)
-            })
-            .await;
+            let is_due = |_: &mut Progress| host::awaits_selection(runtime, self.placeholder);
+            until(runtime, is_due).await;
             let words = match self.attempt(runtime).await {
                 Ok(words) => words,
                 Err(reason) => {

@@ -103,9 +103,8 @@ impl Contexts {
 
     /// Applies `access` to a context. Fails with `EINVAL` if there is none with this ID.
     fn with<T>(&self, id: u64, access: impl FnOnce(&mut Context) -> T) -> nix::Result<T> {
-        Ok(access(
-            self.0.borrow_mut().get_mut(&id).ok_or(Errno::EINVAL)?,
-        ))
+        let mut contexts = self.0.borrow_mut();
+        contexts.get_mut(&id).map(access).ok_or(Errno::EINVAL)
     }
 }
 
@@ -161,10 +160,8 @@ async fn submit_one(call: Call<'_>, id: u64, pointer: u64) -> Outcome<()> {
     let description = call.description(request.descriptor)?;
     let notified = request.counter.map(|counter| call.description(counter));
     let notified = notified.transpose()?;
-    if kernel
-        .aio
-        .with(id, |context| context.events.len() >= context.capacity)?
-    {
+    let is_full = |context: &mut Context| context.events.len() >= context.capacity;
+    if kernel.aio.with(id, is_full)? {
         return fail(Errno::EAGAIN);
     }
     let counter = match notified.as_ref().map(|handle| &handle.object) {
@@ -177,9 +174,8 @@ async fn submit_one(call: Call<'_>, id: u64, pointer: u64) -> Outcome<()> {
         request: address,
         result: perform(call, &request, &description).await?,
     };
-    kernel
-        .aio
-        .with(id, |context| context.events.push_back(event))?;
+    let enqueue = |context: &mut Context| context.events.push_back(event);
+    kernel.aio.with(id, enqueue)?;
     if let Some(counter) = counter {
         // A full counter is readable already.
         drop(counter.write(&1_u64.to_ne_bytes()));

@@ -272,10 +272,8 @@ pub(super) fn on_fatal_signal(kernel: &Kernel, info: Info) {
 /// Lists the resources of all processes, and reports the problems of those that still run.
 pub(super) fn inventory() -> Vec<Holding> {
     let mut holdings = Vec::new();
-    for machine in Machine::all()
-        .iter()
-        .filter(|machine| is_alive(&machine.runtime))
-    {
+    let machines = Machine::all();
+    for machine in machines.iter().filter(|machine| is_alive(&machine.runtime)) {
         let mut add = |owner, resource, members, descriptors_max| {
             let limit = match resource {
                 Resource::Threads => Some(THREADS_MAX),
@@ -309,11 +307,8 @@ pub(super) fn inventory() -> Vec<Holding> {
             let Record { creator, usage, .. } = &kernel.record;
             if let Some((creator, child)) = creator.clone().zip(describe_child(&kernel)) {
                 let children = descendants.entry((creator, Resource::Children));
-                let has_timeout = kernel
-                    .threads
-                    .borrow()
-                    .values()
-                    .all(|thread| has_timeout(thread));
+                let threads = kernel.threads.borrow();
+                let has_timeout = threads.values().all(|thread| has_timeout(thread));
                 children.or_default().push(Member {
                     has_timeout,
                     ..usage.member(child)

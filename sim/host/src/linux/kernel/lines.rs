@@ -139,7 +139,7 @@ impl Lines {
             let (mut own, others) = self.partition(writer);
             match Objects::split(&own.bytes) {
                 Some(objects) if is_all_evidence(&objects, is_evidence) => {
-                    own.take_line(is_evidence, lines)
+                    own.take_line(is_evidence, lines);
                 }
                 Some(objects) if !objects.unfinished.is_empty() && ender != Some(writer) => {
                     unfinished.push((writer, own.bytes));
