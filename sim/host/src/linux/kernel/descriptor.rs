@@ -172,13 +172,8 @@ impl Description {
         if let Object::Installed(file) = &self.object {
             return Some(file.len());
         }
-        Some(
-            File::from_description(self, Errno::EBADF)
-                .ok()?
-                .file
-                .status()
-                .len,
-        )
+        let opened = File::from_description(self, Errno::EBADF).ok()?;
+        Some(opened.file.status().len)
     }
 
     /// Returns the inode of an object without a path. diff does not read two pipes that share one.

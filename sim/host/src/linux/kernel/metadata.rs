@@ -296,6 +296,7 @@ fn time_bytes(time: u64) -> Vec<u8> {
 
 pub(super) async fn status(call: Call<'_>, at: At, flags: i32, address: u64) -> Outcome {
     let (file, _) = Metadata::at(call, at, flags).await?;
+    let blocks = file.len.div_ceil(512).to_ne_bytes();
     let bytes = structure::<stat>(&[
         (offset_of!(stat, st_dev), &[file.mount as u8]),
         (offset_of!(stat, st_ino), &file.inode.to_ne_bytes()),
@@ -305,10 +306,7 @@ pub(super) async fn status(call: Call<'_>, at: At, flags: i32, address: u64) -> 
         (offset_of!(stat, st_gid), &file.owner().to_ne_bytes()),
         (offset_of!(stat, st_size), &file.len.to_ne_bytes()),
         (offset_of!(stat, st_blksize), &BLOCK.to_ne_bytes()),
-        (
-            offset_of!(stat, st_blocks),
-            &file.len.div_ceil(512).to_ne_bytes(),
-        ),
+        (offset_of!(stat, st_blocks), &blocks),
         (offset_of!(stat, st_atime), &time_bytes(file.times.modified)),
         (offset_of!(stat, st_mtime), &time_bytes(file.times.modified)),
         (offset_of!(stat, st_ctime), &time_bytes(file.times.changed)),
@@ -320,42 +318,27 @@ pub(super) async fn status(call: Call<'_>, at: At, flags: i32, address: u64) -> 
 pub(super) async fn extended_status(call: Call<'_>, at: At, flags: i32, address: u64) -> Outcome {
     let (file, _) = Metadata::at(call, at, flags).await?;
     let mask = libc::STATX_BASIC_STATS | libc::STATX_BTIME;
+    let mode = (file.mode as u16).to_ne_bytes();
+    let block_size = (BLOCK as u32).to_ne_bytes();
+    let blocks = file.len.div_ceil(512).to_ne_bytes();
+    let created = time_bytes(file.times.created);
+    let modified = time_bytes(file.times.modified);
+    let changed = time_bytes(file.times.changed);
     let bytes = structure::<statx>(&[
         (offset_of!(statx, stx_mask), &mask.to_ne_bytes()),
         (offset_of!(statx, stx_dev_minor), &[file.mount as u8]),
         (offset_of!(statx, stx_ino), &file.inode.to_ne_bytes()),
         (offset_of!(statx, stx_nlink), &file.links.to_ne_bytes()),
-        (
-            offset_of!(statx, stx_mode),
-            &(file.mode as u16).to_ne_bytes(),
-        ),
+        (offset_of!(statx, stx_mode), &mode),
         (offset_of!(statx, stx_uid), &file.owner().to_ne_bytes()),
         (offset_of!(statx, stx_gid), &file.owner().to_ne_bytes()),
         (offset_of!(statx, stx_size), &file.len.to_ne_bytes()),
-        (
-            offset_of!(statx, stx_blksize),
-            &(BLOCK as u32).to_ne_bytes(),
-        ),
-        (
-            offset_of!(statx, stx_blocks),
-            &file.len.div_ceil(512).to_ne_bytes(),
-        ),
-        (
-            offset_of!(statx, stx_atime),
-            &time_bytes(file.times.modified),
-        ),
-        (
-            offset_of!(statx, stx_btime),
-            &time_bytes(file.times.created),
-        ),
-        (
-            offset_of!(statx, stx_mtime),
-            &time_bytes(file.times.modified),
-        ),
-        (
-            offset_of!(statx, stx_ctime),
-            &time_bytes(file.times.changed),
-        ),
+        (offset_of!(statx, stx_blksize), &block_size),
+        (offset_of!(statx, stx_blocks), &blocks),
+        (offset_of!(statx, stx_atime), &modified),
+        (offset_of!(statx, stx_btime), &created),
+        (offset_of!(statx, stx_mtime), &modified),
+        (offset_of!(statx, stx_ctime), &changed),
     ]);
     call.memory.write(address, &bytes)?;
     Ok(0)
@@ -365,11 +348,9 @@ pub(super) async fn extended_status(call: Call<'_>, at: At, flags: i32, address:
 pub(super) async fn file_system(call: Call<'_>, at: At, flags: i32, address: u64) -> Outcome {
     Metadata::at(call, at, flags).await?;
     let blocks = ((64 << 30) / BLOCK).to_ne_bytes();
+    let magic = libc::EXT4_SUPER_MAGIC.to_ne_bytes();
     let bytes = structure::<statfs>(&[
-        (
-            offset_of!(statfs, f_type),
-            &libc::EXT4_SUPER_MAGIC.to_ne_bytes(),
-        ),
+        (offset_of!(statfs, f_type), &magic),
         (offset_of!(statfs, f_bsize), &BLOCK.to_ne_bytes()),
         (offset_of!(statfs, f_frsize), &BLOCK.to_ne_bytes()),
         (offset_of!(statfs, f_blocks), &blocks),
