@@ -167,14 +167,11 @@ mod tests {
     fn file_that_has_replaced_its_link_is_kept() {
         let temporary = tempfile::tempdir().unwrap();
         let root = Utf8Path::from_path(temporary.path()).unwrap();
-        write(&root.join("project/build.rs"), &"old").unwrap();
-        write(&root.join("mirror/build.rs"), &"edited").unwrap();
-        let result = link_entries(
-            &root.join("project"),
-            &root.join("mirror"),
-            &BTreeSet::new(),
-        );
+        let (project, mirror) = (root.join("project"), root.join("mirror"));
+        write(&project.join("build.rs"), &"old").unwrap();
+        write(&mirror.join("build.rs"), &"edited").unwrap();
+        let result = link_entries(&project, &mirror, &BTreeSet::new());
         assert!(matches!(result, Err(Error::EditInMirror { .. })));
-        assert_eq!(fs::read(root.join("mirror/build.rs")).unwrap(), b"edited");
+        assert_eq!(fs::read(mirror.join("build.rs")).unwrap(), b"edited");
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use real_tokio as tokio;
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{Test, TestError, test};
+use steadfast_sim::{Test, TestError, this_test};
 use steadfast_tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use steadfast_tokio::net::{TcpListener, TcpStream};
 use steadfast_tokio::sync::Notify;
@@ -22,14 +22,14 @@ use crate::ownership::{host, server};
 
 const MILLISECOND: Duration = Duration::from_millis(1);
 
-fn quick(name: &'static str) -> Test {
-    test(name).seeds(0..3).jobs(1)
+fn quick() -> Test {
+    this_test().seeds(0..3).jobs(1)
 }
 
 #[test]
 fn runtime_exists_before_the_first_poll_of_a_program() {
     let program = || tokio::time::sleep(MILLISECOND);
-    quick("first_instruction")
+    quick()
         .host("host", program)
         .client("client", program)
         .run_programs();
@@ -48,9 +48,7 @@ fn library_timers_use_simulated_time() {
         }
         Ok::<_, TestError>(())
     };
-    quick("their_timers_are_in_simulated_time")
-        .client("client", client)
-        .run_programs();
+    quick().client("client", client).run_programs();
 }
 
 #[test]
@@ -72,9 +70,7 @@ fn library_tasks_run_as_soon_as_they_are_woken() {
         assert!(receiving.await? < MILLISECOND / 100);
         Ok::<_, TestError>(())
     };
-    quick("their_tasks_run_as_soon_as_they_are_woken")
-        .client("client", client)
-        .run_programs();
+    quick().client("client", client).run_programs();
 }
 
 #[test]
@@ -107,7 +103,7 @@ fn dormant_runtime_is_woken_by_a_timer_a_socket_and_another_node() {
         assert!(late < MILLISECOND * 100, "{late:?}");
         Ok::<_, TestError>(())
     };
-    quick("dormant")
+    quick()
         .host("server", server)
         .client("client", client)
         .run_programs();
@@ -177,7 +173,7 @@ fn library_tasks_stop_when_the_program_crashes() {
     let crash = MILLISECOND * 1000;
     let end = MILLISECOND * 1500;
     let fault = Fault::Crash { wipe_disk: false };
-    quick("their_tasks_end_with_the_program")
+    quick()
         .host("host", host)
         .faults(move |_| vec![Episode::during(fault, Target::All, crash..end)])
         .run(move |world| async move {
