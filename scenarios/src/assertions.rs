@@ -54,13 +54,11 @@ mod tests {
             let code: String = lines.filter(|line| !line.starts_with("//")).collect();
             for call in code.split(".sometimes(").skip(1) {
                 let constant = format!("const {}: &str = \"", call.split(',').next().unwrap());
-                let name = call
+                let rest = call
                     .strip_prefix('"')
                     .or_else(|| code.split(&constant).nth(1));
-                names.extend(
-                    name.and_then(|rest| rest.split('"').next())
-                        .map(str::to_owned),
-                );
+                let name = rest.and_then(|rest| rest.split('"').next());
+                names.extend(name.map(str::to_owned));
             }
         }
     }

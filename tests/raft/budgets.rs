@@ -233,11 +233,7 @@ fn backlog_of_dropped_guards_does_not_delay_the_release_of_another() {
         let mut guards = flood(200, lock).await;
         guards.push(Mutex::new(&session, "a").lock(SECOND).await);
         assert!(guards.into_iter().all(|guard| guard.is_ok()));
-        Mutex::new(&other, "a")
-            .lock(SECOND)
-            .await?
-            .release()
-            .await?;
-        Ok(())
+        let held = Mutex::new(&other, "a").lock(SECOND).await?;
+        Ok(held.release().await?)
     });
 }

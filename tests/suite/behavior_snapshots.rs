@@ -76,17 +76,11 @@ fn race_between_workers_fails_with_several_seeds() {
 
 #[test]
 fn unknown_subject_fails() {
-    assert_fails(
-        r#"no events for subject "print"; available: "printer""#,
-        || {
-            drop(
-                printers(SECOND, SECOND)
-                    .snapshot()
-                    .subject("print")
-                    .render(),
-            );
-        },
-    );
+    let expected = r#"no events for subject "print"; available: "printer""#;
+    assert_fails(expected, || {
+        let snapshot = printers(SECOND, SECOND).snapshot();
+        drop(snapshot.subject("print").render());
+    });
 }
 
 #[test]

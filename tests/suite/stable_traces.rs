@@ -48,12 +48,8 @@ async fn ticker(context: Context, edit: Edit) -> Result<(), SystemError> {
     loop {
         context.sleep(SECOND / 10).await;
         if edit == Edit::UnrelatedLock {
-            context
-                .system()?
-                .lock("other", SECOND * 5)
-                .await?
-                .release()
-                .await?;
+            let held = context.system()?.lock("other", SECOND * 5).await?;
+            held.release().await?;
         }
     }
 }

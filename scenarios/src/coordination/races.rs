@@ -185,7 +185,7 @@ async fn check_remains(sites: &[Site], rng: &mut Rng) -> Checked {
         for site in sites {
             let client = site.client(rng, String::new());
             client.pool(|pool| {
-                leases.retain(|lease| pool.iter().all(|session| session.id() != *lease))
+                leases.retain(|lease| pool.iter().all(|session| session.id() != *lease));
             });
         }
         let mut entries = store.read(Read::new(KeyRange::all())).await?.entries;

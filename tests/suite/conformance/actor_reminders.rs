@@ -444,9 +444,8 @@ impl<M: Data> ClusterActor for Renewer<M> {
 fn upgrade<New: Data>(old: Behavior, new: Behavior) {
     fn release<M: Data>(behavior: Behavior) -> impl Fn(SystemBuilder) -> SystemBuilder {
         move |builder| {
-            builder.actors_with(
-                ActorType::<Renewer<M>>::new().prepare(move |actor| actor.1 = behavior),
-            )
+            let renewers = ActorType::<Renewer<M>>::new().prepare(move |actor| actor.1 = behavior);
+            builder.actors_with(renewers)
         }
     }
     let test = short("reminder_upgrade", 30)

@@ -252,12 +252,8 @@ fn delayed_activation_does_not_start_an_actor_that_has_run_and_stopped() {
             let cluster = all[1].cluster()?;
             cluster.stop_child(Account::NAME, "second", LIMIT).await?;
             world.sleep(SECOND).await;
-            assert!(
-                cluster
-                    .children()
-                    .iter()
-                    .all(|child| child.name != "second")
-            );
+            let children = cluster.children();
+            assert!(children.iter().all(|child| child.name != "second"));
             Ok(())
         });
 }

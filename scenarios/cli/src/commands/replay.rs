@@ -169,11 +169,8 @@ fn confirm_pass(
     match replayed {
         Replayed::Passed { note, warnings, .. } => {
             let warnings = warnings.iter().map(|warning| format!("warning: {warning}"));
-            for line in note
-                .iter()
-                .map(|note| format!("note: {note}"))
-                .chain(warnings)
-            {
+            let note = note.iter().map(|note| format!("note: {note}"));
+            for line in note.chain(warnings) {
                 output.line(line);
             }
             first.run.report.outcome = Outcome::Passed;

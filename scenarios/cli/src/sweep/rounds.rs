@@ -61,10 +61,8 @@ pub(crate) fn next_round(candidates: &[Candidate<'_>]) -> Vec<u64> {
         candidates.filter(|candidate| (1..candidate.runs_max).contains(&candidate.figures.runs))
     };
     let budget = GROWTH * active().map(Candidate::work).sum::<f64>();
-    let scale = budget
-        / active()
-            .map(|candidate| candidate.rate() * candidate.cost())
-            .sum::<f64>();
+    let shares = active().map(|candidate| candidate.rate() * candidate.cost());
+    let scale = budget / shares.sum::<f64>();
     let target = |candidate: &Candidate<'_>| match candidate.figures.runs {
         runs if runs >= candidate.runs_max => runs,
         0 => 1,

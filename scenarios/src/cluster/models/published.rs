@@ -241,10 +241,8 @@ impl Case<'_> {
         self.address
             .call(Request::Run([steps, vec![Step::Sleep], later].concat()))
             .await?;
-        if expected
-            .iter()
-            .any(|exit| exit.1 == Some(ExitReason::Killed))
-        {
+        let killed = Some(ExitReason::Killed);
+        if expected.iter().any(|(_, reason)| *reason == killed) {
             self.world.sleep(IDLE_MAX).await;
         }
         for (node, process) in running {

@@ -131,11 +131,8 @@ impl Client {
         recipe: &str,
         revision: Revision,
     ) -> Checked<Option<Vec<Entry>>> {
-        match self
-            .store
-            .read(keys_of(recipe, &self.name).at(revision))
-            .await
-        {
+        let read = keys_of(recipe, &self.name).at(revision);
+        match self.store.read(read).await {
             Err(ReadError::Compacted { .. }) => Ok(None),
             reading => Ok(Some(reading?.entries)),
         }

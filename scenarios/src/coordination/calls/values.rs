@@ -120,7 +120,7 @@ impl Client {
                 None => Value::from(self.rng.one_of(&["", "x", "y", "z"])),
             };
             self.history(|proposals: &mut Proposals| {
-                *proposals.possible.entry(value.clone()).or_default() += 1
+                *proposals.possible.entry(value.clone()).or_default() += 1;
             });
             let proposal = Consensus::propose(&consensus, &value, self.limit);
             let result = self
@@ -133,7 +133,7 @@ impl Client {
             )) = result
             {
                 self.history(|proposals: &mut Proposals| {
-                    *proposals.possible.entry(value).or_default() -= 1
+                    *proposals.possible.entry(value).or_default() -= 1;
                 });
             }
             self.check_decision(result.transpose()?);

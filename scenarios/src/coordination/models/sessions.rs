@@ -130,16 +130,8 @@ impl Model<'_> {
             (cause, self.world.time().as_secs()),
             (LossCause::Session(SessionEnd::Lapsed), 50),
         )?;
-        expect_matches!(
-            "ms left of the lease",
-            self.store
-                .inner
-                .lease(self.own.id())
-                .await?
-                .remaining
-                .as_millis(),
-            2_990..=3_000
-        )?;
+        let remaining = self.store.inner.lease(self.own.id()).await?.remaining;
+        expect_matches!("ms left of the lease", remaining.as_millis(), 2_990..=3_000)?;
         expect_emitted(self.world, 1, "coordination.lock.lost");
         expect_eq!("the time of an ended session", self.own.until(), None)
     }
@@ -231,17 +223,11 @@ impl Model<'_> {
         let barrier = DoubleBarrier::new(&self.own, NAME, 2);
         counter.add(1, SETTLED).await?;
         let _waiting = Polled::start(barrier.enter(LONG));
-        let all = self
-            .store
-            .inner
-            .read(Read::new(KeyRange::all()))
-            .await?
-            .entries;
+        let store = &self.store.inner;
+        let all = store.read(Read::new(KeyRange::all())).await?.entries;
         for entry in all.into_iter().filter(|entry| entry.lease.is_none()) {
-            self.store
-                .inner
-                .put(entry.key, [&[99], &entry.value[1..]].concat())
-                .await?;
+            let value = [&[99], &entry.value[1..]].concat();
+            store.put(entry.key, value).await?;
         }
         expect_matches!(
             "a barrier",

@@ -48,12 +48,8 @@ async fn run(world: World, context: Context) -> Checked {
                 Some(context.path().clone()),
             ));
         }
-        let lock = system
-            .status()
-            .await
-            .locks
-            .into_iter()
-            .find(|lock| lock.name == name);
+        let locks = system.status().await.locks;
+        let lock = locks.into_iter().find(|lock| lock.name == name);
         let owners = |all: Vec<QueuePlace>| {
             Vec::from_iter(
                 all.into_iter()

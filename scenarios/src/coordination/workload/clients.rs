@@ -133,11 +133,8 @@ impl Primitive {
             }
             Self::Elections => {
                 let election = Election::new(&session, ELECTION);
-                election
-                    .campaign("last", FINAL_TIMEOUT)
-                    .await?
-                    .resign()
-                    .await?;
+                let leadership = election.campaign("last", FINAL_TIMEOUT).await?;
+                leadership.resign().await?;
             }
             // A leader outside the healed quorum that loses every other message can make a barrier
             // with several participants take longer than their session TTL.

@@ -298,19 +298,12 @@ impl Model<'_> {
                     self.store.stall_watches(false);
                     self.store.deliver_late().await;
                     self.heal().await?;
-                    let found = registry
-                        .list(NAMES)?
-                        .pop()
-                        .map(|entry| entry.metadata.clone());
+                    let entry = registry.list(NAMES)?.pop();
+                    let found = entry.map(|entry| entry.metadata.clone());
+                    let is_alive = registry.node().is_alive(*holder);
                     expect_eq!(
                         "the metadata, and whether its holder lives",
-                        (
-                            fault,
-                            first,
-                            second,
-                            found,
-                            registry.node().is_alive(*holder)
-                        ),
+                        (fault, first, second, found, is_alive),
                         (fault, first, second, last.metadata(), true),
                     )?;
                 }

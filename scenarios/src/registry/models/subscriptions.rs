@@ -225,23 +225,13 @@ impl Model<'_> {
         let registry = self.registry;
         let by = Some(self.context.id());
         self.register("a").await?;
+        let registration = Registration::new(NAMES, "b", self.holder);
+        let removal = || Removal::new(NAMES, "a").of(self.holder);
+        let update = Update::replace(NAMES, "a", Metadata::new()).of(self.holder);
         for error in [
-            registry
-                .register(Registration::new(NAMES, "b", self.holder).by(by))
-                .await
-                .err(),
-            registry
-                .unregister(Removal::new(NAMES, "a").of(self.holder).by(by))
-                .await
-                .err(),
-            registry
-                .update(
-                    Update::replace(NAMES, "a", Metadata::new())
-                        .of(self.holder)
-                        .by(by),
-                )
-                .await
-                .err(),
+            registry.register(registration.by(by)).await.err(),
+            registry.unregister(removal().by(by)).await.err(),
+            registry.update(update.by(by)).await.err(),
         ] {
             expect_matches!(
                 "a change by another process",
@@ -249,10 +239,7 @@ impl Model<'_> {
                 Some(RegistryError::NotOwner { .. })
             )?;
         }
-        Ok(registry
-            .unregister(Removal::new(NAMES, "a").of(self.holder))
-            .await
-            .map(drop)?)
+        Ok(registry.unregister(removal()).await.map(drop)?)
     }
 
     /// Checks that holders receive an exit request and are killed after the timeout.

@@ -70,11 +70,8 @@ impl Client {
     /// Tries to register a name.
     async fn register(&self, name: &Label) {
         let call = self.invoke(name, Value::Null, self.me());
-        match self
-            .registry
-            .register(Registration::new(SCOPE, name, self.id))
-            .await
-        {
+        let registration = Registration::new(SCOPE, name, self.id);
+        match self.registry.register(registration).await {
             Ok(_) => call.ok(()),
             Err(RegistryError::AlreadyRegistered { .. }) => call.ok(false),
             Err(error) => {

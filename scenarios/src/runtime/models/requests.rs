@@ -78,12 +78,8 @@ impl<'a> Model<'a> {
     /// that order.
     async fn respond_twice(&mut self, servers: [usize; 2], expected: u8) -> Checked {
         let mut pending = self.request(CAPTURED);
-        let bytes = self
-            .captured
-            .receive()
-            .await
-            .ok_or("the port is closed")?
-            .payload;
+        let packet = self.captured.receive().await;
+        let bytes = packet.ok_or("the port is closed")?.payload;
         for (server, turn) in servers.into_iter().zip(0..) {
             self.client.send(SERVERS[server], REQUESTS, bytes.clone())?;
             self.take(server).await?.answer(&[turn])?;

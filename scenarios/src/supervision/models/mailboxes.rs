@@ -74,23 +74,16 @@ const fn size(message: u64) -> usize {
 
 impl Model<'_> {
     fn has_room(&self, message: u64) -> bool {
-        let bytes: usize = self
-            .messages
-            .iter()
-            .copied()
-            .chain([message])
-            .map(size)
-            .sum();
+        let queued: usize = self.messages.iter().copied().map(size).sum();
+        let bytes = queued + size(message);
         self.messages.is_empty() || self.messages.len() < self.capacity && bytes <= self.bytes_max
     }
 
     /// Accepts the waiting messages in order, for as long as they fit.
     fn refill(&mut self) -> Checked {
         while !self.closed
-            && self
-                .waiting
-                .front()
-                .is_some_and(|waiter| self.has_room(waiter.0))
+            && let Some(&(next, _)) = self.waiting.front()
+            && self.has_room(next)
             && let Some((message, mut sending)) = self.waiting.pop_front()
         {
             self.messages.push_back(message);

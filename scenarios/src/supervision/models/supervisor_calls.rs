@@ -191,12 +191,8 @@ async fn tree(context: &Context) -> Checked {
     )
     .await?;
     tasks.start_child(context, "task", |_| pending::<()>())?;
-    let job = top
-        .child_dynamic_supervisor("pool")
-        .await?
-        .start_child(idle("job"))
-        .await?
-        .process;
+    let pool = top.child_dynamic_supervisor("pool").await?;
+    let job = pool.start_child(idle("job")).await?.process;
     let tree = top.tree().await?;
     let text = tree.to_string();
     let lines = Vec::from_iter(text.lines());

@@ -142,10 +142,8 @@ fn local_holders_return(test: Test, fault: Fault) {
             assert!(now.is_some_and(|id| third.node().is_alive(id)), "{name}");
             let parts = [before.to_string(), format!("{SCOPE}:{name}")];
             let names_both = |what: &str| parts.iter().all(|part| what.contains(part));
-            assert!(
-                incidents.iter().any(|incident| names_both(&incident.what)),
-                "{name}"
-            );
+            let is_explained = incidents.iter().any(|incident| names_both(&incident.what));
+            assert!(is_explained, "{name}");
         }
         Ok(())
     });
@@ -191,11 +189,9 @@ fn cluster_holders_return_after_a_conflict() {
             let names = ["actor", "child", "single"].map(String::from);
             let usurper = usurp(&third, &names).await?;
             world.sleep_until(SECOND * 100).await;
-            assert!(
-                names
-                    .iter()
-                    .all(|name| holder(&first, name) == Some(usurper))
-            );
+            for name in &names {
+                assert_eq!(holder(&first, name), Some(usurper), "{name}");
+            }
             third.supervisor()?.terminate_child("usurper").await?;
             world.sleep(SECOND * 35).await;
             for name in names {

@@ -16,6 +16,7 @@ use super::systems::{
     GROUPS, SCOPE, assert_held, cluster, consistent, consistent_config, register, registries,
     replicated, with_store,
 };
+use crate::conformance::actors::is_reported;
 use crate::conformance::harness::{SECOND, assert_contains, assert_matches};
 
 const WITHIN: SwitchOptions = SwitchOptions::within(SECOND.saturating_mul(5));
@@ -130,12 +131,7 @@ fn node_leaves_the_clusters_backend_only_on_request_and_reports_it() {
         let split = "uses the backend replicated, but n1 uses consistent";
         assert!(second.health().detail.contains(split));
         assert_eq!(first.health().status, HealthStatus::Degraded);
-        assert!(
-            world
-                .incidents()
-                .iter()
-                .any(|incident| incident.what.contains(split))
-        );
+        assert!(is_reported(&world, split));
         Ok(())
     });
 }

@@ -326,14 +326,11 @@ fn write_overview(results: &[SpecimenResult], builtins: &Builtins, output: &mut 
             .copied()
             .collect();
         seeds.sort_unstable();
+        let searches: u64 = members.iter().map(|member| member.searches).sum();
         let mut cells = vec![label.to_owned()];
         cells.extend(are_grouped.then(|| members.len().to_string()));
         cells.extend([
-            members
-                .iter()
-                .map(|member| member.searches)
-                .sum::<u64>()
-                .to_string(),
+            searches.to_string(),
             seeds.len().to_string(),
             number(median(&seeds)),
             number(seeds.last().copied()),

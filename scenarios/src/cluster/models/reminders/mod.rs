@@ -228,16 +228,12 @@ impl Client {
         // LZ4 leaves random letters as they are, except for a few that repeat by chance.
         let is_part = |part: &[u8]| mark.as_bytes().chunks(8).any(|chunk| chunk == part);
         let has_mark = |bytes: &[u8]| bytes.windows(8).any(is_part);
-        let entry = self
-            .link
-            .store
-            .get(format!("steadfast-actors/{NAME}/{key}"))
-            .await?;
+        let store_key = format!("steadfast-actors/{NAME}/{key}");
+        let entry = self.link.store.get(store_key).await?;
         let row = self.database.table().rows.get(key).cloned();
+        let state = row.and_then(|row| row.state);
         let is_stored = entry.is_some_and(|entry| has_mark(&entry.value))
-            || row
-                .and_then(|row| row.state)
-                .is_some_and(|state| has_mark(&state))
+            || state.is_some_and(|state| has_mark(&state))
             || self.journal.lock().deleted.contains(&mark);
         expect_matches!("a reply follows its checkpoint", &mark, _ if is_stored)?;
         self.check_alarms().await?;
@@ -250,11 +246,8 @@ impl Client {
         let step = poll_fn(|task| {
             let mut journal = self.journal.lock();
             journal.waiter = Some(task.waker().clone());
-            journal
-                .steps
-                .get(index)
-                .copied()
-                .map_or(Poll::Pending, Poll::Ready)
+            let instance = journal.steps.get(index).copied();
+            instance.map_or(Poll::Pending, Poll::Ready)
         });
         let instance = self.world.within(ms(4_500), step).await;
         self.world.sleep(rng.time(ms(0), ms(10))).await;
@@ -347,12 +340,8 @@ impl Client {
         for key in KEYS {
             let value = |kind| {
                 let key = format!("steadfast-{kind}/{NAME}/{key}");
-                Some(
-                    &*entries
-                        .iter()
-                        .find(|entry| *entry.key == *key.as_bytes())?
-                        .value,
-                )
+                let entry = entries.iter().find(|entry| *entry.key == *key.as_bytes())?;
+                Some(&*entry.value)
             };
             let alarm = value("cluster/alarms")
                 .and_then(|bytes| Some(u64::from_be_bytes(*bytes.first_chunk()?)));
@@ -439,12 +428,8 @@ impl Client {
         self.journal.lock().is_auditing = true;
         let mut found = std::mem::take(&mut self.journal.lock().deleted);
         for key in KEYS {
-            found.extend(
-                self.system()?
-                    .actor::<Planner>(key)?
-                    .ask(Message::Marks)
-                    .await?,
-            );
+            let planner = self.system()?.actor::<Planner>(key)?;
+            found.extend(planner.ask(Message::Marks).await?);
         }
         marks.retain(|mark| !found.contains(mark));
         expect_matches!("an acknowledged script is stored", marks.first(), None)?;
@@ -460,11 +445,8 @@ fn first_due(value: &[u8]) -> Option<u64> {
     };
     let time = &rest[usize::from(*name_len)..];
     let digits = &time[..=time.iter().position(|byte| *byte < 0x80)?];
-    Some(
-        digits
-            .iter()
-            .rfold(0, |time, byte| time << 7 | u64::from(byte & 0x7f)),
-    )
+    let append = |time: u64, byte: &u8| time << 7 | u64::from(byte & 0x7f);
+    Some(digits.iter().rfold(0, append))
 }
 
 /// Accepts the errors of an operator's request that a fault or a failing handler causes.

@@ -160,11 +160,8 @@ impl<const RELEASE: u32> Planner<RELEASE> {
         due: Duration,
         delay: Duration,
     ) {
-        let may_back_off = self
-            .journal
-            .lock()
-            .unfinished
-            .contains(&(key.to_owned(), name.clone()));
+        let reminder = (key.to_owned(), name.clone());
+        let may_back_off = self.journal.lock().unfinished.contains(&reminder);
         let pending = Pending {
             id,
             due,
@@ -379,12 +376,8 @@ impl<const RELEASE: u32> Actor for Planner<RELEASE> {
                 let now = context.runtime().unix_time();
                 self.check(self.check_firing(&name, id, now));
                 self.instance.reminded_at = Some(now);
-                let failures = self
-                    .journal
-                    .lock()
-                    .attempts
-                    .get(&id)
-                    .map_or(0, |attempt| attempt.0);
+                let attempts = self.journal.lock().attempts.get(&id).copied();
+                let failures = attempts.map_or(0, |(count, _)| count);
                 self.journal.lock().attempts.insert(id, (failures + 1, now));
                 let reminder = (context.key().to_owned(), name.clone());
                 self.journal.lock().unfinished.push(reminder.clone());
@@ -392,10 +385,8 @@ impl<const RELEASE: u32> Actor for Planner<RELEASE> {
                 is_deleted = self.follow(script, failures, context).await?;
                 // After a fault, the checkpoint of this handler may still fail.
                 if self.journal.lock().trouble != Trouble::Any {
-                    self.journal
-                        .lock()
-                        .unfinished
-                        .retain(|other| *other != reminder);
+                    let mut journal = self.journal.lock();
+                    journal.unfinished.retain(|other| *other != reminder);
                 }
                 self.pending.retain(|_, pending| pending.id != id);
                 if let Some((name, Some(next))) = self.instance.firing.take() {

@@ -333,12 +333,8 @@ impl Client {
     }
 
     async fn value(&self, key: &str) -> Checked<Option<Vec<u8>>> {
-        Ok(self
-            .link
-            .store
-            .get(key)
-            .await?
-            .map(|entry| entry.value.to_vec()))
+        let entry = self.link.store.get(key).await?;
+        Ok(entry.map(|entry| entry.value.to_vec()))
     }
 
     /// Stores a sample with a new instance, which then stops. Returns the stored bytes.
@@ -348,10 +344,8 @@ impl Client {
         self.passivate(key).await?;
         let value = self.value(&store_key(key)).await?;
         let row = self.database.table().rows.get(key).cloned();
-        Ok(row
-            .and_then(|row| row.state)
-            .or(value)
-            .ok_or("a checkpoint is not stored")?)
+        let state = row.and_then(|row| row.state).or(value);
+        Ok(state.ok_or("a checkpoint is not stored")?)
     }
 
     /// Activates an actor whose move to the database was interrupted after any of its steps, or for
@@ -453,12 +447,9 @@ impl Client {
             self.model.active.keys().cloned().collect()
         )?;
         let keys_in = |place| {
-            let stored = self
-                .model
-                .stored
-                .iter()
-                .filter(|(_, stored)| stored.place == place);
-            Vec::from_iter(stored.map(|(key, _)| key.clone()))
+            let all = self.model.stored.iter();
+            let in_place = all.filter(|(_, stored)| stored.place == place);
+            Vec::from_iter(in_place.map(|(key, _)| key.clone()))
         };
         let prefix = store_key("");
         let read = Read::new(KeyRange::prefix(prefix.as_str()));

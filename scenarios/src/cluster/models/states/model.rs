@@ -86,10 +86,8 @@ impl Model {
             .stored
             .get(key)
             .map_or(&Sample::Initial, |stored| &stored.sample);
-        if self
-            .active
-            .get(key)
-            .is_some_and(|active| active.sample != *stored)
+        if let Some(active) = self.active.get(key)
+            && active.sample != *stored
         {
             self.save(key);
         }

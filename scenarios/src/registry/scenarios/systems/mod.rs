@@ -305,7 +305,7 @@ fn check_recovery(world: &World) -> Result<(), TestError> {
         let found = running.iter().find(|entry| entry.0 == *node);
         let (_, registry) = found.ok_or_else(|| format!("{node} has not started"))?;
         let mut entries = registry.list(SERVICES)?;
-        entries.retain(|it| &*it.key.name == "leader" || healed.contains(&it.process.node));
+        entries.retain(|row| &*row.key.name == "leader" || healed.contains(&row.process.node));
         let expected = healed.len() * (Settings::of(world.plan()).workers as usize + 1) + 1;
         let (found, health) = (entries.len(), registry.health());
         if found != expected || health.status != HealthStatus::Healthy {

@@ -204,11 +204,8 @@ impl Exerciser {
     pub(crate) fn read(&self, rng: &mut Rng) {
         let registry = &self.registry;
         let key = self.domain.key(rng);
-        let holders = Vec::from_iter(
-            self.entries()
-                .map(|entry| Some(entry.process))
-                .chain([None]),
-        );
+        let mut holders = Vec::from_iter(self.entries().map(|entry| Some(entry.process)));
+        holders.push(None);
         let holder = rng.one_of(&holders);
         let limit = rng.one_of(&[None, None, Some(1), Some(3)]);
         self.select(
