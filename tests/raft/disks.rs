@@ -14,10 +14,6 @@ use crate::fixture::{
     put, simulation,
 };
 
-fn crash(wipe_disk: bool, node: NodeId, begin: Duration, end: Duration) -> Episode {
-    Episode::during(Fault::Crash { wipe_disk }, Target::Node(node), begin..end)
-}
-
 /// Waits until all nodes belong to one cluster and returns its ID.
 async fn cluster(world: &World) -> Result<ClusterId, TestError> {
     let replicas = world.shared_state::<SimReplicas>();
@@ -52,7 +48,7 @@ fn acknowledged_writes_survive_successive_disk_losses() {
                 let node = NODES[((seed + round) % 3) as usize];
                 let begin = SECOND * (2 + 2 * round as u32);
                 let length = Duration::from_millis(10 + key.with(round).below(900));
-                crash(true, node, begin, begin + length)
+                Episode::during(WIPE, Target::Node(node), begin..begin + length)
             });
             lost.collect()
         })

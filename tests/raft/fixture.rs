@@ -1,6 +1,6 @@
 //! Three nodes, each with a supervised Raft replica, on tokio or in simulation.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -209,6 +209,11 @@ pub(crate) fn replica_of(world: &World, node: NodeId) -> Result<Replica<SimRunti
 /// Returns the client of a node's replica.
 pub(crate) fn store_of(world: &World, node: NodeId) -> Result<Store, TestError> {
     Ok(replica_of(world, node)?.raft.store())
+}
+
+/// Returns the nodes with these numbers.
+pub(crate) fn nodes(numbers: &[u32]) -> BTreeSet<NodeId> {
+    numbers.iter().copied().map(NodeId).collect()
 }
 
 /// Returns the first voter that is not in `than`.

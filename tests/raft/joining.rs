@@ -12,7 +12,7 @@ use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::{SimRuntime, TestError, World};
 
 use crate::fixture::{
-    CUT, WIPE, boot_with, ensure, leader, lock, make_leader, on_note, replica_of,
+    CUT, WIPE, boot_with, ensure, leader, lock, make_leader, nodes, on_note, replica_of,
     simulation_without_boot, status, until_status,
 };
 
@@ -68,20 +68,6 @@ async fn boot_among(node: Node<SimRuntime>, seeds: u32) -> Result<(), TestError>
     boot_with(node, options).await
 }
 
-fn nodes(nodes: impl IntoIterator<Item = u32>) -> BTreeSet<NodeId> {
-    nodes.into_iter().map(NodeId).collect()
-}
-
-/// Waits until a node's status satisfies a condition.
-async fn until(
-    world: &World,
-    node: u32,
-    what: &str,
-    holds: impl Fn(&RaftStatus) -> bool,
-) -> Result<(), TestError> {
-    until_status(world, NodeId(node), what, holds).await
-}
-
 pub(crate) fn votes(voters: &BTreeSet<NodeId>) -> impl Fn(&RaftStatus) -> bool {
     move |status| status.voters == *voters && status.changing_to.is_none()
 }
@@ -98,7 +84,7 @@ const LATE: Duration = Duration::from_secs(4);
 /// leaves time for a promotion in the middle of the removal.
 async fn remove_during_a_join(world: World) -> Result<(), TestError> {
     let has_three = |status: &RaftStatus| status.voters.len() == 3 && status.changing_to.is_none();
-    until(&world, 1, "three voters", has_three).await?;
+    until_status(&world, FIRST, "three voters", has_three).await?;
     make_leader(&world, FIRST).await?;
     world.sleep_until(LATE).await;
     let has_joined = || status(&world, FIRST).is_ok_and(|status| status.learners.len() == 2);
@@ -110,8 +96,8 @@ async fn remove_during_a_join(world: World) -> Result<(), TestError> {
     world.note(format!("cut {}", last.ok_or("no voter")?));
     let first = replica_of(&world, FIRST)?;
     first.raft.remove_node(FIRST, LIMIT).await?;
-    until(&world, 2, "all other nodes as members", |status| {
-        &status.voters | &status.learners == nodes(2..=5) && status.changing_to.is_none()
+    until_status(&world, NodeId(2), "all other nodes as members", |status| {
+        &status.voters | &status.learners == nodes(&[2, 3, 4, 5]) && status.changing_to.is_none()
     })
     .await
 }
@@ -141,7 +127,7 @@ fn node_of_the_old_cluster_does_not_block_a_join_after_a_restore() {
         .boot(|node| boot_among(node, 3))
         .faults(move |_| vec![lost(1), lost(2)])
         .run(|world| async move {
-            until(&world, 1, "three voters", votes(&nodes(1..=3))).await?;
+            until_status(&world, FIRST, "three voters", votes(&nodes(&[1, 2, 3]))).await?;
             let first = leader(&world).await?.raft;
             // The third node will keep naming the joining one as its leader.
             first.transfer_lead(NodeId(2), LIMIT).await?;
@@ -150,7 +136,7 @@ fn node_of_the_old_cluster_does_not_block_a_join_after_a_restore() {
             *lock(&shared.backup) = Some(backup.to_bytes());
             *lock(&shared.files) = Some("restored".into());
             world.note("lose two");
-            until(&world, 2, "data of the new cluster", |status| {
+            until_status(&world, NodeId(2), "data of the new cluster", |status| {
                 status.cluster.is_some() && status.cluster != backup.cluster()
             })
             .await

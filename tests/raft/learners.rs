@@ -1,6 +1,5 @@
 //! Nodes with the setting `learner`, which stay out of the quorum.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use steadfast::System;
@@ -10,7 +9,9 @@ use steadfast::store::{KeyRange, RaftOptions, RaftStatus, RaftStore};
 use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
-use crate::fixture::{CRASH, SECOND, Systems, ensure, lock, on_note, simulation_without_boot};
+use crate::fixture::{
+    CRASH, SECOND, Systems, ensure, lock, nodes, on_note, simulation_without_boot,
+};
 use crate::incidents::Incidents;
 
 const LIMIT: Duration = Duration::from_secs(15);
@@ -65,10 +66,6 @@ fn system(world: &World, node: u32) -> Result<System, TestError> {
 
 fn status(world: &World, node: u32) -> Option<RaftStatus> {
     system(world, node).ok()?.raft().ok()?.status()
-}
-
-fn nodes(ids: &[u32]) -> BTreeSet<NodeId> {
-    ids.iter().copied().map(NodeId).collect()
 }
 
 /// Waits until all members have these roles in their logs.

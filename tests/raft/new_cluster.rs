@@ -6,11 +6,11 @@ use std::time::Duration;
 use steadfast::runtime::{Entropy as _, NodeId};
 use steadfast::store::{RaftOptions, RaftStatus};
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{Test, TestError, World, test};
+use steadfast_sim::{Test, TestError, World};
 
 use crate::fixture::{
-    CRASH, NODES, SECOND, WATCHDOG, boot_with, delay, ensure, leader, make_leader, on_note, put,
-    replica_of, store_of, until_status,
+    CRASH, NODES, SECOND, boot_with, delay, ensure, leader, make_leader, on_note, put, replica_of,
+    simulation_without_boot, store_of, until_status,
 };
 use crate::incidents::Incidents;
 
@@ -26,11 +26,7 @@ const WARNING: &str = "its data has not reached";
 /// Returns a test whose replicas are started with [`start`].
 #[track_caller]
 fn unstarted(name: &'static str, seeds: Range<u64>) -> Test {
-    test(name)
-        .seeds(steadfast_tests::seeds(seeds))
-        .watchdog(WATCHDOG)
-        .end_early()
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
+    simulation_without_boot(name, seeds).end_early()
 }
 
 /// Starts a replica of a cluster in which all nodes vote.

@@ -206,10 +206,10 @@ fn steady_load_is_committed_by_followers_that_respond_after_a_heartbeat() {
             world.sleep(SECOND / 50 * step).await;
             store.put("steady", "1").await
         };
-        let results = join_all((0..200).map(write)).await;
-        Ok(results
-            .into_iter()
-            .try_for_each(|result| result.map(drop))?)
+        for result in join_all((0..200).map(write)).await {
+            result?;
+        }
+        Ok(())
     });
 }
 
