@@ -33,10 +33,8 @@ struct Participant {
 
 impl Participant {
     async fn session(&self) -> Result<Session<SimRuntime>, TestError> {
-        Ok(self
-            .coordinator
-            .session(SessionOptions::ttl(SECOND))
-            .await?)
+        let options = SessionOptions::ttl(SECOND);
+        Ok(self.coordinator.session(options).await?)
     }
 
     async fn sleep(&self, milliseconds: u64) {
@@ -137,10 +135,8 @@ async fn write(participant: Participant) -> Result<Participant, TestError> {
 
 #[test]
 fn lock_handover_increases_the_token() {
-    let trace = traced("lock", SECOND * 2)
-        .boot(|node| boot(node, write))
-        .event_log(1);
-    assert_trace_snapshot!(trace);
+    let test = traced("lock", SECOND * 2).boot(|node| boot(node, write));
+    assert_trace_snapshot!(test, seed = 1);
 }
 
 /// All three enter and leave together; then two gather, and the third one resets.
@@ -163,10 +159,8 @@ async fn gather(participant: Participant) -> Result<Participant, TestError> {
 
 #[test]
 fn double_barrier_is_entered_left_and_reset() {
-    let trace = traced("barrier", SECOND * 2)
-        .boot(|node| boot(node, gather))
-        .event_log(1);
-    assert_trace_snapshot!(trace);
+    let test = traced("barrier", SECOND * 2).boot(|node| boot(node, gather));
+    assert_trace_snapshot!(test, seed = 1);
 }
 
 /// The first one holds the barrier, the others wait until it is lifted.
@@ -187,10 +181,8 @@ async fn hold_or_wait(participant: Participant) -> Result<Participant, TestError
 
 #[test]
 fn waiters_pass_when_the_barrier_is_released() {
-    let trace = traced("migration", SECOND * 2)
-        .boot(|node| boot(node, hold_or_wait))
-        .event_log(1);
-    assert_trace_snapshot!(trace);
+    let test = traced("migration", SECOND * 2).boot(|node| boot(node, hold_or_wait));
+    assert_trace_snapshot!(test, seed = 1);
 }
 
 /// The first two propose concurrently; the third reads the decision later.
@@ -211,8 +203,6 @@ async fn propose_or_learn(participant: Participant) -> Result<Participant, TestE
 
 #[test]
 fn concurrent_proposals_decide_one_value() {
-    let trace = traced("agreement", SECOND * 2)
-        .boot(|node| boot(node, propose_or_learn))
-        .event_log(1);
-    assert_trace_snapshot!(trace);
+    let test = traced("agreement", SECOND * 2).boot(|node| boot(node, propose_or_learn));
+    assert_trace_snapshot!(test, seed = 1);
 }

@@ -65,16 +65,11 @@ fn send_to_a_crashed_node_is_reported() {
             vec![Episode::during(crash, Target::Node(NodeId(2)), time)]
         })
         .boot(|node| {
-            let spec = SupervisorSpec::new(Strategy::OneForOne);
-            let first = node.runtime().node() == NodeId(1);
-            start(
-                node,
-                if first {
-                    spec.child(ChildSpec::worker("announcer", heartbeat))
-                } else {
-                    spec
-                },
-            )
+            let mut spec = SupervisorSpec::new(Strategy::OneForOne);
+            if node.runtime().node() == NodeId(1) {
+                spec = spec.child(ChildSpec::worker("announcer", heartbeat));
+            }
+            start(node, spec)
         })
         .event_log(1);
     assert_trace_snapshot!(trace);

@@ -104,9 +104,7 @@ impl Setup {
                 window,
             },
         ] {
-            let minute = Duration::ZERO..Duration::from_secs(60);
-            self.faults
-                .push(Episode::during(fault, Target::All, minute));
+            self = self.at(0, fault, Target::All, 60_000);
         }
         self
     }

@@ -66,11 +66,6 @@ impl Bench {
         self.settle().await;
     }
 
-    /// Discards a child's pending commands.
-    pub(crate) fn clear_commands(&self, name: &str) {
-        self.control.clear_commands(name);
-    }
-
     /// Scripts the next starts of a child.
     pub(crate) fn script_starts(&self, name: &str, starts: impl IntoIterator<Item = OnStart>) {
         self.control.script_starts(name, starts);
@@ -130,12 +125,6 @@ impl Bench {
     /// Calls `find` with the events before `mark`.
     pub(crate) fn before<T>(&self, mark: Mark, find: impl FnOnce(&[JournalEntry]) -> T) -> T {
         self.journal.read_before(mark, find)
-    }
-
-    /// Counts the matching events since `mark`.
-    pub(crate) fn count(&self, mark: Mark, predicate: impl Fn(&Event) -> bool) -> usize {
-        let matching = self.events(mark, |event| predicate(event).then_some(()));
-        matching.len()
     }
 
     /// Waits until `find` returns a value for all events.

@@ -21,7 +21,8 @@ pub(crate) use journal::{JournalEntry, Mark};
 pub(crate) use matching::assert_matches;
 pub(crate) use peer::{Peer, cases_with_a_peer, in_simulation_with_a_peer, on_tokio_with_a_peer};
 pub(crate) use processes::{
-    LONG, LONG_BACKOFF, SECOND, STOP_LIMIT, STRATEGIES, lenient, one_for_one, panicked, process_of,
+    LONG, LONG_BACKOFF, NO_RESTARTS, SECOND, STOP_LIMIT, STRATEGIES, lenient, one_for_one,
+    panicked, process_of,
 };
 pub(crate) use runners::{
     Case, boxed, cases, cases_in, cases_on, cases_on_threads, in_simulation, in_simulation_under,

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, IntoExit, ProcessId, ProcessSpec};
 use steadfast::supervision::{
-    Backoff, ChildSpec, DynamicSupervisor, DynamicSupervisorRef, DynamicSupervisorSpec, Strategy,
-    Supervisor, SupervisorRef, SupervisorSpec,
+    Backoff, ChildSpec, DynamicSupervisor, DynamicSupervisorRef, DynamicSupervisorSpec,
+    RestartLimit, Strategy, Supervisor, SupervisorRef, SupervisorSpec,
 };
 
 use super::bench::Bench;
@@ -37,6 +37,12 @@ pub(crate) const LONG_BACKOFF: Backoff = Backoff {
     cap: LONG,
     jitter: 0.0,
     reset_after: Duration::MAX,
+};
+
+/// Gives a child up at its first failure.
+pub(crate) const NO_RESTARTS: RestartLimit = RestartLimit {
+    intensity: 0,
+    period: LONG,
 };
 
 /// Returns a one-for-one supervisor without children.

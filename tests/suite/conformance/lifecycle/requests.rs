@@ -1,13 +1,12 @@
 //! The results and timeouts of `drain`, `move_child`, `restart_child` and `stop_child`.
 
 use std::future::pending;
-use std::time::Duration;
 
 use futures_util::future::join;
 use serde::{Deserialize, Serialize};
 use steadfast::Context;
 use steadfast::actor::{Actor, ActorContext, ActorResult, ActorType, ClusterActor};
-use steadfast::cluster::{Child, ChildError, ChildLocation, ChildType, Cluster};
+use steadfast::cluster::{Child, ChildError, ChildLocation, ChildType};
 use steadfast::process::ExitReason;
 use steadfast::runtime::NodeId;
 
@@ -222,25 +221,6 @@ enum Request {
     Move,
 }
 
-impl Request {
-    async fn send(
-        self,
-        cluster: &Cluster,
-        child_type: &str,
-        name: &str,
-        timeout: Duration,
-    ) -> Result<(), ChildError> {
-        match self {
-            Self::Stop => cluster.stop_child(child_type, name, timeout).await,
-            Self::Restart => cluster.restart_child(child_type, name, timeout).await,
-            Self::Move => {
-                let moved = cluster.move_child(child_type, name, NodeId(2), timeout);
-                moved.await
-            }
-        }
-    }
-}
-
 /// Hangs at its first message.
 async fn sleeper(_: Context, mut child: Child<(), u8>) -> Result<u8, ExitReason> {
     if child.mailbox.receive().await.is_some() {
@@ -286,7 +266,12 @@ fn timeout_of_five_seconds_or_less_does_not_shorten_the_handover() {
             let counter = counter_on(&all[1], &key, 1).await?;
             counter.send(Job::Sleep(SECOND * 20)).await?;
             counter.send(Job::Add).await?;
-            let result = request.send(cluster, Counter::NAME, &key, timeout).await;
+            let (kind, name) = (Counter::NAME, key.as_str());
+            let result = match request {
+                Request::Stop => cluster.stop_child(kind, name, timeout).await,
+                Request::Restart => cluster.restart_child(kind, name, timeout).await,
+                Request::Move => cluster.move_child(kind, name, NodeId(2), timeout).await,
+            };
             assert_eq!(result, Err(ChildError::TimedOut(timeout)), "{key}");
             world.sleep(SECOND * 20).await;
             assert_eq!(counter.call(Job::Read).await?.count, 3, "{key}");

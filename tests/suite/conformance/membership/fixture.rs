@@ -1,7 +1,7 @@
 //! Simulated clusters that run the membership protocol.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use steadfast::event::{Event, MembershipEvent};
@@ -16,27 +16,13 @@ use steadfast_sim::{Run, SimRuntime, TestError, World};
 use crate::conformance::harness::Cluster;
 
 /// The membership and supervisor handles of all nodes.
-#[derive(Default)]
-struct Views(Mutex<BTreeMap<NodeId, View>>);
+type Views = Mutex<BTreeMap<NodeId, View>>;
 
 /// The handles of one node.
 #[derive(Clone)]
 pub(super) struct View {
     pub(super) membership: Membership<SimRuntime>,
     pub(super) supervisor: SupervisorRef<SimRuntime>,
-}
-
-impl Views {
-    fn get(&self, node: u32) -> View {
-        let views = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let view = views.get(&NodeId(node));
-        view.expect("the node has booted").clone()
-    }
-
-    fn put(&self, node: NodeId, view: View) {
-        let mut views = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        views.insert(node, view);
-    }
 }
 
 pub(super) const MILLISECOND: Duration = Duration::from_millis(1);
@@ -122,21 +108,21 @@ async fn boot(node: Node<SimRuntime>, config: MembershipConfig) -> Result<(), Te
         membership,
         supervisor,
     };
-    node.runtime().shared_state::<Views>().put(own, view);
+    let views = node.runtime().shared_state::<Views>();
+    views.lock().unwrap().insert(own, view);
     Ok(())
 }
 
 /// Returns whether each node sees exactly these nodes, alive and in their latest
 /// incarnations.
 pub(super) fn converged(world: &World, nodes: &[u32]) -> bool {
-    let views = world.shared_state::<Views>();
     let expected = Vec::from_iter(nodes.iter().map(|node| {
         let node = NodeId(*node);
         let incarnation = world.incarnation(node).unwrap_or(Incarnation(0));
         (Member { node, incarnation }, PeerState::Alive)
     }));
     nodes.iter().all(|node| {
-        let members = views.get(*node).membership.members();
+        let members = view(world, *node).membership.members();
         let seen = members.iter().map(|peer| (peer.member, peer.state));
         Vec::from_iter(seen) == expected
     })
@@ -190,9 +176,8 @@ pub(super) async fn converge(
     if world.until(limit, || converged(world, nodes)).await {
         return Ok(());
     }
-    let views = world.shared_state::<Views>();
     let seen = nodes.iter().map(|node| {
-        let members = views.get(*node).membership.members();
+        let members = view(world, *node).membership.members();
         let members = members
             .iter()
             .map(|peer| format!("{} {}", peer.member, peer.state));
@@ -203,7 +188,8 @@ pub(super) async fn converge(
 
 /// Returns the handles of a node.
 pub(super) fn view(world: &World, node: u32) -> View {
-    world.shared_state::<Views>().get(node)
+    let views = world.shared_state::<Views>();
+    views.lock().unwrap()[&NodeId(node)].clone()
 }
 
 pub(super) const fn is_down(event: &MembershipEvent) -> bool {

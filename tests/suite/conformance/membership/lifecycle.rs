@@ -1,6 +1,5 @@
 //! Cluster membership: members join, fail, rejoin and leave.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use steadfast::event::MembershipEvent;
@@ -30,20 +29,15 @@ fn about(event: &MembershipEvent) -> Option<(&'static str, NodeId, Incarnation)>
     Some((word, member.node, member.incarnation))
 }
 
-/// Returns each observer's events about `node` before `until`, formatted like `up 1`.
-fn observations_of(
-    observations: &[Observation],
-    node: u32,
-    until: Duration,
-) -> BTreeMap<NodeId, Vec<String>> {
-    let mut events: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
+/// Returns the events of `observer` about the third node before `until`, formatted like `up 1`.
+fn seen_by(observations: &[Observation], observer: u32, until: Duration) -> Vec<String> {
+    let mut events = Vec::new();
     for observation in observations {
         if observation.at < until
-            && let Some((word, about, incarnation)) = about(&observation.event)
-            && about == NodeId(node)
+            && observation.observer == NodeId(observer)
+            && let Some((word, NodeId(3), incarnation)) = about(&observation.event)
         {
-            let line = format!("{word} {incarnation}");
-            events.entry(observation.observer).or_default().push(line);
+            events.push(format!("{word} {incarnation}"));
         }
     }
     events
@@ -92,9 +86,8 @@ fn member_falsely_declared_down_rejoins_automatically() {
                 )
         });
         assert!(renewed, "seed {seed}: {observations:#?}");
-        let events = observations_of(&observations, 3, 19 * SECOND);
         for observer in [1, 2, 4, 5] {
-            let mut events = events[&NodeId(observer)].clone();
+            let mut events = seen_by(&observations, observer, 19 * SECOND);
             events.retain(|event| !event.starts_with("suspected") && !event.starts_with("refuted"));
             // Its incarnation is the same: it never restarted.
             let expected = ["up 1", "down 1", "up 1"];
@@ -116,9 +109,8 @@ fn restarted_member_replaces_its_old_incarnation() {
             });
         for seed in seeds(0..SEEDS) {
             let observations = cluster.run(seed).observations();
-            let events = observations_of(&observations, 3, 19 * SECOND);
             for observer in [1, 2, 4, 5] {
-                let mut events = events[&NodeId(observer)].clone();
+                let mut events = seen_by(&observations, observer, 19 * SECOND);
                 events.retain(|event| *event != "suspected 1" && *event != "refuted 1");
                 let expected = ["up 1", "down 1", "up 2"];
                 assert_eq!(events, expected, "seed {seed}, n{observer}");
@@ -141,9 +133,9 @@ fn graceful_leave_is_seen_without_suspicion() {
         });
     for seed in seeds(0..SEEDS) {
         let observations = cluster.run(seed).observations();
-        let events = observations_of(&observations, 3, 11 * SECOND);
         for observer in [1, 2, 4, 5] {
-            assert_eq!(events[&NodeId(observer)], ["up 1", "left 1"], "seed {seed}");
+            let events = seen_by(&observations, observer, 11 * SECOND);
+            assert_eq!(events, ["up 1", "left 1"], "seed {seed}");
         }
     }
 }

@@ -8,11 +8,11 @@ use steadfast::process::{
     ProcessSpec, Signal,
 };
 use steadfast::runtime::Clock as _;
-use steadfast::supervision::{ChildSpec, Restart, RestartLimit, SupervisorSpec};
+use steadfast::supervision::{ChildSpec, Restart, SupervisorSpec};
 
 use crate::conformance::harness::{
-    Bench, Command, LONG, LONG_BACKOFF, Mark, SECOND, STEP, STRATEGIES, SharedLog, assert_matches,
-    cases, lenient, one_for_one,
+    Bench, Command, LONG, LONG_BACKOFF, Mark, NO_RESTARTS, SECOND, STEP, STRATEGIES, SharedLog,
+    assert_matches, cases, lenient, one_for_one,
 };
 
 cases! {
@@ -238,11 +238,7 @@ async fn messages_of_an_abandoned_child_are_kept_until_its_spec_is_deleted(bench
     let undelivered = SharedLog::default();
     let messages = durable(&undelivered);
     let address = messages.address();
-    let limit = RestartLimit {
-        intensity: 0,
-        period: LONG,
-    };
-    let spec = lenient().child(handler(messages, &handled).limit(limit));
+    let spec = lenient().child(handler(messages, &handled).limit(NO_RESTARTS));
     let top = bench.supervise(spec).await;
     for message in [13, 1, 13, 2] {
         address.try_send(message).unwrap();

@@ -4,14 +4,13 @@ use steadfast::event::SupervisionEvent;
 use steadfast::failure::Severity;
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
 use steadfast::supervision::{
-    ChildSpec, Restart, RestartLimit, ShutdownPolicy, StartChildError, Strategy, Supervisor,
-    SupervisorSpec,
+    ChildSpec, Restart, ShutdownPolicy, StartChildError, Strategy, Supervisor, SupervisorSpec,
 };
 
-use super::{exits, panics_on_stop};
+use super::{end_child, exits, panics_on_stop};
 use crate::conformance::harness::{
-    Bench, Command, LONG, Mark, OnStart, OnStop, STOP_LIMIT, SharedLog, cases, cases_on_threads,
-    lenient, one_for_one, panicked, process_of,
+    Bench, Command, LONG, Mark, NO_RESTARTS, OnStart, OnStop, STOP_LIMIT, SharedLog, cases,
+    cases_on_threads, lenient, one_for_one, panicked, process_of,
 };
 
 cases! {
@@ -37,12 +36,8 @@ async fn supervisor_observes_each_exit_reason_once(bench: Bench) {
     let chain = ExitReason::error(&*error);
     assert_eq!(chain.to_string(), "error: no configuration: no such file");
     for (command, reason) in exits(chain) {
-        let mark = bench.mark();
         let old = process_of(&top, "a").await;
-        match command {
-            Some(command) => bench.command("a", command),
-            None => bench.node().kill(old),
-        }
+        let mark = end_child(&bench, &top, command).await;
         let exit = format!("exit a: {reason}");
         bench.assert_log(top.id(), mark, &[&exit, "start a"]).await;
         assert_eq!(bench.observed_exits(old), [(top.id(), reason.clone())]);
@@ -269,10 +264,7 @@ async fn restart_sends_no_signal_to_peers(bench: Bench) {
 }
 
 async fn final_exit_signals_each_peer_once(bench: Bench) {
-    let limit = RestartLimit {
-        intensity: 0,
-        period: LONG,
-    };
+    let limit = NO_RESTARTS;
     let normal = || Some(Command::Exit(ExitReason::Normal));
     let panic = || Some(Command::Panic("boom"));
     for (restart, own_limit, command, reason) in [
@@ -324,11 +316,9 @@ async fn peer_that_does_not_trap_exits_also_exits(bench: Bench) {
         .child(bench.worker("b").restart(Restart::Temporary))
         .child(bench.worker("c").shutdown(ShutdownPolicy::Brutal));
     let top = bench.supervise(spec).await;
-    let mark = bench.mark();
-    bench.crash("b");
     // It is a child like any other, so it is restarted.
-    let expected = ["exit b: panic: boom", "exit a: panic: boom", "start a"];
-    bench.assert_log(top.id(), mark, &expected).await;
+    let then = ["exit a: panic: boom", "start a"];
+    bench.assert_crash(&top, "b", &then).await;
     let restarts = bench.count_supervision(Mark::default(), |event| {
         matches!(event, SupervisionEvent::RestartScheduled { .. })
     });

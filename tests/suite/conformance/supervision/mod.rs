@@ -18,9 +18,9 @@ mod termination;
 mod upgrades;
 
 use steadfast::process::{Context, ExitReason};
-use steadfast::supervision::ChildSpec;
+use steadfast::supervision::{ChildSpec, SupervisorRef};
 
-use super::harness::{Command, panicked};
+use super::harness::{Bench, Command, Mark, panicked, process_of};
 
 /// Returns every way for a child to exit, with the resulting reason. One of them is `error`.
 fn exits(error: ExitReason) -> [(Option<Command>, ExitReason); 6] {
@@ -33,6 +33,17 @@ fn exits(error: ExitReason) -> [(Option<Command>, ExitReason); 6] {
         (Some(Command::Panic("boom")), panicked("boom")),
         (None, ExitReason::Killed),
     ]
+}
+
+/// Sends the command to the child `a`, or else kills its process, bypassing the supervisor.
+/// Returns the mark before that.
+async fn end_child(bench: &Bench, top: &SupervisorRef, command: Option<Command>) -> Mark {
+    let mark = bench.mark();
+    match command {
+        Some(command) => bench.command("a", command),
+        None => bench.node().kill(process_of(top, "a").await),
+    }
+    mark
 }
 
 /// Returns a child that panics with `not now` at a stop request.

@@ -5,10 +5,8 @@
 use steadfast::process::ExitReason;
 use steadfast::supervision::{ChildStatus, Restart, Strategy, SupervisorRef, SupervisorSpec};
 
-use super::exits;
-use crate::conformance::harness::{
-    Bench, Command, Mark, cases, cases_on_threads, lenient, process_of,
-};
+use super::{end_child, exits};
+use crate::conformance::harness::{Bench, cases, cases_on_threads, lenient};
 
 cases! {
     transient_child_restarts_only_after_an_abnormal_exit,
@@ -26,17 +24,6 @@ cases_on_threads! {
 async fn supervise_one(bench: &Bench, restart: Restart) -> SupervisorRef {
     let spec = lenient().child(bench.worker("a").restart(restart));
     bench.supervise(spec).await
-}
-
-/// Sends the command to the child, or else kills its process, bypassing the supervisor.
-/// Returns the mark before that.
-async fn end_child(bench: &Bench, top: &SupervisorRef, command: Option<Command>) -> Mark {
-    let mark = bench.mark();
-    match command {
-        Some(command) => bench.command("a", command),
-        None => bench.node().kill(process_of(top, "a").await),
-    }
-    mark
 }
 
 async fn transient_child_restarts_only_after_an_abnormal_exit(bench: Bench) {

@@ -152,7 +152,7 @@ async fn exit_racing_with_a_stop_is_observed_once(bench: Bench) {
             assert!(errors(&bench, mark) <= 1);
             // Discard an unconsumed command so that the next incarnation does not receive
             // it.
-            bench.clear_commands("a");
+            bench.control().clear_commands("a");
         }
     }
 }
@@ -174,7 +174,7 @@ async fn dynamic_exit_racing_with_a_stop_is_observed_once(bench: Bench) {
             assert_eq!(bench.observed_exits(process).len(), 1);
         }
         for name in ["a", "b", "c"] {
-            bench.clear_commands(name);
+            bench.control().clear_commands(name);
         }
     }
 }

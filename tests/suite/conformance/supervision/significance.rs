@@ -173,10 +173,7 @@ async fn group_restart_of_a_significant_child_causes_no_shutdown(bench: Bench) {
         for auto_shutdown in [AnySignificant, AllSignificant] {
             for restart in [Transient, Temporary] {
                 let top = supervise(&bench, strategy, auto_shutdown, restart).await;
-                let mark = bench.mark();
-                bench.crash("first");
                 let mut expected = vec![
-                    "exit first: panic: boom",
                     "exit last: shutdown",
                     "exit s2: shutdown",
                     "exit s1: shutdown",
@@ -187,7 +184,7 @@ async fn group_restart_of_a_significant_child_causes_no_shutdown(bench: Bench) {
                     expected.extend(["start s1", "start s2"]);
                 }
                 expected.push("start last");
-                bench.assert_log(top.id(), mark, &expected).await;
+                let mark = bench.assert_crash(&top, "first", &expected).await;
                 assert_eq!(bench.auto_shutdowns(mark).len(), 0);
                 assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
             }

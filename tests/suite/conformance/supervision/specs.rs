@@ -106,8 +106,9 @@ async fn invalid_spec_is_rejected_and_starts_nothing(bench: Bench) {
         assert_eq!(started.err(), Some(StartError::Invalid(error)));
     }
     bench.settle().await;
-    let any_start = |event: &Event| matches!(event, Event::Supervision(_) | Event::Process(_));
-    assert_eq!(bench.count(Mark::default(), any_start), 0);
+    let is_start = |event: &Event| matches!(event, Event::Supervision(_) | Event::Process(_));
+    let starts = bench.events(Mark::default(), |event| is_start(event).then_some(()));
+    assert_eq!(starts.len(), 0);
 }
 
 async fn invalid_nested_spec_fails_the_outer_start(bench: Bench) {

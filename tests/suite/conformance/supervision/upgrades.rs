@@ -11,7 +11,7 @@ use steadfast::supervision::{
 };
 
 use crate::conformance::harness::{
-    Bench, LONG, LONG_BACKOFF, Mark, OnStop, SECOND, STOP_LIMIT, cases, one_for_one,
+    Bench, LONG, LONG_BACKOFF, Mark, NO_RESTARTS, OnStop, SECOND, STOP_LIMIT, cases, one_for_one,
 };
 
 cases! {
@@ -239,10 +239,7 @@ async fn dynamic_supervisor_applies_new_flags(bench: Bench) {
     assert_eq!(rejected, Err(SpecError::ZeroPeriod.into()));
     top.start_child(bench.worker("b")).await.unwrap();
 
-    flags.limit = RestartLimit {
-        intensity: 0,
-        period: LONG,
-    };
+    flags.limit = NO_RESTARTS;
     assert_eq!(top.reconfigure(flags).await, Ok(()));
     // Children above the new maximum keep running, but new ones are rejected.
     let count = top.count_children().await.unwrap();
