@@ -20,11 +20,9 @@ fn first_plan_with_each_action_passes() {
         for seed in 0..200 {
             let plan = model.plan(seed);
             let known = actions.len();
-            actions.extend(
-                plan.operations
-                    .iter()
-                    .map(|operation| operation.action.clone()),
-            );
+            for operation in &plan.operations {
+                actions.insert(operation.action.clone());
+            }
             if actions.len() == known {
                 continue;
             }
@@ -67,11 +65,10 @@ fn every_scenario_accepts_its_own_actions_and_refuses_an_unknown_one() {
 #[test]
 fn scenarios_with_disk_faults_also_have_stalled_and_slow_disks() {
     let mut with_disks = 0;
+    let mut scenarios = catalogue();
     // The contract scenario has a fixed set of faults: those that the contract permits.
-    for scenario in catalogue()
-        .iter()
-        .filter(|scenario| scenario.name() != "runtime_contract")
-    {
+    scenarios.retain(|scenario| scenario.name() != "runtime_contract");
+    for scenario in scenarios {
         let episodes = (0..200).flat_map(|seed| scenario.plan(seed).episodes);
         let words = episodes.map(|episode| episode.fault.word_on(&episode.target));
         let words: BTreeSet<_> = words.collect();

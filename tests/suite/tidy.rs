@@ -872,10 +872,8 @@ fn documents_contain_no_local_paths() {
         let name = document.display();
         let text = fs::read_to_string(&document).expect("the document exists");
         for (index, line) in text.lines().enumerate() {
-            if ["/home/", "/root/", "/Users/", "C:\\"]
-                .iter()
-                .any(|path| line.contains(path))
-            {
+            let local = ["/home/", "/root/", "/Users/", "C:\\"];
+            if local.iter().any(|path| line.contains(path)) {
                 violations.push(format!("{name}:{}: {line}", index + 1));
             }
         }

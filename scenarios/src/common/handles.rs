@@ -30,11 +30,9 @@ impl<T> Default for Handles<T> {
 impl<T: Clone + Send + 'static> Handles<T> {
     /// Publishes the handle of a node.
     pub(crate) fn publish(runtime: &SimRuntime, handle: T) {
-        runtime
-            .shared_state::<Self>()
-            .0
-            .lock()
-            .insert(runtime.node(), (runtime.incarnation(), handle));
+        let handles = runtime.shared_state::<Self>();
+        let entry = (runtime.incarnation(), handle);
+        handles.0.lock().insert(runtime.node(), entry);
     }
 
     /// Returns the handle that a node has published last.

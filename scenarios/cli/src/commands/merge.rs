@@ -162,10 +162,8 @@ fn check_coverage(journals: &[(&PathBuf, JournalContents)]) -> Result<(), String
     };
     // With `--for`, the shards of one range of seeds each end at another seed.
     let planned: Vec<Part> = parts(Results::planned);
-    if planned
-        .iter()
-        .any(|part| part.runs.seeds != planned[0].runs.seeds)
-    {
+    let has_other_seeds = |part: &Part| part.runs.seeds != planned[0].runs.seeds;
+    if planned.iter().any(has_other_seeds) {
         return Err(error);
     }
     check(planned)?;

@@ -250,11 +250,8 @@ impl FailureGroup {
 
     fn keep_shrunk(&mut self, shrunk: ShrunkRun) {
         let size = |shrunk: &ShrunkRun| size(shrunk.result.after);
-        if self
-            .shrunk
-            .as_ref()
-            .is_none_or(|existing| size(&shrunk) < size(existing))
-        {
+        let best = self.shrunk.as_ref();
+        if best.is_none_or(|best| size(&shrunk) < size(best)) {
             self.shrunk = Some(shrunk);
         }
     }

@@ -185,11 +185,8 @@ impl Client {
         self.call(vec![]).await?;
         self.store.fail_always(Fault::LateRequest);
         self.model.handle(&[Step::Fail]);
-        let reply = self
-            .running
-            .address
-            .call(vec![Step::Push(NEVER_STORED), Step::Checkpoint])
-            .await;
+        let script = vec![Step::Push(NEVER_STORED), Step::Checkpoint];
+        let reply = self.running.address.call(script).await;
         expect_matches!(
             "a checkpoint that times out",
             reply,

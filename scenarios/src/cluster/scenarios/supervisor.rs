@@ -235,11 +235,7 @@ fn plan(plan: &mut Plan) {
         } else {
             TIMEOUT * 4
         };
-        episode.duration = Some(
-            episode
-                .duration
-                .map_or(longest, |duration| duration.min(longest)),
-        );
+        episode.duration = Some(episode.duration.unwrap_or(longest).min(longest));
     }
     let mut rng = Rng::new(plan.seed, "shutdowns");
     for earliest in [2, 6].map(Duration::from_secs) {

@@ -166,11 +166,8 @@ impl Client {
             .await?;
         let after = self.entries(DOUBLE, &self.name).await?;
         let current = before.iter().find(|entry| entry.lease.is_none());
-        for generation in current
-            .map(|entry| entry.create_revision)
-            .into_iter()
-            .chain(ended)
-        {
+        let current_generation = current.map(|entry| entry.create_revision);
+        for generation in current_generation.into_iter().chain(ended) {
             ensure!(self, record(&after, generation).is_none(), CONFIRMED_HOLDS:
                 "generation {generation} still exists after `reset`");
         }

@@ -357,10 +357,8 @@ async fn restart(boot: &BootRef<SimRuntime>, name: &str) -> Result<(), TestError
     if let Some((_, missed)) = missed.filter(|_| result.is_ok() && state == BootState::Running) {
         return Err(format!("`restart_service` of {name} did not restart {missed}").into());
     }
-    match boot
-        .restart_service("nonexistent", Duration::from_secs(1))
-        .await
-    {
+    let limit = Duration::from_secs(1);
+    match boot.restart_service("nonexistent", limit).await {
         Err(RestartServiceError::Unknown(_)) => Ok(()),
         Err(error) => Err(format!("`restart_service` of an unknown name failed: {error}").into()),
         Ok(()) => Err("`restart_service` of an unknown name succeeded".into()),

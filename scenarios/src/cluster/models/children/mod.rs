@@ -328,11 +328,8 @@ impl Client {
                 self.start(&self.any_cluster(rng)?, existing, state).await
             }
             Action::Set => {
-                self.model
-                    .cells
-                    .get_mut(existing)
-                    .ok_or("no such child")?
-                    .state = state;
+                let cell = self.model.cells.get_mut(existing).ok_or("no such child")?;
+                cell.state = state;
                 let address = cluster.address(child_type(existing), existing);
                 Ok(address.send(LIMIT, Command::Set(state)).await?)
             }

@@ -212,11 +212,8 @@ impl Subscriber {
 
     /// Records a filter that the subscription has accepted.
     fn added(&mut self, on: &Exerciser, scope: Label, asked: Asked) {
-        if self
-            .filters
-            .iter()
-            .any(|filter| filter.scope == scope && filter.asked == asked)
-        {
+        let mut filters = self.filters.iter();
+        if filters.any(|filter| filter.scope == scope && filter.asked == asked) {
             return;
         }
         let filter = Filter {
