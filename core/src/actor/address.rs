@@ -482,11 +482,9 @@ impl<A: Actor> ActorRef<A> {
 /// Waits until the node may return another rejection, or until `latest`.
 async fn throttle(node: &Node, latest: Timestamp) {
     if let Some(watch) = node.extension::<Watch>() {
-        let at = watch
-            .rejections
-            .lock()
-            .reserve(node.runtime().now(), latest);
-        node.runtime().sleep_until(at).await;
+        let runtime = node.runtime();
+        let at = watch.rejections.lock().reserve(runtime.now(), latest);
+        runtime.sleep_until(at).await;
     }
 }
 
@@ -539,12 +537,8 @@ impl<'a> LazyTimer<'a> {
                 break node.runtime();
             }
             let wait = || Box::pin(local.node.wait()) as BoxFuture<'a, Node>;
-            ready!(
-                self.first_start
-                    .get_or_insert_with(wait)
-                    .as_mut()
-                    .poll(task)
-            );
+            let first_start = self.first_start.get_or_insert_with(wait);
+            ready!(first_start.as_mut().poll(task));
         };
         let (deadline, timer) = self.running.get_or_insert_with(|| {
             let timer = std::mem::take(&mut *local.spare_timer.lock());

@@ -154,11 +154,8 @@ impl Intake {
     }
 
     pub(super) fn next_read(&mut self) -> Read {
-        match self
-            .ending
-            .as_mut()
-            .and_then(|ending| ending.request.as_mut())
-        {
+        let ending = self.ending.as_mut();
+        match ending.and_then(|ending| ending.request.as_mut()) {
             None => Read::Wait,
             Some(ExitRequest { remaining: 0, .. }) => Read::Ended,
             Some(request) => {

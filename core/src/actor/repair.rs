@@ -250,12 +250,8 @@ impl Actors {
     pub(crate) fn reminders(value: &[u8]) -> Vec<(Reminder, Option<Value>)> {
         let names = |body: &[u8]| Some(wire::split(body).ok()?.inflate().ok()??.to_vec().into());
         let with_names = |reminder: &Reminder| (reminder.clone(), names(&reminder.message));
-        Reminders::split(value)
-            .0
-            .pending()
-            .iter()
-            .map(with_names)
-            .collect()
+        let (reminders, _) = Reminders::split(value);
+        reminders.pending().iter().map(with_names).collect()
     }
 
     /// Returns the reason why this node has the type, but cannot load a stored state.

@@ -15,6 +15,7 @@ use super::intake::{BURST_MAX, Intake, Reaction, Read};
 use super::overload::Overload;
 use super::reply::NoResult;
 use super::request::{Channel, Request, Responder};
+use super::timers::Timers;
 use super::watch::Watched;
 use crate::cluster::{Activity, Caller, Remains};
 use crate::label::Label;
@@ -208,24 +209,18 @@ impl<A: Actor> Runner<A> {
 
     /// Returns the sequence numbers of the messages in the mailbox, and of those to itself.
     pub(super) fn backlog(&self) -> [Range<u64>; 2] {
-        let own = self
-            .context
-            .timers
-            .as_ref()
-            .map(|timers| timers.own_numbers());
-        [
-            self.intake.numbers(self.mailbox.len()),
-            own.unwrap_or_default(),
-        ]
+        let timers = self.context.timers.as_deref();
+        let own = timers.map(Timers::own_numbers).unwrap_or_default();
+        [self.intake.numbers(self.mailbox.len()), own]
     }
 
     fn take_last_own_message(&mut self) -> Option<Request<A>> {
         let now = self.context.runtime().now();
         let stop_limit = self.context.node().stopping().limit();
-        let admits = self.intake.admits_own_message(now, stop_limit);
-        admits
-            .then(|| self.context.take_own_message())?
-            .map(Request::own)
+        if !self.intake.admits_own_message(now, stop_limit) {
+            return None;
+        }
+        self.context.take_own_message().map(Request::own)
     }
 
     /// Records that the mailbox has no message, or yields.
@@ -248,7 +243,7 @@ impl<A: Actor> Runner<A> {
             let now = self.context.runtime().now();
             let overload = self.overload.as_mut().filter(|_| !self.intake.is_exiting());
             if now >= caller.deadline
-                || overload.is_some_and(|it| it.rejects(now, caller, self.mailbox.is_empty()))
+                || overload.is_some_and(|state| state.rejects(now, caller, self.mailbox.is_empty()))
             {
                 self.overload.get_or_insert_default().rejected(now);
                 reply.fail(NoResult::Overloaded);
@@ -296,11 +291,9 @@ impl<A: Actor> Runner<A> {
     /// Returns `true` if the mailbox has a call that has not expired.
     fn has_waiting_caller(&self) -> bool {
         let now = self.context.runtime().now();
-        self.mailbox.any(|envelope| {
-            envelope
-                .caller()
-                .is_some_and(|caller| now < caller.deadline)
-        })
+        let is_waiting = |caller: &Caller| now < caller.deadline;
+        self.mailbox
+            .any(|envelope| envelope.caller().is_some_and(is_waiting))
     }
 
     /// Closes the mailbox, and returns its messages.

@@ -314,10 +314,9 @@ async fn transact(runtime: &AnyRuntime, puts: &[&Put]) -> Vec<Outcome> {
             // Each member has two readings: its key, and then its record.
             let mut entries = done.readings().map(|reading| reading.entries.first());
             let conflict = || {
-                let revision = entries
-                    .next()?
-                    .map_or(Revision::NONE, |entry| entry.mod_revision);
-                Some(Outcome::Conflict(revision, entries.next()?.cloned()))
+                let (stored, record) = (entries.next()?, entries.next()?);
+                let revision = stored.map_or(Revision::NONE, |entry| entry.mod_revision);
+                Some(Outcome::Conflict(revision, record.cloned()))
             };
             std::iter::from_fn(conflict).collect()
         }

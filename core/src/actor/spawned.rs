@@ -111,22 +111,16 @@ impl Spawned {
                 Vec::from_iter(actors.filter_map(|(_, actor)| actor.upgrade()))
             };
             let is_empty = || {
-                self.state
-                    .lock()
-                    .actors
-                    .range(range.clone())
-                    .next()
-                    .is_none()
+                let state = self.state.lock();
+                state.actors.range(range.clone()).next().is_none()
             };
             actors().into_iter().for_each(|actor| actor.close());
             let stopped = self.removed.until(is_empty);
-            if timeout(node.runtime(), limit.saturating_add(STOP_GRACE), stopped)
-                .await
-                .is_err()
-            {
-                actors()
-                    .into_iter()
-                    .for_each(|actor| actor.kill(node, limit));
+            let wait_max = limit.saturating_add(STOP_GRACE);
+            if timeout(node.runtime(), wait_max, stopped).await.is_err() {
+                for actor in actors() {
+                    actor.kill(node, limit);
+                }
             }
         }
     }

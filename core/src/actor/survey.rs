@@ -184,9 +184,8 @@ impl Surveyor {
     /// is missed.
     async fn next_page(&self, cursor: &mut Cursor) -> Result<Option<Vec<Item>>, ChildError> {
         let database = self.saver.database.as_deref();
-        let mut page = self
-            .page(database.filter(|_| cursor.is_in_database), &cursor.after)
-            .await?;
+        let source = database.filter(|_| cursor.is_in_database);
+        let mut page = self.page(source, &cursor.after).await?;
         if page.is_empty() && database.is_some() && !cursor.is_in_database {
             cursor.is_in_database = true;
             page = self.page(database, "").await?;
@@ -332,11 +331,9 @@ impl Surveyor {
                 break record.revision;
             }
             let Some(deadline) = deadline else {
-                match self
-                    .cluster
-                    .restart_child(&self.saver.actor_type, key, RESTART_LIMIT)
-                    .await
-                {
+                let actor_type = &self.saver.actor_type;
+                let restart = self.cluster.restart_child(actor_type, key, RESTART_LIMIT);
+                match restart.await {
                     Ok(()) | Err(ChildError::NotFound(_)) => {}
                     Err(error) => return Err(error.into()),
                 }

@@ -128,18 +128,14 @@ impl<M: 'static> Timers<M> {
         {
             self.exited.push_back((mailbox().end, process, message));
         }
-        if let Some((_, process, message)) = self
-            .exited
-            .pop_front_if(|(next, ..)| *next <= mailbox().start)
-        {
+        let is_due = |(next, ..): &mut (u64, _, _)| *next <= mailbox().start;
+        if let Some((_, process, message)) = self.exited.pop_front_if(is_due) {
             self.watched.remove(&process);
             return Poll::Ready(message);
         }
+        let oldest_own = self.own.front();
         if let Some(first) = self.messages.first_entry()
-            && self
-                .own
-                .front()
-                .is_none_or(|(sent_at, _)| first.key().0 <= *sent_at)
+            && oldest_own.is_none_or(|(sent_at, _)| first.key().0 <= *sent_at)
         {
             let at = first.key().0;
             if at <= runtime.now() {

@@ -119,10 +119,8 @@ fn altered(given: &Tree, kept: &Tree) -> Option<String> {
 /// Returns `true` if `kept` represents an integer in another form: as a float, or as the 16 bytes
 /// of a 128-bit integer.
 fn is_same_integer(given: Integer, kept: &Tree) -> bool {
-    let given = given
-        .as_i64()
-        .map(i128::from)
-        .or(given.as_u64().map(i128::from));
+    let signed = given.as_i64().map(i128::from);
+    let given = signed.or(given.as_u64().map(i128::from));
     if let Tree::Binary(bytes) = kept {
         // A negative number wraps if the type is a `u128`, which the bytes do not show.
         given.is_some_and(|given| given >= 0 && *bytes == given.to_be_bytes())

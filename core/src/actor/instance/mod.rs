@@ -188,12 +188,10 @@ async fn load_reminders<A: ClusterActor>(
     }
     // Otherwise the next checkpoint would undo a conversion.
     format::convert_messages::<A>(&mut reminders);
+    let problem_of = |reminder| format::message_of::<A>(reminder).err();
     // The requests of a test may replace a reminder that an idle actor would keep.
     if context.runtime().is_audited()
-        && let Some(problem) = reminders
-            .pending()
-            .iter()
-            .find_map(|reminder| format::message_of::<A>(reminder).err())
+        && let Some(problem) = reminders.pending().iter().find_map(problem_of)
     {
         attest(context, ActorFact::UnreadableReminder(problem));
     }
@@ -444,9 +442,8 @@ impl<A: ClusterActor> Instance<A> {
             return Ok(self.save_as_requested().await?);
         };
         attest(&self.runner.context, ActorFact::Reminds);
-        let mut result = self
-            .handle(Request::without_reply(message, Origin::Reminder))
-            .await;
+        let request = Request::without_reply(message, Origin::Reminder);
+        let mut result = self.handle(request).await;
         if let Err(ExitReason::Error(cause)) = &mut result {
             cause.message =
                 format!("in the reminder {:?}: {}", truncated(&name), cause.message).into();
@@ -582,10 +579,8 @@ impl<A: ClusterActor> Drop for Instance<A> {
         if let Some(place) = storage.place.pass_on(&backlog) {
             self.shared.places.insert(storage.slot.actor().name, place);
         }
-        if storage
-            .reminders
-            .fail(|| storage.slot.directory().runtime().unix_time())
-        {
+        let now = || storage.slot.directory().runtime().unix_time();
+        if storage.reminders.fail(now) {
             let retries = std::mem::take(&mut storage.reminders.retries);
             self.shared
                 .failed

@@ -201,12 +201,9 @@ impl<A: ClusterActor> Instance<A> {
             Save::Delete => return Ok(self.save(None, Urgency::Final).await?),
         }
         self.save_for_handover().await?;
-        if self.storage().converted.is_some()
-            && !self
-                .shared
-                .has_reported_unstored
-                .swap(true, Ordering::Relaxed)
-        {
+        let is_unstored = self.storage().converted.is_some();
+        let has_reported = &self.shared.has_reported_unstored;
+        if is_unstored && !has_reported.swap(true, Ordering::Relaxed) {
             let context = &self.runner.context;
             context
                 .node()
