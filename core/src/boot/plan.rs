@@ -223,11 +223,8 @@ impl Graph {
                 dependents[*dependency].push(index);
             }
         }
-        let ready = missing.iter().enumerate();
-        let ready = ready.filter(|(_, missing)| **missing == 0);
-        let mut ready: BTreeSet<_> = ready
-            .map(|(index, _)| (self.phases[index], index))
-            .collect();
+        let ready = (0..missing.len()).filter(|index| missing[*index] == 0);
+        let mut ready: BTreeSet<_> = ready.map(|index| (self.phases[index], index)).collect();
         let mut order = Vec::with_capacity(self.dependencies.len());
         while let Some((_, index)) = ready.pop_first() {
             order.push(index);

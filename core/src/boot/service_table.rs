@@ -289,10 +289,10 @@ impl ServiceTable {
 
     /// Returns the first dependency that was restarted while the service was down.
     fn restarted_dependency(&self, name: &Label) -> Option<Label> {
-        let service = self
-            .services
-            .get(name)
-            .filter(|service| service.starts > 0)?;
+        let service = self.services.get(name)?;
+        if service.starts == 0 {
+            return None;
+        }
         let planned = self.plan.services().get(service.index)?;
         let restarted = |dependency: &&Label| {
             let dependency = self.services.get(*dependency);

@@ -329,10 +329,8 @@ impl<M: Message> ClusterAddress<M> {
     /// This method is cancel safe.
     pub async fn process(&self, limit: Duration) -> Result<ProcessId, RemoteError> {
         let deadline = self.deadline(limit);
-        match self
-            .deliver::<M>(&deadline, None, Mode::Locate, None, None)
-            .await?
-        {
+        let delivery = self.deliver::<M>(&deadline, None, Mode::Locate, None, None);
+        match delivery.await? {
             Delivered::Local(process) => Ok(process),
             Delivered::Queued => unreachable!("only a send or a cast is queued"),
             Delivered::Remote(pending) => {
@@ -357,10 +355,8 @@ impl<M: Message> ClusterAddress<M> {
     where
         M: From<I> + Into<I>,
     {
-        match self
-            .deliver(deadline, member, mode, Some(message), None)
-            .await?
-        {
+        let delivery = self.deliver(deadline, member, mode, Some(message), None);
+        match delivery.await? {
             Delivered::Queued | Delivered::Local(_) => Ok(()),
             Delivered::Remote(pending) => pending.until(deadline).await.map(drop),
         }

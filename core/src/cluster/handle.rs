@@ -596,28 +596,19 @@ impl Cluster {
     /// Returns the drained nodes in ascending order. This node's view may lag behind the store.
     #[must_use]
     pub fn drained(&self) -> Vec<NodeId> {
-        self.0
-            .directory
-            .as_deref()
-            .map(Directory::drained)
-            .unwrap_or_default()
+        self.directory().map(Directory::drained).unwrap_or_default()
     }
 
     /// Returns the numbers of children that are pending and that are given up.
     pub(crate) fn count_not_running(&self) -> (usize, usize) {
-        self.0
-            .directory
-            .as_deref()
+        self.directory()
             .map(Directory::count_not_running)
             .unwrap_or_default()
     }
 
     /// Returns `true` if this node leaves its children to others that it cannot reach.
     pub(crate) fn is_isolated(&self) -> bool {
-        self.0
-            .directory
-            .as_deref()
-            .is_some_and(Directory::is_isolated)
+        self.directory().is_ok_and(Directory::is_isolated)
     }
 
     /// Lets this node receive children from others, because its application has started.

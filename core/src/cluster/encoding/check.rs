@@ -121,15 +121,12 @@ impl<T: Serialize + DeserializeOwned> Check<'_, T> {
                 return Ok(NESTED_NULL.into());
             }
             let unread = check_fields(named, Form::Readable, &copy)?.unread;
-            let field = [Form::Readable, Form::Compact]
-                .into_iter()
-                .find_map(|form| {
-                    let (before, after) = (
-                        to_named(self.value, form).ok()?,
-                        to_named(&copy, form).ok()?,
-                    );
-                    fields::first_change(&before, &after, &unread)
-                });
+            let change_in = |form: Form| {
+                let before = to_named(self.value, form).ok()?;
+                let after = to_named(&copy, form).ok()?;
+                fields::first_change(&before, &after, &unread)
+            };
+            let field = change_in(Form::Readable).or_else(|| change_in(Form::Compact));
             let part = field.map_or("a part of it".into(), |name| format!("its field {name:?}"));
             Ok(format!(
                 "{part} would decode to another value: look for a conversion, a rounded readable form \
@@ -165,11 +162,9 @@ pub(super) fn tolerated<T: Serialize>(
         return Ok(Some(bytes));
     }
     // A hash map that is serialized into a string has another order in some copies.
-    let shuffled = |places: &Places, place| places.get(place).map(|scalars| scalars.shuffled);
-    if altered
-        .iter()
-        .all(|place| shuffled(&before, *place) == shuffled(&copied, *place))
-    {
+    let shuffled = |places: &Places, place: &u64| places.get(place).map(|scalars| scalars.shuffled);
+    let is_reordered = |place: &&u64| shuffled(&before, place) == shuffled(&copied, place);
+    if altered.iter().all(is_reordered) {
         for _ in 0..COPIES_MAX {
             let other = places(&decode(&bytes)?, unread);
             altered.retain(|place| other.get(*place) == copied.get(*place));

@@ -165,11 +165,8 @@ impl Driver {
             }
             deadline = deadline.min(*until);
         }
-        if self
-            .timer
-            .poll(self.hub.runtime(), deadline, task)
-            .is_ready()
-        {
+        let expiry = self.timer.poll(self.hub.runtime(), deadline, task);
+        if expiry.is_ready() {
             task.waker().wake_by_ref();
         }
         Poll::Pending
@@ -185,12 +182,9 @@ impl Driver {
                 linked: false,
                 ..
             } if self.stopping.is_none() => {
-                let until = now
-                    + self
-                        .hub
-                        .runtime()
-                        .time_limit("steadfast.limit.flush", FLUSH_LIMIT);
-                self.flushing.get_or_insert((reason, until));
+                let runtime = self.hub.runtime();
+                let limit = runtime.time_limit("steadfast.limit.flush", FLUSH_LIMIT);
+                self.flushing.get_or_insert((reason, now + limit));
             }
             Signal::Exit { .. } | Signal::Down { .. } => {}
         }
@@ -336,11 +330,8 @@ impl Driver {
             }
             Frame::Task(id, name, version, encoding) => {
                 incoming.last_seen = id;
-                let from = incoming.from;
-                match self
-                    .tasks
-                    .start(&self.context, from, (name, version), encoding, body)
-                {
+                let (from, kind) = (incoming.from, (name, version));
+                match self.tasks.start(&self.context, from, kind, encoding, body) {
                     Ok((process, response)) => {
                         self.hub.transport.attest(|_| ClusterEvidence::TaskStarted {
                             from,
@@ -375,14 +366,10 @@ impl Driver {
     fn respond(&mut self, now: Timestamp, task: &Waker) -> Timestamp {
         let mut deadline = Timestamp::MAX;
         for (node, incoming) in &mut self.incoming {
-            let queued = self
-                .hub
-                .transport
-                .lock()
-                .peers
-                .get(node)
-                .map(|peer| peer.link.queued());
-            incoming.poll(&self.hub, now, queued.unwrap_or(0), task);
+            let state = self.hub.transport.lock();
+            let queued = state.peers.get(node).map_or(0, |peer| peer.link.queued());
+            drop(state);
+            incoming.poll(&self.hub, now, queued, task);
             if !incoming.output.is_empty()
                 && let Some(peer) = self.hub.transport.lock().peers.get_mut(node)
             {
@@ -439,13 +426,12 @@ impl Driver {
         let Some(mut peer) = self.hub.transport.lock().peers.remove(&node) else {
             return;
         };
-        self.hub
-            .transport
-            .attest(|from| ClusterEvidence::LinkClosed {
-                from,
-                peer: node,
-                reason: reason.to_string().into(),
-            });
+        let closed = |from| ClusterEvidence::LinkClosed {
+            from,
+            peer: node,
+            reason: reason.to_string().into(),
+        };
+        self.hub.transport.attest(closed);
         let runtime = self.hub.runtime();
         let is_superseded = matches!(reason, CloseReason::Superseded);
         runtime.sometimes("steadfast.cluster.link_is_superseded", is_superseded);

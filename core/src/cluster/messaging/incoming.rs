@@ -224,10 +224,9 @@ impl Incoming {
                 .attest_incompatible(self.from.node, type_name, &cause);
         }
         if let Rejection::Undecodable(problem) = &cause {
-            hub.transport
-                .report(self.from.node, &format!("message {type_name}"), || {
-                    format!("cannot decode the message {problem}").into()
-                });
+            let subject = format!("message {type_name}");
+            let describe = || format!("cannot decode the message {problem}").into();
+            hub.transport.report(self.from.node, &subject, describe);
         }
         self.reject(id, lane, cause);
     }

@@ -269,9 +269,9 @@ impl Link {
                 send(self.packet(Some(number), &segment.data));
                 has_sent = true;
             }
-            self.in_flight
-                .iter_mut()
-                .for_each(|segment| segment.is_resent = true);
+            for segment in &mut self.in_flight {
+                segment.is_resent = true;
+            }
             // A handshake is a bare acknowledgement, and is repeated without backoff.
             self.schedule_ack(now);
             if self.is_established {

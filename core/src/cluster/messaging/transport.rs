@@ -211,11 +211,8 @@ impl Transport {
     pub(super) fn report(&self, node: NodeId, subject: &str, problem: impl FnOnce() -> Label) {
         let now = self.runtime().now();
         let mut state = self.lock();
-        if state
-            .reports
-            .get(subject)
-            .is_none_or(|next_at| now >= *next_at)
-        {
+        let next_at = state.reports.get(subject);
+        if next_at.is_none_or(|next_at| now >= *next_at) {
             state
                 .reports
                 .insert(subject.to_owned().into(), now + REPORT_INTERVAL);
@@ -253,11 +250,8 @@ impl Transport {
         if !state.is_open {
             return false;
         }
-        let is_established = state
-            .peer(self.runtime(), node)
-            .link
-            .established()
-            .is_some();
+        let peer = state.peer(self.runtime(), node);
+        let is_established = peer.link.established().is_some();
         if !is_established {
             wake_driver(state);
         }
@@ -284,9 +278,8 @@ impl Transport {
         } else if peer.link.queued() >= MONITOR_QUEUED_MAX {
             LinkLimit::Bytes(to)
         } else {
-            return Ok(self
-                .queue(state, to, Request::Monitor(process), &[])
-                .pending);
+            let queued = self.queue(state, to, Request::Monitor(process), &[]);
+            return Ok(queued.pending);
         };
         drop(state);
         Err(self.report_limit(limit))

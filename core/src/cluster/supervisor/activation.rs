@@ -67,10 +67,8 @@ fn place<'a>(view: &View, batch: &'a [Key]) -> (Vec<(&'a Key, Record)>, Transact
     let mut created = Vec::new();
     let (_, hosts) = view.newest_hosts();
     let mut owners = BTreeSet::new();
-    for key in batch
-        .iter()
-        .filter(|key| view.activations.requests().contains_key(key))
-    {
+    let requests = view.activations.requests();
+    for key in batch.iter().filter(|key| requests.contains_key(key)) {
         let mut record = Record::new(Vec::new().into());
         let nodes = hosts.choices(&key.scope, &record);
         if let Some(node) = placement::by_hash(key, &record, &nodes) {

@@ -173,23 +173,19 @@ impl<'a> Children<'a> {
         process: ProcessId,
         reason: ExitReason,
     ) {
-        let hub = self.parent.settings.hub();
+        let settings = self.parent.settings;
+        let hub = settings.hub();
         let key = self.processes.remove(&process);
         let entry = key.as_ref().and_then(|key| self.entries.get_mut(key));
         let found = entry.and_then(|entry| Some((entry.instance.take()?, entry)));
         let (Some(key), Some((instance, entry))) = (key, found) else {
             // It has panicked before it had a mailbox, and its slot has moved on.
             let key = Key::new("process", process.to_string());
-            return self
-                .parent
-                .settings
-                .directory
-                .report(&key, Problem::Failed(reason));
+            return settings.directory.report(&key, Problem::Failed(reason));
         };
         let reporter = hub.node.reporter();
         reporter.count_cluster_child(ChildChange::Exited(&reason));
         let (mut exit, messages) = instance.into_exit(hub, reason);
-        let settings = self.parent.settings;
         let child_type = &settings.cluster.0.child_types[&key.scope];
         entry.messages = messages;
         if let Some(messages) = &self.entries[&key].messages
@@ -334,13 +330,8 @@ impl<'a> Children<'a> {
         mail: Option<Box<Mail>>,
     ) -> Option<Input> {
         if mode.round().is_some() {
-            self.parent
-                .settings
-                .directory
-                .view
-                .lock()
-                .closing
-                .on_start(key);
+            let directory = &self.parent.settings.directory;
+            directory.view.lock().closing.on_start(key);
         }
         let entry = self.entries.get_mut(key)?;
         let messages = entry.messages.take();
@@ -369,10 +360,9 @@ impl<'a> Children<'a> {
         if let Effect::Request { .. } | Effect::Close | Effect::Abort | Effect::Settled = effect {
             mode.record_progress(now);
         }
-        let instance = self
-            .entries
-            .get(key)
-            .and_then(|entry| entry.instance.as_ref());
+        let reporter = hub.node.reporter();
+        let entry = self.entries.get(key);
+        let instance = entry.and_then(|entry| entry.instance.as_ref());
         attest_rebalancing(hub.runtime(), &effect, instance);
         match (effect, instance) {
             (Effect::Request { terms }, Some(instance)) => {
@@ -397,11 +387,10 @@ impl<'a> Children<'a> {
             (Effect::AwaitSends, _) => mode.record_progress(now),
             (Effect::AwaitRoom, _) => self.due.extend([key.clone()]),
             (Effect::DropMessages { stored }, _) => {
-                let messages = self
-                    .entries
-                    .get_mut(key)
-                    .and_then(|entry| entry.messages.take());
-                if let Some((messages, packer)) = messages.zip(child_type.packer) {
+                if let Some(entry) = self.entries.get_mut(key)
+                    && let Some(messages) = entry.messages.take()
+                    && let Some(packer) = child_type.packer
+                {
                     (packer.forget)(messages, stored);
                 }
             }
@@ -416,14 +405,8 @@ impl<'a> Children<'a> {
                 let revision = revision.unwrap_or(Revision::NONE);
                 settings.directory.attest(key, revision, false);
             }
-            (Effect::Restarted, _) => hub
-                .node
-                .reporter()
-                .count_cluster_child(ChildChange::Restarted),
-            (Effect::GivenUp, _) => hub
-                .node
-                .reporter()
-                .count_cluster_child(ChildChange::GivenUp),
+            (Effect::Restarted, _) => reporter.count_cluster_child(ChildChange::Restarted),
+            (Effect::GivenUp, _) => reporter.count_cluster_child(ChildChange::GivenUp),
             // The instance has failed at once, and its exit is the next input.
             (Effect::Start(_), _) | (_, None) => {}
         }

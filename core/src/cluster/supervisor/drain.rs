@@ -114,9 +114,8 @@ impl Requests<'_> {
         let is_stuck = if is_here(record) {
             let has_returned =
                 stored.modified > drained_at && !is_awaited(record) && extension.problem.is_none();
-            hosts
-                .candidates(&key.scope, &extension.refused)
-                .contains(&node)
+            let candidates = hosts.candidates(&key.scope, &extension.refused);
+            candidates.contains(&node)
                 || has_returned
                     && !extension.avoided.is_empty()
                     && able.all(|(other, lease)| {

@@ -105,11 +105,8 @@ async fn read_all(directory: &Directory) -> Result<(Vec<Entry>, Revision), ReadE
     let mut page = store.read(Read::new(all.clone()).limit(page_len)).await?;
     if page.more {
         // Alarms are small, but can be many, and the store counts the remaining ones for each page.
-        if page
-            .entries
-            .last()
-            .is_some_and(|entry| entry.key.starts_with(record::ALARMS.as_bytes()))
-        {
+        let is_alarm = |entry: &Entry| entry.key.starts_with(record::ALARMS.as_bytes());
+        if page.entries.last().is_some_and(is_alarm) {
             let alarms = KeyRange::prefix(record::ALARMS);
             store.read_rest(&mut page, &alarms, page_len * 8).await?;
         }

@@ -131,10 +131,10 @@ impl<'a> Host<'a> {
             if self.mode == Mode::Serving {
                 lag.get_or_insert_with(watch_lag);
             }
-            if lag
-                .take_if(|timer| timer.as_mut().poll(task).is_ready())
-                .is_some()
+            if let Some(timer) = &mut lag
+                && timer.as_mut().poll(task).is_ready()
             {
+                lag = None;
                 self.leave(Cause::Lag, now);
             }
             let closed = suspension.take_if(|rounds| rounds.as_mut().poll(task).is_ready());
@@ -243,12 +243,8 @@ impl<'a> Host<'a> {
             deadline = now;
         }
         let deadline = deadline.min(self.contacts.check_at);
-        if deadline <= now
-            || self
-                .timer
-                .poll(context.runtime(), deadline, task)
-                .is_ready()
-        {
+        let runtime = context.runtime();
+        if deadline <= now || self.timer.poll(runtime, deadline, task).is_ready() {
             task.waker().wake_by_ref();
         }
         Ok(())

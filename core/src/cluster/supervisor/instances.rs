@@ -101,26 +101,25 @@ impl Instance {
         };
         let (ending, returned) = reply();
         let mut endpoint = None;
-        let spawned = parent
-            .context
-            .spawn_child(ProcessSpec::new(key.path()), |context| {
-                let process = context.id();
-                let (inlet, mut body) = (child_type.start)(context, args);
-                endpoint = Some(Arc::new(Endpoint::new(key.clone(), process, inlet)));
-                let session = parent.session.clone();
-                let guarded = poll_fn(move |task| {
-                    // After a pause, the body must not run again before the host kills it.
-                    if !session.is_alive() {
-                        return Poll::Pending;
-                    }
-                    body.as_mut().poll(task)
-                });
-                async move {
-                    // The host may have been killed.
-                    drop(ending.send(guarded.await?));
-                    Ok::<_, ExitReason>(())
+        let spec = ProcessSpec::new(key.path());
+        let spawned = parent.context.spawn_child(spec, |context| {
+            let process = context.id();
+            let (inlet, mut body) = (child_type.start)(context, args);
+            endpoint = Some(Arc::new(Endpoint::new(key.clone(), process, inlet)));
+            let session = parent.session.clone();
+            let guarded = poll_fn(move |task| {
+                // After a pause, the body must not run again before the host kills it.
+                if !session.is_alive() {
+                    return Poll::Pending;
                 }
+                body.as_mut().poll(task)
             });
+            async move {
+                // The host may have been killed.
+                drop(ending.send(guarded.await?));
+                Ok::<_, ExitReason>(())
+            }
+        });
         let Some(endpoint) = endpoint else {
             let reason = spawned.err().map(|error| ExitReason::error(&error));
             let has_dropped = activity.take_messages().is_some();

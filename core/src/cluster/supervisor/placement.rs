@@ -250,12 +250,10 @@ impl Hosts {
     /// Returns the nodes among which a child is placed.
     pub(super) fn choices(&self, child_type: &Label, record: &Record) -> Vec<NodeId> {
         let extension = &record.extension;
+        let is_usable = |lease: LeaseId| !extension.avoided.contains(&lease);
         let is_available = |node: &NodeId| {
-            self.candidates(child_type, &extension.refused)
-                .contains(node)
-                && self
-                    .lease_of(*node)
-                    .is_some_and(|lease| !extension.avoided.contains(&lease))
+            let candidates = self.candidates(child_type, &extension.refused);
+            candidates.contains(node) && self.lease_of(*node).is_some_and(is_usable)
         };
         match extension.pinned.filter(is_available) {
             Some(pinned) => vec![pinned],

@@ -79,10 +79,8 @@ impl Records {
 
     /// Applies one of those changes.
     pub(super) fn apply(&mut self, key: &Key, stored: Option<StoredRecord>) {
-        if self
-            .ahead
-            .get(key)
-            .is_some_and(|(at, _)| *at <= self.watched_at())
+        if let Some((at, _)) = self.ahead.get(key)
+            && *at <= self.watched_at()
         {
             self.ahead.remove(key);
         }

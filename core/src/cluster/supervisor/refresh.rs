@@ -133,12 +133,11 @@ pub(super) async fn scan_page(
         (stored.record.owner == Some(owner)).then_some((key, stored))
     });
     let owned = Vec::from_iter(owned);
-    let has_unseen = directory.change(|view| {
-        let merge = |(key, stored): (Key, _)| view.merge_record(&key, Revision::NONE, Some(stored));
-        owned
-            .into_iter()
-            .map(merge)
-            .fold(false, |any, is_news| any | is_news)
+    let mut has_unseen = false;
+    directory.change(|view| {
+        for (key, stored) in owned {
+            has_unseen |= view.merge_record(&key, Revision::NONE, Some(stored));
+        }
     });
     let runtime = directory.runtime();
     runtime.sometimes("steadfast.cluster.unseen_child_is_found", has_unseen);

@@ -85,9 +85,8 @@ impl<'a> Requests<'a> {
         }
         let entry = self.store.get(record::child_key(key)).await?;
         let stored = entry.as_ref().map(StoredRecord::read);
-        if stored
-            .as_ref()
-            .is_some_and(|stored| stored.record.phase == Phase::Unreadable)
+        if let Some(stored) = &stored
+            && stored.record.phase == Phase::Unreadable
         {
             let problem = "its record has an unknown format; upgrade this node";
             return Err(ChildError::Invalid(problem.into()));
@@ -148,11 +147,8 @@ impl<'a> Requests<'a> {
             if !matches!(stored.record.phase, Phase::GivenUp(_)) {
                 // The child may just have been revived.
                 let is_current = |view: &View| {
-                    let phase = view
-                        .records
-                        .watched
-                        .get(key)
-                        .map(|stored| &stored.record.phase);
+                    let watched = view.records.watched.get(key);
+                    let phase = watched.map(|stored| &stored.record.phase);
                     view.records.revision >= Some(stored.modified)
                         || !matches!(phase, Some(Phase::GivenUp(_)))
                 };

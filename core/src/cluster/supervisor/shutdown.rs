@@ -82,11 +82,8 @@ impl Directory {
             let mark = Transaction::when([Compare::mod_revision(&key, earlier.0)])
                 .then([Operation::put(&key, earlier.1)])
                 .otherwise([Operation::read(&key)]);
-            let done = match self
-                .store()
-                .transact_with_reserve(Reserve::Records, mark)
-                .await
-            {
+            let marking = self.store().transact_with_reserve(Reserve::Records, mark);
+            let done = match marking.await {
                 Ok(done) if done.succeeded => return,
                 Ok(done) => done,
                 Err(error) => return self.node().failure(error).report(Severity::Warning),

@@ -150,9 +150,8 @@ async fn depart(directory: &Directory, voter: &dyn Voter) {
             node.failure(error).report(Severity::Warning);
         }
     };
-    let store = directory
-        .store()
-        .within(if has_others() { TTL } else { BRIEF });
+    let request_limit = if has_others() { TTL } else { BRIEF };
+    let store = directory.store().within(request_limit);
     let (suspended_at, waited) = suspend(directory, voter, &store).await;
     let has_quorum = matches!(waited, Ok(End::QuorumStays));
     // The hosts may have been suspended even if every write has timed out.

@@ -141,11 +141,8 @@ impl View {
         if let Some(StoredRecord {
             record, modified, ..
         }) = &mut stored
-            && let Some(mail) = record
-                .extension
-                .mail
-                .as_mut()
-                .filter(|mail| mail.is_reference())
+            && let Some(mail) = &mut record.extension.mail
+            && mail.is_reference()
         {
             reference = Some(mail.clone());
             match self.mails.get(key) {
@@ -246,12 +243,9 @@ impl View {
     pub(super) fn request_local_start(&mut self, key: &Key) -> bool {
         let stored = self.records.get(key);
         let refused = stored.map_or(&[][..], |stored| &stored.record.extension.refused);
-        let is_wanted = self.closing.takes_requests()
-            && self
-                .newest_hosts()
-                .1
-                .candidates(&key.scope, refused)
-                .is_empty();
+        let (_, hosts) = self.newest_hosts();
+        let is_wanted =
+            self.closing.takes_requests() && hosts.candidates(&key.scope, refused).is_empty();
         if is_wanted {
             self.closing.want(key.clone());
             self.review(key);

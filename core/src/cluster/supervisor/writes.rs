@@ -285,11 +285,8 @@ impl<'a> Writes<'a> {
     /// and then the host's key.
     fn update_view(&self, batch: Vec<(Key, Write)>, done: &Transacted) -> Result<(), Fenced> {
         // A record that another host has taken must not pass for one that this host has released.
-        if done
-            .readings()
-            .last()
-            .is_some_and(|host| host.entries.is_empty())
-        {
+        let host = done.readings().last();
+        if host.is_some_and(|host| host.entries.is_empty()) {
             return Err(Fenced);
         }
         let revision = done.revision;

@@ -282,12 +282,8 @@ impl State {
             .in_flight
             .iter()
             .map(|sent| (&sent.entry, Some(sent.target)));
-        for (entry, target) in queue
-            .unsent
-            .iter()
-            .map(|entry| (entry, None))
-            .chain(in_flight)
-        {
+        let unsent = queue.unsent.iter().map(|entry| (entry, None));
+        for (entry, target) in unsent.chain(in_flight) {
             (entry.number, entry.is_offered, target).hash(&mut hasher);
         }
         hasher.finish()

@@ -287,10 +287,8 @@ impl Slot {
     /// Keeps an actor's interruption beyond the deletion of its record, until an instance hands over.
     fn interruption(&self, is_deletion: bool, env: &Env<'_>) -> Option<Interruption> {
         let record = &env.stored?.record;
-        let is_interrupted = match self
-            .exit()
-            .map(|exit| (&exit.termination, exit.run.has_run))
-        {
+        let exit = self.exit();
+        let is_interrupted = match exit.map(|exit| (&exit.termination, exit.run.has_run)) {
             Some((Termination::Finished | Termination::Stopped(_), _)) => {
                 let is_marked = env.kind.is_on_demand && env.hosts.may_be_marked(env.key);
                 return is_marked.then_some(Interruption::Clear);
@@ -358,12 +356,12 @@ impl Slot {
             return Timestamp::MAX;
         }
         let drops_sends = self.settle_mail(record.as_mut(), env, fx);
-        let lost = env
-            .stored
-            .filter(|_| drops_sends)
-            .map_or(self.lost, |stored| {
+        let lost = match env.stored {
+            Some(stored) if drops_sends => {
                 Some(Lost::new(stored.record.starts, false, self.lost, env))
-            });
+            }
+            Some(_) | None => self.lost,
+        };
         if let Some(record) = &mut record {
             let lost_start = lost.map(|lost| lost.start);
             // The loss is part of this write, so that no caller sees the child leave without it.

@@ -253,11 +253,8 @@ impl Env<'_> {
         } else {
             &extension.avoided[..]
         };
-        !candidates.contains(&self.node)
-            && !self
-                .hosts
-                .preferred(scope, &extension.refused, avoided)
-                .contains(&self.node)
+        let preferred = || self.hosts.preferred(scope, &extension.refused, avoided);
+        !candidates.contains(&self.node) && !preferred().contains(&self.node)
     }
 
     fn reason(&self) -> Reason {
@@ -562,11 +559,9 @@ impl Slot {
         if self.holds_state() {
             fx.push(Effect::Lose(Loss::STATE));
         }
-        fx.extend(
-            self.inherited
-                .take()
-                .map(|_| Effect::DropMessages { stored: 0 }),
-        );
+        if self.inherited.take().is_some() {
+            fx.push(Effect::DropMessages { stored: 0 });
+        }
         self.kill(None, fx);
         let state = std::mem::replace(self, Self::VACANT).state;
         // The slot stays until the process has exited, so that the loss of that exit is reported.
@@ -600,9 +595,8 @@ impl Slot {
             owned.is_none_or(|stored| stored.record.extension.lost_start >= Some(lost.start))
         });
         // The record no longer names this start, so another instance may already be running.
-        if self
-            .instance()
-            .is_some_and(|instance| Some(instance.start) != start)
+        if let Some(instance) = self.instance()
+            && Some(instance.start) != start
         {
             self.kill(None, fx);
             if let State::Exited(_, exited) = &self.state {
