@@ -69,6 +69,7 @@ use crate::supervision::{ChildSpec, SupervisorRef};
 ///     Ok(())
 /// }
 /// ```
+#[derive(Clone)]
 pub struct Registry<R: Runtime = AnyRuntime> {
     pub(super) node: Node<R>,
     pub(super) shared: Arc<Shared>,
@@ -76,12 +77,6 @@ pub struct Registry<R: Runtime = AnyRuntime> {
     pub(super) config: Arc<RegistryConfig>,
     /// The timeout for changes.
     pub(super) limit: Duration,
-}
-
-impl<R: Runtime> Clone for Registry<R> {
-    fn clone(&self) -> Self {
-        self.cast()
-    }
 }
 
 impl<R: Runtime> Registry<R> {
@@ -634,9 +629,7 @@ impl<R: Runtime> Registry<R> {
     ///
     /// Returns `UnknownScope` if the scope is not open.
     pub fn list(&self, scope: &str) -> Result<Vec<RegistryEntry>, RegistryError> {
-        self.shared
-            .backend
-            .read(|backend| backend.select(scope, &Query::all()))
+        self.select(scope, &Query::all())
     }
 
     /// Returns all registered names of a scope, sorted and deduplicated.
