@@ -87,12 +87,10 @@ pub(crate) struct Revisions {
 impl From<&BackendSnapshot> for Visible {
     fn from(snapshot: &BackendSnapshot) -> Self {
         let entries = Vec::from_iter(snapshot.entries.iter().map(|held| held.entry.clone()));
+        let revisions = entries.iter().map(|entry| entry.revision);
         Self {
             scopes: snapshot.scopes.iter().cloned().collect(),
-            revision: entries
-                .iter()
-                .map(|entry| entry.revision)
-                .fold(snapshot.revision, u64::max),
+            revision: revisions.fold(snapshot.revision, u64::max),
             entries,
         }
     }

@@ -163,15 +163,11 @@ impl BackendConfig {
                 membership,
                 replication,
             } => validate_replicated(path, membership, replication),
-            Self::Consistent { session, .. } => {
-                session
-                    .validate()
-                    .map_err(
-                        |ConsistentConfigError::Zero { field }| RegistryConfigError::Zero {
-                            field: format!("{path}.session.{field}").into(),
-                        },
-                    )
-            }
+            Self::Consistent { session, .. } => session.validate().map_err(|error| {
+                let ConsistentConfigError::Zero { field } = error;
+                let field = format!("{path}.session.{field}").into();
+                RegistryConfigError::Zero { field }
+            }),
         }
     }
 }
@@ -187,13 +183,11 @@ fn validate_replicated(
             field: format!("{path}.membership").into(),
             source,
         })?;
-    replication
-        .validate()
-        .map_err(
-            |ReplicatedConfigError::Zero { field }| RegistryConfigError::Zero {
-                field: format!("{path}.replication.{field}").into(),
-            },
-        )?;
+    replication.validate().map_err(|error| {
+        let ReplicatedConfigError::Zero { field } = error;
+        let field = format!("{path}.replication.{field}").into();
+        RegistryConfigError::Zero { field }
+    })?;
     if membership.port == replication.port {
         return Err(RegistryConfigError::SamePort {
             one: format!("{path}.membership.port").into(),

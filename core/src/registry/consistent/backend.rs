@@ -99,10 +99,8 @@ impl Backend for Consistent {
             keys(&state.view.table, &scope)?;
             let count = state.remove_all(|row| row.key.scope == scope, Release::ScopeClosed);
             self.shared.readers.close(&mut state.view.table, &scope);
-            state
-                .view
-                .out
-                .announce(RegistryEvent::ScopeClosed { registry, scope });
+            let closed = RegistryEvent::ScopeClosed { registry, scope };
+            state.view.out.announce(closed);
             Ok(count)
         }))
     }
@@ -269,11 +267,8 @@ impl Backend for Consistent {
 
     fn export(&self) -> Result<BackendSnapshot, RegistryError> {
         let state = self.shared.lock();
-        let own = state
-            .view
-            .entries
-            .values()
-            .filter(|row| state.host.is_local(row.process));
+        let is_own = |row: &&RegistryEntry| state.host.is_local(row.process);
+        let own = state.view.entries.values().filter(is_own);
         let mut entries = Vec::from_iter(own.cloned().map(|entry| TransferEntry {
             entry,
             claimed: None,

@@ -199,10 +199,8 @@ impl Driver<'_> {
     /// Returns the number of lost names if the session has ended.
     async fn load_and_watch(&self) -> Result<Option<usize>, String> {
         let range = self.shared.lock().layout.all();
-        let loaded = self
-            .store
-            .read_all(&range, self.store.limits().read_len_max)
-            .await;
+        let page_len = self.store.limits().read_len_max;
+        let loaded = self.store.read_all(&range, page_len).await;
         let (entries, revision) = loaded.map_err(|error| error.to_string())?;
         if let Some(lost) = self.step(Input::Loaded(entries, revision)).ended {
             return Ok(Some(lost));
@@ -255,11 +253,9 @@ impl Driver<'_> {
             };
             let mut state = self.shared.lock();
             let mirror = &state.writer.mirror;
+            let mut revisions = reading.entries.iter().map(|entry| entry.mod_revision);
             if reading.count != mirror.keys_in(&range).count()
-                || reading
-                    .entries
-                    .iter()
-                    .any(|entry| entry.mod_revision > mirror.watched)
+                || revisions.any(|revision| revision > mirror.watched)
             {
                 break;
             }
@@ -275,13 +271,11 @@ impl Driver<'_> {
         let (runtime, config) = (self.context.runtime(), &self.shared.config);
         let mut stalled_since = None;
         loop {
-            let transaction = self
-                .shared
-                .wait_for(|state| {
-                    stalled_since.take_if(|_| !state.writer.is_behind());
-                    self.next_transaction(state)
-                })
-                .await;
+            let next = |state: &mut State| {
+                stalled_since.take_if(|_| !state.writer.is_behind());
+                self.next_transaction(state)
+            };
+            let transaction = self.shared.wait_for(next).await;
             let since = *stalled_since.get_or_insert(runtime.now());
             let response = self.store.transact(transaction).await;
             if let Ok(done) = &response {
@@ -320,13 +314,10 @@ impl Driver<'_> {
         let writes = limits
             .transaction_len_max
             .saturating_sub(state.writer.lease_count());
+        let runtime = self.context.runtime();
         let room = Room {
             // The two writes of a registry-wide value must share a transaction.
-            writes: self
-                .context
-                .runtime()
-                .tuned("registry.writes", writes, 2)
-                .max(2),
+            writes: runtime.tuned("registry.writes", writes, 2).max(2),
             bytes: limits.transaction_bytes_max / 2,
             lease_keys: LEASE_KEYS,
         };

@@ -175,12 +175,8 @@ impl State {
         }
         // Jobs for one name start in order.
         let mut blocked = BTreeSet::new();
-        let mut adding: usize = self
-            .requests
-            .started
-            .values()
-            .map(|started| started.plan.added())
-            .sum();
+        let started = self.requests.started.values();
+        let mut adding: usize = started.map(|started| started.plan.added()).sum();
         for (id, mut job) in std::mem::take(&mut self.requests.queued) {
             if !job.is_awaited() {
                 self.view.out.discard(job);
@@ -190,18 +186,14 @@ impl State {
             // Whether it exceeds the limit depends on the outcome of the started jobs.
             let may_exceed = adding > 0
                 && self.writer.held().len() + adding + keys.len() > self.config.entries_max;
+            let is_blocked = |key: &store::Key| self.writer.is_busy(key) || blocked.contains(key);
             if let Some(error) = self.writer.fence_refusal().map(no_effect) {
                 // The transaction in flight may never end, but a removal does not depend on it.
                 if !matches!(job, Job::Unregister(..)) {
                     self.reject(job, (0, error));
                     continue;
                 }
-            } else if may_exceed
-                || self.writer.is_in_flight()
-                || keys
-                    .iter()
-                    .any(|key| self.writer.is_busy(key) || blocked.contains(key))
-            {
+            } else if may_exceed || self.writer.is_in_flight() || keys.iter().any(is_blocked) {
                 blocked.extend(keys);
                 self.requests.queued.insert(id, job);
                 continue;
@@ -274,10 +266,9 @@ impl State {
             Job::Field(field, value, origin, _) => self.plan_field(field, value.as_ref(), *origin),
         };
         let (plan, writes) = planned.map_err(|error| (0, error))?;
-        writes
-            .iter()
-            .try_for_each(|write| check_size(write, limits))
-            .map_err(|error| (0, error))?;
+        for write in &writes {
+            check_size(write, limits).map_err(|error| (0, error))?;
+        }
         Ok((plan, writes))
     }
 
@@ -346,11 +337,8 @@ impl State {
                         .member(key, process.node, process.incarnation, lease.0, number)
                 }
             };
-            let held = self
-                .view
-                .entries
-                .get(&store_key)
-                .filter(|row| row.process == *process);
+            let visible = self.view.entries.get(&store_key);
+            let held = visible.filter(|row| row.process == *process);
             let first = writes
                 .get(&store_key)
                 .map(|write| write.0)
@@ -499,18 +487,14 @@ impl State {
                 });
             }
         }
-        self.view
-            .out
-            .unlocked
-            .push(Box::new(|| job.reject(rejection)));
+        let reject = || job.reject(rejection);
+        self.view.out.unlocked.push(Box::new(reject));
     }
 
     fn reply<T: Send + 'static>(&mut self, reply: Reply<T>, value: T) {
         // The caller may have stopped waiting.
-        self.view
-            .out
-            .unlocked
-            .push(Box::new(|| drop(reply.send(Ok(value)))));
+        let send = || drop(reply.send(Ok(value)));
+        self.view.out.unlocked.push(Box::new(send));
     }
 
     pub(super) fn complete(&mut self, id: RequestId, outcome: Outcome) {

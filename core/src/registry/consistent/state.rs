@@ -315,10 +315,8 @@ impl State {
         {
             if self.config.on_loss == OnLoss::Exit {
                 let detail = format!("{} was lost with the session of this node", entry.key);
-                self.view
-                    .out
-                    .exits
-                    .push((entry.process, ExitReason::Shutdown(Some(detail.into()))));
+                let reason = ExitReason::Shutdown(Some(detail.into()));
+                self.view.out.exits.push((entry.process, reason));
             }
             self.view.hide(store_key, Cause::NodeGone);
         }

@@ -46,13 +46,9 @@ impl Consistent {
     /// Adopts the scopes of the active backend.
     fn prepare(&self, state: &mut State, snapshot: &BackendSnapshot) -> Result<(), RegistryError> {
         state.check_other_sessions(snapshot)?;
-        for (scope, _) in Vec::from_iter(
-            state
-                .view
-                .table
-                .scopes()
-                .filter(|scope| !snapshot.scopes.contains(scope)),
-        ) {
+        let open = state.view.table.scopes();
+        let obsolete = Vec::from_iter(open.filter(|scope| !snapshot.scopes.contains(scope)));
+        for (scope, _) in obsolete {
             state.remove_all(|row| row.key.scope == scope, Release::ScopeClosed);
             self.shared.readers.close(&mut state.view.table, &scope);
         }
@@ -123,13 +119,8 @@ impl Consistent {
             state.remove_all(|row| ended.contains(&row.revision), Release::Exited);
             state.role = Role::Serving;
             state.refresh_hidden();
-            let is_missing = |field: &Label| {
-                !state
-                    .writer
-                    .mirror
-                    .entries
-                    .contains_key(&state.layout.field(field))
-            };
+            let stored = &state.writer.mirror.entries;
+            let is_missing = |field: &Label| !stored.contains_key(&state.layout.field(field));
             state.inherited = snapshot
                 .meta
                 .into_iter()

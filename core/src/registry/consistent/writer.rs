@@ -365,10 +365,8 @@ impl Writer {
             if self.mirror.observe(&key, state, revision) {
                 // The key is gone or has another lease, so a repair would delete the row of its
                 // next holder.
-                if self
-                    .dirty
-                    .get(&key)
-                    .is_some_and(|(lease, _)| Some(*lease) != after)
+                if let Some((lease, _)) = self.dirty.get(&key)
+                    && Some(*lease) != after
                 {
                     self.dirty.remove(&key);
                 }
@@ -415,9 +413,8 @@ impl Writer {
         }
         // The lease may outlast the session. Its record stays, because it fences late writes.
         for (key, stored) in &self.mirror.entries {
-            if records
-                .get(&stored.lease)
-                .is_some_and(|record| record != key)
+            if let Some(record) = records.get(&stored.lease)
+                && record != key
             {
                 self.dirty
                     .entry(key.clone())
@@ -652,11 +649,8 @@ impl Writer {
         out: &mut Vec<Output>,
     ) {
         if requests.iter().any(Request::needs_space) {
-            self.requeue(
-                requests
-                    .extract_if(.., |request| !request.needs_space())
-                    .collect(),
-            );
+            let retried = requests.extract_if(.., |request| !request.needs_space());
+            self.requeue(retried.collect());
         }
         for request in requests {
             self.finish(request, outcome.clone(), out);
@@ -709,12 +703,8 @@ impl Writer {
                 return self.commit(flight, modified, out);
             }
             session.written = modified;
-            let read = flight
-                .writes
-                .iter()
-                .filter(|_| is_direct)
-                .map(|write| &write.key);
-            seen = states(read, found(done));
+            let written = flight.writes.iter().map(|write| &write.key);
+            seen = states(written.filter(|_| is_direct), found(done));
         } else if flight.awaits == Awaited::Fence {
             session.written = done.revision;
             seen.insert(session.key.clone(), Some(session.stored(&session.fence())));
@@ -868,11 +858,9 @@ fn states<'a>(
     found: impl IntoIterator<Item = &'a Entry>,
 ) -> States {
     let mut states: States = read.map(|key| (key.clone(), None)).collect();
-    states.extend(
-        found
-            .into_iter()
-            .map(|entry| (entry.key.clone(), Some(entry.into()))),
-    );
+    for entry in found {
+        states.insert(entry.key.clone(), Some(entry.into()));
+    }
     states
 }
 

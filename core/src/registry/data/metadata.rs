@@ -30,11 +30,10 @@ impl Metadata {
                 "size of {weight} bytes exceeds the limit of {most}"
             ));
         }
-        if let Some((field, _)) = self
-            .iter()
-            .find(|(_, value)| value.depth() > Self::DEPTH_MAX)
-        {
-            return invalid(format!("the lists in {field:?} are nested too deeply"));
+        for (field, value) in self.iter() {
+            if value.depth() > Self::DEPTH_MAX {
+                return invalid(format!("the lists in {field:?} are nested too deeply"));
+            }
         }
         Ok(())
     }

@@ -103,11 +103,8 @@ async fn try_fail_over(context: &Context, registry: &Registry, fail_over: &FailO
             failure: None,
             what: format!("fail-over of registry {name} was refused: {why}").into(),
         }));
-    } else if registry
-        .shared
-        .peers
-        .get()
-        .is_some_and(|peers| peers.replicated.is_some())
+    } else if let Some(peers) = registry.shared.peers.get()
+        && peers.replicated.is_some()
     {
         // The store, in which the nodes compare their backends, may be unreachable.
         let split = format!(

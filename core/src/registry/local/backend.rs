@@ -245,11 +245,8 @@ impl Backend for Local {
                         format!("{} is stored in the wrong partition {index}", held.key).into(),
                     );
                 }
-                if !self
-                    .holders
-                    .partitions(held.process)
-                    .any(|recorded| recorded == index)
-                {
+                let mut recorded = self.holders.partitions(held.process);
+                if !recorded.any(|partition| partition == index) {
                     let what =
                         format!("the exit of {} would not remove {}", held.process, held.key);
                     problems.push(what.into());

@@ -522,14 +522,11 @@ impl Local {
         removed: Vec<RegistryEntry>,
         cause: &Cause,
     ) {
-        changes.extend(
-            removed
-                .into_iter()
-                .map(|entry| RegistryChange::Unregistered {
-                    entry,
-                    cause: cause.clone(),
-                }),
-        );
+        let unregistered = |entry| RegistryChange::Unregistered {
+            entry,
+            cause: cause.clone(),
+        };
+        changes.extend(removed.into_iter().map(unregistered));
         self.notify(changes);
     }
 

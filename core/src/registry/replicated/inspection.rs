@@ -48,10 +48,7 @@ pub(super) fn peer_stats(replica: &Replica, now: Timestamp) -> Vec<PeerStats> {
         .map(|peer| PeerStats {
             member: peer.member,
             up: peer.up,
-            entries: peer
-                .holdings
-                .as_ref()
-                .map_or(0, |holdings| holdings.rows.len()),
+            entries: peer.row_count(),
             applied: peer.applied(),
             known: peer.head,
             pending: peer.pending.len(),

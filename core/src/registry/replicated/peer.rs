@@ -110,6 +110,10 @@ impl Peer {
         self.holdings.as_ref().map(|holdings| holdings.sequence)
     }
 
+    pub(super) fn row_count(&self) -> usize {
+        self.holdings.as_ref().map_or(0, |held| held.rows.len())
+    }
+
     pub(super) fn compare(&self, origin: Origin) -> OriginStatus {
         let known = (self.member.incarnation, self.life);
         match (origin.incarnation, Some(origin.life)).cmp(&known) {
@@ -182,13 +186,8 @@ impl Peer {
             return true;
         };
         self.pending = self.pending.split_off(&(applied + 1));
-        if self
-            .reassembly
-            .as_ref()
-            .is_some_and(|reassembly| reassembly.sequence <= applied)
-        {
-            self.reassembly = None;
-        }
+        self.reassembly
+            .take_if(|reassembly| reassembly.sequence <= applied);
         self.high_water = self.high_water.max(applied);
         self.head = self.head.max(applied);
         self.head > applied

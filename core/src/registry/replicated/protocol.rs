@@ -323,11 +323,8 @@ impl Replica {
         let mut left = most - self.advance_bulk_work(share);
         while left > 0 {
             let after = (Excluded(self.served), Unbounded);
-            let next = self
-                .ready
-                .range(after)
-                .next()
-                .or_else(|| self.ready.first());
+            let following = self.ready.range(after).next();
+            let next = following.or_else(|| self.ready.first());
             let Some(node) = next.copied() else { break };
             self.served = node;
             while left > 0 && self.apply_next_step(node) {
@@ -404,14 +401,10 @@ impl Replica {
         if peer.reassembly.as_ref().is_none_or(newer) {
             peer.reassembly = Reassembly::new(sender, sequence, position.parts, Self::WINDOW);
         }
-        let Some(reassembly) = peer
-            .reassembly
-            .as_mut()
-            .filter(|reassembly| same(reassembly))
-        else {
+        let Some(reassembly) = &mut peer.reassembly else {
             return;
         };
-        if !reassembly.insert(position.part, records) {
+        if !same(reassembly) || !reassembly.insert(position.part, records) {
             return;
         }
         if let Some(pull) = &mut peer.pull {
@@ -420,10 +413,7 @@ impl Replica {
         if reassembly.is_complete() {
             if let Some(reassembly) = peer.reassembly.take() {
                 let records: Vec<_> = reassembly.records().collect();
-                let before = peer
-                    .holdings
-                    .as_ref()
-                    .map_or(0, |holdings| holdings.rows.len());
+                let before = peer.row_count();
                 let most = self.config.apply_batch_max;
                 // Even a small snapshot waits for a departure, which would remove its rows again.
                 if records.len().max(before) > most || self.is_departing(origin.node) {

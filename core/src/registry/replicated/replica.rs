@@ -833,11 +833,9 @@ impl Replica {
         let mut scopes: Vec<_> = arrival.snapshot.scopes.keys().cloned().collect();
         if let Some(peer) = self.peers.get_mut(&arrival.node) {
             peer.arriving = Some(arrival.snapshot.scopes.clone());
-            let before = peer
-                .holdings
-                .iter()
-                .flat_map(|holdings| holdings.scopes.keys());
-            scopes.extend(before.cloned());
+            if let Some(before) = &peer.holdings {
+                scopes.extend(before.scopes.keys().cloned());
+            }
         }
         for scope in &scopes {
             self.recompute_scope(scope);
@@ -850,16 +848,11 @@ impl Replica {
         let node = arrival.node;
         let number = row.number;
         self.clock = self.clock.max(row.claim.stamp.clock);
-        let before = self
-            .peers
-            .get(&node)
-            .and_then(|peer| peer.holdings.as_ref());
-        let known = before.and_then(|before| {
-            let skipped = before
-                .rows
-                .range((Excluded(arrival.last), Excluded(number)));
+        let known = self.peers.get(&node).and_then(|peer| {
+            let before = &peer.holdings.as_ref()?.rows;
+            let skipped = before.range((Excluded(arrival.last), Excluded(number)));
             arrival.removed.extend(skipped.map(|(_, row)| row.clone()));
-            before.rows.get(&number)
+            before.get(&number)
         });
         arrival.last = number;
         arrival.snapshot.rows.insert(number, row.clone());

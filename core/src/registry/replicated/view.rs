@@ -237,10 +237,8 @@ impl View {
         let Some(contenders) = scope.names.get_mut(&key.name) else {
             return;
         };
-        let Some(index) = contenders
-            .iter()
-            .position(|contender| contender.is(owner, row.number))
-        else {
+        let has_row = |contender: &Contender| contender.is(owner, row.number);
+        let Some(index) = contenders.iter().position(has_row) else {
             return;
         };
         let removed = contenders.remove(index);
@@ -277,10 +275,8 @@ impl View {
         let Some(contenders) = contenders_mut(&mut self.scopes, key) else {
             return;
         };
-        for contender in contenders
-            .iter_mut()
-            .filter(|contender| contender.rank.is_none())
-        {
+        let is_unranked = |contender: &&mut Contender| contender.rank.is_none();
+        for contender in contenders.iter_mut().filter(is_unranked) {
             match Rank::compute(&contender.row.claim, self.resolver.as_ref()) {
                 Ok(rank) => contender.rank = Some(rank),
                 Err(what) => {
@@ -294,10 +290,8 @@ impl View {
             }
         }
         contenders.sort_by(|one, other| compare(one, other).order);
-        let Some(visible_index) = contenders
-            .iter()
-            .position(|contender| contender.revision.is_some())
-        else {
+        let is_visible = |contender: &Contender| contender.revision.is_some();
+        let Some(visible_index) = contenders.iter().position(is_visible) else {
             return;
         };
         if visible_index == 0 {

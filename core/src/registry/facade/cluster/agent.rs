@@ -104,16 +104,13 @@ impl Agent {
     }
 
     pub(super) fn record(&self) -> NodeRecord {
-        let backend = self
-            .registry
-            .shared
-            .backend
-            .read(|backend| match backend.standby() {
-                Some(standby) if !standby.is_shared_with(&self.peers.store) => {
-                    NodeBackend::OnAnotherStore(backend.kind().into())
-                }
-                Some(_) | None => NodeBackend::of_kind(backend.kind()),
-            });
+        let active = &self.registry.shared.backend;
+        let backend = active.read(|backend| match backend.standby() {
+            Some(standby) if !standby.is_shared_with(&self.peers.store) => {
+                NodeBackend::OnAnotherStore(backend.kind().into())
+            }
+            Some(_) | None => NodeBackend::of_kind(backend.kind()),
+        });
         NodeRecord {
             backend,
             progress: self.known.lock().progress.clone(),
@@ -162,13 +159,12 @@ impl Agent {
 
     /// Reads the records, and then makes one write or waits for a change.
     async fn synchronize(&self, lease: LeaseId, has_published: &mut bool) -> Result<(), Label> {
+        let shared = &self.registry.shared;
         let records = self.read().await?;
         let (own, record) = (records.nodes.get(&self.node), self.record());
         *has_published |= own.is_some_and(|own| own.lease == lease);
         if *has_published && own.is_some_and(|own| own.lease != lease) {
-            self.registry
-                .shared
-                .report_split(Some(duplicate_id(self.node)));
+            shared.report_split(Some(duplicate_id(self.node)));
         } else if !self.is_published(&records) {
             let key = self.peers.node_key(self.node);
             let unchanged =
@@ -178,16 +174,14 @@ impl Agent {
         } else if let Some(choice) = records.decide() {
             return self.peers.choose(&records, &choice).await.map(drop);
         } else {
-            self.registry.shared.selection.lock().is_outnumbered =
-                records.is_outnumbered(self.node);
-            self.registry
-                .shared
-                .report_split(records.mismatch(self.node).map(|(node, backend)| {
-                    let own = &record.backend;
-                    let remedy = "so a name can have two holders; call `switch_cluster`";
-                    format!("this node uses the backend {own}, but {node} uses {backend}, {remedy}")
-                        .into()
-                }));
+            shared.selection.lock().is_outnumbered = records.is_outnumbered(self.node);
+            let split = records.mismatch(self.node).map(|(node, backend)| {
+                let own = &record.backend;
+                let remedy = "so a name can have two holders; call `switch_cluster`";
+                format!("this node uses the backend {own}, but {node} uses {backend}, {remedy}")
+                    .into()
+            });
+            shared.report_split(split);
         }
         let remote = async {
             if record.progress.is_some() {

@@ -72,9 +72,8 @@ impl Peers {
 
     pub(super) async fn fetch(&self) -> Result<(Vec<Entry>, Revision), Label> {
         let store = self.store.within(REQUEST_LIMIT);
-        let read = store
-            .read_all(&self.range(), store.limits().read_len_max)
-            .await;
+        let page_len = store.limits().read_len_max;
+        let read = store.read_all(&self.range(), page_len).await;
         read.map_err(|error| error.to_string().into())
     }
 
@@ -218,13 +217,11 @@ impl Peers {
                     Ok(Some(result)) => return result,
                     result => last_error = result.err(),
                 }
-                runtime
-                    .sleep(if last_error.is_some() {
-                        RETRY_DELAY
-                    } else {
-                        POLL_INTERVAL
-                    })
-                    .await;
+                let pause = match last_error {
+                    Some(_) => RETRY_DELAY,
+                    None => POLL_INTERVAL,
+                };
+                runtime.sleep(pause).await;
             }
         };
         let switched = timeout(runtime, limit, switched).await;
@@ -257,14 +254,9 @@ impl Peers {
             return Ok(None);
         }
         let mut members = (self.members)();
-        members.extend(
-            registry
-                .shared
-                .backend
-                .read(all_entries)
-                .iter()
-                .map(|entry| entry.process.node),
-        );
+        for entry in registry.shared.backend.read(all_entries) {
+            members.insert(entry.process.node);
+        }
         let nodes = records.absent(members);
         if !nodes.is_empty() {
             // A late proposal is undone, because a participant has gone since.
