@@ -68,11 +68,8 @@ impl Semaphore {
         };
         std::future::poll_fn(|task| {
             let mut state = self.0.lock();
-            let is_first = state
-                .waiting
-                .keys()
-                .next()
-                .is_none_or(|first| *first >= ticket);
+            let oldest = state.waiting.keys().next();
+            let is_first = oldest.is_none_or(|oldest| *oldest >= ticket);
             if is_first && (state.used == 0 || state.used + amount <= state.capacity) {
                 state.used += amount;
                 let semaphore = self.clone();

@@ -47,10 +47,8 @@ pub(crate) async fn delegate<T: Send + 'static>(
     let (_own, shared) = (SharedWork(work.clone()), SharedWork(work));
     let (_waiting, cancelled) = reply::<Infallible>();
     // The first step takes effect before any later request of the caller.
-    if shared
-        .poll(&mut Context::from_waker(Waker::noop()))
-        .is_pending()
-    {
+    let first_step = shared.poll(&mut Context::from_waker(Waker::noop()));
+    if first_step.is_pending() {
         host.spawn(Box::pin(async move {
             either(cancelled, poll_fn(|task| shared.poll(task))).await;
         }));

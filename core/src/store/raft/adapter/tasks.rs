@@ -157,11 +157,8 @@ impl Future for Runner {
             // The flag is cleared before the poll, so that a wakeup during it queues the task
             // again. A swap, unlike a store, acquires the writes of the wakers that found it set.
             task.task_waker.queued.swap(false, Ordering::AcqRel);
-            let polled = task
-                .work
-                .as_mut()
-                .poll(&mut Context::from_waker(&task.waker));
-            if polled.is_ready() {
+            let mut task_context = Context::from_waker(&task.waker);
+            if task.work.as_mut().poll(&mut task_context).is_ready() {
                 self.running.remove(&number);
             }
         }

@@ -186,10 +186,8 @@ impl<R: Runtime> RaftStore<R> {
         let mut caught_up =
             pin!(engine.with_state(Consistency::Linearizable, CATCH_UP_MAX, |_| ()));
         let mut last = progress();
-        while timeout(&engine.runtime, stall, caught_up.as_mut())
-            .await
-            .is_err()
-        {
+        let runtime = &engine.runtime;
+        while timeout(runtime, stall, caught_up.as_mut()).await.is_err() {
             let current = progress();
             if current == last {
                 return;

@@ -29,10 +29,8 @@ const REVISION_MARGIN: u64 = 1_000_000_000_000;
 /// wall clock in microseconds. No cluster creates revisions faster than that.
 fn skipped_revisions(revision: u64, unix_time: Duration) -> u64 {
     let micros = u64::try_from(unix_time.as_micros()).unwrap_or(0);
-    match micros
-        .saturating_add(REVISION_MARGIN)
-        .saturating_sub(revision)
-    {
+    let target = micros.saturating_add(REVISION_MARGIN);
+    match target.saturating_sub(revision) {
         // The clock is behind the backup.
         0 => REVISION_MARGIN,
         skipped => skipped,
@@ -117,12 +115,9 @@ pub(crate) async fn create_cluster(
         purged: Some(first),
         ..LogContent::default()
     };
-    files
-        .write(
-            &files.name("log")?,
-            &log.begin_segment(SegmentKind::Complete),
-        )
-        .await?;
+    let file = files.name("log")?;
+    let segment = log.begin_segment(SegmentKind::Complete);
+    files.write(&file, &segment).await?;
     let cluster = ClusterId::random(&mut storage.stream("store: cluster"));
     identity.set(Affiliation::Member(cluster)).await?;
     Ok(cluster)

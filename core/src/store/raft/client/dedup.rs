@@ -55,12 +55,10 @@ impl Dedup {
         session.last_serial += 1;
         // Every replica caches all responses since the oldest pending proposal, so one that is no
         // longer polled must not stay pending.
-        while session
-            .pending
-            .first_key_value()
-            .is_some_and(|(_, oldest)| oldest.deadline < now)
+        while let Some(oldest) = session.pending.first_entry()
+            && oldest.get().deadline < now
         {
-            session.pending.pop_first();
+            oldest.remove();
         }
         let pending = Pending {
             deadline,

@@ -70,9 +70,7 @@ pub(crate) fn transfer_lead(
         let deadline = engine.runtime.now() + limit;
         let replica = engine.ready(deadline).await?;
         let work = async move |replica: Arc<Replica>| transfer(&replica, to, deadline, limit).await;
-        replica
-            .delegate(work)
-            .await
-            .ok_or(Unavailable::NotRunning)?
+        let outcome = replica.delegate(work).await;
+        outcome.ok_or(Unavailable::NotRunning)?
     })
 }

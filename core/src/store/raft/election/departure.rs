@@ -39,11 +39,9 @@ pub(crate) async fn probe_voters(replica: &Replica, limit: Duration) -> Responde
         let limit = retry_at.since(runtime.now());
         let response = replica
             .transport
-            .request(NodeId(voter), &Request::InitialVoters, limit);
-        match response
-            .await
-            .map_err(|error| replica.node.failure(error).into_error())
-        {
+            .request(NodeId(voter), &Request::InitialVoters, limit)
+            .await;
+        match response.map_err(|error| replica.node.failure(error).into_error()) {
             Ok(Response::InitialVoters(_)) => return Some((voter, true)),
             Ok(_) | Err(RequestError::Declined { .. }) => return Some((voter, false)),
             Err(_) if retry_at == deadline => return None,

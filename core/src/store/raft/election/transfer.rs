@@ -167,6 +167,7 @@ async fn pause_writes(
     let mut pause = replica.timeouts.election * 2;
     // The end of the log at the previous pause.
     let mut awaited = 0;
+    let runtime = replica.runtime();
     loop {
         let is_close = |state: &TransferState| match state {
             // A node without data can catch up only after a commit.
@@ -174,33 +175,27 @@ async fn pause_writes(
             TransferState::CatchingUp(matched) => *matched >= awaited,
             TransferState::Ready | TransferState::Done | TransferState::OtherLeader(_) => true,
         };
-        if wait_until(replica, to.0, deadline, is_close)
-            .await
-            .is_none()
-        {
+        let progress = wait_until(replica, to.0, deadline, is_close).await;
+        if progress.is_none() {
             return Ok(None);
         }
         let transfer = replica.leadership.begin_transfer(to.0);
         let transfer = transfer.map_err(|other| TransferError::UnderWay {
             heir: NodeId(other),
         })?;
-        let resume_at = deadline.min(replica.runtime().now() + pause);
+        let resume_at = deadline.min(runtime.now() + pause);
         let has_caught_up = |state: &TransferState| !matches!(state, TransferState::CatchingUp(_));
         match wait_until(replica, to.0, resume_at, has_caught_up).await {
             Some(TransferState::Ready) => return Ok(Some(transfer)),
             // This node was deposed, possibly long ago, and the target may have failed since.
             Some(TransferState::Done) => {
-                replica
-                    .runtime()
-                    .reached("steadfast.store.deposed_transfer_fails");
+                runtime.reached("steadfast.store.deposed_transfer_fails");
                 return Err(not_leader(replica, Some(to.0)));
             }
             Some(TransferState::OtherLeader(leader)) => return Err(not_leader(replica, leader)),
             Some(TransferState::CatchingUp(_) | TransferState::Silent) | None => {
                 if resume_at < deadline {
-                    replica
-                        .runtime()
-                        .reached("steadfast.store.transfer_resumes_writes");
+                    runtime.reached("steadfast.store.transfer_resumes_writes");
                 }
             }
         }

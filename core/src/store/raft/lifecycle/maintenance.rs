@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use crate::failure::Severity;
 use crate::process::ExitReason;
-use crate::runtime::audit::Concern;
 use crate::runtime::{Clock, NodeId, StorageError};
 use crate::store::machine::Control;
 use crate::store::raft::adapter::Step;
@@ -57,11 +56,7 @@ async fn maintain(replica: &Replica, quota: Option<usize>) -> Result<Infallible,
                 election,
                 fsync,
             };
-            replica
-                .node
-                .failure(slow)
-                .about([Concern::Node(node)])
-                .report(Severity::Warning);
+            replica.report_own(slow, Severity::Warning);
         }
         let elections = runtime.tuned("store.transfer.abandoned", ABANDONED_AFTER, 10);
         let since = runtime.now() - election * elections;

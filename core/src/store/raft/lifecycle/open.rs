@@ -154,10 +154,8 @@ async fn resume(
     }
     // A leader must be elected again. If it resumed its term after losing entries that it has
     // replicated, it would write different ones with the same IDs.
-    if let Some(vote) = content
-        .vote
-        .as_mut()
-        .filter(|vote| vote.leader_id.node_id == own.0)
+    if let Some(vote) = &mut content.vote
+        && vote.leader_id.node_id == own.0
     {
         vote.committed = false;
     }

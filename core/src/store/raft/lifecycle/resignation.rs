@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 use crate::failure::Severity;
 use crate::process::ExitReason;
-use crate::runtime::audit::Concern;
 use crate::runtime::{Clock, NodeId};
 use crate::store::raft::client::{RaftEngine, leader_calls};
 use crate::store::raft::membership::ChangeMembersError;
@@ -54,12 +53,7 @@ pub(super) async fn run(replica: Arc<Replica>, engine: Arc<RaftEngine>) -> ExitR
                 Ok(()) => superseded = *replica.membership().log_id(),
                 Err(ChangeMembersError::Refused { reason }) if !has_warned => {
                     has_warned = true;
-                    let warning = StillVoter { node, reason };
-                    replica
-                        .node
-                        .failure(warning)
-                        .about([Concern::Node(node)])
-                        .report(Severity::Warning);
+                    replica.report_own(StillVoter { node, reason }, Severity::Warning);
                 }
                 // The next round retries.
                 Err(error) => drop(replica.node.failure(error).into_error()),

@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use crate::failure::Severity;
 use crate::process::ExitReason;
-use crate::runtime::audit::Concern;
 use crate::runtime::{Clock, FileName, NodeId, StorageError};
 use crate::store::raft::identity;
 use crate::store::raft::options::RaftOptions;
@@ -142,11 +141,7 @@ impl Scrubber {
             node: NodeId(replica.id()),
             file: file.clone(),
         };
-        replica
-            .node
-            .failure(problem)
-            .about([Concern::Node(NodeId(replica.id()))])
-            .report(severity);
+        replica.report_own(problem, severity);
         for attempt in 0..ATTEMPTS_MAX {
             replica.ok_or_report(self.rewrite(file, kind).await);
             let pause = replica.timeouts.election * (1 << attempt);

@@ -35,11 +35,8 @@ fn choose_voters(voters: &BTreeSet<u32>, others: &BTreeSet<u32>, max: usize) -> 
         most
     };
     let missing = count.saturating_sub(voters.len());
-    voters
-        .iter()
-        .chain(others.iter().take(missing))
-        .copied()
-        .collect()
+    let promoted = others.iter().take(missing);
+    voters.iter().chain(promoted).copied().collect()
 }
 
 /// Returns the learners that recently requested promotion.

@@ -180,11 +180,8 @@ async fn bootstrap(replica: &Replica, without: BTreeSet<u32>) -> Option<ExitReas
     if let Err(error) = replica.identity.set(affiliation).await {
         return Some(replica.node.failure(error).escalate());
     }
-    match replica
-        .raft
-        .initialize(replica.initial_voters.clone())
-        .await
-    {
+    let voters = replica.initial_voters.clone();
+    match replica.raft.initialize(voters).await {
         Ok(()) => {}
         Err(RaftError::APIError(error)) => {
             return Some(replica.node.failure(error).escalate());
@@ -196,11 +193,8 @@ async fn bootstrap(replica: &Replica, without: BTreeSet<u32>) -> Option<ExitReas
         let node = NodeId(replica.id());
         let concerns = Vec::from_iter(without.iter().map(|id| Concern::Node(NodeId(*id))));
         let warning = BootstrapWarning::Bootstrapped { node, without };
-        replica
-            .node
-            .failure(warning)
-            .about(concerns)
-            .report(Severity::Warning);
+        let failure = replica.node.failure(warning);
+        failure.about(concerns).report(Severity::Warning);
     }
     Some(ExitReason::Normal)
 }
@@ -213,28 +207,23 @@ fn warning(replica: &Replica, statuses: BTreeMap<u32, VoterStatus>) -> Option<Bo
     };
     let node = NodeId(replica.id());
     let voters = &replica.initial_voters;
+    let mut statuses = statuses.into_iter();
     if must_join {
-        let other = statuses
-            .into_iter()
-            .find_map(|(other, status)| match status {
-                VoterStatus::Established(id) => Some((NodeId(other), id)),
-                VoterStatus::Empty(_) | VoterStatus::Waiting => None,
-            });
+        let other = statuses.find_map(|(other, status)| match status {
+            VoterStatus::Established(id) => Some((NodeId(other), id)),
+            VoterStatus::Empty(_) | VoterStatus::Waiting => None,
+        });
         return Some(BootstrapWarning::Waiting { node, other });
     }
-    statuses
-        .into_iter()
-        .find_map(|(other, status)| match status {
-            VoterStatus::Empty(theirs) if theirs != *voters => {
-                Some(BootstrapWarning::OtherVoters {
-                    node,
-                    voters: voters.clone(),
-                    other: NodeId(other),
-                    theirs,
-                })
-            }
-            VoterStatus::Empty(_) | VoterStatus::Waiting | VoterStatus::Established(_) => None,
-        })
+    statuses.find_map(|(other, status)| match status {
+        VoterStatus::Empty(theirs) if theirs != *voters => Some(BootstrapWarning::OtherVoters {
+            node,
+            voters: voters.clone(),
+            other: NodeId(other),
+            theirs,
+        }),
+        VoterStatus::Empty(_) | VoterStatus::Waiting | VoterStatus::Established(_) => None,
+    })
 }
 
 /// Queries all other voters concurrently.

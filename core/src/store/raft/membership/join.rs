@@ -11,7 +11,6 @@ use std::sync::Arc;
 use super::admission::POLL_INTERVAL;
 use crate::failure::Severity;
 use crate::process::ExitReason;
-use crate::runtime::audit::Concern;
 use crate::runtime::{Clock, NodeId};
 use crate::store::raft::quorum::changing_to;
 use crate::store::raft::replica::{JoinProblem, Joining, Problem, Replica, health};
@@ -94,12 +93,7 @@ fn set_removed(replica: &Replica, removed: bool) {
         && let Some(cluster) = replica.identity.get().cluster()
     {
         let node = NodeId(replica.id());
-        let removed = JoinProblem::Removed { node, cluster };
-        replica
-            .node
-            .failure(removed)
-            .about([Concern::Node(node)])
-            .report(Severity::Warning);
+        replica.report_own(JoinProblem::Removed { node, cluster }, Severity::Warning);
     }
 }
 

@@ -64,11 +64,8 @@ pub(crate) fn is_delayed(replica: &Replica) -> bool {
     if !is_reported {
         let concerns = Vec::from_iter(voters.iter().map(|id| Concern::Node(NodeId(*id))));
         let warning = VotersWithoutData { voters, limit };
-        replica
-            .node
-            .failure(warning)
-            .about(concerns)
-            .report(Severity::Warning);
+        let failure = replica.node.failure(warning);
+        failure.about(concerns).report(Severity::Warning);
     }
     false
 }

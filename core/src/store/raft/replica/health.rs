@@ -7,7 +7,6 @@ use openraft::raft::AppendEntriesRequest;
 use super::joining::{self, JoinProblem};
 use super::run::Replica;
 use crate::failure::Severity;
-use crate::runtime::audit::Concern;
 use crate::runtime::{FileName, NodeId};
 use crate::store::raft::adapter::Types;
 use crate::store::raft::identity::{Affiliation, ClusterId};
@@ -92,10 +91,7 @@ impl Health {
     }
 
     pub(crate) fn loss(&self) -> Option<Loss> {
-        self.damage
-            .lock()
-            .as_ref()
-            .map(|damage| damage.loss.clone())
+        Some(self.damage.lock().as_ref()?.loss.clone())
     }
 
     pub(crate) fn damaged_cluster(&self) -> Option<ClusterId> {
@@ -208,11 +204,6 @@ async fn abandon_data(replica: &Replica, loss: Loss) {
     replica.identity.abandon(replica.host.random());
     replica.health.damaged(loss.clone(), Some(cluster));
     let node = NodeId(replica.id());
-    let problem = Problem::Damaged { node, loss };
-    replica
-        .node
-        .failure(problem)
-        .about([Concern::Node(node)])
-        .report(Severity::Error);
+    replica.report_own(Problem::Damaged { node, loss }, Severity::Error);
     replica.ok_or_report(replica.identity.persist().await);
 }

@@ -1,6 +1,7 @@
 //! The state that the processes of one run share, and queries of openraft's state.
 
 use std::collections::BTreeSet;
+use std::error::Error;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -19,6 +20,7 @@ use super::read_rounds::ReadRounds;
 use super::snapshot_receiver::Incoming;
 use crate::failure::Severity;
 use crate::process::Node;
+use crate::runtime::audit::Concern;
 use crate::runtime::{AnyRuntime, Clock, Identity as _, NodeId, StorageError, Timestamp, timeout};
 use crate::store::raft::adapter::{
     Batch, Host, LogId, Membership, RaftHandle, RaftInstant, Types, Vote, WithRuntime, delegate,
@@ -130,11 +132,8 @@ impl Replica {
 
     /// Returns the latest membership in this node's log, which may be uncommitted.
     pub(crate) fn membership(&self) -> Arc<Membership> {
-        self.raft
-            .server_metrics()
-            .borrow()
-            .membership_config
-            .clone()
+        let metrics = self.raft.server_metrics();
+        metrics.borrow().membership_config.clone()
     }
 
     pub(crate) fn is_leader(&self) -> bool {
@@ -291,6 +290,12 @@ impl Replica {
         }
     }
 
+    /// Reports an incident that concerns this node.
+    pub(crate) fn report_own(&self, problem: impl Error + 'static, severity: Severity) {
+        let own = Concern::Node(self.runtime().node());
+        self.node.failure(problem).about([own]).report(severity);
+    }
+
     /// Returns the index that a linearizable read starting now must wait for.
     pub(crate) async fn read_index(&self) -> Result<u64, RpcError> {
         self.read_rounds.join().await
@@ -354,10 +359,8 @@ impl Replica {
         voters.push(members.membership().get_joint_config().clone());
         let applied = self.shared.lock().membership.clone();
         voters.push(applied.membership().get_joint_config().clone());
-        if voters
-            .iter()
-            .any(|voters| is_majority_without(voters, self.id()))
-        {
+        let own = self.id();
+        if voters.iter().any(|voters| is_majority_without(voters, own)) {
             return None;
         }
         // A leader does not know the commit index until it has committed an entry of its

@@ -77,9 +77,8 @@ impl Incoming {
     /// Drops a transfer that has made no progress since `since`.
     pub(crate) fn expire(&self, since: Timestamp) {
         if !self.receiver.is_in_use()
-            && self
-                .progress()
-                .is_some_and(|progress| progress.updated < since)
+            && let Some(progress) = self.progress()
+            && progress.updated < since
         {
             self.reset();
         }
@@ -176,13 +175,9 @@ async fn install(replica: &Replica, unfinished: Unfinished, piece: Piece) -> Opt
         writer: unfinished.writer,
         last_piece: piece.data,
     };
-    let data = piece.transfer.to_le_bytes();
-    replica
-        .incoming
-        .state
-        .lock()
-        .complete
-        .insert(piece.transfer, complete);
+    let (incoming, transfer) = (&replica.incoming, piece.transfer);
+    let data = transfer.to_le_bytes();
+    incoming.state.lock().complete.insert(transfer, complete);
     let snapshot = Snapshot {
         meta: piece.meta,
         snapshot: Box::new(Cursor::new(data.to_vec())),
@@ -192,11 +187,11 @@ async fn install(replica: &Replica, unfinished: Unfinished, piece: Piece) -> Opt
         .install_full_snapshot(piece.vote, snapshot)
         .await;
     // openraft ignores a snapshot that is not newer than its state.
-    discard(replica.incoming.take(&data), Weight(piece.total_len));
+    discard(incoming.take(&data), Weight(piece.total_len));
     let own = installed.ok()?.vote;
     if own > piece.vote {
         return Some(PieceStatus::HigherVote(own));
     }
-    replica.incoming.state.lock().installed = Some(piece.transfer);
+    incoming.state.lock().installed = Some(transfer);
     Some(PieceStatus::Stored)
 }

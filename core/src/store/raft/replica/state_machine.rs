@@ -69,10 +69,8 @@ impl RaftStateMachine<Types> for StateMachine {
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
         // The first membership entry of a cluster is not committed by a leader.
-        if entries
-            .last()
-            .is_some_and(|entry| entry.log_id.leader_id.term > 0)
-        {
+        let is_from_leader = |entry: &Entry| entry.log_id.leader_id.term > 0;
+        if entries.last().is_some_and(is_from_leader) {
             let finalized = self.identity.committed().await;
             finalized.map_err(|error| snapshot_error(&error))?;
         }
@@ -115,21 +113,16 @@ impl RaftStateMachine<Types> for StateMachine {
     ) -> Result<(), RaftStorageError> {
         let data = snapshot.into_inner();
         let (saved, machine) = match self.incoming.take(&data) {
-            Some(assembled) => (
-                assembled
-                    .writer
-                    .finish(meta.clone(), assembled.last_piece)
-                    .await,
-                assembled.machine,
-            ),
+            Some(assembled) => {
+                let saving = assembled.writer.finish(meta.clone(), assembled.last_piece);
+                (saving.await, assembled.machine)
+            }
             None => {
                 let decoded = offload(move || Machine::from_snapshot(&data)).await;
                 let decoded = decoded.ok_or_else(interrupted)?;
                 let machine = decoded.map_err(|error| snapshot_error(&error))?;
-                (
-                    self.files.save(meta.clone(), machine.clone()).await,
-                    machine,
-                )
+                let saving = self.files.save(meta.clone(), machine.clone());
+                (saving.await, machine)
             }
         };
         saved.map_err(|error| snapshot_error(&error))?;

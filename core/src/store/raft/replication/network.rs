@@ -107,11 +107,8 @@ impl Peers {
         if let Some(latest) = self.superseded(vote)? {
             return Ok(AppendEntriesResponse::HigherVote(latest));
         }
-        let last = rpc
-            .entries
-            .last()
-            .map(|entry| entry.log_id.index)
-            .or(previous);
+        let last_sent = rpc.entries.last().map(|entry| entry.log_id.index);
+        let last = last_sent.or(previous);
         let committed = rpc.leader_commit.map(|log_id| log_id.index);
         let metadata = Metadata {
             is_degraded: self.marks.is_degraded(),

@@ -127,16 +127,10 @@ impl ReplicaState {
 
     /// Removes the waiters whose entry is applied, or all if the store has stopped.
     fn wake_applied(&mut self) -> Vec<Waker> {
-        let ready: Vec<u64> = self
-            .waiting
-            .iter()
-            .filter(|(_, waiter)| !self.open || self.has_applied(waiter.index))
-            .map(|(number, _)| *number)
-            .collect();
-        let woken = ready
-            .into_iter()
-            .filter_map(|number| self.waiting.remove(&number));
-        woken.map(|waiter| waiter.waker).collect()
+        let applied = self.applied.map(|applied| applied.index);
+        let is_ready = |_: &u64, waiter: &mut Waiter| !self.open || applied >= Some(waiter.index);
+        let ready = self.waiting.extract_if(.., is_ready);
+        ready.map(|(_, waiter)| waiter.waker).collect()
     }
 }
 

@@ -53,10 +53,8 @@ impl LogReader {
     /// weigh at most `weight`.
     pub(crate) fn start_of_last(&self, last: u64, count: u64, weight: u64) -> u64 {
         let content = self.0.lock();
-        let end = content
-            .entries
-            .get(&last)
-            .map_or(0, |stored| stored.weight.end);
+        let last_entry = content.entries.get(&last);
+        let end = last_entry.map_or(0, |stored| stored.weight.end);
         let entries = content.entries.range(..=last).rev();
         let kept = entries.take_while(|(index, stored)| {
             last - **index < count && end.saturating_sub(stored.weight.start) <= weight
@@ -100,11 +98,8 @@ impl LogReader {
     /// still being written.
     pub(crate) fn voters_since(&self, index: u64) -> Vec<Vec<BTreeSet<u32>>> {
         let content = self.0.lock();
-        let entries = content
-            .entries
-            .range(index..)
-            .map(|(_, stored)| &stored.entry);
-        let changes = entries.filter_map(|entry| match &entry.payload {
+        let entries = content.entries.range(index..);
+        let changes = entries.filter_map(|(_, stored)| match &stored.entry.payload {
             EntryPayload::Membership(members) => Some(members.get_joint_config().clone()),
             EntryPayload::Blank | EntryPayload::Normal(_) => None,
         });
@@ -132,11 +127,10 @@ impl LogReader {
 }
 
 fn log_id_at(content: &LogContent, index: u64) -> Option<LogId> {
-    let stored = content
-        .entries
-        .get(&index)
-        .map(|stored| stored.entry.log_id);
-    stored.or(content.purged.filter(|purged| purged.index == index))
+    match content.entries.get(&index) {
+        Some(stored) => Some(stored.entry.log_id),
+        None => content.purged.filter(|purged| purged.index == index),
+    }
 }
 
 fn is_empty(start: Bound<u64>, end: Bound<u64>) -> bool {

@@ -211,9 +211,8 @@ impl SnapshotFiles {
         let last = manifest.meta.last_log_id;
         // A local snapshot can finish after a newer one was installed. Its commit would remove the
         // newer manifest, on which the purged log depends.
-        if self
-            .current()
-            .is_some_and(|current| current.last_log_id > last)
+        if let Some(current) = self.current()
+            && current.last_log_id > last
         {
             return Ok(());
         }

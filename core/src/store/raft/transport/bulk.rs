@@ -283,10 +283,8 @@ impl Transport {
         let mut failure = RequestError::Declined { peer };
         for elections in ATTEMPTS {
             let limit = self.election * elections;
-            match self
-                .send_measured(peer, &message, Metadata::default(), limit)
-                .await
-            {
+            let attempt = self.send_measured(peer, &message, Metadata::default(), limit);
+            match attempt.await {
                 Ok(envelope) => return Ok((offset, envelope.response)),
                 Err(error @ RequestError::TimedOut { .. }) => failure = error,
                 Err(error) => return Err(error),

@@ -138,10 +138,8 @@ impl Transport {
 
     /// Records the metadata of a peer's message, or its absence.
     pub(crate) fn record_protocol(&self, peer: NodeId, metadata: Option<Metadata>) {
-        self.table
-            .lock()
-            .uses_protocol_2
-            .insert(peer, metadata.is_some());
+        let mut table = self.table.lock();
+        table.uses_protocol_2.insert(peer, metadata.is_some());
     }
 
     /// Returns whether a peer uses protocol 2, if a message from it has arrived.

@@ -33,11 +33,9 @@ pub(crate) struct Partial {
 impl Partial {
     /// Adds a chunk. Returns the number of bytes from the start that have arrived.
     pub(crate) fn add(&mut self, offset: usize, chunk: Value) -> usize {
+        let is_shorter = |stored: &Value| stored.len() < chunk.len();
         if offset.saturating_add(chunk.len()) > self.start.len()
-            && self
-                .ahead
-                .get(&offset)
-                .is_none_or(|stored| stored.len() < chunk.len())
+            && self.ahead.get(&offset).is_none_or(is_shorter)
         {
             self.ahead.insert(offset, chunk);
         }
