@@ -60,11 +60,9 @@ impl BulkStop {
                 children: self.children,
                 first: child.clone(),
             };
-            supervisor
-                .node()
-                .failure(slow)
-                .about([Concern::Process(step.process)])
-                .report(Severity::Warning);
+            let concern = Concern::Process(step.process);
+            let failure = supervisor.node().failure(slow);
+            failure.about([concern]).report(Severity::Warning);
         }
         true
     }

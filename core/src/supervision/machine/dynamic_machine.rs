@@ -338,23 +338,17 @@ impl<F: Clone> DynamicMachine<F> {
         env: &Env<'_>,
         fx: &mut Vec<Effect<F>>,
     ) {
+        let lifecycle = &mut self.lifecycle;
         // The flags do not record whether the program has set the limit.
-        self.lifecycle.tolerates_outages =
-            self.flags.limit == DynamicSupervisorFlags::default().limit;
+        lifecycle.tolerates_outages = self.flags.limit == DynamicSupervisorFlags::default().limit;
         let limits = (self.flags.limit, self.flags.backoff);
-        match self
-            .lifecycle
-            .decide_restart(key, failure, uptime, limits, env, fx)
-        {
+        match lifecycle.decide_restart(key, failure, uptime, limits, env, fx) {
             RestartDecision::Restart(Duration::ZERO) if !is_retry => {
-                self.lifecycle.children.set_stopped(key);
-                self.lifecycle.start(key, fx);
+                lifecycle.children.set_stopped(key);
+                lifecycle.start(key, fx);
             }
             RestartDecision::Restart(delay) => {
-                let due = Some(env.now + delay);
-                self.lifecycle
-                    .children
-                    .set_state(key, State::Restarting, due);
+                lifecycle.children.set_restarting(key, env.now + delay);
             }
             RestartDecision::ChildLimitExceeded => self.remove_child(key, fx),
             RestartDecision::SupervisorLimitExceeded => {

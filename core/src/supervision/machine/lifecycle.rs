@@ -311,11 +311,8 @@ impl<F: Clone> ChildLifecycle<F> {
     /// Kills the first child whose start or stop has timed out. Returns `false` if there is
     /// none.
     pub(super) fn enforce_timeout(&mut self, now: Timestamp, fx: &mut Vec<Effect<F>>) -> bool {
-        let Some((_, key)) = self
-            .children
-            .next_timeout()
-            .filter(|(limit, _)| *limit <= now)
-        else {
+        let earliest = self.children.next_timeout();
+        let Some((_, key)) = earliest.filter(|(limit, _)| *limit <= now) else {
             return false;
         };
         match self.children.state(key) {
@@ -364,10 +361,8 @@ impl<F: Clone> ChildLifecycle<F> {
             return RestartDecision::ChildLimitExceeded;
         };
         let label = child.label.clone();
-        let own = child
-            .policy
-            .limit
-            .map(|limit| child.window.check(limit, env.now));
+        let own_limit = child.policy.limit;
+        let own = own_limit.map(|limit| child.window.check(limit, env.now));
         if let Some(rejected) = own.filter(|own| !own.allowed) {
             fx.push(Effect::report_error(failure));
             fx.push(Effect::Emit(SupervisionEvent::ChildLimitExceeded {

@@ -228,12 +228,8 @@ impl<F: Clone> StaticMachine<F> {
     /// Queues a call, unless its result is already known.
     fn queue(&mut self, request: StaticRequest<F>, env: &Env<'_>, fx: &mut Vec<Effect<F>>) {
         if self.is_stopping() {
-            fx.extend(
-                request
-                    .call
-                    .reject(CallError::Stopping)
-                    .map(Effect::Respond),
-            );
+            let rejection = request.call.reject(CallError::Stopping);
+            fx.extend(rejection.map(Effect::Respond));
             return;
         }
         let Some(request) = self.cancel_start(request, env, fx) else {
@@ -488,15 +484,12 @@ impl<F: Clone> StaticMachine<F> {
         children: Vec<(ChildPolicy, F)>,
         fx: &mut Vec<Effect<F>>,
     ) -> Result<(), ReconfigureError> {
+        let table = &self.lifecycle.children;
         // Validate in the resulting order: replaced specs in place, new specs last.
-        let existing = self
-            .lifecycle
-            .children
-            .iter()
-            .map(|(_, child)| &child.policy);
+        let existing = table.iter().map(|(_, child)| &child.policy);
         let new = |id: &Label| children.iter().find(|(policy, _)| policy.id == *id);
         let replaced = existing.map(|old| new(&old.id).map_or(old, |(policy, _)| policy));
-        let is_new = |policy: &&ChildPolicy| self.lifecycle.children.by_label(&policy.id).is_none();
+        let is_new = |policy: &&ChildPolicy| table.by_label(&policy.id).is_none();
         let added = children.iter().map(|(policy, _)| policy).filter(is_new);
         validation::unique(children.iter().map(|(policy, _)| policy))?;
         let all = replaced.chain(added).collect::<Vec<_>>();

@@ -107,13 +107,10 @@ impl<F: Clone> StaticMachine<F> {
         let abandoned =
             abandoned.and_then(|operation| operation.purpose.abandon(CallError::Stopping));
         fx.extend(abandoned.map(Effect::Respond));
-        let waiting = std::mem::take(&mut self.waiting);
-        fx.extend(
-            waiting
-                .into_iter()
-                .filter_map(|request| request.call.reject(CallError::Stopping))
-                .map(Effect::Respond),
-        );
+        for request in std::mem::take(&mut self.waiting) {
+            let rejection = request.call.reject(CallError::Stopping);
+            fx.extend(rejection.map(Effect::Respond));
+        }
         fx.push(Effect::Emit(SupervisionEvent::SupervisorStopping {
             supervisor: self.lifecycle.supervisor,
             reason: reason.clone(),
@@ -201,11 +198,8 @@ impl<F: Clone> StaticMachine<F> {
             }
             Some(State::Spawning | State::Stopping { .. }) => return false,
         }
-        let temporary = self
-            .lifecycle
-            .children
-            .get(key)
-            .is_some_and(|child| child.policy.restart == Restart::Temporary);
+        let child = self.lifecycle.children.get(key);
+        let temporary = child.is_some_and(|child| child.policy.restart == Restart::Temporary);
         if temporary && !self.is_stopping() {
             self.lifecycle.discard(key, fx);
         }
@@ -454,9 +448,7 @@ impl<F: Clone> StaticMachine<F> {
     /// Schedules a child's restart, and immediately stops the siblings that will be
     /// restarted with it.
     fn delay_restart(&mut self, failed: ChildKey, due: Timestamp) {
-        self.lifecycle
-            .children
-            .set_state(failed, State::Restarting, Some(due));
+        self.lifecycle.children.set_restarting(failed, due);
         if self.flags.strategy != Strategy::OneForOne {
             let group = decision::group(self.flags.strategy, &self.lifecycle.children, failed);
             let siblings = group.into_iter().rev().filter(|key| *key != failed);
@@ -602,16 +594,11 @@ impl<F: Clone> StaticMachine<F> {
                 if !rest.is_empty() {
                     // Siblings outside of the child's group start now: the next attempt does
                     // not start them.
-                    let due = Some(env.now + delay);
-                    self.lifecycle
-                        .children
-                        .set_state(key, State::Restarting, due);
+                    let due = env.now + delay;
+                    self.lifecycle.children.set_restarting(key, due);
                     self.operation = Some(Operation::new(Purpose::Restart).start(rest));
                 } else if delay.is_zero() {
-                    let due = Some(env.now);
-                    self.lifecycle
-                        .children
-                        .set_state(key, State::Restarting, due);
+                    self.lifecycle.children.set_restarting(key, env.now);
                 } else {
                     self.delay_restart(key, env.now + delay);
                 }

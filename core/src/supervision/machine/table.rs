@@ -266,15 +266,11 @@ impl<F> Children<F> {
         self.supervisors -= usize::from(child.policy.kind == ChildKind::Supervisor);
         // A stopped dependent inherits the dependencies; see `Child::former_dependencies`.
         if child.dependencies().next().is_some() {
+            let is_removed = |dependency: &Label| *dependency == child.label;
             for (_, later) in self.entries.range_mut(key..) {
-                if later.state == State::Stopped
-                    && later
-                        .dependencies()
-                        .any(|dependency| *dependency == child.label)
-                {
-                    later
-                        .former_dependencies
-                        .extend(child.dependencies().cloned());
+                if later.state == State::Stopped && later.dependencies().any(is_removed) {
+                    let inherited = child.dependencies().cloned();
+                    later.former_dependencies.extend(inherited);
                 }
             }
         }
@@ -356,6 +352,11 @@ impl<F> Children<F> {
     /// Marks a child as having no process and no deadline.
     pub(super) fn set_stopped(&mut self, key: ChildKey) {
         self.set_state(key, State::Stopped, None);
+    }
+
+    /// Schedules a child's restart.
+    pub(super) fn set_restarting(&mut self, key: ChildKey, due: Timestamp) {
+        self.set_state(key, State::Restarting, Some(due));
     }
 
     /// Returns the earliest scheduled restart.

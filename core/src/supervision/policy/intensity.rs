@@ -49,11 +49,8 @@ pub(crate) struct Window(VecDeque<Timestamp>);
 impl Window {
     /// Checks whether a restart at `now` is within `limit`, and evicts expired entries.
     pub(crate) fn check(&mut self, limit: RestartLimit, now: Timestamp) -> LimitCheck {
-        while self
-            .0
-            .front()
-            .is_some_and(|restart| now.since(*restart) > limit.period)
-        {
+        let is_expired = |restart: &Timestamp| now.since(*restart) > limit.period;
+        while self.0.front().is_some_and(is_expired) {
             self.0.pop_front();
         }
         let in_window = u32::try_from(self.0.len())

@@ -158,18 +158,16 @@ where
     }
 
     fn start(&self, input: Inputs::Item) -> Slot<R, Inputs::Item, T> {
-        let kept = self
-            .options
-            .clone_input
-            .map(|clone_input| clone_input(&input));
+        let options = &self.options;
+        let kept = options.clone_input.map(|clone_input| clone_input(&input));
         let work = self.work.clone();
-        let spec = TaskSpec::new(self.options.name.clone());
+        let spec = TaskSpec::new(options.name.clone());
         let body = move |context| async move { work(context, input).await };
         let started = self
             .tasks
             .shared()
             .and_then(|shared| Task::start(shared, self.caller, spec, self.linked, body));
-        let deadline = self.caller.runtime().now() + self.options.timeout;
+        let deadline = self.caller.runtime().now() + options.timeout;
         let owner = started.as_ref().ok().map(|task| task.owner("stream"));
         let state = match started {
             Ok(task) => State::Running {
