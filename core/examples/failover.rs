@@ -57,11 +57,8 @@ async fn start(id: u32, peers: &str, data: &Path) -> Result<System, SystemError>
 async fn increment_all(cluster: &Cluster) -> Vec<NodeId> {
     let mut nodes = Vec::new();
     for name in NAMES {
-        match cluster
-            .address("counters", name)
-            .call(LIMIT, Increment)
-            .await
-        {
+        let address = cluster.address("counters", name);
+        match address.call(LIMIT, Increment).await {
             Ok((node, count)) => {
                 print!("{name} = {count} on {node}   ");
                 nodes.push(node);

@@ -305,10 +305,8 @@ impl<E> Drop for Failure<E> {
         let Some(unsettled) = &self.unsettled else {
             return;
         };
-        let interrupted = unsettled
-            .interrupted
-            .as_ref()
-            .is_some_and(|interrupted| interrupted.load(Ordering::Acquire));
+        let flag = unsettled.interrupted.as_ref();
+        let interrupted = flag.is_some_and(|flag| flag.load(Ordering::Acquire));
         if interrupted || std::thread::panicking() {
             self.settle(Settlement::EndedWithHolder);
         } else if let Some(unsettled) = self.unsettled.take() {

@@ -101,10 +101,8 @@ impl<'a> Client<'a> {
     }
 
     fn unreachable(self, error: &io::Error) -> Failure {
-        let is_socket = self
-            .path
-            .metadata()
-            .is_ok_and(|file| file.file_type().is_socket());
+        let metadata = self.path.metadata();
+        let is_socket = metadata.is_ok_and(|file| file.file_type().is_socket());
         let (kind, hint) = match error.kind() {
             ErrorKind::NotFound => (
                 Unavailable,

@@ -129,10 +129,8 @@ fn untag(tag: &str, value: &Value) -> Option<Value> {
         "$msgpack" => decode(&unhex(value.as_str()?)?),
         "$map" => {
             let entry = |pair: &Value| <[Value; 2]>::try_from(pair.as_array()?.clone()).ok();
-            let entries = value
-                .as_array()?
-                .iter()
-                .map(|pair| entry(pair).map(Into::into));
+            let pairs = value.as_array()?;
+            let entries = pairs.iter().map(|pair| entry(pair).map(Into::into));
             entries.collect::<Option<_>>().map(Value::Map)
         }
         _ => None,

@@ -239,10 +239,8 @@ fn upgrade_a_node(service: &mut Service) {
 #[test]
 fn registry_of_all_nodes_is_switched() {
     // The published package does not contain the example.
-    if Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("Cargo.toml.orig")
-        .exists()
-    {
+    let package = Path::new(env!("CARGO_MANIFEST_DIR"));
+    if package.join("Cargo.toml.orig").exists() {
         return;
     }
     let mut service = Service::new();

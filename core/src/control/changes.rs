@@ -494,12 +494,9 @@ impl Handler<'_> {
             return Err(unknown_node(node));
         }
         let reporting = async {
+            let progress = || Response::Progress(self.children_on(node));
             // The drain continues if the client disconnects.
-            while connection
-                .send(&Response::Progress(self.children_on(node)))
-                .await
-                .is_ok()
-            {
+            while connection.send(&progress()).await.is_ok() {
                 self.sources.node.runtime().sleep(PROGRESS_INTERVAL).await;
             }
             std::future::pending().await

@@ -228,11 +228,8 @@ impl<'a> Handler<'a> {
         child_type: &Label,
         name: &Label,
     ) -> Result<ClusterChild, Failure> {
-        match self
-            .cluster()?
-            .find_child(child_type, name, self.timeout)
-            .await
-        {
+        let cluster = self.cluster()?;
+        match cluster.find_child(child_type, name, self.timeout).await {
             Ok(Some(child)) => Ok(child),
             Ok(None) => Err(FailureKind::NotFound.because(format!(
                 "{child_type}/{name} is neither a child nor an active actor; an inactive actor \

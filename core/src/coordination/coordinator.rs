@@ -306,14 +306,9 @@ impl Shared {
                 let session = run_session(context, state, options, owner.clone(), slot);
                 session.inspect(move |_| drop(permit))
             };
+            let request_limit = self.state.client.coordination_store.limit();
             // Allows for a grant, a put and their retries.
-            let limit = self
-                .state
-                .client
-                .coordination_store
-                .limit()
-                .saturating_mul(4);
-            let limit = limit.saturating_add(START_LIMIT);
+            let limit = request_limit.saturating_mul(4).saturating_add(START_LIMIT);
             let spec = ChildSpec::worker("session", body)
                 .restart(Restart::Temporary)
                 .trap_exit(true)

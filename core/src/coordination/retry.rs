@@ -87,11 +87,8 @@ impl<'a> Backoff<'a> {
         is_relevant: impl Fn(&Change) -> bool + Send,
     ) -> bool {
         let watching = async {
-            let mut watch = self
-                .client
-                .coordination_store
-                .watch_from(range, after.next())
-                .await?;
+            let store = &self.client.coordination_store;
+            let mut watch = store.watch_from(range, after.next()).await?;
             loop {
                 let changes = watch.next().await?;
                 if changes.changes.iter().any(&is_relevant) {
@@ -149,12 +146,8 @@ impl IdempotentRetry {
             if !self.in_doubt {
                 self.error = None;
             }
-            let error = match backoff
-                .client
-                .coordination_store
-                .transact(change.clone())
-                .await
-            {
+            let store = &backoff.client.coordination_store;
+            let error = match store.transact(change.clone()).await {
                 Ok(done) => return Ok(done),
                 Err(error) => error,
             };
@@ -259,10 +252,8 @@ impl<'a> RetryBudget<'a> {
     /// Backs off before the next attempt. Returns `true` if time remains for it.
     async fn sleep(&mut self, operation: &'static str, error: impl Error + Send + 'static) -> bool {
         let delay = self.backoff.next_delay(operation, error);
-        self.client
-            .runtime()
-            .sleep(delay.min(self.remaining()))
-            .await;
+        let delay = delay.min(self.remaining());
+        self.client.runtime().sleep(delay).await;
         !self.remaining().is_zero()
     }
 }

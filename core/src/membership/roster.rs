@@ -109,12 +109,9 @@ impl Roster {
     pub(super) fn update(&mut self, table: &[&foca::Member<Identity>]) -> Vec<MemberChange> {
         let others = table.iter().filter(|member| member.id().node != self.own);
         let rows = others.map(|member| (member.id().node, Entry::from_member(member)));
+        let is_known = |(node, entry): (NodeId, Entry)| self.entries.get(&node) == Some(&entry);
         // Most steps change nothing.
-        if rows.clone().count() == self.entries.len()
-            && rows
-                .clone()
-                .all(|(node, entry)| self.entries.get(&node) == Some(&entry))
-        {
+        if rows.clone().count() == self.entries.len() && rows.clone().all(is_known) {
             return Vec::new();
         }
         let table: BTreeMap<NodeId, Entry> = rows.collect();

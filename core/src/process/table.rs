@@ -126,10 +126,7 @@ impl Table {
     pub(super) fn admits(&self, parent: Option<ProcessId>) -> bool {
         match parent {
             None => !self.closed,
-            Some(parent) => self
-                .entries
-                .get(&parent)
-                .is_some_and(|entry| !entry.exiting),
+            Some(parent) => self.entry(parent).is_some_and(|entry| !entry.exiting),
         }
     }
 
@@ -289,12 +286,11 @@ impl Table {
     }
 
     pub(super) fn unwatch(&mut self, process: ProcessId, monitor: MonitorRef) {
-        let target = self
-            .entries
-            .get_mut(&process)
-            .and_then(|entry| entry.watching.remove(&monitor));
-        if let Some(entry) = target.and_then(|target| self.entries.get_mut(&target)) {
-            entry.watchers.remove(&monitor);
+        if let Some(watcher) = self.entries.get_mut(&process)
+            && let Some(target) = watcher.watching.remove(&monitor)
+            && let Some(watched) = self.entries.get_mut(&target)
+        {
+            watched.watchers.remove(&monitor);
         }
         // The target may have exited already, in which case its signal is queued.
         if let Some(entry) = self.entries.get(&process) {
@@ -427,9 +423,8 @@ impl Table {
                 Watcher::Stop(reply) => effects.stop_waiters.push(reply),
             }
         }
-        if let Some(parent) = entry
-            .parent
-            .and_then(|parent| self.entries.get_mut(&parent))
+        if let Some(parent) = entry.parent
+            && let Some(parent) = self.entries.get_mut(&parent)
         {
             parent.children.remove(&process);
             effects.is_parent_terminating = reason.is_abnormal() && parent.is_terminating();

@@ -4,7 +4,7 @@ use std::fmt;
 use std::future::Future;
 use std::ops::{Add, Sub};
 use std::pin::pin;
-use std::task::Poll;
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -118,10 +118,8 @@ where
         if let Poll::Ready(output) = work.as_mut().poll(context) {
             return Poll::Ready(Ok(output));
         }
-        timer
-            .as_mut()
-            .poll(context)
-            .map(|()| Err(Elapsed { limit }))
+        ready!(timer.as_mut().poll(context));
+        Poll::Ready(Err(Elapsed { limit }))
     })
     .await
 }

@@ -132,12 +132,9 @@ impl TaskHandle {
                 state.observed = true;
                 return Poll::Ready(end);
             }
-            if !state
-                .watchers
-                .iter()
-                .any(|registered| registered.will_wake(context.waker()))
-            {
-                state.watchers.push(context.waker().clone());
+            let waker = context.waker();
+            if !state.watchers.iter().any(|known| known.will_wake(waker)) {
+                state.watchers.push(waker.clone());
             }
             Poll::Pending
         })

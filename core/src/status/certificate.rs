@@ -72,10 +72,8 @@ async fn monitor(context: Context, read: ReadCertificate) {
     let mut reported = Vec::new();
     loop {
         let current = problems(node, read);
-        for problem in current
-            .iter()
-            .filter(|problem| !reported.contains(*problem))
-        {
+        let is_new = |problem: &&Problem| !reported.contains(*problem);
+        for problem in current.iter().filter(is_new) {
             let severity = match problem {
                 Problem::Expiring => Severity::Warning,
                 Problem::Expired | Problem::Unusable(_) => Severity::Error,

@@ -85,12 +85,8 @@ async fn trees(sources: &Sources, missing: &mut Vec<Label>) -> Vec<TreeStatus> {
     let runtime = sources.node.runtime();
     let mut trees = Vec::new();
     let mut budget = Status::PROCESSES_MAX;
-    for supervisor in sources
-        .application
-        .get()
-        .into_iter()
-        .chain([&sources.system])
-    {
+    let application = sources.application.get();
+    for supervisor in application.into_iter().chain([&sources.system]) {
         let supervisor: SupervisorRef = supervisor.clone().with_limit(LIMIT);
         match timeout(runtime, LIMIT, tree(&supervisor, &mut budget)).await {
             Ok(Ok(tree)) => trees.push(tree),

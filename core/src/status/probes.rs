@@ -44,11 +44,9 @@ pub(super) async fn ready(sources: &Sources) -> ProbeResult {
 /// As [`ready`], for a store that has just been checked.
 pub(super) fn ready_with(sources: &Sources, store: &StoreHealth) -> ProbeResult {
     let mut reasons = store.failures.clone();
-    reasons.extend(
-        [registry(sources), isolation(sources), application(sources)]
-            .into_iter()
-            .flatten(),
-    );
+    reasons.extend(registry(sources));
+    reasons.extend(isolation(sources));
+    reasons.extend(application(sources));
     let mut result = ProbeResult::from_failures(reasons);
     result.reasons.extend(store.warning.clone());
     // Open connections outlive a certificate, so the node stays ready.
@@ -57,9 +55,8 @@ pub(super) fn ready_with(sources: &Sources, store: &StoreHealth) -> ProbeResult 
     }
     let health = sources.registry.get().map(Registry::health);
     if let Some(health) = health.filter(|health| health.status == HealthStatus::Degraded) {
-        result
-            .reasons
-            .push(format!("the registry is degraded: {}", health.detail).into());
+        let warning = format!("the registry is degraded: {}", health.detail);
+        result.reasons.push(warning.into());
     }
     result.reasons.extend(children(sources));
     result
@@ -107,11 +104,8 @@ fn isolation(sources: &Sources) -> Option<Label> {
 
 /// Returns warnings about cluster children. They concern all nodes, so each stays ready.
 fn children(sources: &Sources) -> Vec<Label> {
-    let (pending, given_up) = sources
-        .cluster
-        .get()
-        .map(Cluster::count_not_running)
-        .unwrap_or_default();
+    let counts = sources.cluster.get().map(Cluster::count_not_running);
+    let (pending, given_up) = counts.unwrap_or_default();
     let mut warnings = Vec::new();
     if given_up > 0 {
         warnings.push(format!("cluster children that are given up: {given_up}").into());
@@ -125,11 +119,10 @@ fn children(sources: &Sources) -> Vec<Label> {
 fn application(sources: &Sources) -> Option<Label> {
     match sources.application.get() {
         None => Some("the application has not started".into()),
-        Some(application) if sources.node.is_alive(application.id()) => sources
-            .node
-            .stopping()
-            .limit()
-            .map(|_| "the node is stopping".into()),
+        Some(application) if sources.node.is_alive(application.id()) => {
+            let is_stopping = sources.node.stopping().limit().is_some();
+            is_stopping.then(|| "the node is stopping".into())
+        }
         Some(_) => Some("the application has exited".into()),
     }
 }

@@ -128,10 +128,8 @@ impl Injected {
         }
         let now = self.runtime.now();
         let label = format!("store: late write at {}", now.0);
-        let index = self
-            .runtime
-            .stream(&label)
-            .below(LATE_DELAYS_MS.len() as u64);
+        let mut entropy = self.runtime.stream(&label);
+        let index = entropy.below(LATE_DELAYS_MS.len() as u64);
         let due_at = now + Duration::from_millis(LATE_DELAYS_MS[index as usize]);
         self.late.lock().push((due_at, write.clone()));
         true

@@ -94,11 +94,8 @@ impl Engine for Prefixed {
         for compare in &mut transaction.compares {
             compare.range = self.prefix.range(&compare.range);
         }
-        for operation in transaction
-            .success
-            .iter_mut()
-            .chain(&mut transaction.failure)
-        {
+        let branches = [&mut transaction.success, &mut transaction.failure];
+        for operation in branches.into_iter().flatten() {
             match operation {
                 Operation::Put { key, .. } => *key = self.prefix.key(key),
                 Operation::Delete(range) => *range = self.prefix.range(range),

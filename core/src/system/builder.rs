@@ -504,11 +504,8 @@ impl SystemBuilder {
         let Some(spec) = &self.messaging else {
             return Ok(());
         };
-        let configured = self
-            .config
-            .registry
-            .iter()
-            .flat_map(|registry| registry.scopes.keys());
+        let registry = self.config.registry.iter();
+        let configured = registry.flat_map(|registry| registry.scopes.keys());
         let scopes = self.config.scopes.keys().chain(configured).collect();
         spec.validate(&scopes).map_err(|(field, problem)| {
             let problem = problem.into();

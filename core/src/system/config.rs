@@ -379,11 +379,8 @@ mod peers {
         peers: &BTreeMap<NodeId, String>,
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
-        serializer.collect_map(
-            peers
-                .iter()
-                .map(|(node, address)| (node.0.to_string(), address)),
-        )
+        let entry = |(node, address): (&NodeId, _)| (node.0.to_string(), address);
+        serializer.collect_map(peers.iter().map(entry))
     }
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(

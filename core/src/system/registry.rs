@@ -49,10 +49,8 @@ impl Components {
         }
         settings.validate().map_err(|error| failed(error.into()))?;
         let is_external = |store: &Store| is_supplied || store.engine_kind() == EngineKind::Etcd;
-        let cluster = store
-            .as_ref()
-            .is_some_and(is_external)
-            .then(|| config.cluster.clone());
+        let has_external_store = store.as_ref().is_some_and(is_external);
+        let cluster = has_external_store.then(|| config.cluster.clone());
         let shared = store.filter(|store| match store.engine_kind() {
             EngineKind::Local => is_supplied,
             EngineKind::Raft => is_supplied || has_peers,

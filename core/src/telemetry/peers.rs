@@ -79,10 +79,8 @@ struct Peer {
 impl Peer {
     /// Returns `true` if the peer may have recovered unnoticed.
     fn is_expired(&self, now: Timestamp) -> bool {
-        !self.is_gone()
-            && self
-                .outage
-                .is_some_and(|outage| now.since(outage.last) > OUTAGE_EXPIRY)
+        let is_stale = |outage: Outage| now.since(outage.last) > OUTAGE_EXPIRY;
+        !self.is_gone() && self.outage.is_some_and(is_stale)
     }
 
     /// Returns `true` if membership reported the peer as down or left, and so will report

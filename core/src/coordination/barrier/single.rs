@@ -222,10 +222,9 @@ async fn wait_until_open(
     within: Duration,
 ) -> Result<Revision, BarrierError> {
     let failed = |error| BarrierError::from_queue(error, barrier.clone());
-    session
-        .check()
-        .map_err(QueueError::Session)
-        .map_err(failed)?;
+    if let Err(end) = session.check() {
+        return Err(failed(QueueError::Session(end)));
+    }
     let waiting = with_timeout(session, within, wait_for_release(session, barrier));
     waiting.await.flatten().map_err(failed)
 }

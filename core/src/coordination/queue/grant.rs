@@ -197,12 +197,9 @@ impl Grant {
         self.end_hold()?;
         // If this call fails or is cancelled, the guard deletes the entries in the background.
         let mut removal = self.removal().ok_or(ReleaseError::NotHeld)?;
-        let entries = self
-            .entries
-            .iter()
-            .map(|entry| Operation::delete(&entry.key));
+        let keys = self.entries.iter().map(|entry| &entry.key);
         let delete = Transaction::when(self.still_held())
-            .then(entries)
+            .then(keys.map(Operation::delete))
             .then(self.revocations().map(Operation::delete))
             .otherwise(self.revocations().map(Operation::delete));
         match self.change(delete, "releasing").await {

@@ -106,13 +106,11 @@ impl Request {
         let slot = reserve(session)?;
         let id = session.id();
         let attempt = session.next_attempt();
+        let key_in = |keyspace: &Keyspace| keyspace.entry_key(id, attempt);
         let entries = queues.iter().map(|queue| EntryKeys {
             queue: queue.entries.range(),
-            key: queue.entries.entry_key(id, attempt),
-            revocation: queue
-                .revocations
-                .as_ref()
-                .map(|revocations| revocations.entry_key(id, attempt)),
+            key: key_in(&queue.entries),
+            revocation: queue.revocations.as_ref().map(key_in),
         });
         Ok(Self {
             session: session.clone(),
@@ -384,14 +382,11 @@ impl Request {
         let value = encode(self.options.permits, &self.options.payload);
         let put = |entry: &EntryKeys| Operation::put_leased(&entry.key, &value, session.id());
         let read = |entry: &EntryKeys| Operation::Read(self.read_queue(entry, None));
+        let keys = || self.entries.iter().map(|entry| &entry.key);
         // The fence rejects a delayed request after its withdrawal.
         let mut compares = vec![session.fence()];
         // A retry must find the entries of an earlier attempt, whose revision is the token.
-        compares.extend(
-            self.entries
-                .iter()
-                .map(|entry| Compare::missing(&entry.key)),
-        );
+        compares.extend(keys().map(Compare::missing));
         compares.extend(conditions);
         let mut first = Vec::new();
         if let Some(key) = &self.options.capacity {
@@ -407,7 +402,7 @@ impl Request {
                 }
             }
         }
-        let own = self.entries.iter().map(|entry| &entry.key).take(1);
+        let own = keys().take(1);
         let found = own.chain(&self.options.capacity).map(Operation::read);
         Transaction::when(compares)
             .then(first)

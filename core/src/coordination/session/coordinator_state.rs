@@ -77,11 +77,9 @@ pub(super) async fn watch_sessions(coordinator: &CoordinatorState) -> Infallible
 }
 
 async fn end_revoked_sessions(coordinator: &CoordinatorState) -> Result<Infallible, WatchError> {
-    let range = KeyRange::prefix(format!("{}/session/", coordinator.client.root));
-    let store = coordinator
-        .client
-        .coordination_store
-        .in_class(Class::System);
+    let client = &coordinator.client;
+    let range = KeyRange::prefix(format!("{}/session/", client.root));
+    let store = client.coordination_store.in_class(Class::System);
     let mut watch = store.watch(range).await?;
     loop {
         let changes = watch.next().await?;

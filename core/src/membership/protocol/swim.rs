@@ -440,23 +440,16 @@ impl Protocol {
         effects: &mut Effects,
     ) -> Result<(), foca::Error> {
         self.targets.retain(|_, until| *until > now);
-        let active: BTreeSet<NodeId> = self
-            .foca
-            .iter_members()
-            .map(|member| member.id().node)
-            .collect();
+        let members = self.foca.iter_members();
+        let active: BTreeSet<NodeId> = members.map(|member| member.id().node).collect();
         let own = self.identity().node;
         let dead = self.table().map(foca::Member::id).filter(|identity| {
             // A node that left gracefully is not missing.
             !identity.departing && identity.node != own
         });
-        let known = dead.map(|identity| identity.node);
-        let mut missing: Vec<NodeId> = known
-            .chain(self.targets.keys().copied())
-            .filter(|node| !active.contains(node))
-            .collect::<BTreeSet<_>>()
-            .into_iter()
-            .collect();
+        let mut known: BTreeSet<NodeId> = dead.map(|identity| identity.node).collect();
+        known.extend(self.targets.keys());
+        let mut missing: Vec<NodeId> = known.difference(&active).copied().collect();
         let fanout = f64::from(self.config.seek_fanout);
         let probability = fanout / (active.len() as f64 + 1.0);
         self.entropy.shuffle(&mut missing);

@@ -279,10 +279,8 @@ impl<M> State<M> {
     fn refill(&mut self) -> Vec<Waker> {
         let mut wakers = Vec::new();
         while self.is_accepting()
-            && self
-                .waiting
-                .front()
-                .is_some_and(|next| self.has_room(next.size))
+            && let Some(next) = self.waiting.front()
+            && self.has_room(next.size)
             && let Some(waiter) = self.waiting.pop_front()
         {
             self.push(waiter.message, waiter.size);

@@ -51,11 +51,8 @@ async fn request_with_retries<H: Harness>(
     let request = async {
         loop {
             let limit = Duration::from_millis(200);
-            let payload = payload.clone();
-            if let Ok(response) = requester
-                .request(NODES[1], SERVER_PORT, payload, limit)
-                .await
-            {
+            let attempt = requester.request(NODES[1], SERVER_PORT, payload.clone(), limit);
+            if let Ok(response) = attempt.await {
                 return response;
             }
             harness.pass(PROBE).await;
@@ -114,11 +111,8 @@ async fn late<H: Harness>(harness: Arc<H>) -> Verdict {
     let late = async {
         while requester.counts().late == 0 {
             // The request times out before it is served, so every response is late.
-            drop(
-                requester
-                    .request(NODES[1], SERVER_PORT, vec![1], PROBE)
-                    .await,
-            );
+            let unserved = requester.request(NODES[1], SERVER_PORT, vec![1], PROBE);
+            drop(unserved.await);
             let received = race(&*harness, PROBE, responder.receive()).await;
             if let Some(Some(request)) = received {
                 request.answer(&[2]).unwrap_or(());

@@ -247,12 +247,10 @@ impl Directory {
 
     fn stripe(&self, file: &FileName) -> Arc<Mutex<Stripe>> {
         // FNV-1a, which only needs to distribute names evenly.
-        let hash = file
-            .as_str()
-            .bytes()
-            .fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
-                (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
-            });
+        let mut hash: u64 = 0xcbf2_9ce4_8422_2325;
+        for byte in file.as_str().bytes() {
+            hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+        }
         self.stripes[(hash % STRIPES as u64) as usize].clone()
     }
 

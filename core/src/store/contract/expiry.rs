@@ -279,12 +279,8 @@ async fn retried_grant<H: Harness>(harness: Arc<H>) -> Verdict {
     let deadline = clock.now() + TIMEOUT;
     let lease = LeaseId(77);
     while clock.now() < deadline {
-        match harness
-            .store()
-            .await
-            .grant_as(lease, harness.ttl() * 50)
-            .await
-        {
+        let store = harness.store().await;
+        match store.grant_as(lease, harness.ttl() * 50).await {
             Ok(granted) => return same("the lease", granted.lease, lease),
             // An earlier attempt with an unknown outcome was applied.
             Err(LeaseError::Exists { .. }) => return Ok(()),

@@ -65,11 +65,10 @@ async fn watches<H: Harness>(harness: Arc<H>) -> Verdict {
     // An engine may report the error when the watch starts or on its first poll.
     let started = store.watch_from(KeyRange::all(), written[2]).await;
     let rejected = match started {
-        Ok(mut watch) => timeout(&harness.clock(), TIMEOUT, watch.next())
-            .await
-            .map(Result::err)
-            .ok()
-            .flatten(),
+        Ok(mut watch) => {
+            let polled = timeout(&harness.clock(), TIMEOUT, watch.next()).await;
+            polled.ok().and_then(Result::err)
+        }
         Err(error) => Some(error),
     };
     let expected = WatchError::Compacted {
@@ -150,10 +149,8 @@ async fn bounded<H: Harness>(harness: Arc<H>) -> Verdict {
     let written = fill(&store, puts).await?;
     let mut readable = 0;
     for (round, revision) in written.iter().enumerate() {
-        match store
-            .read(Read::new(KeyRange::key("a")).at(*revision))
-            .await
-        {
+        let read = Read::new(KeyRange::key("a")).at(*revision);
+        match store.read(read).await {
             Ok(reading) => {
                 readable += 1;
                 let found = text(reading.into_first().as_ref());

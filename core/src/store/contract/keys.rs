@@ -48,10 +48,8 @@ async fn entry<H: Harness>(harness: Arc<H>) -> Verdict {
     let created = store.put("a", "1").await?;
     store.put("b", "1").await?;
     let modified = store.put("a", "2").await?;
-    let entry = store
-        .get("a")
-        .await?
-        .ok_or_else(|| broken("the key is gone"))?;
+    let found = store.get("a").await?;
+    let entry = found.ok_or_else(|| broken("the key is gone"))?;
     same("create revision", entry.create_revision, created)?;
     same("mod revision", entry.mod_revision, modified)?;
     same("version", entry.version, 2)?;
@@ -64,10 +62,8 @@ async fn again<H: Harness>(harness: Arc<H>) -> Verdict {
     store.put("a", "2").await?;
     store.delete(KeyRange::key("a")).await?;
     let created = store.put("a", "3").await?;
-    let entry = store
-        .get("a")
-        .await?
-        .ok_or_else(|| broken("the key is gone"))?;
+    let found = store.get("a").await?;
+    let entry = found.ok_or_else(|| broken("the key is gone"))?;
     same("create revision", entry.create_revision, created)?;
     same("version", entry.version, 1)
 }

@@ -88,10 +88,8 @@ impl Sessions {
 
     /// Returns the cached response to a stamped command, if any.
     pub(super) fn cached_response(&self, stamp: Stamp) -> Option<&CachedResponse> {
-        self.sessions
-            .get(&stamp.session)?
-            .answers
-            .get(&stamp.serial)
+        let session = self.sessions.get(&stamp.session)?;
+        session.answers.get(&stamp.serial)
     }
 
     /// Caches a response and discards those that are no longer needed.

@@ -99,6 +99,9 @@ const NOT_A_SOURCE: &str =
 pub(super) fn problem(config: &SystemConfig) -> Option<(&'static str, String)> {
     let is_plain = |endpoint: &String| endpoint.starts_with("http://");
     let is_pem = |path: &PathBuf| path.to_string_lossy().contains("-----BEGIN");
+    let has_pem = config.etcd_tls.as_ref().is_some_and(|tls| {
+        is_pem(&tls.authority) || tls.certificate.iter().chain(&tls.key).any(is_pem)
+    });
     let has_plain_endpoint = matches!(&config.store, Some(StoreSettings::Etcd { endpoints })
         if endpoints.iter().any(is_plain));
     let (field, problem) = match (&config.etcd_user, &config.etcd_password, &config.etcd_tls) {
@@ -107,21 +110,10 @@ pub(super) fn problem(config: &SystemConfig) -> Option<(&'static str, String)> {
         (Some(_), None, _) => ("etcd_password", "is not set, but `etcd_user` is"),
         (None, Some(_), _) => ("etcd_user", "is not set, but `etcd_password` is"),
         // The error of reading it would print the key.
-        (.., Some(tls))
-            if [
-                Some(&tls.authority),
-                tls.certificate.as_ref(),
-                tls.key.as_ref(),
-            ]
-            .into_iter()
-            .flatten()
-            .any(is_pem) =>
-        {
-            (
-                "etcd_tls",
-                "must have the paths of files, and not their contents",
-            )
-        }
+        _ if has_pem => (
+            "etcd_tls",
+            "must have the paths of files, and not their contents",
+        ),
         (.., Some(tls)) if tls.certificate.is_some() != tls.key.is_some() => (
             "etcd_tls",
             "must have both `certificate` and `key`, or neither",

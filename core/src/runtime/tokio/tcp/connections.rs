@@ -210,19 +210,15 @@ impl ConnectionHandle {
             known.is_some_and(|known| known.run.is_some() && known.run != peer.run)
         };
         self.with(|state, number| {
-            let mut others = state
-                .connections
-                .iter()
-                .filter(|connection| is_other_run(connection));
+            let connections = &mut state.connections;
+            let mut others = connections.iter().filter(|other| is_other_run(other));
             if let Some(connection) = others.find(|connection| !connection.is_expired(now)) {
                 let from = connection.from;
                 let last_read = connection.last_read();
                 return Some(Holder { from, last_read });
             }
             // A run that was paused must not resume on its old connection.
-            state
-                .connections
-                .retain(|connection| !is_other_run(connection));
+            connections.retain(|connection| !is_other_run(connection));
             state.identify(number, peer);
             None
         })

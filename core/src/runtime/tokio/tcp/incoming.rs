@@ -82,9 +82,8 @@ impl AsyncRead for Incoming {
         if read.is_ready() {
             let now = self.clock.now();
             self.connection.record_read(now);
-            if self
-                .responded
-                .is_some_and(|last| now.since(last) >= RESPONSE_INTERVAL)
+            if let Some(last) = self.responded
+                && now.since(last) >= RESPONSE_INTERVAL
             {
                 self.poll_respond(context, response::ALIVE);
             }

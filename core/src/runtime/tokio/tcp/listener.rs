@@ -110,6 +110,7 @@ pub(super) async fn accept(
     handle: Handle,
 ) {
     let clock = &listener.clock;
+    let rejections = &listener.rejections;
     let silence_limit = listener.own.silence_limit;
     loop {
         // Wake periodically to clean up dead connections.
@@ -121,11 +122,7 @@ pub(super) async fn accept(
                     drop(handle.spawn(task));
                     ended
                 });
-                if !added
-                    && listener
-                        .rejections
-                        .should_log(clock.now(), from.ip(), "too many")
-                {
+                if !added && rejections.should_log(clock.now(), from.ip(), "too many") {
                     log!(warn "link.too_many" limit = listener.limits.connections_max);
                 }
             }
@@ -159,10 +156,8 @@ impl Listener {
                 log!(debug "link.closed" %from, %error);
             }
             ConnectionError::Rejected(reason) => {
-                if self
-                    .rejections
-                    .should_log(self.clock.now(), from, &reason.to_string())
-                {
+                let now = self.clock.now();
+                if self.rejections.should_log(now, from, &reason.to_string()) {
                     log!(warn "link.peer_refused" %from, %reason, "a connection was refused");
                 }
                 if let Some(stream) = stream {
