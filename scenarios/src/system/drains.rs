@@ -121,16 +121,14 @@ impl Drains {
         let is_strict = spare.iter().any(is_up) && is_up(&node) && !drain.overlaps_undrain;
         let may_outlive_lease = exposure.affects_store_of(node, Cause::Accident);
         let since = self.since.get(&node).copied().unwrap_or(drain.began);
+        let is_live_host = |node: &NodeId| is_up(node) && drain.hosts.contains(node);
         let facts = Facts {
             node,
             losses,
             case,
             must_exit: if may_outlive_lease { &[] } else { &drain.found },
             must_hand_over: if is_strict { &drain.marked } else { &[] },
-            has_other_host: !exposure.may_suspend()
-                && spare
-                    .iter()
-                    .any(|node| is_up(node) && drain.hosts.contains(node)),
+            has_other_host: !exposure.may_suspend() && spare.iter().any(is_live_host),
             // After an accident, a write may arrive once more.
             may_be_undrained: drain.overlaps_undrain
                 || has_accident && self.undrained.contains(&node),

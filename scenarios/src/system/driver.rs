@@ -149,10 +149,8 @@ async fn take_steps(world: &World, mut removed: Option<NodeId>, rng: &mut Rng) {
                 script.rejections = 0;
             }
         }
-        if !world
-            .until(STEP_MAX.saturating_sub(REJECTIONS_MAX), may_begin)
-            .await
-        {
+        let time_left = STEP_MAX.saturating_sub(REJECTIONS_MAX);
+        if !world.until(time_left, may_begin).await {
             let detail = "a node is not ready, or not promoted, after the operator's step";
             return world.fact(Scope::NoAccident.complaint(
                 NODE_RECOVERS,
@@ -353,10 +351,8 @@ async fn survive_a_power_failure(world: &World) {
     let writer = system(world, nodes[0]).and_then(|system| system.store().ok().cloned());
     let mut written = None;
     if let Some(store) = writer {
-        written = world
-            .within(RECOVERY, store.put(KEY, ""))
-            .await
-            .and_then(Result::ok);
+        let response = world.within(RECOVERY, store.put(KEY, "")).await;
+        written = response.and_then(Result::ok);
     }
     if written.is_none() {
         let detail = "the last write has failed";

@@ -40,12 +40,10 @@ impl Failovers {
             (self.0).retain(|other, state| other.node != member.node || *state == State::Overdue);
             self.0.insert(*member, State::Usable);
         } else if matches!(note, Note::Settled) && case.disturbances.can_settle() {
-            for state in self
-                .0
-                .values_mut()
-                .filter(|state| **state == State::Unhealthy)
-            {
-                *state = State::Overdue;
+            for state in self.0.values_mut() {
+                if *state == State::Unhealthy {
+                    *state = State::Overdue;
+                }
             }
         }
     }

@@ -147,11 +147,7 @@ impl Incidents {
         let is_warning = incident.severity == Severity::Warning;
         // The warning has no subject, and is the first of its incarnation.
         let is_of_identity = is_warning && concerns.is_empty();
-        if self
-            .unclaimed
-            .take_if(|member| member == on && is_of_identity)
-            .is_some()
-        {
+        if is_of_identity && self.unclaimed.take_if(|member| member == on).is_some() {
             return;
         }
         let cause = [Cause::Accident, Cause::PlannedStop][usize::from(is_warning)];

@@ -212,7 +212,7 @@ impl Losses {
             }
             Note::Works(process) => self.update(*process, |instance| instance.has_work = true),
             Note::Finishes(process) => {
-                self.update(*process, |instance| instance.has_finished = true)
+                self.update(*process, |instance| instance.has_finished = true);
             }
             Note::CallsOthers(process) => self.callers.extend([*process]),
             Note::Lost {
@@ -515,11 +515,10 @@ impl Losses {
                 case.violated(REPORT_IS_TRUE, detail, subject(name));
             }
         }
-        for (id, message) in self
-            .messages
-            .iter()
-            .filter(|(_, message)| message.is_accepted)
-        {
+        for (id, message) in &self.messages {
+            if !message.is_accepted {
+                continue;
+            }
             case.count(MESSAGE_RULE, !message.is_on_crashed_node);
             let reported = self.reported.entry(message.to.clone()).or_default();
             if !message.is_on_crashed_node && *reported == 0 {
@@ -528,13 +527,9 @@ impl Losses {
             }
             *reported -= usize::from(!message.is_on_crashed_node);
         }
-        for (process, instance) in self
-            .instances
-            .iter()
-            .filter(|(_, instance)| instance.has_work)
-        {
+        for (process, instance) in &self.instances {
             // An inspector's instances are the means of the comparison, and change no state.
-            if self.inspectors.contains(&member_of(*process)) {
+            if !instance.has_work || self.inspectors.contains(&member_of(*process)) {
                 continue;
             }
             case.count(INSTANCE_RULE, !instance.has_crashed);

@@ -44,12 +44,11 @@ fn raft_calls(node: NodeId, roles: &Roles, rng: &mut Rng) -> Vec<Change> {
     } else {
         Change::RemoveLearner
     };
-    Vec::from_iter(
-        rng.chance(0.5)
-            .then_some(addition)
-            .into_iter()
-            .chain([removal]),
-    )
+    if rng.chance(0.5) {
+        vec![addition, removal]
+    } else {
+        vec![removal]
+    }
 }
 
 /// Removes a node as the manual describes: from the store first, and then it is stopped. Each call

@@ -125,8 +125,9 @@ impl Settings {
         let nodes = plan.topology.nodes;
         let engines = [Engine::Memory, Engine::Raft, Engine::Raft, Engine::Etcd];
         let mut engine = rng.one_of(&engines[usize::from(nodes > 1)..]);
+        let mut faults = plan.episodes.iter().map(|episode| episode.fault);
         // Shrinking to one node must not select a store that the plan's restarts would erase.
-        if engine == Engine::Memory && plan.episodes.iter().any(|it| ends_program(it.fault)) {
+        if engine == Engine::Memory && faults.any(ends_program) {
             engine = Engine::Raft;
         }
         let mut config = SystemConfig::default();

@@ -77,12 +77,8 @@ impl Member {
     }
 
     pub(super) async fn read(&self) -> Checked<Option<Revision>> {
-        Ok(self
-            .handle
-            .store()
-            .get(KEY)
-            .await?
-            .map(|entry| entry.mod_revision))
+        let entry = self.handle.store().get(KEY).await?;
+        Ok(entry.map(|entry| entry.mod_revision))
     }
 
     async fn stop_and_wipe(&self, prefix: &str) -> Checked {

@@ -139,10 +139,8 @@ async fn isolate_follower(
     if is_alone {
         third.cut(second);
     }
-    model
-        .world
-        .sleep(ms(if is_alone { 2_000 } else { 400 }))
-        .await;
+    let outage = ms(if is_alone { 2_000 } else { 400 });
+    model.world.sleep(outage).await;
     model.write(second, 1, SOON).await?;
     let status = leader.status()?;
     expect_eq!(
@@ -299,11 +297,8 @@ async fn lease(
     let world = model.world;
     let store = third.handle.store();
     let lease = store.grant(ms(2_000)).await?.lease;
-    store
-        .transact(Transaction::of([Operation::put_leased(
-            "leased", "", lease,
-        )]))
-        .await?;
+    let put = Operation::put_leased("leased", "", lease);
+    store.transact(Transaction::of([put])).await?;
     let mut watch = store.watch(KeyRange::key("leased")).await?;
     world.sleep(ms(1_000)).await;
     let mut ttl = 2_000_u128;

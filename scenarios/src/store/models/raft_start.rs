@@ -73,11 +73,8 @@ async fn options(world: &World) -> Checked {
     }
     let mut huge = RaftOptions::new([NODES[0]]).snapshot_after(u64::MAX, u64::MAX);
     huge.election = Duration::MAX;
-    Ok(start(world, 1, huge)?
-        .store()
-        .put("key", "")
-        .await
-        .map(drop)?)
+    start(world, 1, huge)?.store().put("key", "").await?;
+    Ok(())
 }
 
 async fn run(world: World, _: Context) -> Checked {

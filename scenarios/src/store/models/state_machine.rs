@@ -113,10 +113,8 @@ impl Model {
                 - now.iter().map(Version::bytes).sum::<usize>();
             let is_valid = kept().count() <= self.limits.history_len_max
                 && bytes <= self.limits.history_bytes_max;
-            match BTreeSet::from_iter(kept().map(|version| version.revision))
-                .into_iter()
-                .nth(1)
-            {
+            let revisions = BTreeSet::from_iter(kept().map(|version| version.revision));
+            match revisions.into_iter().nth(1) {
                 Some(second) if !is_valid => self.compacted = second,
                 _ => return,
             }
@@ -254,13 +252,11 @@ impl Model {
             .and_then(|session| session.responses.get(&serial).cloned());
         expect_eq!("a kept answer", &self.machine.answer(stamp), &known)?;
         let command = Command::Transact(Transaction::of([Operation::put("a", "")]));
-        let result = self
-            .machine
-            .apply(Proposal {
-                stamp: Some(stamp),
-                command,
-            })
-            .answer;
+        let proposal = Proposal {
+            stamp: Some(stamp),
+            command,
+        };
+        let result = self.machine.apply(proposal).answer;
         let forgotten = Err(Refusal::SessionForgotten);
         let Some(mut session) = session else {
             return expect_eq!("a forgotten session", result, forgotten);

@@ -137,9 +137,10 @@ impl Leases {
                 self.known.insert(*lease, new(ttl_ms, true));
                 None
             }
-            Response::Rejected(Rejection::LeaseExists(lease)) => (wanted != Some(*lease)
-                || self.was_gone(*lease, invoked_at))
-            .then(|| format!("a grant wrongly reported that lease {lease} exists")),
+            Response::Rejected(Rejection::LeaseExists(lease)) => {
+                let is_wrong = wanted != Some(*lease) || self.was_gone(*lease, invoked_at);
+                is_wrong.then(|| format!("a grant wrongly reported that lease {lease} exists"))
+            }
             Response::Rejected(Rejection::TooManyLeases(max)) => {
                 let possible = self
                     .known

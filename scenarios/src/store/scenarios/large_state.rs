@@ -173,11 +173,8 @@ async fn overwrite(replicas: &Replicas<'_>) -> Result<(), TestError> {
         let mut used = 0;
         for file in node.runtime().list("").await? {
             // The store may have removed the file since it was listed.
-            used += node
-                .runtime()
-                .read(&file)
-                .await
-                .map_or(0, |bytes| bytes.len());
+            let content = node.runtime().read(&file).await;
+            used += content.map_or(0, |bytes| bytes.len());
         }
         if used > DISK_MAX {
             return Err(format!("{id} uses {used} bytes for a value of {VALUE_LEN}").into());

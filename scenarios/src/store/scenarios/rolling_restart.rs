@@ -112,9 +112,7 @@ async fn shut_down(world: &World, node: NodeId) {
         .map(|(other, _)| *other)
         .find(|other| *other != node);
     if let (Some((_, replica)), Some(target)) = (replica, target)
-        && replica
-            .status()
-            .is_some_and(|status| status.leader == Some(node))
+        && replica.status().and_then(|status| status.leader) == Some(node)
     {
         // If the transfer fails, the remaining nodes elect a leader after this one stops.
         let calls = LeaderCalls::new(world, node, replica);

@@ -214,6 +214,14 @@ pub(super) fn watch_error(error: WatchError) -> Response {
     }
 }
 
+fn step_result(done: &store::Done) -> StepResult {
+    match done {
+        store::Done::Put { previous } => StepResult::Put(previous.as_ref().map(row)),
+        store::Done::Deleted { count } => StepResult::Deleted(*count),
+        store::Done::Read(reading) => StepResult::Read(found(reading)),
+    }
+}
+
 async fn change(store: &Store, change: &reference::Transaction) -> Response {
     let transaction = Transaction::when(change.conditions.iter().map(compare))
         .then(change.then.iter().map(operation))
@@ -222,15 +230,7 @@ async fn change(store: &Store, change: &reference::Transaction) -> Response {
         Ok(done) => Response::Changed {
             succeeded: done.succeeded,
             revision: done.revision.0,
-            done: done
-                .done
-                .iter()
-                .map(|done| match done {
-                    store::Done::Put { previous } => StepResult::Put(previous.as_ref().map(row)),
-                    store::Done::Deleted { count } => StepResult::Deleted(*count),
-                    store::Done::Read(reading) => StepResult::Read(found(reading)),
-                })
-                .collect(),
+            done: done.done.iter().map(step_result).collect(),
         },
         Err(error) => transact_error(error),
     }

@@ -205,12 +205,10 @@ impl Replicas<'_> {
         let mut earlier: Option<Reading> = None;
         for node in self.0.plan().topology.ids() {
             let reading = self.read(node).await?;
-            if let Some(entry) = reading
-                .entries
-                .iter()
-                .find(|entry| writes.is_rejected(&entry.key))
-            {
-                return Err(format!("{node} has the rejected write of {}", entry.key).into());
+            for entry in &reading.entries {
+                if writes.is_rejected(&entry.key) {
+                    return Err(format!("{node} has the rejected write of {}", entry.key).into());
+                }
             }
             let found = |key| reading.entries.binary_search_by(|entry| entry.key.cmp(key));
             for (key, (revision, value)) in &acknowledged {

@@ -247,11 +247,8 @@ impl Script {
                 context.exit_requested().await;
                 finish(&context, part).await
             });
-            builder = builder.child(
-                worker
-                    .trap_exit(true)
-                    .shutdown(ShutdownPolicy::Timeout(SHUTDOWN)),
-            );
+            let shutdown = ShutdownPolicy::Timeout(SHUTDOWN);
+            builder = builder.child(worker.trap_exit(true).shutdown(shutdown));
         }
         let script = self.clone();
         let last = ChildSpec::worker("last", move |context| script.clone().last(context));

@@ -154,10 +154,8 @@ impl Disk {
             self.unconfirmed_quotas.extend(config.quota_bytes);
         }
         let mut errors = Vec::new();
-        if config
-            .registry
-            .as_ref()
-            .is_some_and(|registry| registry.entries_max == 0)
+        if let Some(registry) = &config.registry
+            && registry.entries_max == 0
         {
             errors.push(Outcome::Start("registry"));
         }

@@ -133,10 +133,8 @@ pub(super) async fn lose_session(caller: &mut Caller) -> Outcome {
     };
     match caller.rng.between(0, 9) {
         0 => {
-            caller
-                .system
-                .node()
-                .start(ProcessSpec::new("holder"), |_| losses)?;
+            let holder = ProcessSpec::new("holder");
+            caller.system.node().start(holder, |_| losses)?;
             return Ok(());
         }
         1..=3 => session.orphan(),

@@ -68,10 +68,8 @@ async fn address(
         return Ok(caller.system.actor(key)?);
     }
     let key = key.to_owned();
-    Ok(caller
-        .system
-        .spawn(move || Wallet::named(key.clone()))
-        .await?)
+    let new_wallet = move || Wallet::named(key.clone());
+    Ok(caller.system.spawn(new_wallet).await?)
 }
 
 async fn play(
@@ -281,11 +279,8 @@ pub(super) async fn fill_the_store(caller: &mut Caller) -> Outcome {
         }
     }
     let deletions = addresses.iter().map(|address| address.call(Order::Delete));
-    for error in join_all(deletions)
-        .await
-        .into_iter()
-        .filter_map(Result::err)
-    {
+    let replies = join_all(deletions).await;
+    for error in replies.into_iter().filter_map(Result::err) {
         caller.complain(Scope::NoAccident, DELETE_WHEN_FULL, error);
     }
     Ok(())

@@ -240,9 +240,9 @@ async fn round(world: &World, operation: &Operation, counts: &mut Vec<u32>) -> C
     let leader = all[0].raft()?.status().and_then(|status| status.leader);
     let first = leader.filter(|_| load == Load::Race && all.len() > 1);
     let drain_start = drain_cue(plan).start();
-    let has_crash = plan.episodes.iter().any(|it| it.start == drain_start);
+    let has_crash = plan.episodes.iter().any(|fault| fault.start == drain_start);
     let drained = (has_crash && load != Load::Race && hop.actors == 1).then_some(operation.node);
-    let others = Vec::from_iter(all.iter().filter(|it| Some(it.config().id) != first));
+    let others = Vec::from_iter(all.iter().filter(|node| Some(node.config().id) != first));
     let sender = rng.one_of(&others);
     let mut hosts = Vec::new();
     let mut sends = Vec::new();

@@ -219,9 +219,7 @@ impl StoreResponses {
             return;
         };
         let is_invalid = matches!(response, Response::Rejected(Rejection::Invalid(_)));
-        if is_valid_call(&invocation.request, &limits)
-            .is_some_and(|is_valid| is_valid == is_invalid)
-        {
+        if is_valid_call(&invocation.request, &limits) == Some(is_invalid) {
             let detail = format!("{call} ({}) {}", invocation.request, verdict(&response));
             findings.violated(LIMITS_ENFORCED, detail);
         }
