@@ -233,11 +233,8 @@ impl ClusterChildren {
             if absent > RECOVERY.saturating_add(self.session_ttl.saturating_mul(2)) {
                 let detail = format!("{child} has not run for {absent:?} without any fault");
                 let path = Subject::Name(format!("{HOST}/{}/{}", child.scope, child.name).into());
-                let subjects = newest
-                    .copied()
-                    .map(Subject::Process)
-                    .into_iter()
-                    .chain([path]);
+                let process = newest.copied().map(Subject::Process);
+                let subjects = process.into_iter().chain([path]);
                 return findings.violated_by(NO_LOST_CHILD, detail, subjects);
             }
             self.missing.insert(child.clone(), since);

@@ -227,10 +227,8 @@ impl View {
         incarnation: Incarnation,
         findings: &mut Findings,
     ) {
-        if let Some(latest) = self
-            .latest
-            .get(&node)
-            .filter(|latest| incarnation < **latest)
+        if let Some(latest) = self.latest.get(&node)
+            && incarnation < *latest
         {
             let detail = format!("{observer}: {node}.{incarnation} is up after {node}.{latest}");
             findings.violated(MONOTONIC_INCARNATIONS, detail);

@@ -181,10 +181,10 @@ impl DoubleBarriers {
     ) {
         // A barrier without arrivals is not a double barrier. An unknown workload may use one
         // name for both kinds, so there the same holds for each generation.
-        let generations = self.barriers.get(barrier);
-        if !generations
-            .is_some_and(|all| self.workload == Workload::Known || all.contains_key(&generation))
-        {
+        let Some(generations) = self.barriers.get(barrier) else {
+            return;
+        };
+        if self.workload != Workload::Known && !generations.contains_key(&generation) {
             return;
         }
         let known = self.generation(barrier, generation, findings);
@@ -224,11 +224,10 @@ impl DoubleBarriers {
         // If the count exceeds the expected number, some participant has withdrawn without
         // confirmation yet, possibly one that appears to be waiting.
         let certain = counted.count() as u64 <= known.expected;
-        for (other, participant) in known
-            .members
-            .iter()
-            .filter(|(_, participant)| participant.blocks())
-        {
+        for (other, participant) in &known.members {
+            if !participant.blocks() {
+                continue;
+            }
             let detail = format!("{session} left {barrier} {generation}, {other} {participant}");
             if *participant == Participant::Inside {
                 return findings.violated(NO_EARLY_LEAVE, detail);

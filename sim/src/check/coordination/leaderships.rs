@@ -100,13 +100,11 @@ impl Leaderships {
         let is_transferred = |other: &Leadership| {
             start == Start::Resumed && other.term == term && other.node == node
         };
-        let predecessor = election
-            .leader
-            .filter(is_transferred)
-            .map(|other| other.session);
-        election
-            .succeeded
-            .extend(predecessor.filter(|predecessor| *predecessor != session));
+        if let Some(predecessor) = election.leader.filter(is_transferred)
+            && predecessor.session != session
+        {
+            election.succeeded.insert(predecessor.session);
+        }
         if let Some(other) = election.leader.filter(|other| !is_transferred(other)) {
             let Leadership {
                 node,
@@ -137,10 +135,7 @@ impl Leaderships {
 
     fn ended(&mut self, name: &Label, session: LeaseId, end: End, findings: &mut Findings) {
         let election = self.elections.entry(name.clone()).or_default();
-        if election
-            .leader
-            .is_some_and(|leader| leader.session == session)
-        {
+        if election.leader.map(|leader| leader.session) == Some(session) {
             election.leader = None;
             return;
         }

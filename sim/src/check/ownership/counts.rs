@@ -165,10 +165,8 @@ impl Counts {
         }
         for (group, Holding { members, .. }) in &self.holdings {
             let rises = self.rises.entry(group.clone()).or_default();
-            if let Some(changes) = self
-                .changes
-                .as_mut()
-                .filter(|_| rises.len() != members.len())
+            if let Some(changes) = &mut self.changes
+                && rises.len() != members.len()
             {
                 changes.push((group.clone(), members.len()));
             }

@@ -67,12 +67,8 @@ impl Joins {
     /// Records the poll of a new task's handle. If it replaces a failed task of its site, the waiter
     /// goes on awaiting the other handles that it holds, as in a `FuturesUnordered`.
     pub(super) fn on_replacement(&mut self, waiter: Option<u64>, group: Group) {
-        for join in self
-            .last_failures
-            .remove(&(waiter, group))
-            .into_iter()
-            .flatten()
-        {
+        let joins = self.last_failures.remove(&(waiter, group));
+        for join in joins.into_iter().flatten() {
             self.failed.remove(&join);
         }
     }

@@ -460,10 +460,8 @@ impl Survey<'_> {
 fn most_frequent(texts: Vec<&String>) -> Option<&String> {
     let mut alike = BTreeMap::<_, Vec<_>>::new();
     for text in texts {
-        alike
-            .entry(text.replace(char::is_numeric, ""))
-            .or_default()
-            .push(text);
+        let pattern = text.replace(char::is_numeric, "");
+        alike.entry(pattern).or_default().push(text);
     }
     let most = alike.into_values().max_by_key(Vec::len)?;
     Some(most[most.len() / 2])

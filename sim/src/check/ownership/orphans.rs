@@ -378,8 +378,7 @@ impl Ownership {
         let mut waits = BTreeMap::<_, Vec<&Source>>::new();
         for (number, Task { spawn, wait, .. }) in &self.tasks.running {
             if let Some(wait) = wait
-                .as_ref()
-                .filter(|wait| !wait.observed.iter().any(is_listening))
+                && !wait.observed.iter().any(is_listening)
             {
                 // Programs have no site, and each has its own name.
                 let key = (

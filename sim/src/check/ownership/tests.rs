@@ -150,12 +150,8 @@ fn census(early: u64, late: u64, mut run: impl FnMut(&mut Ownership, u64, u64)) 
         late: (0..=late).map(|index| WAIT_END + index * LENGTH).collect(),
         ..CensusRun::default()
     });
-    problems(
-        checker
-            .survey(&Server, 2 * WAIT_END)
-            .unwrap()
-            .findings(true),
-    )
+    let survey = checker.survey(&Server, 2 * WAIT_END).unwrap();
+    problems(survey.findings(true))
 }
 
 #[test]

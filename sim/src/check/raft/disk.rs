@@ -63,11 +63,9 @@ impl Disk {
         snapshot: Option<LogPosition>,
         found: &[LogEntry],
     ) -> Option<LogEntry> {
+        let entries = found.iter().map(|entry| (entry.at.index, entry.clone()));
         let recovered = Self {
-            entries: found
-                .iter()
-                .map(|entry| (entry.at.index, entry.clone()))
-                .collect(),
+            entries: entries.collect(),
             snapshot,
             applied: snapshot.map(|last| last.index),
         };

@@ -101,12 +101,9 @@ impl Log {
     fn wrote(&mut self, node: NodeId, entries: &[LogEntry], findings: &mut Findings) {
         let disk = self.disks.entry(node).or_default();
         for entry in entries {
-            let before = entry
-                .at
-                .index
-                .checked_sub(1)
-                .and_then(|index| disk.entry(index))
-                .map(|entry| author(entry.at));
+            let index = entry.at.index;
+            let previous = index.checked_sub(1).and_then(|index| disk.entry(index));
+            let before = previous.map(|entry| author(entry.at));
             let first = *self.written.entry(entry.at).or_insert(Written {
                 content: entry.content,
                 predecessor: before,
@@ -118,12 +115,9 @@ impl Log {
                 let detail = format!("{node} differs from another log at {}", at(entry.at));
                 findings.violated(LOG_MATCHING, detail);
             }
-            let index = entry.at.index;
             // A leader before the one that committed the entry may still replicate another one.
-            if let Some(committed) = self
-                .committed
-                .get(&index)
-                .filter(|committed| committed.at != entry.at)
+            if let Some(committed) = self.committed.get(&index)
+                && committed.at != entry.at
                 && Some(author(entry.at)) >= self.committers[&index]
             {
                 let new = at(entry.at);

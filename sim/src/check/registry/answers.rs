@@ -170,12 +170,10 @@ fn row(row: &Row) -> String {
 }
 
 fn describe_query(scope: &str, query: &Asked) -> String {
+    let Asked { name, prefix, .. } = query;
     let filters = [
-        query.name.as_ref().map(|name| format!("name {name}")),
-        query
-            .prefix
-            .as_ref()
-            .map(|prefix| format!("prefix {prefix}")),
+        name.as_ref().map(|name| format!("name {name}")),
+        prefix.as_ref().map(|prefix| format!("prefix {prefix}")),
         query.process.map(|process| format!("process {process}")),
         query.limit.map(|limit| format!("limit {limit}")),
     ];

@@ -32,11 +32,9 @@ impl Asked {
     #[must_use]
     pub fn covers(&self, key: &RegistryKey) -> bool {
         let name: &str = &key.name;
+        let prefix = self.prefix.as_deref().unwrap_or("");
         self.name.as_deref().is_none_or(|wanted| wanted == name)
-            && self
-                .prefix
-                .as_deref()
-                .is_none_or(|prefix| name.as_bytes().starts_with(prefix.as_bytes()))
+            && name.as_bytes().starts_with(prefix.as_bytes())
     }
 
     /// Returns whether a registration matches the query, ignoring the limit.

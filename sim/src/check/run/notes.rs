@@ -26,9 +26,8 @@ impl Checker for Claims {
     checker_metadata!(name: "claims", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        if let Some(claim) = record
-            .note()
-            .and_then(|text| text.strip_prefix(Self::PREFIX))
+        if let Some(text) = record.note()
+            && let Some(claim) = text.strip_prefix(Self::PREFIX)
         {
             let (invariant, detail) = claim.split_once(": ").unwrap_or((claim, claim));
             findings.violated(invariant, detail);

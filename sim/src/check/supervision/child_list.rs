@@ -391,13 +391,10 @@ impl ChildList {
             }
             return;
         }
-        let before = group.stopped.as_ref();
-        if let Some(before) = before.filter(|before| {
-            group.stops_follow
-                && self
-                    .position(before)
-                    .is_some_and(|before| before < position)
-        }) {
+        if let Some(before) = &group.stopped
+            && group.stops_follow
+            && self.position(before).is_some_and(|other| other < position)
+        {
             let detail = format!("{id} was asked to stop after {before}");
             report(STOP_ORDER, detail);
         }

@@ -92,13 +92,10 @@ pub(super) fn partial_commit(lists: &[List<'_>], reader: &str) -> Option<Anomaly
         };
         let mut unseen = list.appends.iter().filter(|append| append.seen.is_none());
         unseen.find_map(|lost| {
-            let (key, value, _) =
-                sightings
-                    .get(&lost.writer)?
-                    .iter()
-                    .find(|(key, value, id)| {
-                        precedes(&history[*id], &history[last]) || is_earlier_step(key, value)
-                    })?;
+            let mut seen = sightings.get(&lost.writer)?.iter();
+            let (key, value, _) = seen.find(|(key, value, id)| {
+                precedes(&history[*id], &history[last]) || is_earlier_step(key, value)
+            })?;
             let text = format!(
                 "lost append: T1 has committed in part: its {value} was read in key {key}, but the \
                  final read of key {} lacks its {}",

@@ -42,9 +42,8 @@ pub(crate) fn refute<'a, M: Model>(
     steps_left: &mut u64,
 ) -> Option<Vec<usize>> {
     let results = succeeded::<M>(operations, end);
-    if let Some(results) = results
-        .last()
-        .and_then(|last| find_contradiction(model, operations, *last))
+    if let Some(last) = results.last()
+        && let Some(results) = find_contradiction(model, operations, *last)
     {
         return Some(results);
     }

@@ -105,14 +105,10 @@ impl Optional {
     /// Returns the next available lasting operation in this class or a later one, and the
     /// class at which to continue.
     pub(crate) fn lasting(&self, class: usize, frontier: u64) -> Option<(u32, usize)> {
-        let (class, unplaced) =
-            self.classes
-                .iter()
-                .enumerate()
-                .skip(class)
-                .find(|(_, unplaced)| {
-                    !unplaced.is_empty() && self.invoked[unplaced.start as usize] < frontier
-                })?;
+        let mut remaining = self.classes.iter().enumerate().skip(class);
+        let (class, unplaced) = remaining.find(|(_, unplaced)| {
+            !unplaced.is_empty() && self.invoked[unplaced.start as usize] < frontier
+        })?;
         Some((unplaced.start, class + 1))
     }
 

@@ -64,12 +64,9 @@ pub(crate) fn minimal_conflict<'a, M: Model>(
     let indices: Vec<usize> = facts.iter().filter_map(index).collect();
     let subset: Vec<_> = relevant.iter().map(|index| operations[*index]).collect();
     let conflict = shrink(model, &subset, end, &indices, bounds, steps_left);
+    let facts = conflict.facts.iter().map(|index| relevant[*index]);
     Conflict {
-        facts: conflict
-            .facts
-            .iter()
-            .map(|index| relevant[*index])
-            .collect(),
+        facts: facts.collect(),
         minimal: conflict.minimal,
     }
 }

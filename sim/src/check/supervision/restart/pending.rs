@@ -107,9 +107,8 @@ impl PendingRestarts {
         {
             supervisor.busy.insert(*process);
             for (child, restart) in &mut supervisor.pending {
-                if path
-                    .strip_suffix(&**child)
-                    .is_some_and(|parent| parent.ends_with('/'))
+                if let Some(parent) = path.strip_suffix(&**child)
+                    && parent.ends_with('/')
                 {
                     restart.process = Some(*process);
                 }

@@ -195,10 +195,8 @@ impl Supervisors {
     }
 
     fn remove_if_finished(&mut self, id: ProcessId) {
-        if self
-            .supervisors
-            .get(&id)
-            .is_some_and(Supervisor::is_finished)
+        if let Some(supervisor) = self.supervisors.get(&id)
+            && supervisor.is_finished()
         {
             self.supervisors.remove(&id);
         }

@@ -362,9 +362,8 @@ impl Compliance {
         if let Some(scheduled) = &self.scheduled
             && scheduled.is_immediate
             && view.strategy == Strategy::DependentsForOne
-            && child
-                .started
-                .is_some_and(|record| record < scheduled.record)
+            && let Some(started) = child.started
+            && started < scheduled.record
             && !restart_group(view, view.strategy, context.rules, &scheduled.failed).contains(id)
         {
             let detail = format!(
@@ -418,12 +417,10 @@ impl ChildHistory {
             next.insert(1);
         }
         if min < backoff.reset_after.saturating_add(slack) {
-            let before = self.consecutive.iter().copied();
-            next.extend(
-                before
-                    .chain(self.consecutive.is_empty().then_some(0))
-                    .map(|n| n + 1),
-            );
+            if self.consecutive.is_empty() {
+                next.insert(1);
+            }
+            next.extend(self.consecutive.iter().map(|count| count + 1));
         }
         let bounds = |consecutive: u32| {
             let max = max_delay(&backoff, consecutive);

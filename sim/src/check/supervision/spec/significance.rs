@@ -83,10 +83,8 @@ impl Supervisor {
         use SupervisionEvent as E;
         // These events are part of the exit.
         if let E::ChildRemoved { child, .. } | E::ChildLimitExceeded { child, .. } = event
-            && self
-                .last_exit
-                .as_ref()
-                .is_some_and(|exit| exit.child == *child)
+            && let Some(exit) = &self.last_exit
+            && exit.child == *child
         {
             return;
         }

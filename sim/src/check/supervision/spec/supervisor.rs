@@ -283,6 +283,7 @@ fn context<'a>(
     record: &Record,
     clocks: &'a ClockTolerance,
 ) -> Context<'a> {
+    let started_children = calls.values().filter_map(Call::started_child);
     let restarts_group = |call: &Call| matches!(call.request, SupervisorCall::RestartGroup(_));
     Context {
         supervisor,
@@ -290,11 +291,7 @@ fn context<'a>(
         time: record.time,
         clocks,
         rules,
-        requested_starts: calls
-            .values()
-            .filter_map(Call::started_child)
-            .cloned()
-            .collect(),
+        requested_starts: started_children.cloned().collect(),
         group_restart_requested: calls.values().any(restarts_group),
     }
 }
