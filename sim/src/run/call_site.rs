@@ -188,9 +188,9 @@ pub(crate) fn is_caught_within_task(backtrace: &str) -> bool {
 pub(crate) fn calling_crates(backtrace: &str) -> Vec<String> {
     let mut names = Vec::new();
     for frame in frames(backtrace) {
-        if let Some(name) = frame
-            .crate_name()
-            .filter(|_| !frame.is_in(STANDARD) && !frame.is_in(LIBRARIES))
+        if let Some(name) = frame.crate_name()
+            && !frame.is_in(STANDARD)
+            && !frame.is_in(LIBRARIES)
             && !SOCKETS.contains(&name)
             && !names.iter().any(|known| known == name)
         {
@@ -227,12 +227,8 @@ pub(crate) fn starts_without_line(backtrace: &str) -> bool {
 /// Describes the program's innermost frame.
 #[cfg(target_os = "linux")]
 pub(crate) fn program_caller(backtrace: &str) -> Option<String> {
-    Some(
-        frames(backtrace)
-            .into_iter()
-            .find(Frame::is_in_program)?
-            .describe(),
-    )
+    let innermost = frames(backtrace).into_iter().find(Frame::is_in_program)?;
+    Some(innermost.describe())
 }
 
 /// Returns the program's innermost source line, within the backtrace of a library's `spawn`.

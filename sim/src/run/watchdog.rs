@@ -177,10 +177,8 @@ pub(crate) fn run_annotated(
     let planned = run_in_isolation(scenario, source, watchdog, work)?;
     let mut annotations = list.read().map_err(IsolationError::Pipe)?;
     // If the annotations only restate records, the records give a more precise explanation.
-    if annotations
-        .iter()
-        .all(|Annotation { event, .. }| event.replaces_record() || !event.has_line())
-    {
+    let mut events = annotations.iter().map(|annotation| &annotation.event);
+    if events.all(|event| event.replaces_record() || !event.has_line()) {
         annotations.retain(|annotation| !annotation.event.has_line());
     }
     Ok((planned, annotations))

@@ -129,9 +129,6 @@ fn watched_system(
     {
         return None;
     }
-    state
-        .node(node)
-        .instance
-        .clone()
-        .zip(program.system.clone())
+    let instance = state.node(node).instance.clone()?;
+    Some((instance, program.system.clone()?))
 }

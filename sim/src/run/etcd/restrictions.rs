@@ -121,10 +121,8 @@ impl Restrictions {
         let Some(permitted) = &state.permitted else {
             return Ok(());
         };
-        if ranges(rpc)
-            .iter()
-            .all(|range| contains_range(permitted, range))
-        {
+        let is_permitted = |range: &KeyRange| contains_range(permitted, range);
+        if ranges(rpc).iter().all(is_permitted) {
             return Ok(());
         }
         let reason = "etcdserver: permission denied".to_owned();

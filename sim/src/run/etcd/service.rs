@@ -121,11 +121,10 @@ impl<R: Runtime> Service<R> {
     async fn execute(&self, connection: ConnectionId, rpc: Rpc) -> Result<RpcResult, WireError> {
         let store = self.store();
         match rpc {
-            Rpc::Range(read) => store
-                .read(read)
-                .await
-                .map(RpcResult::Range)
-                .map_err(of_read),
+            Rpc::Range(read) => {
+                let reading = store.read(read).await;
+                reading.map(RpcResult::Range).map_err(of_read)
+            }
             Rpc::Transact(transaction) => {
                 let done = store.transact(transaction).await;
                 done.map(RpcResult::Transacted).map_err(of_transaction)

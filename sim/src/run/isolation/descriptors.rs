@@ -85,11 +85,8 @@ fn fail_run(text: &str) {
     if let Some(runtime) = SimRuntime::current() {
         let frames = unmonitored(|| program_frames(&Backtrace::force_capture().to_string()));
         let text = format!("{text}\n{frames}");
-        runtime
-            .0
-            .shared
-            .lock()
-            .end(Outcome::Panicked { text, place: None });
+        let outcome = Outcome::Panicked { text, place: None };
+        runtime.0.shared.lock().end(outcome);
     }
 }
 

@@ -162,14 +162,9 @@ impl Monitor {
         let Some(runtime) = SimRuntime::current() else {
             return true;
         };
-        let node = runtime.0.node;
+        let (shared, node) = (&runtime.0.shared, runtime.0.node);
         // Code under test never runs under the lock.
-        let Some(workload) = runtime
-            .0
-            .shared
-            .try_lock()
-            .map(|state| state.workload_host())
-        else {
+        let Some(workload) = shared.try_lock().map(|state| state.workload_host()) else {
             return true;
         };
         let (resource, call) = match access {

@@ -158,11 +158,8 @@ impl Sockets {
             if free.is_none() && self.behaviors.has_full_sockets {
                 // A connection is identified by both of its addresses.
                 free = self.free_port(host, |sockets, port| {
-                    sockets
-                        .ports
-                        .get(&port)
-                        .is_some_and(|peers| peers.contains(&to))
-                        || sockets.is_bound(port)
+                    let peers = sockets.ports.get(&port);
+                    peers.is_some_and(|peers| peers.contains(&to)) || sockets.is_bound(port)
                 });
             }
             port = free.ok_or(Errno::EADDRNOTAVAIL)?;

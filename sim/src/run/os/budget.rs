@@ -125,13 +125,12 @@ impl Budget {
         sample.real = sample.real.saturating_sub(self.suspended);
         // A tracer and its programs alternate, so one sample can miss both.
         let was_runnable = before.usage.is_some_and(|usage| usage.is_runnable);
-        let cost = match sample
-            .usage
-            .filter(|usage| usage.is_runnable || was_runnable)
-        {
+        let cost = match sample.usage {
             // The sum falls if a process outside the run reaps one of its programs.
-            Some(usage) => (usage.cpu).saturating_sub(before.usage.unwrap_or_default().cpu),
-            None => sample.real.saturating_sub(before.real),
+            Some(usage) if usage.is_runnable || was_runnable => {
+                (usage.cpu).saturating_sub(before.usage.unwrap_or_default().cpu)
+            }
+            Some(_) | None => sample.real.saturating_sub(before.real),
         };
         let charged = (self.last.charged + cost).min(sample.real);
         self.last = Mark { sample, charged };

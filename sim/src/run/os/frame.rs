@@ -130,10 +130,8 @@ pub(crate) fn wait_readable(
             Ok(0) if left.is_none_or(|left| !left.is_zero()) => {}
             Err(Errno::EINTR) => {}
             Ok(_) => {
-                return Ok(polled
-                    .iter()
-                    .map(|pipe| pipe.any().unwrap_or_default())
-                    .collect());
+                let is_ready = |pipe: &PollFd<'_>| pipe.any().unwrap_or_default();
+                return Ok(polled.iter().map(is_ready).collect());
             }
             Err(error) => return Err(error.into()),
         }

@@ -179,11 +179,8 @@ impl Controller<'_> {
             .command(&NodeCommand::Settle, NodeState::is_booted);
         let limit = self.plan.limits.liveness * TIMEOUT_FACTOR;
         let settled = |controller: &Self| {
-            controller
-                .nodes
-                .states
-                .values()
-                .all(|node| node.is_up() && node.is_settled)
+            let mut nodes = controller.nodes.states.values();
+            nodes.all(|node| node.is_up() && node.is_settled)
         };
         if !self.wait(limit, settled)? {
             return Err(self.stall(StallBound::Liveness));
@@ -195,11 +192,8 @@ impl Controller<'_> {
             state.exit_cause = Some(ExitCause::Stopping);
         }
         let has_exited = |controller: &Self| {
-            controller
-                .nodes
-                .states
-                .values()
-                .all(|node| node.process.is_none())
+            let mut nodes = controller.nodes.states.values();
+            nodes.all(|node| node.process.is_none())
         };
         if self.wait(limit * TIMEOUT_FACTOR, has_exited)? {
             return Ok(());

@@ -43,26 +43,18 @@ pub(super) fn remove_unsupported(plan: &mut Plan, loses_packets: bool) -> Vec<St
         .into_iter()
         .partition(is_supported);
     plan.episodes = kept;
-    left_out
-        .iter()
-        .map(|episode: &Episode| episode.fault.word())
-        .collect::<BTreeSet<_>>()
-        .into_iter()
-        .map(str::to_owned)
-        .collect()
+    let words = BTreeSet::from_iter(left_out.iter().map(|episode| episode.fault.word()));
+    words.into_iter().map(str::to_owned).collect()
 }
 
 fn disk(faults: &NodeFaults) -> DiskFaults {
     let errors = faults.disk_error.iter().map(|error| error.probability);
+    let delays = faults.disk_delay.iter().map(|active| active.delay);
     DiskFaults {
         full: !faults.disk_full.is_empty(),
         stalled: !faults.disk_stall.is_empty(),
         errors: errors.fold(0.0, f64::max),
-        delays: faults
-            .disk_delay
-            .iter()
-            .map(|active| active.delay)
-            .collect(),
+        delays: delays.collect(),
     }
 }
 

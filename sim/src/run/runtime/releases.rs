@@ -269,9 +269,7 @@ impl ReleaseLog {
             count: 0,
             first: format!("at {:.3?}, {cause}", Duration::from_nanos(time)),
         };
-        self.failures
-            .entry(name.clone())
-            .or_insert_with(first)
-            .count += 1;
+        let failures = self.failures.entry(name.clone()).or_insert_with(first);
+        failures.count += 1;
     }
 }

@@ -23,13 +23,9 @@ impl Uncommitted {
         let mut paths = BTreeSet::new();
         for change in changes {
             inodes.insert(change.entry.inode());
-            paths.extend(
-                change
-                    .from
-                    .iter()
-                    .chain(&change.to)
-                    .map(|name| name.path.clone()),
-            );
+            for name in change.from.iter().chain(&change.to) {
+                paths.insert(name.path.clone());
+            }
         }
         Self { inodes, paths }
     }

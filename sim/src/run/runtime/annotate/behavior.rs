@@ -43,12 +43,9 @@ pub(crate) fn annotate_for_snapshot(
     if let ExtendedEvidence::ActorStep { actor, key, parts } = evidence {
         if let [(StepPart::RequestFailed, error)] = parts.as_slice()
             && let Ok(error) = rmpv::decode::read_value(&mut error.as_slice())
+            && let Some(error) = error.as_str()
         {
-            events.extend(
-                error
-                    .as_str()
-                    .map(|error| SnapshotEvent::RequestFailed(error.to_owned())),
-            );
+            events.push(SnapshotEvent::RequestFailed(error.to_owned()));
         }
         let task = state.running_task(node);
         events.push(SnapshotEvent::ActorStep(step(actor, key, parts, task)));

@@ -161,14 +161,8 @@ impl Subscriber for LogSubscriber {
         event.record(&mut fields);
         let metadata = event.metadata();
         if level(metadata) >= Level::Warn {
-            on_warning(
-                &runtime,
-                &fields
-                    .0
-                    .iter()
-                    .map(|(_, value)| &**value)
-                    .collect::<String>(),
-            );
+            let text: String = fields.0.iter().map(|(_, value)| &**value).collect();
+            on_warning(&runtime, &text);
         }
         let log = Log {
             level: level(metadata),

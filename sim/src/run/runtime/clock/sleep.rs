@@ -74,10 +74,8 @@ impl Future for NodeSleep {
             return Poll::Pending;
         }
         if let Some(timer) = this.timer {
-            if state
-                .event_queue
-                .refresh_timer(timer, context.waker(), &mut replaced)
-            {
+            let queue = &mut state.event_queue;
+            if queue.refresh_timer(timer, context.waker(), &mut replaced) {
                 return Poll::Pending;
             }
             this.timer = None;
@@ -139,18 +137,14 @@ impl Future for SimulatedSleep {
         // Declared before the guard, so that it is dropped after it.
         let mut replaced = None;
         let mut state = this.shared.lock();
+        let state = &mut *state;
+        let queue = &mut state.event_queue;
         if let Some(timer) = this.timer
-            && state
-                .event_queue
-                .refresh_timer(timer, context.waker(), &mut replaced)
+            && queue.refresh_timer(timer, context.waker(), &mut replaced)
         {
             return Poll::Pending;
         }
-        let state = &mut *state;
-        let timer =
-            state
-                .event_queue
-                .set_timer(now, None, &state.clock, this.deadline, context.waker());
+        let timer = queue.set_timer(now, None, &state.clock, this.deadline, context.waker());
         this.timer = Some(timer);
         Poll::Pending
     }

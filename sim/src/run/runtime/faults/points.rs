@@ -51,15 +51,10 @@ pub(crate) fn fault_point(state: &mut State, now: u64, node: NodeId, name: &'sta
         };
         points.fault == fault && is_drawn
     };
-    let Some(episode) = node_state
-        .faults
-        .points
-        .iter()
-        .find(fires)
-        .map(|point| point.episode)
-    else {
+    let Some(points) = node_state.faults.points.iter().find(fires) else {
         return false;
     };
+    let episode = points.episode;
     let is_first = node_state.points_fired.insert((episode, name));
     if is_first {
         state.mark_effective(now, episode);

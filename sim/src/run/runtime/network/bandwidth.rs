@@ -55,12 +55,8 @@ pub(super) fn throttle(
     }
     let arrival = departure?.saturating_add(due.saturating_sub(now));
     // The latency varies, but a small message must not overtake the one ahead of it.
-    let last = state
-        .links
-        .bandwidth
-        .last_arrival
-        .entry((id.from, id.to))
-        .or_insert(arrival);
+    let last_arrival = &mut state.links.bandwidth.last_arrival;
+    let last = last_arrival.entry((id.from, id.to)).or_insert(arrival);
     *last = arrival.max(*last);
     Some(*last)
 }

@@ -174,13 +174,10 @@ pub fn asked_to_end(runtime: &SimRuntime) -> impl Future<Output = ()> + Send + u
 /// Records that a node is being stopped. Returns `false` if it is down or already stopping.
 pub(crate) fn begin_stop(state: &mut State, now: u64, node: NodeId) -> bool {
     let node_state = state.node_mut(node);
-    let Some(incarnation) = node_state
-        .instance
-        .as_ref()
-        .map(|instance| instance.incarnation)
-    else {
+    let Some(instance) = &node_state.instance else {
         return false;
     };
+    let incarnation = instance.incarnation;
     if node_state.program.is_stopping {
         return false;
     }

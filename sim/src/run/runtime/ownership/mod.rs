@@ -80,10 +80,8 @@ pub(crate) fn report(state: &mut State, problem: Problem, site: &Site, host: Nod
         task: None,
         ..source
     };
-    state
-        .journal
-        .ownership
-        .report(problem, site, source, detail);
+    let ownership = &mut state.journal.ownership;
+    ownership.report(problem, site, source, detail);
 }
 
 /// Describes a task that the running code spawns.

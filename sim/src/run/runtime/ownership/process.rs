@@ -209,11 +209,8 @@ impl ProcessTasks {
 
     /// Looks for the error of a task among the lines of the threads that run no tasks.
     fn on_error(&mut self, state: &mut State, now: u64, number: u64, message: &str) {
-        if state
-            .journal
-            .ownership
-            .may_have_logged(now, number, message)
-        {
+        let ownership = &state.journal.ownership;
+        if ownership.may_have_logged(now, number, message) {
             return;
         }
         match self.lines.take(now, |line| line.accounts_for(message)) {

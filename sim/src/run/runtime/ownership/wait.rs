@@ -210,26 +210,20 @@ pub(super) fn poll_and_inspect(
     let state = shared.lock();
     let io = io_waits(&state, id);
     let mut operations = Vec::new();
-    if state
-        .sockets
-        .is_listening(&|other| WakerId::new(other) == id)
-    {
+    let is_own = |waker: &Waker| WakerId::new(waker) == id;
+    if state.sockets.is_listening(&is_own) {
         operations.push(Operation::Listen);
     } else if !io.is_empty() {
         operations.push(Operation::Socket);
     }
 
     let mut primitives = Vec::new();
-    let is_own_timer =
-        |(other, due): (&Waker, u64)| WakerId::new(other) == id && due < now + TIMER_MAX;
+    let is_own_timer = |(waker, due): (&Waker, u64)| is_own(waker) && due < now + TIMER_MAX;
     if state.event_queue.timers().any(is_own_timer) {
         primitives.push(Primitive::TIMER);
     }
-    if state
-        .nodes
-        .iter()
-        .any(|node| node.program.awaits_signal(&probe.forward))
-    {
+    let mut programs = state.nodes.iter().map(|node| &node.program);
+    if programs.any(|program| program.awaits_signal(&probe.forward)) {
         primitives.push(Primitive::TERMINATION_SIGNAL);
     }
     let mut observed = operations.clone();

@@ -448,13 +448,8 @@ impl Socket {
     }
 
     fn interface(&self, id: InterfaceId) -> Result<Option<Interface>, Errno> {
-        let own = self
-            .runtime
-            .0
-            .shared
-            .lock()
-            .sockets
-            .address_of(self.runtime.node());
+        let (shared, node) = (&self.runtime.0.shared, self.runtime.node());
+        let own = shared.lock().sockets.address_of(node);
         match id {
             InterfaceId::Index(0) | InterfaceId::Address(Ipv4Addr::UNSPECIFIED) => Ok(None),
             InterfaceId::Index(1) | InterfaceId::Address(Ipv4Addr::LOCALHOST) => {
