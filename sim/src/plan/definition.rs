@@ -233,14 +233,13 @@ impl Plan {
                     range: "an event, because the target is the node that emits it",
                 });
             }
-            episode
-                .fault
-                .validate()
-                .map_err(|(what, value, range)| PlanError::OutOfRange {
+            if let Err((what, value, range)) = episode.fault.validate() {
+                return Err(PlanError::OutOfRange {
                     what: format!("episode {index}: {what}"),
                     value,
                     range,
-                })?;
+                });
+            }
         }
         Ok(())
     }

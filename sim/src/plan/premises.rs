@@ -53,11 +53,8 @@ impl Premises {
                         .filter(|planned| is_alike(planned, episode))
                         .count()
                 };
-                if !self.has(episode)
-                    && others
-                        .iter()
-                        .all(|other| count(&other.episodes) > count(&self.episodes))
-                {
+                let has_more = |other: &Plan| count(&other.episodes) > count(&self.episodes);
+                if !self.has(episode) && others.iter().all(has_more) {
                     self.episodes.push(episode.clone());
                 }
             }

@@ -101,12 +101,9 @@ impl Failovers {
     }
 
     fn crash(&mut self, node: NodeId) {
-        for (resource, _) in self
-            .holders
-            .clone()
-            .iter()
-            .filter(|(_, holder)| **holder == node)
-        {
+        let mut held = self.holders.clone();
+        held.retain(|_, holder| *holder == node);
+        for resource in held.keys() {
             record_assertion(self.assertion(resource), false);
             self.interrupted
                 .entry(resource.clone())

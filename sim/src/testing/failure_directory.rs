@@ -73,10 +73,9 @@ impl FailureDirectory {
         let directory = root.join(test);
         fs::create_dir_all(&directory)?;
         // Ignore entries that another test has already removed or that are not our files.
-        for old in oldest(&root, TESTS_MAX)?
-            .iter()
-            .filter(|old| **old != directory)
-        {
+        let mut outdated = oldest(&root, TESTS_MAX)?;
+        outdated.retain(|old| *old != directory);
+        for old in &outdated {
             for file in &oldest(old, 0)? {
                 remove(file);
             }
@@ -194,13 +193,11 @@ struct LimitedWriter {
 
 impl Write for LimitedWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.remaining = self
-            .remaining
-            .checked_sub(bytes.len() as u64)
-            .ok_or_else(|| {
-                let reason = format!("file would exceed {BYTES_MAX} bytes");
-                io::Error::other(reason)
-            })?;
+        let Some(remaining) = self.remaining.checked_sub(bytes.len() as u64) else {
+            let reason = format!("file would exceed {BYTES_MAX} bytes");
+            return Err(io::Error::other(reason));
+        };
+        self.remaining = remaining;
         self.file.write_all(bytes)?;
         Ok(bytes.len())
     }
@@ -213,10 +210,8 @@ impl Write for LimitedWriter {
 /// Returns the entries of a directory, excluding the newest `kept`, logs and the marker file.
 fn oldest(directory: &Path, kept: usize) -> io::Result<Vec<PathBuf>> {
     let mut entries = Vec::new();
-    for entry in unless_removed(fs::read_dir(directory))?
-        .into_iter()
-        .flatten()
-    {
+    let listing = unless_removed(fs::read_dir(directory))?;
+    for entry in listing.into_iter().flatten() {
         let entry = entry?;
         if entry.file_name() != MARKER
             && entry.path().extension() != Some(LOGS.as_ref())

@@ -377,12 +377,8 @@ impl Runs {
             .checks
             .seeds
             .is_some_and(|seeds| seeds.range().contains(&seed));
-        match self
-            .checks
-            .stored
-            .iter()
-            .find(|stored| stored.plan.seed == seed)
-        {
+        let mut kept = self.checks.stored.iter();
+        match kept.find(|stored| stored.plan.seed == seed) {
             Some(stored) if !is_own => Source::Plan(&stored.plan),
             Some(_) | None => Source::Seed(seed),
         }
@@ -460,12 +456,9 @@ impl Runs {
         }
         let findings =
             first_findings(&self.test.policy, |seed| seed == planned.plan.seed).unwrap_or_default();
-        remarks.extend(
-            findings
-                .iter()
-                .take(FINDINGS_MAX)
-                .map(|(_, finding)| format!("warning: {}", finding.heading())),
-        );
+        for (_, finding) in findings.iter().take(FINDINGS_MAX) {
+            remarks.push(format!("warning: {}", finding.heading()));
+        }
         Failure {
             scenario: &*self.test.scenario,
             planned,

@@ -309,10 +309,9 @@ fn difference(old: &str, new: &str) -> String {
             .take(start + 1)
             .filter(|line| !line.starts_with(' '));
         text += &format!("@@ {}\n", titles.last().unwrap_or_default());
-        text.extend(
-            hunk.iter_changes()
-                .map(|change| format!("{}{change}", change.tag())),
-        );
+        for change in hunk.iter_changes() {
+            text += &format!("{}{change}", change.tag());
+        }
     }
     text
 }

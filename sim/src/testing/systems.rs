@@ -89,10 +89,8 @@ pub(super) async fn start(
     let nodes = plan.topology.nodes;
     let has_faults = || runtime.0.shared.lock().injector.has_episodes();
     loop {
-        match configure(&*service, runtime.node(), nodes)
-            .start_on(&node)
-            .await
-        {
+        let builder = configure(&*service, runtime.node(), nodes);
+        match builder.start_on(&node).await {
             Ok(system) => {
                 let systems = runtime.shared_state::<Systems>();
                 let managed = Managed {
@@ -108,13 +106,8 @@ pub(super) async fn start(
                 runtime.note(format!("{} is started again: {error}", runtime.node()));
                 // The debug format includes the causes.
                 let error = Some(format!("{error:?}"));
-                runtime
-                    .0
-                    .shared
-                    .lock()
-                    .node_mut(runtime.node())
-                    .program
-                    .last_error = error;
+                let shared = &runtime.0.shared;
+                shared.lock().node_mut(runtime.node()).program.last_error = error;
                 runtime.sleep(RESTART_DELAY).await;
             }
             Err(error) => return Err(error.into()),

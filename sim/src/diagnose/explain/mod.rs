@@ -76,11 +76,7 @@ pub(crate) fn explain_named(
     let ranked = if matches!(outcome, Outcome::Stalled { .. }) {
         let unfinished = pending::pending_operations(records);
         let ranked = relevance::rank(records, end, &mentions, unfinished.keys().copied());
-        remarks.extend(
-            unfinished
-                .into_iter()
-                .map(|(position, remark)| (position, remark.to_owned())),
-        );
+        remarks.extend(unfinished);
         ranked
     } else {
         remarks.extend(origins::origins(records, end, &mentions));

@@ -98,11 +98,8 @@ mod tests {
             of(r#"A { b: "c\", d" }"#, "A { b: 2 }").unwrap(),
             r#"difference: left has an extra `b: "c\", d"`; right has an extra `b: 2`"#
         );
-        assert!(
-            of("1, 2", "2, 1")
-                .unwrap()
-                .ends_with("left has `1` and right has `2`")
-        );
+        let reordered = of("1, 2", "2, 1").unwrap();
+        assert!(reordered.ends_with("left has `1` and right has `2`"));
         assert_eq!(of("1", "1"), None);
         assert_eq!(difference("failed\n  left: [1]\n right: [1, 2]"), None);
     }

@@ -379,10 +379,8 @@ fn tasks(live: &[String]) -> Vec<String> {
     let mut nodes: Vec<(&str, Vec<&str>)> = Vec::new();
     for &(node, name) in &named {
         let below = format!("{name}/");
-        if named
-            .iter()
-            .any(|&(owner, path)| owner == node && path.starts_with(&below))
-        {
+        let is_below = |&(owner, path): &(&str, &str)| owner == node && path.starts_with(&below);
+        if named.iter().any(is_below) {
             continue;
         }
         match nodes.last_mut() {

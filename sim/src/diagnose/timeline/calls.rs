@@ -356,11 +356,9 @@ fn related<'a>(
             of(Source::Store).next_back(),
             of(Source::Store).rfind(|call| call.action == Action::Fail),
         ];
-        related.extend(
-            last_calls
-                .into_iter()
-                .filter_map(|call| call?.objects.first()),
-        );
+        for call in last_calls.into_iter().flatten() {
+            related.extend(call.objects.first());
+        }
     }
     related
 }

@@ -186,16 +186,12 @@ impl<'a> Timeline<'a> {
     /// Returns the names of all hosts and clients, unless none has logged or printed anything.
     pub(crate) fn log_names(&self) -> BTreeSet<&'a Label> {
         let annotations = self.annotations.iter().copied();
-        if !annotations
-            .clone()
-            .any(|annotation| is_log(&annotation.event))
-        {
+        let has_log = |annotation: &Annotation| is_log(&annotation.event);
+        if !annotations.clone().any(has_log) {
             return BTreeSet::new();
         }
         annotations
-            .filter(|annotation| {
-                is_log(&annotation.event) || annotation.event == ProgramEvent::Started
-            })
+            .filter(|annotation| has_log(annotation) || annotation.event == ProgramEvent::Started)
             .map(|annotation| &annotation.source.name)
             .collect()
     }

@@ -104,13 +104,10 @@ pub(crate) fn relevant_lines(
             (Entry::Record(record), Some(_)) => {
                 let plain = explain::line(&mut renderer, record)
                     .map(|line| format!("{:>6} {line}", record.index));
-                lines.extend(
-                    explained
-                        .get(&record.index)
-                        .map(ToString::to_string)
-                        .or(plain)
-                        .map(|line| with_remark(line, timeline.remark(position))),
-                );
+                let ranked = explained.get(&record.index).map(ToString::to_string);
+                if let Some(line) = ranked.or(plain) {
+                    lines.push(with_remark(line, timeline.remark(position)));
+                }
             }
             (Entry::Annotation(annotation), None) => {
                 omitted.insert(kind(annotation));

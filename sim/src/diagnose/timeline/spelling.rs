@@ -62,11 +62,9 @@ impl<'a> Text<'a> {
     ) -> Vec<T> {
         let mut found = Vec::new();
         for (object, spelling) in objects {
-            found.extend(
-                self.find(&spelling)
-                    .into_iter()
-                    .map(|range| (object, range)),
-            );
+            for range in self.find(&spelling) {
+                found.push((object, range));
+            }
         }
         let is_longest = |(_, range): &&(T, Range<usize>)| {
             let mut others = found.iter().map(|(_, other)| other);

@@ -69,11 +69,10 @@ impl Describer {
             Kind::Fail => "failure".to_owned(),
             Kind::Info => "no response".to_owned(),
         };
-        let call = self
-            .invocations
-            .get(&key)
-            .map(|invocation| styled_call(invocation, style))
-            .map_or_else(String::new, |call| format!(" ({call})"));
+        let call = match self.invocations.get(&key) {
+            Some(invocation) => format!(" ({})", styled_call(invocation, style)),
+            None => String::new(),
+        };
         Some(format!("{client} receives: {result}{call}"))
     }
 }

@@ -37,33 +37,26 @@ pub(crate) struct Anchor {
 impl Anchor {
     /// Returns the anchors of the timed faults of a run with its trace.
     pub(crate) fn of_run(PlannedRun { plan, run }: &PlannedRun) -> Vec<Self> {
-        let faults = run
-            .trace
-            .iter()
-            .enumerate()
-            .rev()
-            .filter_map(|(position, record)| {
-                let TraceEvent::Fault(FaultEvent::Fired {
-                    episode, target, ..
-                }) = &record.event
-                else {
-                    return None;
-                };
-                let index = *episode as usize;
-                let Start::At(at) = &plan.episodes.get(index)?.start else {
-                    return None;
-                };
-                let node = if let Target::Node(node) = target {
-                    Some(*node)
-                } else {
-                    None
-                };
-                run.report
-                    .episodes
-                    .get(index)?
-                    .effective
-                    .then(|| Self::before(&run.trace[..position], record.time, *at, node))
-            });
+        let anchors = |(position, record): (usize, &Record)| {
+            let TraceEvent::Fault(FaultEvent::Fired {
+                episode, target, ..
+            }) = &record.event
+            else {
+                return None;
+            };
+            let index = *episode as usize;
+            let Start::At(at) = &plan.episodes.get(index)?.start else {
+                return None;
+            };
+            let node = if let Target::Node(node) = target {
+                Some(*node)
+            } else {
+                None
+            };
+            let is_effective = run.report.episodes.get(index)?.effective;
+            is_effective.then(|| Self::before(&run.trace[..position], record.time, *at, node))
+        };
+        let faults = run.trace.iter().enumerate().rev().filter_map(anchors);
         faults.take(FAULTS_MAX).flatten().collect()
     }
 

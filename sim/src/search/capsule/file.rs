@@ -300,18 +300,17 @@ pub(super) fn check_build(path: &Path, found: &Build, running: &Build) -> Result
             &running.executable.to_string(),
         ),
     ];
-    match fields
-        .into_iter()
-        .find(|(_, found, running)| found != running)
-    {
-        None => Ok(()),
-        Some((field, found, running)) => Err(CapsuleError::OtherBuild {
-            path: path.to_owned(),
-            field,
-            found: found.clone(),
-            running: running.clone(),
-        }),
+    for (field, found, running) in fields {
+        if found != running {
+            return Err(CapsuleError::OtherBuild {
+                path: path.to_owned(),
+                field,
+                found: found.clone(),
+                running: running.clone(),
+            });
+        }
     }
+    Ok(())
 }
 
 pub(super) fn decode<'de, T: Deserialize<'de>>(

@@ -132,15 +132,11 @@ impl StoredRun {
     }
 
     pub(crate) fn for_hosts(mut self, new: &[&str], nodes: u32) -> Self {
-        let Some(origin) = self
-            .origin
-            .as_mut()
-            .filter(|origin| !origin.hosts.is_empty())
-        else {
+        let Some(origin) = &mut self.origin else {
             return self;
         };
         let old = &origin.hosts;
-        if new.is_empty() || *old == new {
+        if old.is_empty() || new.is_empty() || *old == new {
             return self;
         }
         let members = 1..=self.plan.topology.nodes;

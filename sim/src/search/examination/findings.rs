@@ -117,12 +117,8 @@ fn replay_order(observations: Vec<(u64, Observation)>) -> Vec<Replay> {
     let mut kinds = BTreeMap::<_, BTreeMap<Reverse<u64>, Vec<u64>>>::new();
     for (seed, observation) in observations {
         if let Observation::Suspects(site, reason, count) = observation {
-            kinds
-                .entry((site, reason))
-                .or_default()
-                .entry(Reverse(count))
-                .or_default()
-                .push(seed);
+            let counts = kinds.entry((site, reason)).or_default();
+            counts.entry(Reverse(count)).or_default().push(seed);
         }
     }
     let mut queue = Vec::new();

@@ -65,12 +65,8 @@ pub(super) fn missing_premises(scenario: &dyn Scenario, stored: &StoredRun) -> O
 fn foreign_fault(scenario: &dyn Scenario, stored: &StoredRun) -> Option<String> {
     stored.origin.as_ref()?.scheduled?;
     let generated = generated_plans(scenario, stored.original()?.seed);
-    let known = Vec::from_iter(
-        generated
-            .iter()
-            .flat_map(|plan| &plan.episodes)
-            .map(|episode| episode.fault.word()),
-    );
+    let episodes = generated.iter().flat_map(|plan| &plan.episodes);
+    let known = Vec::from_iter(episodes.map(|episode| episode.fault.word()));
     let mut kinds = stored
         .plan
         .episodes

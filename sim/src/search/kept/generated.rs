@@ -29,11 +29,8 @@ pub(crate) fn plans_of(
     let seeds = Vec::from_iter(seeds);
     let all = || {
         let _quiet = Quiet::new();
-        Vec::from_iter(
-            seeds
-                .iter()
-                .filter_map(|seed| catch(|| generate(*seed)).ok()),
-        )
+        let attempts = seeds.iter().map(|seed| catch(|| generate(*seed)));
+        Vec::from_iter(attempts.filter_map(Result::ok))
     };
     match isolate(GENERATION_LIMIT, all) {
         Ok(Ending::Returned(plans)) => plans,

@@ -75,17 +75,12 @@ pub fn replay_stored(
     }
     let failed = |planned: PlannedRun, variant: Option<String>| {
         let remark = variant.map(|variant| format!("the stored plan passes, but {variant} fails"));
+        let source = Source::Plan(&planned.plan);
+        let repeated = repeat_failure(scenario, source, planned.clone(), watchdog)?;
+        let remarks = remark.into_iter().chain(stored.mismatch_with(scenario));
         Ok(Replayed::Failed {
-            planned: Box::new(repeat_failure(
-                scenario,
-                Source::Plan(&planned.plan),
-                planned.clone(),
-                watchdog,
-            )?),
-            remarks: remark
-                .into_iter()
-                .chain(stored.mismatch_with(scenario))
-                .collect(),
+            planned: Box::new(repeated),
+            remarks: remarks.collect(),
         })
     };
     if first.run.report.outcome != Outcome::Passed {
@@ -271,10 +266,8 @@ impl Search<'_> {
 
     fn find_preconditions(&mut self, plan: &Plan) -> Result<(), IsolationError> {
         if !self.missing.is_empty() {
-            let met = self
-                .near
-                .traced(plan)?
-                .map(|trace| preconditions(&trace, |_| true));
+            let trace = self.near.traced(plan)?;
+            let met = trace.map(|trace| preconditions(&trace, |_| true));
             self.missing
                 .retain(|event| met.as_ref().is_some_and(|met| !met.contains(event)));
         }
@@ -298,10 +291,9 @@ impl Search<'_> {
         }
         doubts.extend(missing_premises(self.scenario, self.stored));
         doubts.extend((!self.missing.is_empty()).then(|| missing_events(&self.missing)));
-        doubts.extend(
-            self.rate()
-                .and_then(|rate| weak_evidence(rate, self.samples)),
-        );
+        if let Some(rate) = self.rate() {
+            doubts.extend(weak_evidence(rate, self.samples));
+        }
         let changed = match changed_inputs(self.scenario, self.stored)[..] {
             [] => "no recorded input has changed".to_owned(),
             ref inputs => format!("changed since its recording: {}", inputs.join(", ")),

@@ -99,10 +99,8 @@ impl<'a> Neighbourhood<'a> {
     /// Returns the plans in which a fault follows the same event as in the recorded run.
     pub(super) fn anchored(&mut self) -> Result<Vec<Neighbour>, IsolationError> {
         let mut neighbours = Vec::<Neighbour>::new();
-        for anchors in self
-            .anchors
-            .chunk_by(|one, other| one.fault_at == other.fault_at)
-        {
+        let is_same_fault = |one: &Anchor, other: &Anchor| one.fault_at == other.fault_at;
+        for anchors in self.anchors.chunk_by(is_same_fault) {
             // A scheduled fault moves only as far as the program has.
             let skips = if self.is_scheduled(&anchors[0]) {
                 &[0][..]
@@ -190,16 +188,10 @@ impl<'a> Neighbourhood<'a> {
             }
         }
         let mut anchored = None;
-        let plan = self.recounted(
-            &plan,
-            RECOUNTS[choose("count", RECOUNTS.len())],
-            |episode| !self.is_premise(episode),
-        );
-        let anchors = Vec::from_iter(
-            self.anchors
-                .iter()
-                .filter(|anchor| !self.is_scheduled(anchor)),
-        );
+        let recount = RECOUNTS[choose("count", RECOUNTS.len())];
+        let plan = self.recounted(&plan, recount, |episode| !self.is_premise(episode));
+        let mut anchors = Vec::from_iter(self.anchors);
+        anchors.retain(|anchor| !self.is_scheduled(anchor));
         if number.is_multiple_of(2) && !anchors.is_empty() {
             let anchor = anchors[choose("anchor", anchors.len())];
             let skip = SKIPS[choose("skip", SKIPS.len())];

@@ -154,11 +154,8 @@ where
                     }
                 }
             }
-            if self
-                .workers
-                .iter()
-                .all(|worker| worker.outstanding.is_empty())
-            {
+            let is_idle = |worker: &Worker| worker.outstanding.is_empty();
+            if self.workers.iter().all(is_idle) {
                 return Ok(());
             }
             for (number, result) in self.collect()? {
@@ -188,13 +185,10 @@ where
             .collect();
         let ready = wait_readable(&pipes, Some(STOP_POLL_INTERVAL))?;
         let mut results = Vec::new();
-        for (worker, _) in self
-            .workers
-            .iter_mut()
-            .zip(ready)
-            .filter(|(_, ready)| *ready)
-        {
-            results.extend(worker.receive_result()?);
+        for (worker, is_ready) in self.workers.iter_mut().zip(ready) {
+            if is_ready {
+                results.extend(worker.receive_result()?);
+            }
         }
         Ok(results)
     }

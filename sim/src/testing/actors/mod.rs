@@ -46,12 +46,8 @@ pub(super) fn clients<A: ClusterActor>(requests: Arc<dyn Requests<A>>) -> Client
         async move {
             let call_through = async |system: System| {
                 let actor = system.actor::<A>(call.key().to_owned())?.within(CALL_LIMIT);
-                Ok::<_, SystemError>(
-                    requests
-                        .clone()
-                        .send(actor, call.number().unsigned_abs())
-                        .await,
-                )
+                let number = call.number().unsigned_abs();
+                Ok::<_, SystemError>(requests.clone().send(actor, number).await)
             };
             let mut result = call_through(client.system().await).await?;
             // In an upgrade, the node may run the actor as another type, which needs encoding.

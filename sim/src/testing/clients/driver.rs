@@ -149,10 +149,8 @@ impl<S: Send + Sync + 'static> ClientState<S> {
             Err(error) => return Err(failed(recorded, error.to_string())),
         };
         let limit = self.limit();
-        let response = self
-            .world
-            .within(limit, (driver.operations[op])(connection, call))
-            .await;
+        let request = (driver.operations[op])(connection, call);
+        let response = self.world.within(limit, request).await;
         match response {
             Some(Ok(response)) if self.is_connected(operation.node) => {
                 let response = number_of(&response).map_or(response, Value::Int);

@@ -45,9 +45,8 @@ impl OperationMix {
         let mut issued = vec![0_u64; self.clients as usize];
         let mut operations: Vec<_> = (0..self.count)
             .map(|index| {
-                let burst = key
-                    .with_text("burst")
-                    .with(u64::from(index / self.clients.saturating_mul(BURST_SIZE)));
+                let burst_index = index / self.clients.saturating_mul(BURST_SIZE);
+                let burst = key.with_text("burst").with(u64::from(burst_index));
                 let operation = key.with_text("operation").with(u64::from(index));
                 let client = operation.with_text("client").below(u64::from(self.clients)) as u32;
                 issued[client as usize] += 1;

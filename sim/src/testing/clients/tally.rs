@@ -46,12 +46,11 @@ impl Tally {
     /// Adds the counts of the clients of one run.
     pub(super) fn add(&self, clients: Vec<CountsByName>) {
         let mut counts: Vec<_> = clients.into_iter().flatten().collect();
-        for error in counts
-            .iter_mut()
-            .filter_map(|(_, counts)| counts.error.as_mut())
-        {
-            let line = error.replace(char::is_control, " ");
-            *error = line.chars().take(ERROR_MAX).collect();
+        for (_, counts) in &mut counts {
+            if let Some(error) = &mut counts.error {
+                let line = error.replace(char::is_control, " ");
+                *error = line.chars().take(ERROR_MAX).collect();
+            }
         }
         // A failed write only makes the summary incomplete.
         drop(self.0.push(&counts));

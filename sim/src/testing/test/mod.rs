@@ -490,7 +490,7 @@ impl Test {
     ///     .run(|world| async move {
     ///         let three = world.system(NodeId(3)).await;
     ///         let names = three.registry()?;
-    ///         let found = || names.whereis("jobs", "schedulern1").is_ok_and(|it| it.is_some());
+    ///         let found = || matches!(names.whereis("jobs", "schedulern1"), Ok(Some(_)));
     ///         assert!(world.until(Duration::from_secs(5), found).await);
     ///         Ok(())
     ///     });

@@ -164,10 +164,8 @@ impl Survey<'_> {
     async fn find_problem(&mut self, system: &System) -> Result<Option<String>, TestError> {
         let world = self.world;
         let Ok(store) = system.store() else {
-            let had_actors = world
-                .shared_state::<Mutex<Releases>>()
-                .lock()
-                .old_has_actors;
+            let releases = world.shared_state::<Mutex<Releases>>();
+            let had_actors = releases.lock().old_has_actors;
             let problem = "the nodes have no store, so the states of the old actors are stranded";
             return Ok((self.release == Release::New && had_actors).then(|| problem.to_owned()));
         };

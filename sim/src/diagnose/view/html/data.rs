@@ -106,6 +106,7 @@ impl<'a> Page<'a> {
             None => Vec::new(),
         };
         let left_out = omit_traffic(&mut positions, EVENTS_MAX, &timeline.entries, chart);
+        let index_of = |position: &usize| positions.binary_search(position).ok();
         let lanes = Lanes::new(plan, timeline);
         let shows_duration = u128::from(chart.focus().time) <= plan.limits.safety.as_nanos();
         Self {
@@ -126,10 +127,7 @@ impl<'a> Page<'a> {
             events: Events::new(timeline, &lanes, &positions),
             lanes,
             has_programs: !timeline.annotations.is_empty(),
-            why: why
-                .iter()
-                .filter_map(|position| positions.binary_search(position).ok())
-                .collect(),
+            why: why.iter().filter_map(index_of).collect(),
             left_out,
             selected: diagram.selected.is_some(),
             groups: Group::ALL.map(|group| (group, group.title())).to_vec(),

@@ -181,13 +181,9 @@ impl StableTrace {
             writeln!(text, "{section}").expect("writing to a string cannot fail");
             text.extend(groups.iter().map(|group| numbering.renumbered(&group.text)));
         }
-        let before_race =
-            annotations.partition_point(|annotation| annotation.index <= race_start as u64);
-        text.push_str(
-            &self
-                .logs
-                .render(&annotations[..before_race], &mut numbering),
-        );
+        let end = annotations.partition_point(|annotation| annotation.index <= race_start as u64);
+        let before_race = &annotations[..end];
+        text.push_str(&self.logs.render(before_race, &mut numbering));
         Ok(text)
     }
 }
