@@ -23,7 +23,7 @@ use super::ownership::current_task;
 use super::state::State;
 use crate::fault::AnyFault;
 use crate::run::net::packet::SocketPacket;
-use crate::trace::{DropCause, MessageId, NetEvent, TraceEvent};
+use crate::trace::{DropCause, MessageId, NetEvent};
 
 pub(crate) use bandwidth::{release_throttled, transfer_time};
 pub(crate) use links::Links;
