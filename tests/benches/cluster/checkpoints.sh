@@ -3,7 +3,7 @@
 # release. Takes about three minutes after the two builds.
 set -e
 cd "$(dirname "$0")/../../.."
-commit=${1:-fe92937e}
+commit=${1:-38e21f36}
 target=$(mkdir -p "${CARGO_TARGET_DIR:-target}" && cd "${CARGO_TARGET_DIR:-target}" && pwd)
 build() {
     "${CARGO:-cargo}" build --profile bench -p steadfast-benches --features cluster --bin cluster --target-dir "$target"
