@@ -45,7 +45,7 @@ const INSPECTION_INTERVAL: Duration = Duration::from_secs(1);
 /// invariant is not checked after clocks have drifted by more than 8% in total. Neither is checked
 /// after a disk is wiped, a live session is revoked, or the supervisor's keys are deleted. The
 /// second needs evidence, so it is not checked on real processes.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct ClusterChildren {
     /// The live processes with the path [`HOST`].
     parents: BTreeMap<ProcessId, ()>,
@@ -254,6 +254,12 @@ fn child_of_path(path: &str) -> Option<RegistryKey> {
 /// Returns whether the range `start..end` has any of the supervisor's keys.
 fn has_supervisor_keys(start: &[u8], end: Option<&[u8]>) -> bool {
     start.starts_with(KEYS) || (start < KEYS && end.is_none_or(|end| KEYS < end))
+}
+
+impl Default for ClusterChildren {
+    fn default() -> Self {
+        Self::new()
+    }
 }
 
 impl Checker for ClusterChildren {

@@ -45,7 +45,7 @@ struct Running {
 /// | a monitor never reports the exit of a running process | a monitor reports the exit of a process that is running | `a_monitor_reports_only_exits` |
 ///
 /// The bound is extended by the pauses and clock faults of both nodes.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct RemoteTasks {
     running: BTreeMap<ProcessId, Running>,
     /// The requests whose callers have stopped waiting. The ID comes first, so that the lowest IDs
@@ -98,6 +98,12 @@ impl RemoteTasks {
         for task in self.running.values_mut().filter(|task| is_affected(task)) {
             task.abandoned.get_or_insert(time);
         }
+    }
+}
+
+impl Default for RemoteTasks {
+    fn default() -> Self {
+        Self::new()
     }
 }
 

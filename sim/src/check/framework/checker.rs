@@ -110,7 +110,7 @@ macro_rules! checker_metadata {
 pub(crate) use checker_metadata;
 
 /// Collects the violations that checkers report, and gives them the current [fact](Self::fact).
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Findings {
     /// The checker, record index and time that the next violation is attributed to.
     checker: &'static str,
@@ -189,5 +189,11 @@ impl Findings {
     #[must_use]
     pub fn violations(&self) -> &[Violation] {
         &self.violations
+    }
+}
+
+impl Default for Findings {
+    fn default() -> Self {
+        Self::new()
     }
 }

@@ -99,12 +99,6 @@ pub(crate) struct ClockTolerance {
     delay: Duration,
 }
 
-impl Default for ClockTolerance {
-    fn default() -> Self {
-        Self::new()
-    }
-}
-
 impl ClockTolerance {
     /// Creates a tracker with no faults.
     pub(crate) const fn new() -> Self {

@@ -5,12 +5,6 @@ use std::collections::BTreeSet;
 /// Keys ordered by the world time after which they are overdue.
 pub(crate) struct Deadlines<K>(BTreeSet<(u64, K)>);
 
-impl<K: Ord> Default for Deadlines<K> {
-    fn default() -> Self {
-        Self::new()
-    }
-}
-
 impl<K: Ord> Deadlines<K> {
     pub(crate) const fn new() -> Self {
         Self(BTreeSet::new())

@@ -21,7 +21,7 @@ const HISTORY_MAX: usize = 8_192;
 const DESCRIBED_MAX: usize = 2;
 
 /// The latest evidence about requests, oldest first, with times rounded down to milliseconds.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct RecentRequests(VecDeque<(Duration, ClusterEvidence)>);
 
 impl RecentRequests {

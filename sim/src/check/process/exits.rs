@@ -41,7 +41,6 @@ invariants! {
 /// The one-second limit is measured on the node's clock, allowing for drift, slowdown and
 /// pauses. A supervisor that is killed, or whose node crashes, is exempt. Memory is bounded
 /// by the number of live processes.
-#[derive(Default)]
 pub struct Exits {
     nodes: BTreeMap<(NodeId, Incarnation), NodeState>,
     pending: Deadlines<ProcessId>,
@@ -184,6 +183,12 @@ impl Exits {
             );
             findings.violated(OBSERVED_ONCE, detail);
         }
+    }
+}
+
+impl Default for Exits {
+    fn default() -> Self {
+        Self::new()
     }
 }
 

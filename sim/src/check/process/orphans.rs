@@ -54,7 +54,6 @@ invariants! {
 /// A raw task is aborted when its handle is dropped, but terminates only at its next poll.
 /// It therefore has a grace period of 50 ms of simulated time, extended on a slow or paused
 /// node. Memory is bounded by the number of live processes and tasks.
-#[derive(Default)]
 pub struct Orphans {
     nodes: BTreeMap<NodeId, NodeState>,
     /// The ends of the grace periods of raw tasks.
@@ -314,6 +313,12 @@ impl Orphans {
             }
             NodeEvent::Paused | NodeEvent::Resumed | NodeEvent::Stopping { .. } => {}
         }
+    }
+}
+
+impl Default for Orphans {
+    fn default() -> Self {
+        Self::new()
     }
 }
 

@@ -17,7 +17,6 @@ invariants! {
 }
 
 /// The live processes that are not being stopped.
-#[derive(Default)]
 pub(super) struct Owners {
     running: BTreeMap<ProcessId, Running>,
     due: Deadlines<ProcessId>,

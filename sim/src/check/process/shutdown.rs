@@ -41,7 +41,6 @@ invariants! {
 /// may kill processes. A task supervisor (period zero) may receive a second, stricter stop
 /// request that emits no event, so its kills never count as early. Memory is bounded by the
 /// number of live processes.
-#[derive(Default)]
 pub struct Shutdown {
     alive: BTreeMap<ProcessId, LiveProcess>,
     stops: BTreeMap<ProcessId, Stop>,
@@ -287,6 +286,12 @@ impl Shutdown {
             |process: &ProcessId| process.node == node && process.incarnation <= incarnation;
         self.alive.retain(|process, _| !exited(process));
         self.stops.retain(|process, _| !exited(process));
+    }
+}
+
+impl Default for Shutdown {
+    fn default() -> Self {
+        Self::new()
     }
 }
 

@@ -206,7 +206,6 @@ impl fmt::Display for SignalNote {
 ///
 /// A process must receive its signals within half a second. Memory is bounded by the number
 /// of recording processes and their pending signals.
-#[derive(Default)]
 pub struct Signals {
     processes: BTreeMap<ProcessId, Process>,
     /// The exit reasons of the recording processes.
@@ -665,6 +664,12 @@ impl Signals {
             | SupervisionEvent::SupervisorStopping { .. }
             | SupervisionEvent::SupervisorStopped { .. } => {}
         }
+    }
+}
+
+impl Default for Signals {
+    fn default() -> Self {
+        Self::new()
     }
 }
 

@@ -174,7 +174,7 @@ impl FaultFigures {
 
 /// A digest over the trace digests and outcomes of a sweep's runs, which are added in
 /// scenario order and then seed order.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub struct SweepDigest(Xxh3);
 
 impl SweepDigest {
@@ -197,6 +197,12 @@ impl SweepDigest {
     #[must_use]
     pub fn digest(&self) -> Digest {
         Digest(self.0.digest128())
+    }
+}
+
+impl Default for SweepDigest {
+    fn default() -> Self {
+        Self::new()
     }
 }
 

@@ -26,7 +26,6 @@ use crate::trace::{Record, TraceEvent};
 /// starting or stopping. A supervisor that is killed, or whose node crashes, is exempt.
 /// A restart for a lost or unavailable name may go uncounted if it is delayed by at least 100 ms.
 /// Memory is bounded by the restarts in one period and the number of children.
-#[derive(Default)]
 pub struct RestartBudget {
     counts: RestartCounts,
     rules: RestartRules,
@@ -44,6 +43,12 @@ impl RestartBudget {
             pending: PendingRestarts::new(),
             clocks: ClockTolerance::new(),
         }
+    }
+}
+
+impl Default for RestartBudget {
+    fn default() -> Self {
+        Self::new()
     }
 }
 

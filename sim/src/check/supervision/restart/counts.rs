@@ -22,7 +22,6 @@ invariants! {
 }
 
 /// Counts restarts independently and checks them against each supervisor's intensity.
-#[derive(Default)]
 pub(super) struct RestartCounts {
     supervisors: BTreeMap<ProcessId, Window>,
     due: Deadlines<ProcessId>,

@@ -24,7 +24,6 @@ invariants! {
 /// exceeds its limit, is removed or is stopped on request, or when the supervisor exits. A
 /// static supervisor works sequentially, so time counts only while none of its children is
 /// starting or stopping.
-#[derive(Default)]
 pub(super) struct PendingRestarts {
     supervisors: BTreeMap<ProcessId, Supervisor>,
     due: Deadlines<(ProcessId, Label)>,

@@ -47,7 +47,6 @@ invariants! {
 ///
 /// Supervisors without a recorded spec are not checked. Memory is bounded by the children
 /// of the checked supervisors and their events during a call.
-#[derive(Default)]
 pub struct Supervisors {
     /// The recorded specs, by node and path.
     rules: BTreeMap<(NodeId, Label), SupervisorRules>,
@@ -200,6 +199,12 @@ impl Supervisors {
         {
             self.supervisors.remove(&id);
         }
+    }
+}
+
+impl Default for Supervisors {
+    fn default() -> Self {
+        Self::new()
     }
 }
 
