@@ -64,7 +64,9 @@ impl Checkpoint {
 ///   the actors' next instances, unless the database has a limit such as PostgreSQL's
 ///   `idle_in_transaction_session_timeout`.
 /// - Size the pool for your database. For each type, a node runs up to 128 loads and about as many
-///   saves at a time.
+///   saves at a time. Use at least two connections: a call that waits for a locked row keeps its
+///   connection until it times out, and the calls that are queued behind it time out too.
+/// - A slow database prolongs a stop, which continues for as long as saves keep succeeding.
 /// - A key can contain a NUL character, which PostgreSQL's `TEXT` columns reject.
 /// - A conversion calls `load` for each outdated row of an inactive actor, so that no delayed write
 ///   restores its layout.
