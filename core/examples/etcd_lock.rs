@@ -23,6 +23,6 @@ pub(crate) async fn report(endpoint: String) -> Result<(), SystemError> {
     println!("acquired the lock with {}", guard.token());
     system.sleep(Duration::from_secs(2)).await;
     guard.release().await?;
-    system.stop().await;
+    system.stop().await?;
     Ok(())
 }

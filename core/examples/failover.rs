@@ -101,7 +101,7 @@ async fn demonstrate() -> Result<(), Failure> {
     // A call that was already in flight fails with an unknown outcome.
     while increment_all(cluster).await.len() < NAMES.len() {}
     println!("all counters run on the remaining nodes");
-    system.stop().await;
+    system.stop().await?;
     let (_, survivor) = &mut others[0];
     survivor.wait()?;
     Ok(())

@@ -56,7 +56,7 @@
 //!     assert_eq!(counter.call(2).await?, 2);
 //!     assert_eq!(counter.call(3).await?, 5);
 //!
-//!     system.stop().await;
+//!     system.stop().await?;
 //!     Ok(())
 //! }
 //! ```

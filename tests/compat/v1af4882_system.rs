@@ -35,7 +35,7 @@ async fn a_service_runs_in_production() -> Result<(), SystemError> {
     let config: SystemConfig = serde_json::from_str("{}").expect("nothing is required");
     let system = service(System::from_config(config)).start().await?;
     system.lock("other", SECOND * 10).await?.release().await?;
-    system.stop().await;
+    system.stop().await?;
     Ok(())
 }
 

@@ -152,7 +152,7 @@ fn child_keeps_its_state_when_its_node_stops_gracefully() {
         assert_eq!(alice.call(LIMIT, |reply| Deposit(5, reply)).await?.0, 105);
         assert_eq!(alice.process(LIMIT).await?.node, NodeId(3));
         let third = world.system(NodeId(3)).await;
-        third.stop().await;
+        third.stop().await?;
         assert_eq!(alice.call(LIMIT, |reply| Deposit(5, reply)).await?.0, 110);
         world.sleep(SECOND).await;
         let children = cluster.children();

@@ -146,7 +146,7 @@ async fn spawned_actor_restarts_with_a_new_state_after_a_failure() -> ActorResul
     let batcher = batcher.within(SECOND * 60);
     assert_eq!(batcher.call(Command::Append("three".into())).await?, 1);
 
-    system.stop().await;
+    system.stop().await?;
     Ok(())
 }
 
@@ -157,7 +157,7 @@ async fn actor_runs_as_the_child_of_a_supervisor() -> ActorResult {
     assert_eq!(batcher.call(Command::Append("one".into())).await?, 1);
     assert_eq!(batcher.call(Command::Flush).await?, 0);
 
-    assert!(system.stop().await);
+    system.stop().await.unwrap();
     Ok(())
 }
 

@@ -56,7 +56,8 @@ async fn a_cluster_is_founded_looked_at_and_restored() -> Result<(), SystemError
     let file = files.path().join("backup");
     first.backup(&file).await?;
     first.remove_node(2).await?;
-    assert!(second.stop().await && first.stop().await);
+    second.stop().await?;
+    first.stop().await?;
     let bytes = std::fs::read(&file).expect("it was written");
     let backup = Backup::from_bytes(&bytes).expect("it is one");
     assert_eq!(backup.cluster(), Some(cluster));

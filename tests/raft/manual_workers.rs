@@ -31,7 +31,7 @@ async fn schedule(context: Context) -> Result<(), BoxError> {
             .await?;
     }
 
-    system.stop().await;
+    system.stop().await?;
     Ok(())
 }
 

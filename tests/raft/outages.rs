@@ -172,7 +172,7 @@ async fn failing_worker_exceeds_a_default_limit_only_after_the_outage() -> Resul
         system.store()?.delete(KeyRange::prefix("filler/")).await?;
         let end = end_within(&system, RECOVERY).await;
         assert_matches!(end, Some(Err(SystemError::GaveUp { .. })));
-        system.stop().await;
+        let _ = system.stop().await;
     }
     Ok(())
 }
@@ -183,7 +183,7 @@ async fn explicit_limit_applies_during_an_outage() -> Result<(), TestError> {
     let system = fail_with_a_full_store(small_store().supervisor(spec)).await?;
     let end = end_within(&system, SECOND).await;
     assert_matches!(end, Some(Err(SystemError::GaveUp { .. })));
-    system.stop().await;
+    let _ = system.stop().await;
     Ok(())
 }
 

@@ -132,7 +132,10 @@ fn each_stopping_leader_has_a_successor_until_the_quorum_ends() {
             let leader = running.iter().find_map(leads);
             let leader = leader.ok_or_else(|| format!("{count} voters have no leader"))?;
             let system = running.remove(&leader).ok_or("the leader is running")?;
-            ensure!(system.stop().await, "the stop of {leader} is unclean");
+            ensure!(
+                system.stop().await.is_ok(),
+                "the stop of {leader} is unclean"
+            );
         }
         Ok(())
     });

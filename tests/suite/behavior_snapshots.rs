@@ -273,7 +273,7 @@ fn stops_of_a_worker_and_of_the_system_are_shown() {
         context.sleep(SECOND).await;
         let system = context.system()?;
         system.supervisor()?.terminate_child("till").await?;
-        system.stop().await;
+        let _ = system.stop().await;
         pending().await
     }
     let test = || cluster(1, |system| shop(system).worker("admin", admin));

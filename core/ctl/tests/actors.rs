@@ -69,6 +69,6 @@ async fn released_states_are_converted_and_an_unreadable_one_is_named() -> Actor
     store.put("steadfast-actors/wallet/odd", "?").await?;
     run("actor check").expect(1, "wallet/odd: it has an unknown format");
     run("actor convert -y").expect(1, "could not convert 1 state");
-    assert!(system.stop().await);
+    system.stop().await.expect("the stop loses nothing");
     Ok(())
 }

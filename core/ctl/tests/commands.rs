@@ -104,7 +104,7 @@ async fn arbitrary_bytes_are_written_watched_and_read_back() {
         assert_eq!(change["change"], expected);
         assert_eq!(change["key"], json!({ "hex": "6100ff1b5b324a" }));
     }
-    assert!(node.system.stop().await);
+    node.system.stop().await.unwrap();
     assert_eq!(watch.wait().unwrap().code(), Some(5));
 }
 
@@ -124,7 +124,7 @@ async fn list_pages_through_many_and_large_values() {
     let expected = (0..2_500).map(|number| json!(format!("k/{number:04}")));
     assert!(entries.map(|entry| entry["key"].clone()).eq(expected));
     node.check("key list k/", 0, "Listed 1000 of 2500 keys");
-    assert!(node.system.stop().await);
+    node.system.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -160,7 +160,7 @@ async fn destructive_commands_ask_and_unsafe_ones_are_refused() {
     node.check("member remove --yes 1", 4, "only voter");
     node.check("member remove --yes 7", 3, "not a member");
     node.check("child list", 4, "no messaging");
-    assert!(node.system.stop().await);
+    node.system.stop().await.unwrap();
     node.check("status", 5, "cannot connect to control");
 }
 
@@ -196,7 +196,7 @@ async fn breaking_a_lock_fences_its_holder_and_spares_a_later_one() {
     assert!(third.token() > second.token());
     second.lost().await;
     drop(third);
-    assert!(system.stop().await);
+    system.stop().await.unwrap();
 }
 
 #[derive(serde::Serialize, serde::Deserialize)]
@@ -236,7 +236,7 @@ async fn any_child_is_listed_found_and_restarted() {
     node.check("undrain 2", 3, "not a known node");
     node.check("undrain n1", 0, "accepts children");
     node.check("tree", 0, "    messaging");
-    assert!(node.system.stop().await);
+    node.system.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -262,7 +262,7 @@ async fn verify_accepts_only_complete_backups_and_directories() {
     node.check("restore cut --node 1 --data new", 1, "damaged");
     assert!(!path("new").exists());
 
-    assert!(node.system.stop().await);
+    node.system.stop().await.unwrap();
     node.check("verify data", 0, "revision 13, 12 keys");
     node.check("restore b --node 1 --data data", 4, "has data of cluster");
     fs::write(path("data/store+cluster"), "?").unwrap();

@@ -257,7 +257,7 @@ async fn busy_actor_continues_from_each_replacement_and_no_checkpoint_is_missed(
             assert!(printed.is_none_or(|printed| balance <= *printed));
         }
         assert!(!site.census.has_overlapped.load(Ordering::SeqCst));
-        system.stop().await;
+        let _ = system.stop().await;
     }
     Ok(())
 }
@@ -285,7 +285,7 @@ async fn stuck_actor_is_reset_and_the_printed_state_undoes_that() -> ActorResult
         assert!(!site.census.has_overlapped.load(Ordering::SeqCst));
         site.check("actor delete wallet/typo -y", 3, "no stored");
         assert_eq!(site.names("wallet").0, ["hot"]);
-        system.stop().await;
+        let _ = system.stop().await;
     }
     Ok(())
 }
@@ -304,7 +304,7 @@ async fn instance_that_outlives_a_replacement_acknowledges_no_checkpoint() -> Ac
         assert_eq!(run.json()["state"]["balance"], 7);
         assert_eq!(add(&system, "hot", 0).await?, MILLION);
         assert!(!site.census.has_overlapped.load(Ordering::SeqCst));
-        system.stop().await;
+        let _ = system.stop().await;
     }
     Ok(())
 }
@@ -334,7 +334,7 @@ async fn blocked_instance_on_another_node_is_fenced_and_delays_its_successor() -
     site.replace("wallet/hot", run.stdout).expect(0, "replaced");
     assert_eq!(add(&second, "hot", 0).await?, 7);
     assert!(!site.census.has_overlapped.load(Ordering::SeqCst));
-    tokio::join!(first.stop(), second.stop());
+    let _ = tokio::join!(first.stop(), second.stop());
     Ok(())
 }
 
@@ -380,7 +380,7 @@ async fn list_continues_across_pages_and_names_are_accepted_as_printed() -> Acto
         site.replace("wallet/B1", wallet(9)).expect(0, "replaced");
         site.check("child find wallet/B1", 3, "inactive");
         assert_eq!(add(&system, "B1", 0).await?, 9);
-        system.stop().await;
+        let _ = system.stop().await;
     }
     Ok(())
 }
@@ -495,7 +495,7 @@ async fn shown_state_is_replaced_without_loss_and_an_altered_one_is_refused() ->
     assert_eq!(nested.call(None).await?, Nested(None));
     site.replace("nested/n", previous.stdout).expect(0, "");
     assert_eq!(nested.call(None).await?, Nested(Some(None)));
-    system.stop().await;
+    let _ = system.stop().await;
     Ok(())
 }
 
@@ -508,7 +508,7 @@ async fn undecodable_actor_runs_after_a_repair_and_a_retired_type_is_removed() -
         let actor = system.actor::<Broken>(key)?;
         actor.call(Some(Broken { balance })).await?;
     }
-    system.stop().await;
+    let _ = system.stop().await;
 
     let system = site.start(None).await;
     until("all are refused", || {
@@ -526,7 +526,7 @@ async fn undecodable_actor_runs_after_a_repair_and_a_retired_type_is_removed() -
     site.check("actor retire wallet -y", 4, "n1 still has");
     site.run("key delete steadfast-actors/wallet/bob -y")
         .expect(4, "actor delete");
-    system.stop().await;
+    let _ = system.stop().await;
 
     let system = site.builder().actors::<Nested>().start().await?;
     site.check("actor show wallet/ann", 0, ": 11");
@@ -542,7 +542,7 @@ async fn undecodable_actor_runs_after_a_repair_and_a_retired_type_is_removed() -
     assert_eq!(site.names("wallet").0, ["ann", "bob", "eve"]);
     site.check("actor retire wallet --states -y", 0, "3 states");
     assert!(site.names("wallet").0.is_empty());
-    system.stop().await;
+    let _ = system.stop().await;
     Ok(())
 }
 
@@ -579,7 +579,7 @@ async fn retired_actor_resumes_from_a_checkpoint_unless_it_has_handed_over() -> 
     for key in ["clean", "lossy"] {
         assert_eq!(system.actor::<Witness>(key)?.call(()).await?, "New");
     }
-    assert!(!system.stop().await);
+    assert!(system.stop().await.is_err());
 
     let system = site.builder().actors::<Nested>().start().await?;
     until("both are pending", || {
@@ -587,7 +587,7 @@ async fn retired_actor_resumes_from_a_checkpoint_unless_it_has_handed_over() -> 
         effects.contains("currently 2")
     });
     site.check("actor retire witness -y", 0, "2 actors and 0");
-    system.stop().await;
+    let _ = system.stop().await;
 
     let system = site.builder().actors::<Witness>().start().await?;
     let clean = system.actor::<Witness>("clean")?;
@@ -596,7 +596,7 @@ async fn retired_actor_resumes_from_a_checkpoint_unless_it_has_handed_over() -> 
     assert_eq!(lossy.call(()).await?, "Checkpoint");
     site.check("child stop witness lossy -y", 0, "stopped");
     assert_eq!(lossy.call(()).await?, "Handover");
-    assert!(system.stop().await);
+    system.stop().await.unwrap();
     Ok(())
 }
 
@@ -639,7 +639,7 @@ async fn reminder_is_listed_survives_a_replacement_and_can_be_cancelled() -> Act
         assert_eq!(add(&system, "ann", 0).await?, 5);
         site.check("actor delete wallet/ann -y", 0, "");
         assert_eq!(system.store()?.get(ALARM).await?, None);
-        system.stop().await;
+        let _ = system.stop().await;
     }
     Ok(())
 }
@@ -665,6 +665,6 @@ async fn failing_reminder_is_listed_without_its_key_and_retried_at_once() -> Act
     site.check("actor retry-reminder wallet/ann -y", 0, "scheduled");
     until("it succeeds", || late().is_null());
     assert_eq!(add(&system, "ann", 0).await?, 6);
-    assert!(system.stop().await);
+    system.stop().await.unwrap();
     Ok(())
 }

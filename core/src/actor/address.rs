@@ -225,7 +225,7 @@ pub(super) enum Route<A: Actor> {
 ///     assert_eq!(counter.within(Duration::from_secs(5)).call(2).await?, 3);
 ///     counter.stop().await?;
 ///
-///     system.stop().await;
+///     system.stop().await?;
 ///     Ok(())
 /// }
 /// ```

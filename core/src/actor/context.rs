@@ -113,7 +113,7 @@ pub(super) struct Process<A: Actor> {
 ///     assert!(limiter.call(Command::Take).await?);
 ///     assert!(!limiter.call(Command::Take).await?);
 ///
-///     system.stop().await;
+///     system.stop().await?;
 ///     Ok(())
 /// }
 /// ```

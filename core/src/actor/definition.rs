@@ -87,7 +87,7 @@ use crate::process::Address;
 ///     assert_eq!(stock.call(9).await?, Err("out of stock"));
 ///     assert_eq!(stock.call(2).await?, Ok(3));
 ///
-///     system.stop().await;
+///     system.stop().await?;
 ///     Ok(())
 /// }
 /// ```
@@ -260,7 +260,7 @@ pub trait Actor: Sized + Send + 'static {
 ///     assert_eq!(system.actor::<Account>("alice")?.call(100).await?, 100);
 ///     assert_eq!(system.actor::<Account>("bob")?.call(5).await?, 5);
 ///
-///     system.stop().await;
+///     system.stop().await?;
 ///     Ok(())
 /// }
 /// ```

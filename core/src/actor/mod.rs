@@ -21,7 +21,7 @@
 //!     let system = System::builder().start().await?;
 //!     let counter = system.spawn(|| Counter(0)).await?;
 //!     assert_eq!(counter.call(2).await?, 2);
-//!     system.stop().await;
+//!     system.stop().await?;
 //!     Ok(())
 //! }
 //! ```

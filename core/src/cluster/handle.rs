@@ -135,7 +135,7 @@ pub(super) struct Shared {
 ///     let words = system.cluster()?.run(NodeId(1), Duration::from_secs(5), task).await?;
 ///     assert_eq!(words, 3);
 ///
-///     system.stop().await;
+///     system.stop().await?;
 ///     Ok(())
 /// }
 /// ```

@@ -33,7 +33,7 @@
 //!     let doubler = system.cluster()?.address("services", "doubler");
 //!     let limit = Duration::from_secs(5);
 //!     assert_eq!(doubler.call(limit, |reply| Double(21, reply)).await?, 42);
-//!     system.stop().await;
+//!     system.stop().await?;
 //!     Ok(())
 //! }
 //! ```

@@ -73,7 +73,7 @@ async fn socket_is_private_and_replaces_only_a_stale_socket() {
     let error = format!("{:?}", second().await.unwrap_err());
     assert!(error.contains("another program listens on it"), "{error}");
     assert_serves(&path);
-    assert!(system.stop().await);
+    system.stop().await.unwrap();
     assert!(!path.exists());
 
     fs::write(&path, "data").unwrap();
@@ -85,7 +85,7 @@ async fn socket_is_private_and_replaces_only_a_stale_socket() {
     drop(UnixListener::bind(&path).unwrap());
     let system = second().await.unwrap();
     assert_serves(&path);
-    assert!(system.stop().await);
+    system.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -101,7 +101,7 @@ async fn malformed_requests_are_rejected_with_the_reason() {
         assert_fails(stream, FailureKind::Refused, "does not support");
     }
     assert_serves(&path);
-    assert!(system.stop().await);
+    system.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -129,7 +129,7 @@ async fn idle_and_slow_clients_are_bounded_and_do_not_delay_others() {
         assert_fails(stream, FailureKind::Unavailable, "no request arrived");
     }
     assert_serves(&path);
-    assert!(system.stop().await);
+    system.stop().await.unwrap();
 }
 
 /// The node shares this test's thread, so it is paused until the test awaits.
@@ -150,7 +150,7 @@ async fn change_of_a_client_that_has_given_up_is_not_applied() {
     let changes = watch.next().await.unwrap().changes;
     assert_eq!(changes[0].key().as_bytes(), b"awaited");
     assert_eq!(store.get("abandoned").await, Ok(None));
-    assert!(system.stop().await);
+    system.stop().await.unwrap();
 }
 
 /// Fails in its first handover if its state is `true`.
@@ -184,5 +184,5 @@ async fn child_restart_fails_only_if_the_ended_instance_has_lost_work() {
     let response = receive(&mut restart("clean"));
     assert_matches!(response, Response::Done(_));
     assert_fails(restart("lossy"), FailureKind::Failed, "has lost changes");
-    assert!(system.stop().await);
+    system.stop().await.unwrap();
 }

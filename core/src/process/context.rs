@@ -94,7 +94,7 @@ impl ProcessSpec {
 ///     let uploader = ChildSpec::worker("uploader", uploader).trap_exit(true);
 ///     let system = System::builder().child(uploader).start().await?;
 ///
-///     assert!(system.stop().await);
+///     system.stop().await?;
 ///     Ok(())
 /// }
 /// ```

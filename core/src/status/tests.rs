@@ -74,7 +74,7 @@ async fn status_lists_lock_holders_waiters_trees_and_names() {
 
     let json = serde_json::to_string(&status).unwrap();
     assert_eq!(serde_json::from_str::<Status>(&json).unwrap(), status);
-    assert!(system.stop().await);
+    system.stop().await.unwrap();
 }
 
 #[tokio::test]
@@ -95,7 +95,7 @@ async fn failed_application_is_not_ready_and_has_incidents() {
         let is_reported = of_event.any(|incident| incident.what.contains(what));
         assert!(is_reported, "{event}: {incidents:#?}");
     }
-    system.stop().await;
+    let _ = system.stop().await;
 }
 
 #[tokio::test]
@@ -125,7 +125,7 @@ async fn almost_full_store_warns_and_full_store_is_not_ready() {
         let found = clause.and_then(|clause| clause.strip_prefix("the store "));
         assert_eq!(found, reason);
     }
-    system.stop().await;
+    let _ = system.stop().await;
 }
 
 #[cfg(feature = "raft")]
@@ -145,12 +145,12 @@ async fn leader_and_follower_without_a_quorum_report_no_leader() {
     let status = status_when(&systems[0], |status| leader(status).is_some()).await;
     systems.swap(0, leader(&status).unwrap().0 as usize - 1);
     let [first, second, third, fourth] = &systems;
-    tokio::join!(third.stop(), fourth.stop());
+    let _ = tokio::join!(third.stop(), fourth.stop());
 
     let has_none = |status: &Status| leader(status).is_none();
     tokio::join!(status_when(first, has_none), status_when(second, has_none));
     // The follower still receives heartbeats at intervals.
     let (one, other) = tokio::join!(first.status(), second.status());
     assert!(has_none(&one) && has_none(&other), "{one:#?} {other:#?}");
-    tokio::join!(first.stop(), second.stop());
+    let _ = tokio::join!(first.stop(), second.stop());
 }

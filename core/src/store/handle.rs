@@ -55,7 +55,7 @@ use crate::telemetry::spans;
 ///     assert_eq!(entry.value.to_string(), "fast");
 ///     assert_eq!(entry.mod_revision, revision);
 ///
-///     system.stop().await;
+///     system.stop().await?;
 ///     Ok(())
 /// }
 /// ```

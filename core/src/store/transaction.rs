@@ -188,7 +188,7 @@ impl Operation {
 ///     assert!(store.transact(claim("alice")).await?.succeeded);
 ///     assert!(!store.transact(claim("bob")).await?.succeeded);
 ///
-///     system.stop().await;
+///     system.stop().await?;
 ///     Ok(())
 /// }
 /// ```

@@ -52,7 +52,7 @@ impl Factory {
 ///     let migration = ChildSpec::worker("migration", migrate).restart(Restart::Transient);
 ///     let system = System::builder().child(migration).start().await?;
 ///
-///     system.stop().await;
+///     system.stop().await?;
 ///     Ok(())
 /// }
 /// ```

@@ -41,7 +41,7 @@ use crate::types::{AutoShutdown, Strategy};
 ///
 ///     assert_eq!(system.supervisor()?.which_children().await?.len(), 2);
 ///
-///     system.stop().await;
+///     system.stop().await?;
 ///     Ok(())
 /// }
 /// ```

@@ -74,7 +74,7 @@ enum StoreChoice {
 ///     let entry = registry.await_registered("shops", "tea", Duration::from_secs(5)).await?;
 ///     println!("the shop is {}", entry.process);
 ///
-///     system.stop().await;
+///     system.stop().await?;
 ///     Ok(())
 /// }
 /// ```

@@ -110,7 +110,7 @@ impl crate::cluster::Voter for RaftStore {
 ///     system.store()?.put("report/status", "done").await?;
 ///     guard.release().await?;
 ///
-///     system.stop().await;
+///     system.stop().await?;
 ///     Ok(())
 /// }
 /// ```
@@ -435,7 +435,7 @@ impl System {
     /// [`SystemConfig::stop_limit`] is killed, except that a handover continues for as long as it
     /// makes progress.
     ///
-    /// Returns `true` if nothing was lost: every state is stored, every message that an actor or a
+    /// Succeeds if nothing was lost: every state is stored, every message that an actor or a
     /// cluster child had accepted is handled or, after a failed start, stored, and no process failed or
     /// was killed while it stopped.
     ///
@@ -454,8 +454,15 @@ impl System {
     ///   times its value.
     /// - The time for which a message waits for a handover on another node does not count, up to
     ///   600 s.
-    pub async fn stop(&self) -> bool {
-        self.stop_within(self.0.config.stop_limit).await.1.is_ok()
+    ///
+    /// # Errors
+    ///
+    /// Returns [`SystemError::StateLost`] if a state or an accepted message was lost, or else
+    /// [`SystemError::UncleanStop`] if a process failed or was killed. The node has stopped in
+    /// either case.
+    pub async fn stop(&self) -> Result<(), SystemError> {
+        let (_, result) = self.stop_within(self.0.config.stop_limit).await;
+        result
     }
 
     /// Stops the node with `limit` in place of `stop_limit`. Returns whether it stopped in time, and

@@ -16,7 +16,7 @@
 //! async fn main() -> Result<(), steadfast::SystemError> {
 //!     let system = System::builder().worker("ticker", tick).start().await?;
 //!     tokio::time::sleep(Duration::from_secs(1)).await;
-//!     system.stop().await;
+//!     system.stop().await?;
 //!     Ok(())
 //! }
 //! ```

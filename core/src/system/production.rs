@@ -51,7 +51,7 @@ impl SystemBuilder {
     /// Returns [`SystemError`] if the node fails to start,
     /// [`GaveUp`](SystemError::GaveUp) if a supervision tree exceeds its restart intensity, or
     /// [`StateLost`](SystemError::StateLost) or [`UncleanStop`](SystemError::UncleanStop) if
-    /// [`System::stop`] would return `false`.
+    /// the stop loses work, as in [`System::stop`].
     ///
     /// If several errors apply, it returns the first in that order. `StateLost` includes a loss on
     /// a node that this one has suspended. `UncleanStop` means that an actor failed during the

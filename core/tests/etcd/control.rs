@@ -52,6 +52,6 @@ fn locks_are_broken_and_the_other_operations_name_etcdctl() {
         }
         assert!(system.lock("a", TIMEOUT).await.unwrap().token() > broken.token());
         broken.lost().await;
-        system.stop().await;
+        let _ = system.stop().await;
     });
 }

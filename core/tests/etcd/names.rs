@@ -69,7 +69,7 @@ fn switch_is_refused_and_keeps_the_names_of_another_cluster_with_an_equal_node_i
             let options = SwitchOptions::within(TIMEOUT);
             billing.switch_to(spec, options).await.unwrap();
         }
-        tokio::join!(first.stop(), second.stop(), system.stop());
+        let _ = tokio::join!(first.stop(), second.stop(), system.stop());
     });
 }
 
@@ -87,7 +87,7 @@ fn switch_replaces_only_the_values_that_its_own_cluster_has_written() {
 
         let (system, billing) = consistent(&server, "cluster = 'billing'\nid = 9").await;
         billing.put_meta("rate", 7).await.unwrap();
-        system.stop().await;
+        let _ = system.stop().await;
         // A switch that copies an equal value does not become its writer.
         for _ in 0..2 {
             let refused = switch(ClusterBackend::Consistent).await.unwrap_err();
@@ -107,7 +107,7 @@ fn switch_replaces_only_the_values_that_its_own_cluster_has_written() {
         assert!(refused.to_string().contains("`delete_meta`"), "{refused}");
         shop.delete_meta("rate").await.unwrap();
         switch(ClusterBackend::Consistent).await.unwrap();
-        tokio::join!(first.stop(), second.stop(), system.stop());
+        let _ = tokio::join!(first.stop(), second.stop(), system.stop());
     });
 }
 
@@ -142,7 +142,7 @@ fn full_store_refuses_new_names_and_an_exit_frees_only_its_own() {
             assert_eq!(observer.whereis("s", "staying"), Ok(Some(staying)));
             let removal = Removal::new("s", "staying");
             registry.unregister(removal).await.unwrap();
-            tokio::join!(system.stop(), other.stop());
+            let _ = tokio::join!(system.stop(), other.stop());
         });
     }
 }
@@ -165,8 +165,8 @@ fn large_batch_is_spread_over_leases_and_becomes_visible_at_once() {
             let keys = store.lease(lease).await.unwrap().keys.len();
             assert!(keys < 1_000, "etcd checks {keys} keys for each put");
         }
-        system.stop().await;
+        let _ = system.stop().await;
         until(&other, || count() == 0).await;
-        other.stop().await;
+        let _ = other.stop().await;
     });
 }

@@ -111,7 +111,7 @@ fn hung_member_does_not_restart_healthy_children() {
         failing.next_token(&node).await;
         assert_eq!(hosts().await, before, "the host gave up its lease");
         assert!(healthy.tokens.is_empty());
-        system.stop().await;
+        let _ = system.stop().await;
     });
 }
 
@@ -155,12 +155,12 @@ fn restore_ends_watches_and_sessions_and_blocks_restarted_nodes() {
         assert_eq!(in_time(&node, session.ended()).await, SessionEnd::Gone);
         assert!(!guard.is_held());
         assert_not_ready(&system, "went back").await;
-        system.stop().await;
+        let _ = system.stop().await;
 
         let restarted = builder(&servers, SESSION_TTL).start().await.unwrap();
         assert_not_ready(&restarted, "went back").await;
         restarted.lock("a", TIMEOUT).await.unwrap_err();
-        restarted.stop().await;
+        let _ = restarted.stop().await;
 
         // The operator accepts lower tokens.
         let records = KeyRange::prefix("steadfast/restored/");
@@ -168,7 +168,7 @@ fn restore_ends_watches_and_sessions_and_blocks_restarted_nodes() {
         let restarted = builder(&servers, SESSION_TTL).start().await.unwrap();
         let lower = restarted.lock("a", TIMEOUT).await.unwrap();
         assert!(lower.token() < guard.token());
-        restarted.stop().await;
+        let _ = restarted.stop().await;
     });
 }
 
@@ -216,7 +216,7 @@ fn running_node_continues_with_higher_tokens_after_a_safe_restore() {
         assert!(system.lock("a", TIMEOUT).await.unwrap().token() > guard.token());
         let ready = system.ready().await;
         assert!(ready.ok, "{ready:?}");
-        system.stop().await;
+        let _ = system.stop().await;
     });
 }
 

@@ -113,7 +113,7 @@ fn node_is_not_ready_while_the_cluster_is_full() {
         free_space(&servers, &store).await;
         let ready = system.ready().await;
         assert!(ready.ok, "{ready:?}");
-        system.stop().await;
+        let _ = system.stop().await;
     });
 }
 
@@ -123,9 +123,9 @@ fn full_store_admits_its_own_cluster_and_refuses_another() {
         let server = small();
         let shop = configured([&server], "cluster = 'shop'").actors::<Account>();
         let mail = configured([&server], "cluster = 'mail'").actors::<Account>();
-        shop.clone().start().await.unwrap().stop().await;
+        let _ = shop.clone().start().await.unwrap().stop().await;
         fill(&connect(&node(), [&server])).await;
-        shop.start().await.unwrap().stop().await;
+        let _ = shop.start().await.unwrap().stop().await;
         let error = format!("{:?}", mail.start().await.unwrap_err());
         assert!(error.contains("of cluster `shop`"), "{error}");
     });
@@ -159,7 +159,7 @@ fn history_above_half_of_the_quota_is_reported_once_until_it_is_compacted() {
             let revision = store.put("state", "").await.unwrap();
             defragment(&server, revision).await;
         }
-        system.stop().await;
+        let _ = system.stop().await;
     });
 }
 

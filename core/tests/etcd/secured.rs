@@ -145,7 +145,7 @@ fn configured_credentials_authenticate_and_are_never_shown() {
         for secret in [name, PASSWORD] {
             assert!(!shown.contains(secret), "{shown}");
         }
-        assert!(system.stop().await);
+        system.stop().await.unwrap();
     });
 }
 
@@ -266,7 +266,7 @@ fn configured_certificates_authenticate_both_sides() {
             "[etcd_tls]\nauthority = {authority:?}\ncertificate = {certificate:?}\nkey = {key:?}"
         );
         let system = configured([&server], &files).start().await.unwrap();
-        assert!(system.stop().await);
+        system.stop().await.unwrap();
         let other = format!("start_limit_ms = 500\n{files}\ndomain = 'other.test'");
         configured([&server], &other).start().await.unwrap_err();
     });

@@ -48,18 +48,18 @@ fn second_cluster_is_refused_until_the_operator_changes_the_owner() {
                 assert!(error.contains(part), "{error}");
             }
             assert_eq!(deposit(&system, 1).await, balance);
-            assert!(system.stop().await);
+            system.stop().await.unwrap();
         }
 
         let operator = connect(&node(), [&server]);
         operator.delete(KeyRange::key(OWNER)).await.unwrap();
         let renamed = mail.start().await.unwrap();
         assert_eq!(deposit(&renamed, 1).await, 3);
-        assert!(renamed.stop().await);
+        renamed.stop().await.unwrap();
 
         shop.clone().start().await.unwrap_err();
         operator.put(OWNER, "*").await.unwrap();
-        assert!(shop.start().await.unwrap().stop().await);
+        shop.start().await.unwrap().stop().await.unwrap();
     });
 }
 
@@ -78,10 +78,10 @@ fn cluster_without_children_shares_locks_with_another() {
         for mail in [earlier, later] {
             let locked = mail.lock("archive", Duration::from_millis(200)).await;
             assert!(matches!(locked, Err(SystemError::Lock(_))), "{locked:?}");
-            mail.stop().await;
+            let _ = mail.stop().await;
         }
         assert_eq!(deposit(&shop, 1).await, 1);
-        shop.stop().await;
+        let _ = shop.stop().await;
     });
 }
 
@@ -120,7 +120,7 @@ fn clusters_with_different_prefixes_share_no_keys() {
             assert!(entry.key.starts_with(b"app/"), "{}", entry.key);
         }
         for (system, _guard) in running {
-            system.stop().await;
+            let _ = system.stop().await;
         }
     });
 }

@@ -261,7 +261,7 @@ async fn check_end(
         // A stop kills a tree that a fault delays beyond `stop_limit`.
         if let Err(error) = System::ended(&system).await {
             runtime.fact(Scope::NoAccident.complaint(KEEPS_RUNNING, &topic, error));
-        } else if System::stop(&system).await != result.is_ok() {
+        } else if System::stop(&system).await.is_ok() != result.is_ok() {
             let detail = format!("`stop` contradicts `run`, which returned {returned}");
             runtime.fact(Scope::Always.complaint(STOP_IS_COMPLETE, &topic, detail));
         }

@@ -49,6 +49,6 @@ async fn main() -> ActorResult {
     println!("lamp: {:?}", lamp.ask(OrderMessage::Stage).await?);
     println!("alice: {}", alice.ask(AccountMessage::Balance).await?);
 
-    system.stop().await;
+    system.stop().await?;
     Ok(())
 }

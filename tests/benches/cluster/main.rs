@@ -136,7 +136,10 @@ async fn node(id: u32, nodes: Nodes) {
         .worker("stopped", stopped);
     let system = builder.start().await.unwrap();
     report::parent_done().await;
-    assert!(system.stop().await, "node {id} did not stop in time");
+    assert!(
+        system.stop().await.is_ok(),
+        "node {id} did not stop in time"
+    );
 }
 
 async fn loopback() {

@@ -104,7 +104,7 @@ fn stop_waits_for_saves_that_outlast_its_limit() {
         let database = world.shared_state::<Database>();
         call_all(&all[0], 0..20, || Request::Add(1)).await;
         database.table().save_latency = SECOND * 9;
-        assert!(all[0].stop().await);
+        all[0].stop().await.unwrap();
         assert!(
             database
                 .table()
@@ -140,7 +140,7 @@ fn saves_that_queue_for_one_slow_connection_lose_no_state_in_a_stop() {
         let database = world.shared_state::<Database>();
         call_all(&system, 0..200, || Request::Add(1)).await;
         database.table().save_latency = SECOND * 9;
-        assert!(system.stop().await);
+        system.stop().await.unwrap();
         let table = database.table();
         let saved = table.rows.values().filter(|row| row.state.is_some());
         assert_eq!(saved.count(), 200);
@@ -273,7 +273,10 @@ fn hung_saves_do_not_prolong_a_stop_for_each_queued_message() {
         for _ in 0..8 {
             account.send(Request::Add(1)).await?;
         }
-        assert_eq!(world.within(SECOND * 70, system.stop()).await, Some(false));
+        assert!(matches!(
+            world.within(SECOND * 70, system.stop()).await,
+            Some(Err(_))
+        ));
         Ok(())
     });
 }

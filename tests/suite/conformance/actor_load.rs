@@ -290,7 +290,7 @@ fn drain_and_stop_handle_the_messages_behind_bad_ones() {
         for job in jobs {
             clerk.send(job).await?;
         }
-        assert!(!world.system(NodeId(3)).await.stop().await);
+        assert!(world.system(NodeId(3)).await.stop().await.is_err());
         assert_eq!(handled(&world), [SECOND * 2, PACE]);
         assert!(!is_reported(&world, "without handling"));
         Ok(())

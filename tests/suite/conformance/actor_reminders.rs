@@ -279,7 +279,7 @@ fn failed_reminder_makes_a_stop_unclean_only_with_a_loss() {
             bell.call(bad).await?;
             bell.call(earlier()).await?;
             world.sleep(SECOND).await;
-            assert_eq!(system.stop().await, is_clean);
+            assert_eq!(system.stop().await.is_ok(), is_clean);
             assert!(is_reported(&world, "in the reminder \"bad\": requested"));
             Ok(())
         });

@@ -216,7 +216,7 @@ fn state_of_a_child_that_could_not_be_loaded_is_not_stored() {
             cluster.address("notes", "a").send(SECOND, ()).await?;
             cluster.restart_child("notes", "a", LIMIT).await?;
             cluster.address("notes", "a").send(SECOND, ()).await?;
-            assert!(!all[0].stop().await);
+            assert!(all[0].stop().await.is_err());
             assert!(is_reported(&world, "could not be loaded"));
             Ok(())
         });

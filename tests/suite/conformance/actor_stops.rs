@@ -171,7 +171,10 @@ fn busy_actor_sees_its_timers_and_signals_promptly() {
         let has_failed = || is_reported(&world, "the feed");
         assert!(world.until(SECOND * 2, has_failed).await);
         worker.call(Job::Tick).await?;
-        assert_eq!(world.within(SECOND, all[0].stop()).await, Some(true));
+        assert!(matches!(
+            world.within(SECOND, all[0].stop()).await,
+            Some(Ok(()))
+        ));
         Ok(())
     });
 }
@@ -188,7 +191,9 @@ fn cluster_and_spawned_actors_can_use_an_earlier_spawned_actor_while_they_stop()
             send_all(&worker, [sleep, Job::PayLocal, at_stop(Job::PayLocal)]).await;
         }
         // A second call must keep the order too.
-        assert_eq!(join_all([all[0].stop(), all[0].stop()]).await, [true; 2]);
+        for stopped in join_all([all[0].stop(), all[0].stop()]).await {
+            stopped.unwrap();
+        }
         assert_eq!(hooks(&world), ["New 0", "done 6", "done 4", "stop 4"]);
         Ok(())
     });
@@ -207,7 +212,9 @@ fn every_kind_of_process_can_use_a_cluster_actor_while_all_nodes_stop() {
         for worker in [in_cluster, all[2].spawn(Worker::default).await?] {
             send_all(&worker, [Job::Sleep(SECOND * 8), at_stop(Job::PayCluster)]).await;
         }
-        assert_eq!(join_all(all.iter().map(System::stop)).await, [true; 3]);
+        for stopped in join_all(all.iter().map(System::stop)).await {
+            stopped.unwrap();
+        }
         assert!(hooks(&world).contains(&"stop 3".to_owned()));
         Ok(())
     });
@@ -219,7 +226,9 @@ fn quorum_stays_for_a_backlog_and_a_chain_of_messages_to_itself() {
         let (all, worker) = on_first_node(&world).await?;
         send_all(&worker, vec![Job::Sleep(SECOND); 25]).await;
         worker.send(Job::Chain(80)).await?;
-        assert_eq!(join_all(all.iter().map(System::stop)).await, [true; 3]);
+        for stopped in join_all(all.iter().map(System::stop)).await {
+            stopped.unwrap();
+        }
         assert_eq!(hooks(&world), ["done 108"]);
         Ok(())
     });
@@ -243,7 +252,10 @@ fn stop_fails_if_any_kind_of_actor_loses_work() {
         all[0].actor::<Account>("a")?.call(Request::Add(5)).await?;
         let job = jobs[case / 3].clone();
         send_all(&workers[case % 3], [Job::Sleep(TENTH), job]).await;
-        assert_eq!(world.within(SECOND * 13, all[0].stop()).await, Some(false));
+        assert!(matches!(
+            world.within(SECOND * 13, all[0].stop()).await,
+            Some(Err(_))
+        ));
         assert!(hooks(&world).contains(&"stop 5".to_owned()));
         assert!(!world.incidents().is_empty());
         Ok(())
@@ -256,11 +268,11 @@ fn stop_that_ends_the_quorum_fails_if_another_node_loses_a_state() {
     test.run(async |world| {
         let (all, worker) = on_first_node(&world).await?;
         worker.send(Job::Sleep(HOUR)).await?;
-        assert!(all[2].stop().await);
+        all[2].stop().await.unwrap();
         if world.plan().seed == 1 {
             world.note("fault");
         }
-        assert!(!all[1].stop().await);
+        assert!(all[1].stop().await.is_err());
         Ok(())
     });
 }
@@ -276,7 +288,8 @@ fn awaited_checkpoints_are_progress_but_cannot_delay_a_stop_forever() {
             Job::Save(u32::MAX, TENTH / 20)
         };
         worker.send(job).await?;
-        assert_eq!(world.within(SECOND * 25, all[0].stop()).await, Some(ends));
+        let stopped = world.within(SECOND * 25, all[0].stop()).await;
+        assert_eq!(stopped.map(|result| result.is_ok()), Some(ends));
         Ok(())
     });
 }
@@ -286,7 +299,7 @@ fn stop_that_ends_the_quorum_is_clean_while_actors_are_activated() {
     let test = nodes("busy_suspension", 3).seeds(4..12);
     test.run_systems(async |world, all| {
         world.sleep(SECOND).await;
-        assert!(all[2].stop().await);
+        all[2].stop().await.unwrap();
         let activate = async |number: u64| {
             // The other node is suspended once the stopped voter has not responded for 2 seconds.
             let millis = 2_000 + world.plan().seed + number;
@@ -296,8 +309,8 @@ fn stop_that_ends_the_quorum_is_clean_while_actors_are_activated() {
                 .unwrap();
             drop(worker.within(TENTH).call(Job::Chain(0)).await);
         };
-        let (is_clean, _) = join(all[1].stop(), join_all((0..10).map(activate))).await;
-        assert!(is_clean, "{:?}", world.incidents());
+        let (stopped, _) = join(all[1].stop(), join_all((0..10).map(activate))).await;
+        assert!(stopped.is_ok(), "{:?}", world.incidents());
         Ok(())
     });
 }
@@ -349,7 +362,7 @@ fn supervised_actor_with_a_sender_and_linked_actor_stop_without_a_loss() {
             world.sleep(TENTH).await;
             all[0].stop().await
         };
-        assert!(tokio::join!(biased; sender, stop).1);
+        tokio::join!(biased; sender, stop).1?;
         assert_eq!(hooks(&world), [format!("done {sent}"), "done 1".to_owned()]);
         Ok(())
     });
@@ -374,13 +387,13 @@ fn actors_of_a_suspended_node_can_use_each_other_and_resume_with_the_quorum() {
     test.run(async |world| {
         let (all, worker) = on_first_node(&world).await?;
         worker.call(at_stop(Job::PayCluster)).await?;
-        assert!(all[2].stop().await);
+        all[2].stop().await.unwrap();
         let account = |key| all[0].actor::<Account>(key);
         account("b")?.call(Request::Add(10)).await?;
         move_actor::<Account>(all[0].cluster()?, "b", 1).await?;
         account("b")?.send(Request::Sleep(SECOND * 5)).await?;
         account("b")?.send(Request::Pay("a".into())).await?;
-        assert!(all[1].stop().await);
+        all[1].stop().await.unwrap();
         assert!(hooks(&world).contains(&"stop 11".to_owned()));
         world.note("fault");
         assert_eq!(account("a")?.call(Request::Add(0)).await?, 11);
@@ -396,7 +409,8 @@ fn drain_that_cuts_off_messages_to_itself_fails_but_a_later_stop_succeeds() {
         worker.send(Job::Burst(3_000)).await?;
         let drained = all[1].cluster()?.drain(NodeId(1), HOUR).await;
         assert_matches!(drained, Err(ChildError::HandoverFailed(_)));
-        assert!(all[2].stop().await && all[1].stop().await);
+        all[2].stop().await?;
+        all[1].stop().await?;
         Ok(())
     });
 }

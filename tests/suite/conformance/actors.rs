@@ -341,7 +341,7 @@ fn actors_that_message_each_other_or_themselves_during_a_stop_keep_their_states(
         for (from, to) in [("a", "b"), ("b", "a"), ("c", "c"), ("d", "inactive")] {
             account(from)?.send(Request::Pay(to.into())).await?;
         }
-        assert!(all[0].stop().await);
+        all[0].stop().await.unwrap();
         world.sleep(SECOND).await;
         let keys = ["a", "b", "c", "d", "inactive"];
         for (key, balance) in keys.into_iter().zip([100, 100, 100, 90, 10]) {

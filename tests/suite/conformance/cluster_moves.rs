@@ -379,10 +379,10 @@ fn node_that_cannot_decode_a_state_leaves_the_child_to_one_that_can() {
     test.run_systems(async |_, all| {
         let cluster = all[1].cluster()?;
         open::<New>(cluster, 60).await?;
-        assert!(all[0].stop().await);
+        all[0].stop().await.unwrap();
         assert_balances(cluster, 60, 100).await?;
         assert!(has_incident(&all[2], "can decode its state").await);
-        assert!(all[2].stop().await);
+        all[2].stop().await.unwrap();
         for name in (0..60).map(|number| number.to_string()) {
             let again = cluster.start_child(ACCOUNTS, name, LIMIT, New::Plain(0));
             assert_matches!(again.await, Err(ChildError::AlreadyStarted(_)));
@@ -435,7 +435,7 @@ fn concurrent_sends_arrive_in_order_during_a_move() {
         world.sleep(TENTH * 2).await;
         world.shared_state::<AtomicBool>().store(true, Relaxed);
         world.sleep(TENTH).await;
-        assert!(all[0].stop().await);
+        all[0].stop().await.unwrap();
         world.sleep(SECOND * 3).await;
         let handled = world.shared_state::<SharedLog<usize>>().take();
         assert_eq!(handled, Vec::from_iter(0..200));
@@ -452,7 +452,7 @@ fn children_that_message_each_other_or_themselves_during_a_stop_keep_their_state
             let from = cluster.address(ACCOUNTS, from);
             from.send(LIMIT, Request::Pay(to.into())).await?;
         }
-        assert!(all[0].stop().await);
+        all[0].stop().await.unwrap();
         world.sleep(SECOND).await;
         for (number, balance) in [100, 100, 100, 90, 110].into_iter().enumerate() {
             assert_eq!(add(cluster, number, 0).await?, balance, "account {number}");
@@ -494,7 +494,10 @@ fn remove_and_stop(keeps_running: bool) {
             cluster.stop_child(ACCOUNTS, "6", SECOND * 5).await?;
             assert!(world.until(SECOND, || count_on(cluster, 4) == 0).await);
         }
-        assert_eq!(world.within(SECOND, all[3].stop()).await, Some(true));
+        assert!(matches!(
+            world.within(SECOND, all[3].stop()).await,
+            Some(Ok(()))
+        ));
         assert!(!has_incident(&all[3], "not handed over").await);
         assert_balances(cluster, 6, 100).await
     });
@@ -517,7 +520,7 @@ fn stopping_all_voters_one_by_one_keeps_all_states() {
     test.run_systems(async |world, all| {
         open::<usize>(all[0].cluster()?, 12).await?;
         for system in &all {
-            assert!(system.stop().await, "{system:?}");
+            assert!(system.stop().await.is_ok(), "{system:?}");
             world.sleep(SECOND).await;
         }
         world.note("fault");
@@ -548,7 +551,7 @@ fn growing_states_are_handed_over_when_the_store_is_full() {
         for number in 0..12 {
             add(cluster, number, 5_000).await?;
         }
-        assert!(all[0].stop().await);
+        all[0].stop().await.unwrap();
         assert_balances(cluster, 12, 5_100).await?;
         world.note("fault");
         assert!(world.until(LIMIT, || count_on(cluster, 1) > 0).await);
@@ -566,7 +569,7 @@ fn child_that_drains_a_backlog_for_longer_than_the_stop_limit_keeps_its_state() 
             child.send(LIMIT, Request::Work).await?;
         }
         let started_at = world.time();
-        assert!(all[0].stop().await);
+        all[0].stop().await.unwrap();
         assert!(world.time() - started_at > all[0].config().stop_limit * 2);
         assert_balances(cluster, 1, 350).await
     });
@@ -581,7 +584,7 @@ fn stuck_child_fails_the_stop_and_its_unhandled_messages_are_reported() {
         for request in [Request::Hang, Request::Work, Request::Work] {
             stuck.send(LIMIT, request).await?;
         }
-        assert!(!all[0].stop().await);
+        assert!(all[0].stop().await.is_err());
         assert!(has_incident(&all[0], "without handling 2 messages").await);
         assert_balances(cluster, 1, 100).await
     });
@@ -593,7 +596,7 @@ fn leader_whose_removal_would_end_the_quorum_stays_the_leader() {
         let before = leader_of(&all[0]).unwrap();
         let follower = &all[before.0 as usize % 3];
         let other = &all[(before.0 as usize + 1) % 3];
-        other.stop().await;
+        let _ = other.stop().await;
         let error = follower.remove_node(before.0).await.unwrap_err();
         assert_contains(error, "without a quorum");
         assert_eq!(leader_of(follower), Some(before));

@@ -40,7 +40,7 @@ const RECIPE: &str = "semaphore";
 ///     assert!(uploads.try_acquire(2).await.is_err());
 ///     permits.release().await?;
 ///
-///     system.stop().await;
+///     system.stop().await?;
 ///     Ok(())
 /// }
 /// ```

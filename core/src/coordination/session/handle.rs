@@ -68,7 +68,7 @@ impl Drop for CloseOnDrop {
 ///     session.close().await?;
 ///     assert!(!guard.is_held());
 ///
-///     system.stop().await;
+///     system.stop().await?;
 ///     Ok(())
 /// }
 /// ```

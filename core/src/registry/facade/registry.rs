@@ -65,7 +65,7 @@ use crate::supervision::{ChildSpec, SupervisorRef};
 ///     assert_eq!(registry.whereis("services", "mailer")?, Some(entry.process));
 ///     assert_eq!(registry.whereis("services", "printer")?, None);
 ///
-///     system.stop().await;
+///     system.stop().await?;
 ///     Ok(())
 /// }
 /// ```

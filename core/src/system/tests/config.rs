@@ -59,7 +59,7 @@ fn data_directory_that_starts_with_a_tilde_is_reported() {
             let system = builder.start_on(&node).await.unwrap();
             let incidents = system.status().await.incidents;
             assert_eq!(incidents.len(), expected, "{incidents:?}");
-            assert!(system.stop().await);
+            system.stop().await.unwrap();
         });
     }
 }
@@ -68,7 +68,7 @@ fn data_directory_that_starts_with_a_tilde_is_reported() {
 async fn node_with_actors_starts_with_a_stop_limit_of_zero() {
     let config = toml::from_str("stop_limit_ms = 0").unwrap();
     let builder = System::from_config(config).actors::<Idle>();
-    builder.start().await.unwrap().stop().await;
+    let _ = builder.start().await.unwrap().stop().await;
 }
 
 #[test]
@@ -256,7 +256,7 @@ fn memory_store_logs_a_warning_with_actors_peers_or_a_data_directory() {
         let lines = Log::capture(tracing::Level::WARN, "steadfast", |_| {
             run(0, async |node| {
                 let system = builder.start_on(&node).await.unwrap();
-                assert!(system.stop().await);
+                system.stop().await.unwrap();
             });
         });
         let events: Vec<_> = lines.iter().map(|line| &*line.fields["event"]).collect();

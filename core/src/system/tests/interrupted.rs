@@ -202,6 +202,6 @@ fn failed_start_stops_spawned_actors_before_the_cluster_and_leaves_the_node_usab
         let system = builder.start_on(&node).await.unwrap();
         assert_eq!(node.stopping().limit(), None);
         ping(&system).await.unwrap();
-        assert!(system.stop().await);
+        system.stop().await.unwrap();
     });
 }

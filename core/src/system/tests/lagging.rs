@@ -175,7 +175,7 @@ fn stopping_host_releases_a_child_that_its_view_does_not_show() {
         run(0, async |node| {
             let fixture = Fixture::start(&node, conflicts, false).await;
             let assigned = fixture.assign_unseen().await;
-            assert!(fixture.system.stop().await);
+            fixture.system.stop().await.unwrap();
             assert_ne!(fixture.record(UNSEEN).await, assigned, "{conflicts}");
         });
     }
@@ -201,7 +201,7 @@ fn stopping_host_releases_a_child_that_was_assigned_again_after_its_exit() {
     run(0, async |node| {
         let fixture = Fixture::start(&node, 0, false).await;
         let assigned = fixture.assign_again().await;
-        assert!(fixture.system.stop().await);
+        fixture.system.stop().await.unwrap();
         assert_ne!(fixture.record(SEEN).await, assigned);
     });
 }
@@ -214,7 +214,7 @@ fn stop_is_bounded_if_a_release_keeps_failing() {
         fixture.faults.is_full.store(true, Ordering::Relaxed);
         let limit = fixture.system.config().stop_limit * 2;
         let stopped = timeout(node.runtime(), limit, fixture.system.stop()).await;
-        assert_eq!(stopped.ok(), Some(true));
+        stopped.unwrap().unwrap();
         assert_eq!(fixture.record(SEEN).await, assigned);
     });
 }
@@ -230,7 +230,7 @@ fn stopping_host_releases_a_child_although_its_view_never_showed_the_host() {
         let fixture = Fixture::start(&node, 0, true).await;
         fixture.system.sleep(Duration::from_millis(100)).await;
         fixture.store.put(UNSEEN, assigned.clone()).await.unwrap();
-        assert!(fixture.system.stop().await);
+        fixture.system.stop().await.unwrap();
         assert_ne!(fixture.record(UNSEEN).await, assigned);
     });
 }

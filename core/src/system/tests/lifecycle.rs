@@ -17,7 +17,7 @@ async fn failing_worker_is_restarted_until_the_intensity_is_exceeded() {
     assert_contains(&error, "`app` gave up");
     assert_contains(&error, "no tea");
     assert_eq!(starts.load(Ordering::Relaxed), 4);
-    assert!(system.stop().await);
+    system.stop().await.unwrap();
 }
 
 #[tokio::test]
@@ -25,8 +25,7 @@ async fn run_succeeds_if_a_worker_that_traps_exits_awaits_the_stop() {
     async fn job(context: Context) -> Result<(), SystemError> {
         context.trap_exit(true);
         context.sleep(Duration::from_millis(50)).await;
-        context.system()?.stop().await;
-        Ok(())
+        context.system()?.stop().await
     }
     let builder = System::builder().worker("job", job);
     builder.run_until(pending()).await.unwrap();
@@ -39,7 +38,7 @@ async fn name_is_registered_until_the_node_stops() {
     let registry = system.registry().unwrap();
     let shop = await_shop(&system).await;
     assert_eq!(registry.whereis("shops", "tea").unwrap(), Some(shop));
-    assert!(system.stop().await);
+    system.stop().await.unwrap();
     assert_eq!(registry.whereis("shops", "tea").unwrap(), None);
 }
 
@@ -52,7 +51,7 @@ async fn missing_component_error_names_the_builder_method() {
     let error = system.registry().unwrap_err().to_string();
     let expected = "this system has no registry: add `.names(…)` to its builder";
     assert_eq!(error, expected);
-    system.stop().await;
+    let _ = system.stop().await;
 }
 
 #[tokio::test]
@@ -65,7 +64,7 @@ async fn lock_excludes_tasks_of_the_same_node() {
     let (released, second) = tokio::join!(first.release(), system.lock("archive", LIMIT));
     released.unwrap();
     assert!(second.unwrap().token() > token);
-    assert!(system.stop().await);
+    system.stop().await.unwrap();
 }
 
 #[tokio::test]
@@ -79,7 +78,7 @@ async fn singleton_starts_after_a_rejected_watch_although_no_record_changes() {
     let system = builder.start().await.unwrap();
     let address = system.cluster().unwrap().singleton("pong");
     address.call(LIMIT, Ping).await.unwrap();
-    assert!(system.stop().await);
+    system.stop().await.unwrap();
 }
 
 #[cfg(feature = "http")]
@@ -105,5 +104,5 @@ async fn filter_of_the_status_finds_a_child_beyond_the_listed_ones() {
         let listed = r#"{"name":"Zoë & co","node":1"#;
         assert_eq!(response.contains(listed), is_listed, "{query}");
     }
-    assert!(system.stop().await);
+    system.stop().await.unwrap();
 }

@@ -62,7 +62,7 @@ async fn cluster_is_bootstrapped_joined_reduced_and_restored() {
     second.remove_node(3).await.unwrap();
     wait_for_voters(&first, &[1, 2]).await;
     for system in [third, second, first] {
-        assert!(system.stop().await);
+        system.stop().await.unwrap();
     }
 
     let error = node(2, "1").start().await.unwrap_err();
@@ -90,7 +90,7 @@ async fn cluster_is_bootstrapped_joined_reduced_and_restored() {
         assert!(token > last_token, "{token} after {last_token}");
         last_token = token;
         held.release().await.unwrap();
-        assert!(system.stop().await);
+        system.stop().await.unwrap();
     }
 }
 
@@ -129,7 +129,7 @@ async fn three_nodes_share_names_and_locks_across_a_restart() {
             held.release().await.unwrap();
         }
         for system in systems {
-            assert!(system.stop().await);
+            system.stop().await.unwrap();
         }
     }
 }
@@ -140,7 +140,7 @@ async fn standalone_raft_store_survives_a_restart_and_is_not_abandoned() {
     let builder = System::builder().data(files.path());
     let system = builder.clone().raft().start().await.unwrap();
     system.store().unwrap().put("shop", "tea").await.unwrap();
-    assert!(system.stop().await);
+    system.stop().await.unwrap();
 
     let memory = with_store(builder.clone(), &StoreSettings::Memory {});
     let error = memory.store().start().await.unwrap_err().to_string();
@@ -148,5 +148,5 @@ async fn standalone_raft_store_survives_a_restart_and_is_not_abandoned() {
 
     let system = builder.raft().store().start().await.unwrap();
     assert!(system.store().unwrap().get("shop").await.unwrap().is_some());
-    assert!(system.stop().await);
+    system.stop().await.unwrap();
 }

@@ -294,7 +294,11 @@ impl Client {
     async fn restart_node(&mut self) -> Checked {
         let must_start = self.model.is_active || self.model.is_local;
         self.model.stop();
-        expect_eq!("a stop is orderly", self.running.system.stop().await, true)?;
+        expect_matches!(
+            "a stop is orderly",
+            self.running.system.stop().await,
+            Ok(())
+        )?;
         let store = Store::new(self.store.clone());
         self.running = Running::start(&self.world, store, self.model.is_local).await?;
         if must_start {

@@ -356,7 +356,7 @@ impl Client {
                 let is_clean = matches!(case.trouble, Trouble::Slow(_));
                 expect_eq!(
                     "the result of a stop",
-                    self.nodes[&source].0.stop().await,
+                    self.nodes[&source].0.stop().await.is_ok(),
                     is_clean
                 )?;
             }

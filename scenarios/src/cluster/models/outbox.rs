@@ -89,7 +89,7 @@ pub(super) async fn check(world: &World, rng: &mut Rng) -> Checked {
         let has_lost = outcome == Stopped && (index == first || index == sender);
         expect_eq!(
             "the result of a stop",
-            systems[index].stop().await,
+            systems[index].stop().await.is_ok(),
             !has_lost
         )?;
         let is_own = index == sender;

@@ -299,7 +299,8 @@ impl Script {
         }
         if let Ending::WorkerStops { traps_exits } = self.ending {
             context.trap_exit(traps_exits);
-            system.stop().await;
+            // Discarded: the model checks the result of the run, which includes this one.
+            let _ = system.stop().await;
         } else if self.ending != Ending::Return {
             pending::<()>().await;
         }

@@ -114,7 +114,7 @@ fn expect_no_process(node: &Node) -> Checked {
 }
 
 async fn stop_idle(system: System) -> Checked {
-    expect_eq!("an idle system stops cleanly", system.stop().await, true)?;
+    expect_matches!("an idle system stops cleanly", system.stop().await, Ok(()))?;
     expect_no_process(system.node())
 }
 

@@ -164,11 +164,12 @@ async fn start_and_stop(
         Either::Right((ended, _)) => ended,
     };
     let limit = system.config().stop_limit;
-    let (is_clean, (_, losses)) = join(system.stop(), stop_within(&system, limit)).await;
+    let (stopped, (_, losses)) = join(system.stop(), stop_within(&system, limit)).await;
+    let is_clean = stopped.is_ok();
     expect_eq!("concurrent stops have one result", is_clean, losses.is_ok())?;
     expect_eq!(
         "a repeated stop has the same result",
-        system.stop().await,
+        system.stop().await.is_ok(),
         is_clean
     )?;
     expect_eq!(

@@ -175,7 +175,7 @@ async fn stop_all(
             let delay = spread * rng.between(0, 100) as u32 / 100 * u32::from(!is_first);
             async move {
                 world.sleep(delay).await;
-                system.stop().await
+                system.stop().await.is_ok()
             }
         });
         is_clean &= !join_all(stops).await.contains(&false);

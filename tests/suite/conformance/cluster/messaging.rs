@@ -211,7 +211,7 @@ fn cast_just_before_a_graceful_stop_is_not_reported_as_failed() {
         to.send(LIMIT, increment()).await?;
         to.cast(LIMIT, increment()).await?;
         let sender = world.system(NodeId(1)).await;
-        sender.stop().await;
+        sender.stop().await?;
         let third = world.system(NodeId(3)).await;
         let to = third.cluster()?.address("names", "waits-2");
         assert_eq!(to.call(LIMIT, Request::Count).await?, 2);

@@ -49,7 +49,7 @@ async fn nodes_without_peers_share_the_names_in_their_store() {
     assert_held(second.registry().unwrap(), "billing").await;
     assert!(duplicate.contains("its own `id`"), "{duplicate}");
     for system in [first, second, server] {
-        assert!(system.stop().await);
+        system.stop().await.unwrap();
     }
 }
 

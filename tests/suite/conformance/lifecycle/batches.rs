@@ -38,7 +38,7 @@ fn concurrent_activations_and_moves_share_their_messages() {
         let leader = leader_of(&all[0]);
         let follower = if leader == Some(NodeId(3)) { 1 } else { 2 };
         Traffic::take();
-        assert!(all[follower].stop().await);
+        all[follower].stop().await.expect("the stop loses nothing");
         call_all(&all[0], || Job::Read, 2).await?;
         let [messages, bytes] = Traffic::take();
         assert!(messages < ACTORS / 2, "{messages} messages");
@@ -55,7 +55,7 @@ fn large_batches_with_outdated_members_store_every_checkpoint() {
         call_all(&all[0], || Job::Add, 1).await?;
         all[0].cluster()?.drain(NodeId(3), LIMIT).await?;
         call_all(&all[0], || Job::Checkpoint, 2).await?;
-        assert!(all[1].stop().await);
+        all[1].stop().await.expect("the stop loses nothing");
         call_all(&all[0], || Job::Read, 2).await
     });
 }

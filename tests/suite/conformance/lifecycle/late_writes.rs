@@ -98,8 +98,8 @@ fn release_that_times_out_and_arrives_late_does_not_cause_two_instances() {
         assert!(!world.until(SECOND, || instances.count() > 1).await);
 
         faulty.stall_watches(false);
-        assert!(first.stop().await);
-        assert!(second.stop().await);
+        first.stop().await.unwrap();
+        second.stop().await.unwrap();
         Ok(())
     });
 }

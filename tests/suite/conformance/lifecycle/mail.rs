@@ -98,7 +98,9 @@ fn sends_of_a_failed_start_outlast_a_stop_of_all_nodes() {
     let test = counters_once("suspended_mail", 3).fault_on_note(CRASH, Target::All, SECOND);
     test.run_systems(async |world, all| {
         failing_counter(&world, &all[0]).await?;
-        assert_eq!(join_all(all.iter().map(System::stop)).await, [true; 3]);
+        for stopped in join_all(all.iter().map(System::stop)).await {
+            stopped.unwrap();
+        }
         script_starts(&world, &[1, 2, 3], Start::Succeeds);
         world.note("fault");
         world.sleep(SECOND * 2).await;

@@ -54,7 +54,8 @@ fn stop_of_the_cluster_a_second_after_a_restart_is_clean() {
         for job in [Job::Sleep(TENTH * 5), Job::Call("a".into()), Job::Add] {
             local.send(job).await?;
         }
-        assert_eq!(join(first.stop(), second.stop()).await, (true, true));
+        let (first, second) = join(first.stop(), second.stop()).await;
+        first.and(second)?;
         Ok(())
     });
 }
@@ -66,7 +67,10 @@ fn actor_of_a_removed_node_can_call_an_inactive_actor_while_it_stops() {
         caller.send(Job::Sleep(SECOND * 2)).await?;
         caller.send(Job::Call("inactive".into())).await?;
         all[0].remove_node(3).await?;
-        assert_eq!(world.within(SECOND * 4, all[2].stop()).await, Some(true));
+        assert!(matches!(
+            world.within(SECOND * 4, all[2].stop()).await,
+            Some(Ok(()))
+        ));
         assert_eq!(caller.call(Job::Read).await?.count, 3);
         let callee = all[0].actor::<Counter>("inactive")?;
         assert_eq!(callee.call(Job::Read).await?.count, 1);
@@ -131,8 +135,8 @@ async fn shrink_to_one_node(world: World) -> Result<(), TestError> {
             all[0].cluster()?.drain(NodeId(node), LIMIT).await?;
             all[0].remove_node(node).await?;
             let stop = all[node as usize - 1].stop();
-            let is_clean = world.within(SECOND * 2, stop).await;
-            assert_eq!(is_clean, Some(true), "node {node}");
+            let stopped = world.within(SECOND * 2, stop).await;
+            assert!(matches!(stopped, Some(Ok(()))), "node {node}: {stopped:?}");
             world.sleep(SECOND).await;
         }
         is_done.store(true, Relaxed);
@@ -169,7 +173,7 @@ fn candidates_with_long_sessions_stop_cleanly_one_by_one() {
     test.run_systems(async |world, all| {
         // The last node has no quorum, so it cannot revoke its lease.
         for system in &all {
-            assert!(system.stop().await, "{system:?}");
+            assert!(system.stop().await.is_ok(), "{system:?}");
             world.sleep(SECOND).await;
         }
         Ok(())
@@ -190,7 +194,7 @@ fn messages_that_a_stop_drops_with_the_mailbox_of_a_worker_are_reported() {
         })
     });
     test.run(async |world| {
-        assert!(world.system(NodeId(1)).await.stop().await);
+        world.system(NodeId(1)).await.stop().await.unwrap();
         assert!(is_reported(&world, "without handling 1 message"));
         let report = "agent` stopped without handling 2 messages";
         assert!(is_reported(&world, report));

@@ -31,9 +31,9 @@ fn last_of_two_voters_waits_beyond_its_stop_limit_for_a_handover() {
     voters(assertion, "slow_host", 2, Vec::new()).run_systems(async |world, all| {
         queue_backlog(&all[0]).await?;
         let began_at = world.time();
-        assert!(all[1].stop().await);
+        all[1].stop().await.unwrap();
         assert!(world.time() > began_at + all[1].config().stop_limit);
-        assert!(all[0].stop().await);
+        all[0].stop().await.unwrap();
         Ok(())
     });
 }
@@ -50,8 +50,8 @@ fn last_of_two_voters_stops_waiting_for_a_host_that_crashes_during_its_handover(
             world.note("fault");
         };
         // Without a quorum, the lease of the crashed host cannot expire.
-        let (is_clean, ()) = join(world.within(SECOND * 30, all[1].stop()), crash).await;
-        assert_eq!(is_clean, Some(false));
+        let (stopped, ()) = join(world.within(SECOND * 30, all[1].stop()), crash).await;
+        assert!(matches!(stopped, Some(Err(_))), "{stopped:?}");
         assert!(is_reported(&world, "its view has stalled"));
         // The first node needs this voter to start again.
         world.note("fault");
@@ -71,7 +71,10 @@ fn stopping_voter_ends_the_suspension_once_a_restart_restores_the_majority() {
         world.note("fault");
         world.sleep(SECOND * 3).await;
         // Both limits end before the backlog does.
-        assert_eq!(world.within(SECOND * 10, all[1].stop()).await, Some(true));
+        assert!(matches!(
+            world.within(SECOND * 10, all[1].stop()).await,
+            Some(Ok(()))
+        ));
         assert_eq!(idle.within(SECOND * 5).call(Job::Read).await?.count, 1);
         let busy = all[0].actor::<Counter>("busy")?.within(SECOND * 20);
         assert_eq!(busy.call(Job::Read).await?.count, 21);
@@ -96,7 +99,10 @@ fn removed_node_whose_replica_lists_it_as_a_voter_does_not_suspend_the_hosts() {
         assert!(all[2].raft()?.status().unwrap().voters.contains(&NodeId(3)));
         // The second partition would fail its probes, and end in time for the write of a suspension.
         world.note("fault");
-        assert_eq!(world.within(SECOND * 2, all[2].stop()).await, Some(true));
+        assert!(matches!(
+            world.within(SECOND * 2, all[2].stop()).await,
+            Some(Ok(()))
+        ));
         world.sleep(SECOND * 5).await;
         assert_eq!(counter.within(SECOND).call(Job::Read).await?.count, 1);
         Ok(())

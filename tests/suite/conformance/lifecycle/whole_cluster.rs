@@ -72,7 +72,7 @@ async fn stop_in_conversation(
     let spread = [2 * delay, 4 * delay, SECOND / 2, 5 * SECOND][key.below(4) as usize];
     let stops = (0..).zip(&all).map(async |(index, system)| {
         world.sleep(spread.mul_f64(key.with(index).unit())).await;
-        system.stop().await
+        system.stop().await.is_ok()
     });
     let is_clean = !join_all(stops).await.contains(&false);
     Ok((is_clean, world.time() - began_at))
@@ -117,9 +117,10 @@ fn last_voter_waits_for_an_election_if_the_leader_is_lost() {
                 && world.until(60 * SECOND, is_elected).await
         };
         world.note("fault");
-        let (has_waited, is_clean) = join(awaits_election, voter.stop()).await;
+        let (has_waited, stopped) = join(awaits_election, voter.stop()).await;
         assert!(has_waited, "the run reaches no slow election");
-        assert!(is_clean && host.stop().await);
+        stopped?;
+        host.stop().await?;
         Ok(())
     });
 }
@@ -132,7 +133,7 @@ fn host_that_stops_during_a_slow_election_does_not_leave_its_lease_to_expire() {
         let leader = all[0].raft()?.status().unwrap().leader;
         all.retain(|system| Some(system.config().id) != leader);
         world.note("fault");
-        assert!(all[0].stop().await);
+        all[0].stop().await.unwrap();
         let store = all[1].store()?.within(60 * SECOND);
         let hosts = store.read(Read::new(KeyRange::prefix("steadfast-cluster/hosts/")));
         assert_eq!(hosts.await?.entries.len(), 4);
@@ -177,7 +178,9 @@ fn actors_that_send_to_each_other_after_their_mailboxes_have_closed_do_not_deadl
             let (work, route) = (3 * SECOND, vec![other]);
             relay.send(Job::Relay { work, route }).await?;
         }
-        assert_eq!(join_all(all.iter().map(System::stop)).await, [true; 3]);
+        for stopped in join_all(all.iter().map(System::stop)).await {
+            stopped.unwrap();
+        }
         world.sleep_until(RESTART_AT + 2 * SECOND).await;
         let relay = world.system(NodeId(1)).await.actor::<Counter>("0")?;
         assert_eq!(relay.call(Job::Read).await?.count, 2);

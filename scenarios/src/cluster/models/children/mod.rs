@@ -106,7 +106,7 @@ impl Client {
             && let Some((_, system)) = self.nodes.remove(&id)
         {
             let stop = promptly(&self.world, "a stop", ms(1_000), system.stop());
-            expect_eq!("a stop is orderly", stop.await?, true)?;
+            expect_eq!("a stop is orderly", stop.await?.is_ok(), true)?;
             self.model.running.remove(&id);
         }
         self.model.rebalance();

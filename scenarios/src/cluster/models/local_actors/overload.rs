@@ -213,5 +213,5 @@ pub(super) async fn check(world: &World, node: &Node, rng: &mut Rng) -> Checked 
         )?;
         world.sleep(RECOVERY).await;
     }
-    expect_eq!("a stop is orderly", system.stop().await, true)
+    expect_matches!("a stop is orderly", system.stop().await, Ok(()))
 }

@@ -7,7 +7,7 @@ use steadfast_sim::World;
 
 use super::super::puppet::{MESSAGES_MAX, Puppet, Step};
 use crate::common::Rng;
-use crate::common::model::{Checked, expect_emitted, expect_eq, ms};
+use crate::common::model::{Checked, expect_emitted, expect_eq, expect_matches, ms};
 
 const LISTED_MAX: usize = ActorsStatus::LISTED_MAX;
 /// The first samples that find a mailbox full for 10 s, and a handler unchanged for 30 s.
@@ -100,5 +100,5 @@ pub(super) async fn check(world: &World, node: &Node, rng: &mut Rng) -> Checked 
         types.first().map(|ty| ty.running),
         Some(0)
     )?;
-    expect_eq!("a stop is orderly", system.stop().await, true)
+    expect_matches!("a stop is orderly", system.stop().await, Ok(()))
 }

@@ -243,7 +243,7 @@ pub(super) async fn check(world: &World, node: &Node, rng: &mut Rng) -> Checked 
     let incidents = usize::from(lost > 0) + usize::from(expected.is_killed);
     expect_emitted(world, incidents, "reported the actor ");
     if case.request == Request::Address {
-        expect_eq!("a later stop is orderly", system.stop().await, true)?;
+        expect_matches!("a later stop is orderly", system.stop().await, Ok(()))?;
     }
     Ok(())
 }

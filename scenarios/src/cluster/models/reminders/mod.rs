@@ -485,7 +485,7 @@ async fn run(world: World, context: Context) -> Checked {
     }
     // The hosts need the store for their stops.
     for (_, system) in Handles::<System>::running(&world).split_off(1) {
-        expect_matches!("a stop is orderly", system.stop().await, true)?;
+        expect_matches!("a stop is orderly", system.stop().await, Ok(()))?;
     }
     Ok(())
 }

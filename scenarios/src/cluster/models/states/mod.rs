@@ -114,7 +114,7 @@ impl Client {
                     self.passivate(&child.name).await?;
                 }
             }
-            expect_eq!("a stop is orderly", self.systems[1].stop().await, true)?;
+            expect_matches!("a stop is orderly", self.systems[1].stop().await, Ok(()))?;
             self.model.adoption = Adoption::All;
             self.systems[1] = self.start_node(1).await?;
             return Ok(());
@@ -129,7 +129,7 @@ impl Client {
             }
         }
         for system in &self.systems {
-            expect_eq!("a stop is orderly", system.stop().await, true)?;
+            expect_matches!("a stop is orderly", system.stop().await, Ok(()))?;
         }
         let adoption = rng.one_of(&[Adoption::None, Adoption::FirstNode, Adoption::All]);
         self.model.adoption = self.model.adoption.max(adoption);
@@ -564,7 +564,7 @@ async fn run(world: World, context: Context) -> Checked {
         client.compare().await?;
     }
     for system in &client.systems {
-        expect_eq!("a stop is orderly", system.stop().await, true)?;
+        expect_matches!("a stop is orderly", system.stop().await, Ok(()))?;
     }
     Ok(())
 }

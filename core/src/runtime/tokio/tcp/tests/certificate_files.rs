@@ -190,5 +190,5 @@ async fn expiring_and_unusable_certificates_appear_in_the_status_until_they_are_
     root.install(directory.path(), ONE, &[renewed.pem(), issued[1].clone()]);
     let status = status_with(&system, 2, 0).await;
     assert!(status.certificate.unwrap().expires_at > end);
-    assert!(system.stop().await);
+    system.stop().await.unwrap();
 }
