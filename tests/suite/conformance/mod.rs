@@ -7,9 +7,9 @@
 //! (`cases_on_threads!`). A case that no macro lists is reported as dead code.
 //!
 //! Each module covers the module of `steadfast` with the same name, except that `tasks`,
-//! `distributed_registry`, `cluster_moves`, `successor_names` and `encodings` cover parts of
-//! `supervision`, `registry` and `cluster`. `lifecycle` covers starts, handovers and stops across
-//! them. `harness` runs the cases.
+//! `distributed_registry`, `cluster_moves`, `successor_names`, `encodings`, `layouts` and
+//! `shared_etcd` cover parts of `supervision`, `registry`, `cluster` and `system`. `lifecycle` covers
+//! starts, handovers and stops across them. `harness` runs the cases.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -28,10 +28,12 @@ mod coordination;
 mod distributed_registry;
 mod encodings;
 mod harness;
+mod layouts;
 mod lifecycle;
 mod membership;
 mod process;
 mod registry;
+mod shared_etcd;
 mod successor_names;
 mod supervision;
 mod tasks;
