@@ -14,5 +14,6 @@ mod real_processes;
 mod registry_traces;
 mod seeds;
 mod stable_traces;
+mod standard_error;
 mod supervision_traces;
 mod tidy;

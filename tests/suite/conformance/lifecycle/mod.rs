@@ -4,6 +4,7 @@
 mod batches;
 mod lagging;
 mod late_writes;
+mod losses;
 mod mail;
 mod planned_stops;
 mod requests;
