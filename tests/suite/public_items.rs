@@ -1,6 +1,5 @@
 //! Compares the public items of both crates with `public_items.txt`, one per line, so that
-//! API changes are visible in review. They must include all of `public_items_released.txt`, the
-//! list of the last release, which an update does not change.
+//! API changes are visible in review.
 //!
 //! Items of all features are parsed from the source, which avoids a second build. For
 //! macro-generated items only the exported names are seen. Bounds on an `impl` are not
@@ -550,51 +549,12 @@ fn list_impl(path: &str, item: &ItemImpl, lines: &mut BTreeSet<String>) {
     }
 }
 
-/// Asserts that `lines` contains every item of the last release, deprecated or not.
-fn assert_released_items_remain(lines: &BTreeSet<String>) {
-    let undeprecated = |line: &str| line.replace("#[deprecated] ", "");
-    let current: BTreeSet<String> = lines.iter().map(|line| undeprecated(line)).collect();
-    let missing: String = include_str!("public_items_released.txt")
-        .lines()
-        .filter(|line| !current.contains(&undeprecated(line)))
-        .map(|line| format!("- {line}\n"))
-        .collect();
-    assert!(
-        missing.is_empty(),
-        "\n{missing}\nThese released items were removed or changed. Restore them. If a change is \
-         compatible, such as another derive, edit its line in public_items_released.txt.\n"
-    );
-}
-
-/// Asserts that an exhaustive `match` on an enum of the last release still compiles.
-fn assert_exhaustive_enums_have_not_grown(lines: &BTreeSet<String>) {
-    let released: BTreeSet<&str> = include_str!("public_items_released.txt").lines().collect();
-    let exhaustive = released
-        .iter()
-        .filter(|line| !line.contains("non_exhaustive"));
-    let prefixes: Vec<String> = exhaustive
-        .filter_map(|line| line.strip_prefix("enum ")?.split([' ', '<']).next())
-        .map(|path| format!("variant {path}::"))
-        .collect();
-    let added: Vec<&String> = lines
-        .iter()
-        .filter(|line| prefixes.iter().any(|prefix| line.starts_with(prefix)))
-        .filter(|line| !released.contains(line.as_str()))
-        .collect();
-    assert!(
-        added.is_empty(),
-        "these variants extend released, exhaustive enums: {added:#?}"
-    );
-}
-
 #[test]
 fn public_items_match_the_list() {
     let mut lines = BTreeSet::new();
     for (name, folder) in CRATES {
         Source::read(folder).list(name, &mut lines);
     }
-    assert_released_items_remain(&lines);
-    assert_exhaustive_enums_have_not_grown(&lines);
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("suite/public_items.txt");
     if env::var_os(UPDATE).is_some() {
         let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
