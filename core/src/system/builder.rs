@@ -40,8 +40,6 @@ pub(super) const APPLICATION: &str = "app";
 enum StoreChoice {
     /// The configuration, or a method that names an engine.
     Explicit,
-    /// Like `Explicit`, and [`SystemBuilder::store`] was called afterwards.
-    Kept,
     /// [`SystemBuilder::store`]. The engine follows the other settings.
     Inferred,
 }
@@ -155,7 +153,7 @@ impl SystemBuilder {
         self.infer_store()
     }
 
-    /// Sets this node's data directory.
+    /// Sets this node's data directory, in which its [`store`](Self::store) is kept.
     pub fn data(mut self, directory: impl Into<PathBuf>) -> Self {
         self.config.data = Some(directory.into());
         self.infer_store()
@@ -206,14 +204,14 @@ impl SystemBuilder {
         self
     }
 
-    /// Adds a store for locks, elections and other coordination, unless one is configured. It is
-    /// replicated across the cluster, or in memory for a standalone node, regardless of the order
-    /// of the builder's calls. For a durable store on a standalone node, use [`raft`](Self::raft).
+    /// Adds a store for locks, elections and other coordination, unless one is configured.
+    ///
+    /// It is kept in the [`data`](Self::data) directory and replicated across the cluster, which
+    /// requires the `raft` feature. Only a standalone node without a data directory keeps it in
+    /// memory. The order of the builder's calls does not matter.
     pub fn store(mut self) -> Self {
         if self.config.store.is_none() {
             self.store_choice = StoreChoice::Inferred;
-        } else if self.store_choice == StoreChoice::Explicit {
-            self.store_choice = StoreChoice::Kept;
         }
         self.infer_store()
     }
@@ -222,7 +220,7 @@ impl SystemBuilder {
         if self.store_choice != StoreChoice::Inferred {
             return self;
         }
-        let is_durable = self.config.data.is_some() && !self.actor_types.is_empty();
+        let is_durable = self.config.data.is_some();
         let is_alone = self.config.peers.is_empty() && self.nodes.is_empty();
         self.config.store = match self.config.start {
             StartMode::Found if self.store.is_some() => None,
@@ -337,8 +335,7 @@ impl SystemBuilder {
 
     /// Lets this node run the [cluster actors](ClusterActor) of type `A`; see [`System::actor`].
     /// Enables [`messaging`](Self::messaging), and adds a [`store`](Self::store) unless one is
-    /// configured. On a standalone node, that is in memory unless there is a [`data`](Self::data)
-    /// directory.
+    /// configured.
     pub fn actors<A: ClusterActor>(self) -> Self {
         self.actors_with(ActorType::<A>::new())
     }
@@ -346,7 +343,7 @@ impl SystemBuilder {
     /// Like [`actors`](Self::actors), with other settings.
     pub fn actors_with<A: ClusterActor>(mut self, settings: ActorType<A>) -> Self {
         self.actor_types.push(settings.into_adder());
-        self.messaging().store_unless_configured().infer_store()
+        self.messaging().store_unless_configured()
     }
 
     /// Returns `true` if the node runs cluster actors.
@@ -462,10 +459,11 @@ impl SystemBuilder {
         }
         self.config.validate_components()?;
         self.validate_messaging()?;
-        if self.store_choice == StoreChoice::Kept && self.store.is_none() {
+        if self.store.is_none() {
             store_checks::refuse_unused_raft_data(node, &self.config).await?;
         }
         let store = self.store.take().map(|make| make(node));
+        store_checks::refuse_unshared_store(&self.config, store.as_ref(), cluster.len())?;
         let election = match &self.config.store {
             Some(StoreSettings::Raft { election, .. }) => *election,
             Some(_) | None => Duration::ZERO,
@@ -482,7 +480,7 @@ impl SystemBuilder {
                 claimed.map_err(|error| SystemError::start("store", error))?;
             }
             let has_actors = !self.actor_types.is_empty();
-            store_checks::warn(node, &self.config, store, cluster.len(), has_actors);
+            store_checks::warn(node, &self.config, store, has_actors);
         }
         let cluster = self.messaging.as_ref().map(|spec| {
             let registry = components.registry.clone();

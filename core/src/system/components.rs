@@ -9,7 +9,7 @@ use super::error::SystemError;
 #[cfg(feature = "raft")]
 use super::identity;
 use super::lifecycle::Parts;
-use super::{etcd, status, store_checks};
+use super::{etcd, status};
 use crate::coordination::{Coordinator, CoordinatorOptions};
 #[cfg(feature = "raft")]
 use crate::membership::MembershipConfig;
@@ -65,7 +65,6 @@ impl Components {
         let has_store = store.is_some() || config.store.is_some();
         let sources = status::sources(node, config, has_store, supervisor.clone());
         node.set_extension(Arc::<Sources>::downgrade(&sources));
-        store_checks::report_unexpanded_paths(node, config);
         let mut components = Self {
             supervisor,
             coordinator: None,
@@ -316,17 +315,20 @@ impl Components {
                 Ok(EtcdStore::connect(clock, members, EtcdOptions::default()))
             }
             #[cfg(not(feature = "raft"))]
-            StoreSettings::Raft { .. } => Err(missing("raft")),
+            StoreSettings::Raft { .. } => Err(missing(
+                "raft",
+                ", which keeps it in the directory `data` and replicates it across `peers`",
+            )),
             #[cfg(not(feature = "etcd"))]
-            StoreSettings::Etcd { .. } => Err(missing("etcd")),
+            StoreSettings::Etcd { .. } => Err(missing("etcd", "")),
         }
     }
 }
 
 /// Returns the error for a store whose feature is not enabled.
 #[cfg(not(all(feature = "raft", feature = "etcd")))]
-fn missing(feature: &str) -> SystemError {
-    let problem = format!("needs the feature `{feature}` of the package `steadfast`");
+fn missing(feature: &str, purpose: &str) -> SystemError {
+    let problem = format!("needs the feature `{feature}` of the package `steadfast`{purpose}");
     SystemError::Config {
         field: "store",
         problem: problem.into(),

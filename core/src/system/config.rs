@@ -1,7 +1,7 @@
 //! The serializable configuration of a node.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize};
@@ -55,6 +55,10 @@ pub struct SystemConfig {
     pub tls: Option<TlsSettings>,
     /// This node's data directory. Required for a replicated store.
     pub data: Option<PathBuf>,
+    /// Whether the node starts although the file system of `data` has no file locks. Nothing then
+    /// keeps a second operating-system process from corrupting the files. Defaults to `false`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allow_unlocked_data: bool,
     /// The cluster-wide registry scopes, each with `unique` names or `duplicate` names
     /// (groups). They take precedence over scopes of the same name in `registry`.
     pub scopes: BTreeMap<Label, Keys>,
@@ -64,6 +68,10 @@ pub struct SystemConfig {
     pub registry: Option<RegistryConfig>,
     /// The store for locks, elections and other coordination. Disabled by default.
     pub store: Option<StoreSettings>,
+    /// Whether a node with peers starts although its store is in memory. Each node then has its
+    /// own locks, leaders and singletons. Defaults to `false`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allow_unshared_store: bool,
     /// The prefix of all keys if the store is etcd, such as `shop/`. Clusters with different
     /// prefixes can share one etcd. Empty by default.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -125,9 +133,11 @@ impl Default for SystemConfig {
             listen: None,
             tls: None,
             data: None,
+            allow_unlocked_data: false,
             scopes: BTreeMap::new(),
             registry: None,
             store: None,
+            allow_unshared_store: false,
             etcd_prefix: String::new(),
             etcd_user: None,
             etcd_password: None,
@@ -221,8 +231,27 @@ impl SystemConfig {
         } else if self.session_ttl.is_zero() {
             Some(("session_ttl_ms", "must not be zero".to_owned()))
         } else {
-            self.store_problem().or_else(|| credentials::problem(self))
+            self.unexpanded_path()
+                .or_else(|| self.store_problem())
+                .or_else(|| credentials::problem(self))
         })
+    }
+
+    /// Returns the problem if a path starts with `~`. Only a shell expands that, so the node would
+    /// find its files only while it is started in the same working directory.
+    fn unexpanded_path(&self) -> Option<(&'static str, String)> {
+        for (field, path) in [("data", &self.data), ("control", &self.control)] {
+            let Some(path) = path else { continue };
+            if path.as_os_str().as_encoded_bytes().starts_with(b"~") {
+                let literal = Path::new(".").join(path);
+                let problem = format!(
+                    "is {path:?}, but `~` is not expanded: use an absolute path, or write \
+                     {literal:?} for a directory of that name in the working directory"
+                );
+                return Some((field, problem));
+            }
+        }
+        None
     }
 
     const fn is_replicated(&self) -> bool {

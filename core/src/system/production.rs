@@ -92,6 +92,9 @@ async fn node(config: &SystemConfig) -> Result<Node, SystemError> {
     if let Some(directory) = &config.data {
         builder = builder.storage(directory);
     }
+    if config.allow_unlocked_data {
+        builder = builder.allow_unlocked_data();
+    }
     if let Some(own) = config.peers.get(&config.id) {
         builder = builder.tcp_network(network(config, own).await?);
     }

@@ -1,10 +1,7 @@
 //! Checks at startup that the store suits the node's other settings.
 
-use std::path::PathBuf;
-
 use super::config::{StoreSettings, SystemConfig};
 use super::error::SystemError;
-use crate::failure::Severity;
 use crate::process::Node;
 use crate::runtime::Storage as _;
 use crate::store::{EngineKind, Store};
@@ -12,13 +9,14 @@ use crate::telemetry;
 
 /// Fails if the data directory holds a Raft store, but another engine is configured.
 ///
-/// In earlier releases, `SystemBuilder::store` replaces that engine with Raft. An upgraded node
-/// would abandon the data, and share no locks with the nodes that still run such a release.
+/// The node would abandon the data, issue its fencing tokens again, and share no locks with the
+/// nodes that still use Raft.
 pub(super) async fn refuse_unused_raft_data(
     node: &Node,
     config: &SystemConfig,
 ) -> Result<(), SystemError> {
-    if config.data.is_none() || matches!(config.store, Some(StoreSettings::Raft { .. })) {
+    let has_other_engine = !matches!(config.store, None | Some(StoreSettings::Raft { .. }));
+    if config.data.is_none() || !has_other_engine {
         return Ok(());
     }
     let files = node.runtime().list("store/").await;
@@ -34,46 +32,40 @@ pub(super) async fn refuse_unused_raft_data(
     })
 }
 
-/// Logs the settings under which the store keeps or shares less than they suggest. They are not
-/// incidents, because tests and examples choose them on purpose.
-pub(super) fn warn(
-    node: &Node,
+/// Fails if a node of a cluster with several `nodes` would have a store of its own. `supplied` is
+/// the store that the application has made, if any.
+pub(super) fn refuse_unshared_store(
     config: &SystemConfig,
-    store: &Store,
+    supplied: Option<&Store>,
     nodes: usize,
-    has_actors: bool,
-) {
+) -> Result<(), SystemError> {
+    let is_in_memory = match supplied {
+        Some(store) => store.engine_kind() == EngineKind::Local,
+        None => matches!(config.store, Some(StoreSettings::Memory {})),
+    };
+    if !is_in_memory || nodes == 1 || config.allow_unshared_store {
+        return Ok(());
+    }
+    Err(SystemError::Config {
+        field: "store",
+        problem: "is in memory, so the node's locks, elections and cluster children would not \
+                  exclude those of its peers: select `raft` or `etcd`, or set \
+                  `allow_unshared_store = true`"
+            .into(),
+    })
+}
+
+/// Logs the settings under which the store keeps less than they suggest. They are not incidents,
+/// because tests and examples choose them on purpose.
+pub(super) fn warn(node: &Node, config: &SystemConfig, store: &Store, has_actors: bool) {
     let runtime = node.runtime();
     let is_in_memory = store.engine_kind() == EngineKind::Local;
     if is_in_memory && has_actors {
         telemetry::system::checkpoints_in_memory(runtime);
     }
-    if is_in_memory && nodes > 1 {
-        telemetry::system::store_not_shared(runtime);
-    }
     if let Some(data) = &config.data
         && (is_in_memory || store.engine_kind() == EngineKind::Etcd)
     {
         telemetry::system::data_unused(runtime, data, store.kind());
-    }
-}
-
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "the setting `{field}` is {path:?}, but `~` is not expanded, so it names a directory in the \
-     working directory: stop the node, move any files, and use an absolute path"
-)]
-struct UnexpandedPath {
-    field: &'static str,
-    path: PathBuf,
-}
-
-/// Reports the paths that start with `~`. They stay valid, because a node may have data there.
-pub(super) fn report_unexpanded_paths(node: &Node, config: &SystemConfig) {
-    for (field, path) in [("data", &config.data), ("control", &config.control)] {
-        if let Some(path) = path.clone().filter(|path| path.starts_with("~")) {
-            let warning = UnexpandedPath { field, path };
-            node.failure(warning).report(Severity::Warning);
-        }
     }
 }

@@ -32,16 +32,8 @@ pub(crate) fn checkpoints_in_memory(runtime: &AnyRuntime) {
     let source = Source::of(runtime);
     emit!(source warn "system.checkpoints_in_memory"
         what = "the store is in memory, so a restart loses the checkpoints of actors, and resets \
-                the fencing tokens that a `CheckpointStore` compares: use `.raft()` with a data \
-                directory, or etcd");
-}
-
-/// Logs that a node with peers has an in-memory store.
-pub(crate) fn store_not_shared(runtime: &AnyRuntime) {
-    let source = Source::of(runtime);
-    emit!(source warn "system.store_not_shared"
-        what = "the store is in memory, so its locks, elections and cluster children do not \
-                exclude those of other nodes: use Raft or etcd");
+                the fencing tokens that a `CheckpointStore` compares: set a data \
+                directory, or use etcd");
 }
 
 /// Logs that the store keeps nothing in the node's data directory.

@@ -109,7 +109,6 @@ macro_rules! event_table {
             "actor.error_dropped" "warn, when `count` for the type reaches a power of two" "path error count";
             "system.started" "info" "cluster address data parts version took_ms";
             "system.checkpoints_in_memory" "warn" "what";
-            "system.store_not_shared" "warn" "what";
             "system.data_unused" "warn" "data engine what";
             "system.store_usage_unknown" "warn" "error what";
             "system.stopping" "info";

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-use super::claim::{ClaimError, holder};
+use super::claim::{ClaimError, FileLocks, holder};
 use super::clock::TokioClock;
 use super::incarnation;
 use super::local::LocalNetwork;
@@ -34,6 +34,7 @@ pub struct TokioBuilder {
     incarnation: Option<Incarnation>,
     observer: Option<EventObserver>,
     storage: Option<PathBuf>,
+    file_locks: FileLocks,
     network: NetworkConfig,
     own_thread: Option<bool>,
 }
@@ -97,6 +98,7 @@ impl TokioBuilder {
             incarnation: None,
             observer: None,
             storage: None,
+            file_locks: FileLocks::Required,
             network: NetworkConfig::Local(LocalNetwork::new()),
             own_thread: None,
         }
@@ -134,6 +136,13 @@ impl TokioBuilder {
     /// another runtime has opened the directory.
     pub fn storage(mut self, directory: impl Into<PathBuf>) -> Self {
         self.storage = Some(directory.into());
+        self
+    }
+
+    /// Accepts a [storage](Self::storage) directory on a file system without file locks, which is
+    /// otherwise an error. Nothing then keeps a second runtime from corrupting the files.
+    pub const fn allow_unlocked_data(mut self) -> Self {
+        self.file_locks = FileLocks::Optional;
         self
     }
 
@@ -188,7 +197,7 @@ impl TokioBuilder {
             None => None,
             Some(directory) => {
                 let nonce = entropy.stream().next_u64();
-                let opened = Directory::open(directory, nonce, handle.clone());
+                let opened = Directory::open(directory, nonce, self.file_locks, handle.clone());
                 let directory = directory.clone();
                 Some(opened.map_err(|error| match error {
                     ClaimError::InUse { process } => {

@@ -16,7 +16,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use super::log;
 use crate::sync::Mutex;
 
 /// The lock file, which records the last holder. Its name is not a valid
@@ -33,6 +32,34 @@ const RELOCK_ATTEMPTS: usize = 5;
 
 /// The delay between attempts.
 const RETRY_DELAY: Duration = Duration::from_millis(10);
+
+/// The treatment of a file system that does not support file locks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum FileLocks {
+    /// Its directories cannot be claimed.
+    Required,
+    /// Only the contents of the lock file identify the holder there.
+    Optional,
+}
+
+impl FileLocks {
+    /// Returns whether an attempt to lock a file lets the caller use the directory.
+    fn admit(self, attempt: Result<(), TryLockError>) -> io::Result<bool> {
+        match attempt {
+            Ok(()) => Ok(true),
+            Err(TryLockError::WouldBlock) => Ok(false),
+            Err(TryLockError::Error(error)) if error.kind() != io::ErrorKind::Unsupported => {
+                Err(error)
+            }
+            Err(TryLockError::Error(_)) if self == Self::Optional => Ok(true),
+            Err(TryLockError::Error(_)) => Err(io::Error::new(
+                io::ErrorKind::Unsupported,
+                "its file system has no file locks, so a second operating-system process could \
+                 corrupt the files: use another file system, or set `allow_unlocked_data = true`",
+            )),
+        }
+    }
+}
 
 /// The file lock, held by running operations.
 pub(super) struct Lock(File);
@@ -64,6 +91,7 @@ pub(super) struct Claim {
     root: PathBuf,
     /// The contents of the lock file while this runtime is its last holder.
     holder_id: String,
+    file_locks: FileLocks,
     state: Mutex<State>,
     running: AtomicUsize,
 }
@@ -87,14 +115,18 @@ impl From<io::Error> for ClaimError {
 
 impl Claim {
     /// Claims a directory. `nonce` must be unique to this claim.
-    pub(super) fn take(root: &Path, nonce: u64) -> Result<Arc<Self>, ClaimError> {
+    pub(super) fn take(
+        root: &Path,
+        nonce: u64,
+        file_locks: FileLocks,
+    ) -> Result<Arc<Self>, ClaimError> {
         let mut file = super::storage::private_file()
             .read(true)
             .write(true)
             .create(true)
             .truncate(false)
             .open(root.join(FILE))?;
-        if !lock(&file, ATTEMPTS)? {
+        if !lock(&file, ATTEMPTS, file_locks)? {
             let process = content(&mut file)
                 .ok()
                 .and_then(|holder_id| process_of(&holder_id));
@@ -112,6 +144,7 @@ impl Claim {
         Ok(Arc::new(Self {
             root: root.to_owned(),
             holder_id,
+            file_locks,
             state: Mutex::new(state),
             running: AtomicUsize::new(0),
         }))
@@ -142,7 +175,7 @@ impl Claim {
         let path = self.root.join(FILE);
         let opened = OpenOptions::new().read(true).write(true).open(path);
         let mut file = opened.map_err(|error| self.lost(&error.to_string()))?;
-        let free = lock(&file, RELOCK_ATTEMPTS)?;
+        let free = lock(&file, RELOCK_ATTEMPTS, self.file_locks)?;
         let holder_id = content(&mut file)?;
         if free && holder_id == self.holder_id {
             return Ok(Lock(file));
@@ -202,21 +235,13 @@ impl Drop for ActivityGuard {
     clippy::disallowed_methods,
     reason = "the operating system sends no notification when a lock is released"
 )]
-fn lock(file: &File, attempts: usize) -> io::Result<bool> {
+fn lock(file: &File, attempts: usize, file_locks: FileLocks) -> io::Result<bool> {
     for attempt in 0..attempts {
         if attempt > 0 {
             std::thread::sleep(RETRY_DELAY);
         }
-        match file.try_lock() {
-            Ok(()) => return Ok(true),
-            Err(TryLockError::WouldBlock) => {}
-            // Some file systems do not support locks. Only the lock file's contents
-            // identify the holder there.
-            Err(TryLockError::Error(error)) if error.kind() == io::ErrorKind::Unsupported => {
-                log!(warn "storage.unlocked" %error);
-                return Ok(true);
-            }
-            Err(TryLockError::Error(error)) => return Err(error),
+        if file_locks.admit(file.try_lock())? {
+            return Ok(true);
         }
     }
     Ok(false)
@@ -255,9 +280,22 @@ mod tests {
     const HELD: &str = "STEADFAST_TEST_HELD_DIRECTORY";
 
     #[test]
+    fn file_system_without_locks_is_refused_unless_they_are_optional() {
+        let failed = |kind: io::ErrorKind| Err(TryLockError::Error(kind.into()));
+        let refused = FileLocks::Required.admit(failed(io::ErrorKind::Unsupported));
+        let error = refused.unwrap_err().to_string();
+        assert!(error.contains("allow_unlocked_data"), "{error}");
+
+        let optional = FileLocks::Optional;
+        assert!(optional.admit(failed(io::ErrorKind::Unsupported)).unwrap());
+        assert!(!optional.admit(Err(TryLockError::WouldBlock)).unwrap());
+        assert!(optional.admit(failed(io::ErrorKind::Other)).is_err());
+    }
+
+    #[test]
     fn other_process_is_rejected_until_the_holder_crashes() {
         if let Some(root) = std::env::var_os(HELD) {
-            let claim = Claim::take(Path::new(&root), 1);
+            let claim = Claim::take(Path::new(&root), 1, FileLocks::Required);
             assert!(claim.is_ok());
             io::stdout().write_all(b"held\n").unwrap();
             // Block until killed.
@@ -276,17 +314,21 @@ mod tests {
         let lines = BufReader::new(holder.stdout.take().unwrap()).lines();
         let mut lines = lines.map(Result::unwrap);
         assert!(lines.any(|line| line.ends_with("held")));
-        let rejected = Claim::take(root.path(), 2).err().unwrap();
+        let rejected = Claim::take(root.path(), 2, FileLocks::Required)
+            .err()
+            .unwrap();
         assert!(matches!(rejected, ClaimError::InUse { process } if process == Some(holder.id())));
         holder.kill().unwrap();
         holder.wait().unwrap();
-        assert!(Claim::take(root.path(), 2).is_ok());
+        assert!(Claim::take(root.path(), 2, FileLocks::Required).is_ok());
     }
 
     #[test]
     fn running_operation_keeps_the_lock_after_close() {
         let root = tempfile::tempdir().unwrap();
-        let claim = Claim::take(root.path(), 1).ok().unwrap();
+        let claim = Claim::take(root.path(), 1, FileLocks::Required)
+            .ok()
+            .unwrap();
         let other = File::open(root.path().join(FILE)).unwrap();
         let operation = claim.enter().unwrap();
         claim.close();
@@ -298,7 +340,9 @@ mod tests {
     #[test]
     fn lock_is_reacquired_when_activity_resumes() {
         let root = tempfile::tempdir().unwrap();
-        let claim = Claim::take(root.path(), 1).ok().unwrap();
+        let claim = Claim::take(root.path(), 1, FileLocks::Required)
+            .ok()
+            .unwrap();
         let other = File::open(root.path().join(FILE)).unwrap();
         drop(ActivityGuard::new(&claim));
         other.try_lock().unwrap();

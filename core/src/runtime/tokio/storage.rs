@@ -16,7 +16,7 @@ use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
-use super::claim::{ActivityGuard, Claim, ClaimError};
+use super::claim::{ActivityGuard, Claim, ClaimError, FileLocks};
 use crate::runtime::{FileName, StorageError, StorageOperation};
 
 /// The number of lock stripes, which bounds concurrent file operations.
@@ -94,10 +94,15 @@ pub(super) struct Directory {
 impl Directory {
     /// Opens the directory for one runtime, creating it if necessary. `nonce` must be
     /// unique. `handle` provides the blocking thread pool.
-    pub(super) fn open(root: &Path, nonce: u64, handle: Handle) -> Result<Self, ClaimError> {
+    pub(super) fn open(
+        root: &Path,
+        nonce: u64,
+        file_locks: FileLocks,
+        handle: Handle,
+    ) -> Result<Self, ClaimError> {
         let root = create_private_directory(root, &mut sync_directory)?;
         Ok(Self {
-            claim: Claim::take(&root, nonce)?,
+            claim: Claim::take(&root, nonce, file_locks)?,
             root: root.into(),
             handle,
             stripes: (0..STRIPES).map(|_| Arc::default()).collect(),
@@ -371,7 +376,8 @@ mod tests {
         let top = tempfile::tempdir().unwrap();
         fs::set_permissions(top.path(), fs::Permissions::from_mode(0o755)).unwrap();
         let root = top.path().join("data/1");
-        let Ok(directory) = Directory::open(&root, 1, Handle::current()) else {
+        let Ok(directory) = Directory::open(&root, 1, FileLocks::Required, Handle::current())
+        else {
             panic!("cannot open {}", root.display());
         };
         let [log, vote] = ["log", "vote"].map(|name| FileName::new(name).unwrap());
@@ -413,7 +419,8 @@ mod tests {
     #[tokio::test]
     async fn list_includes_the_file_of_a_cancelled_replacement() {
         let root = tempfile::tempdir().unwrap();
-        let Ok(directory) = Directory::open(root.path(), 1, Handle::current()) else {
+        let Ok(directory) = Directory::open(root.path(), 1, FileLocks::Required, Handle::current())
+        else {
             panic!("cannot open {}", root.path().display());
         };
         let log = FileName::new("log").unwrap();

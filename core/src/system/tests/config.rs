@@ -52,13 +52,38 @@ fn http_port_is_read_with_and_without_quotes() {
 }
 
 #[test]
-fn data_directory_that_starts_with_a_tilde_is_reported() {
-    for (data, expected) in [("~/shop", 1), ("shop/~", 0)] {
+fn tilde_is_refused_only_at_the_start_of_a_path() {
+    let validate = |text: &str| toml::from_str::<SystemConfig>(text).unwrap().validate();
+    for text in [
+        "data = '~/shop'",
+        "data = '~ann'",
+        "control = '~/shop.sock'",
+    ] {
+        let error = validate(text).unwrap_err().to_string();
+        assert!(error.contains("`~` is not expanded"), "{text}: {error}");
+        assert!(error.contains("write \"./~"), "{text}: {error}");
+    }
+    for text in ["data = './~/shop'", "data = 'shop/~'"] {
+        validate(text).unwrap();
+    }
+}
+
+#[test]
+fn memory_store_with_peers_is_refused_unless_it_is_allowed() {
+    let memory = with_store(System::builder(), &StoreSettings::Memory {});
+    for builder in [memory, System::builder().store_from(custom_store)] {
+        let builder = builder.nodes([1, 2]);
         run(0, async |node| {
-            let builder = System::builder().data(data);
-            let system = builder.start_on(&node).await.unwrap();
-            let incidents = system.status().await.incidents;
-            assert_eq!(incidents.len(), expected, "{incidents:?}");
+            let error = builder
+                .clone()
+                .start_on(&node)
+                .await
+                .unwrap_err()
+                .to_string();
+            assert!(error.contains("allow_unshared_store"), "{error}");
+
+            let allowed = builder.configure(|config| config.allow_unshared_store = true);
+            let system = allowed.start_on(&node).await.unwrap();
             system.stop().await.unwrap();
         });
     }
@@ -141,13 +166,16 @@ fn invalid_settings_are_rejected_with_the_field_name() {
 }
 
 #[test]
-fn store_is_replicated_whether_peers_are_set_before_or_after_it() {
+fn store_is_raft_whether_peers_or_data_are_set_before_or_after_it() {
     let peers = [(1, "a:7100"), (2, "b:7100")];
     let join = |config: &mut SystemConfig| config.start = StartMode::Join;
     for builder in [
         System::builder().peers(peers).store(),
         System::builder().store().peers(peers),
         System::builder().store().nodes([1, 2]),
+        System::builder().data("data").store(),
+        System::builder().store().data("data"),
+        System::builder().data("data").singleton("pong", pong),
         System::builder().store().join(),
         System::builder().store().configure(join),
     ] {
@@ -241,7 +269,7 @@ fn registry_keeps_configured_settings_in_place_of_its_defaults() {
 }
 
 #[test]
-fn memory_store_logs_a_warning_with_actors_peers_or_a_data_directory() {
+fn memory_store_logs_a_warning_with_actors_or_a_data_directory() {
     let memory = || with_store(System::builder(), &StoreSettings::Memory {});
     let custom = System::builder().store_from(custom_store);
     let in_memory = "system.checkpoints_in_memory";
@@ -250,8 +278,7 @@ fn memory_store_logs_a_warning_with_actors_peers_or_a_data_directory() {
         (System::builder().data("data"), ""),
         (System::builder().actors::<Idle>(), in_memory),
         (custom.actors::<Idle>(), in_memory),
-        (System::builder().store().data("data"), "system.data_unused"),
-        (memory().nodes([1, 2]).store(), "system.store_not_shared"),
+        (memory().data("data"), "system.data_unused"),
     ] {
         let lines = Log::capture(tracing::Level::WARN, "steadfast", |_| {
             run(0, async |node| {

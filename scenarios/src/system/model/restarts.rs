@@ -83,13 +83,11 @@ impl Disk {
         let mut errors = settings.invalid();
         let is_raft = engine(&settings) == Some("raft");
         let abandons_data = self.cluster.is_some() && config.data.is_some();
-        if abandons_data && settings.keeps_engine && engine(&settings) == Some("local") {
+        let is_unshared = settings.cluster().len() > 1 && !config.allow_unshared_store;
+        if (abandons_data || is_unshared) && engine(&settings) == Some("local") {
             errors.push(Outcome::Config("store"));
         }
         if errors.is_empty() {
-            let paths = config.data.iter().chain(&config.control);
-            let unexpanded = paths.filter(|path| path.starts_with("~")).count();
-            expect_emitted(world, unexpanded, "reported the setting `");
             let is_repaired = is_raft && std::mem::take(&mut self.is_identity_lost);
             expect_emitted(world, is_repaired.into(), REPAIRED);
             if is_repaired {

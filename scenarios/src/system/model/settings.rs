@@ -1,6 +1,7 @@
 //! Random calls of the builder, and the configuration that its documentation derives from them.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 use steadfast::registry::consistent::ConsistentConfig;
 use steadfast::registry::{BackendConfig, Keys, MonitorConfig, RegistryConfig};
@@ -16,14 +17,14 @@ use super::application::Remote;
 use crate::common::Rng;
 use crate::common::model::{Checked, expect_eq, expect_matches, ms};
 
+const DATA_PATHS: [&str; 6] = ["data", "data", "data", "data/~", "./~/data", "~/data"];
+
 /// The model of a builder.
 #[derive(Debug, Default)]
 pub(super) struct Settings {
     pub(super) config: SystemConfig,
     nodes: BTreeSet<NodeId>,
     needs_store: bool,
-    /// Whether `store` was called after the last choice of an engine.
-    pub(super) keeps_engine: bool,
     pub(super) has_custom_store: bool,
     pub(super) has_messaging: bool,
     has_actors: bool,
@@ -42,6 +43,7 @@ fn change(config: &mut SystemConfig, rng: &mut Rng) {
         5 | 6 => config.quota_bytes = Some(rng.one_of(&[0, 1 << 16, 1 << 20, 1 << 31])),
         7 | 8 => config.snapshot_entries = Some(rng.one_of(&[0, 1, 5, 5])),
         9 | 10 => config.snapshot_bytes = Some(rng.one_of(&[0, 1, 2_000, 2_000])),
+        11 if rng.chance(0.5) => config.allow_unshared_store = true,
         11 => config.cluster = "shop".into(),
         12 => config.listen = Some("node:1".into()),
         13 => config.tls = Some(TlsSettings::Off),
@@ -91,7 +93,7 @@ impl Settings {
         }
         let config = &mut this.config;
         let is_alone = config.peers.is_empty() && this.nodes.is_empty();
-        let is_durable = config.data.is_some() && this.has_actors;
+        let is_durable = config.data.is_some();
         if config.store.is_none() && this.needs_store {
             config.store = match config.start {
                 StartMode::Found if this.has_custom_store => None,
@@ -109,10 +111,7 @@ impl Settings {
         custom: &Store,
     ) -> SystemBuilder {
         let kind = rng.between(0, 15);
-        if kind <= 4 {
-            self.needs_store = true;
-            self.keeps_engine = self.config.store.is_some();
-        }
+        self.needs_store |= kind <= 4;
         let config = &mut self.config;
         let store = match kind {
             0..=2 => return builder.store(),
@@ -150,7 +149,6 @@ impl Settings {
                 election: ms(400),
             }),
         };
-        self.keeps_engine &= config.store == store;
         config.store.clone_from(&store);
         builder.configure(|config| config.store = store)
     }
@@ -174,11 +172,13 @@ impl Settings {
                 self.nodes = nodes.clone().map(NodeId).collect();
                 builder.nodes(nodes)
             }
-            3..=5 => builder.data(&*config.data.insert(rng.one_of(&["data", "~/data"]).into())),
+            3..=5 => builder.data(&*config.data.insert(rng.one_of(&DATA_PATHS).into())),
             6 => {
                 config.id = NodeId(rng.one_of(&[1, 6]));
                 config.etcd_prefix = scope.into();
-                let control = config.control.insert(rng.one_of(&["a/~", "~/a"]).into());
+                let control = config
+                    .control
+                    .insert(rng.one_of(&["a/~", "a/~", "./~/a", "~/a"]).into());
                 builder
                     .id(config.id.0)
                     .etcd_prefix(scope)
@@ -231,7 +231,10 @@ impl Settings {
         let config = &self.config;
         let is_literal = |secret| serde_json::json!(secret).is_string();
         let (user, password) = (&config.etcd_user, &config.etcd_password);
+        let is_unexpanded = |path: &Option<PathBuf>| path.iter().any(|path| path.starts_with("~"));
         let mut rules = vec![
+            ("data", is_unexpanded(&config.data)),
+            ("control", is_unexpanded(&config.control)),
             ("start", config.start == StartMode::Join && !self.is_raft()),
             ("session_ttl_ms", config.session_ttl.is_zero()),
             ("quota_bytes", config.quota_bytes == Some(0)),
