@@ -1,12 +1,8 @@
-//! Warns when a release build includes the simulator.
-//!
-//! Cargo shows a build script's warnings only for path dependencies. To reach users of a git
-//! or registry dependency, the functions that build a runtime are also marked as deprecated.
-//! That warning is emitted in the user's own crate, at `#[tokio::main]`.
+//! Refuses a release build that includes the simulator.
 
 use std::ffi::OsString;
 
-/// Silences the warning, for release builds that are meant to run simulations.
+/// Allows a release build that is meant to run simulations.
 const ALLOW: &str = "STEADFAST_ALLOW_RELEASE_SIMULATOR";
 
 fn main() {
@@ -20,14 +16,12 @@ pub(crate) fn directives(var: impl Fn(&str) -> Option<OsString>) -> Vec<String> 
     let mut directives = vec![
         "rerun-if-changed=build.rs".to_owned(),
         format!("rerun-if-env-changed={ALLOW}"),
-        "rustc-check-cfg=cfg(simulator_in_release)".to_owned(),
     ];
     let is_release = var("PROFILE").is_some_and(|profile| profile == "release");
     let is_allowed = var(ALLOW).is_some_and(|value| !value.is_empty() && value != "0");
     if is_release && var("CARGO_CFG_MADSIM").is_some() && !is_allowed {
-        directives.push("rustc-cfg=simulator_in_release".to_owned());
         directives.push(format!(
-            "warning=this release build has `--cfg madsim`, so it links the simulator, \
+            "error=this release build has `--cfg madsim`, so it links the simulator, \
              which replaces libc's clock, random number and thread functions. For production, \
              build with `RUSTFLAGS= cargo build --release`. To run simulations in release mode, \
              set {ALLOW}=1."

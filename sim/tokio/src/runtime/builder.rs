@@ -104,11 +104,6 @@ impl Builder {
     /// Returns an error if a system call fails. Always fails on a simulated node, which
     /// already has a runtime: pass the test the async function that the new runtime would
     /// have run.
-    #[cfg_attr(
-        simulator_in_release,
-        deprecated = "this release build links the simulator: build for production with \
-                      `RUSTFLAGS=`, or set STEADFAST_ALLOW_RELEASE_SIMULATOR=1 for simulations"
-    )]
     #[track_caller]
     pub fn build(&mut self) -> io::Result<Runtime> {
         self.prepare()?.build().map(Runtime::from_tokio)
@@ -119,11 +114,6 @@ impl Builder {
     /// # Errors
     ///
     /// See [`build`](Self::build).
-    #[cfg_attr(
-        simulator_in_release,
-        deprecated = "this release build links the simulator: build for production with \
-                      `RUSTFLAGS=`, or set STEADFAST_ALLOW_RELEASE_SIMULATOR=1 for simulations"
-    )]
     #[track_caller]
     pub fn build_local(&mut self, options: LocalOptions) -> io::Result<LocalRuntime> {
         let runtime = self.prepare()?.build_local(options);

@@ -87,11 +87,6 @@ impl Runtime {
     /// # Errors
     ///
     /// See [`Builder::build`].
-    #[cfg_attr(
-        simulator_in_release,
-        deprecated = "this release build links the simulator: build for production with \
-                      `RUSTFLAGS=`, or set STEADFAST_ALLOW_RELEASE_SIMULATOR=1 for simulations"
-    )]
     #[track_caller]
     pub fn new() -> std::io::Result<Self> {
         let runtime = Builder::new_multi_thread().enable_all().prepare()?.build();
@@ -124,11 +119,6 @@ impl LocalRuntime {
     /// # Errors
     ///
     /// See [`Builder::build`].
-    #[cfg_attr(
-        simulator_in_release,
-        deprecated = "this release build links the simulator: build for production with \
-                      `RUSTFLAGS=`, or set STEADFAST_ALLOW_RELEASE_SIMULATOR=1 for simulations"
-    )]
     #[track_caller]
     pub fn new() -> std::io::Result<Self> {
         let mut builder = Builder::new_current_thread();
