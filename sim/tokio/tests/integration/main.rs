@@ -31,7 +31,7 @@ mod network;
 mod newest;
 mod node_limits;
 mod ownership;
-mod release_warning;
+mod release_build;
 mod reports;
 mod selects;
 mod streams;
