@@ -77,7 +77,7 @@ async fn account(_: Context, mut child: Child<Deposit, u64>) -> Result<u64, Exit
 }
 
 fn services(system: SystemBuilder) -> SystemBuilder {
-    let system = system.names("services").messaging();
+    let system = system.names("services").replicated_names().messaging();
     system.task(count_words).worker("greeter", greeter)
 }
 

@@ -249,11 +249,11 @@ fn registry_of_all_nodes_is_switched() {
         service.start(node);
     }
     service.await_health();
-    let switch = "-s 1.sock registry switch consistent";
+    let switch = "-s 1.sock registry switch replicated";
     service.run(switch).expect(4, "overrides");
-    service.succeeds("-s 2.sock registry show", "replicated");
+    service.succeeds("-s 2.sock registry show", "consistent");
     service.succeeds(&format!("{switch} --yes"), "all nodes use");
-    assert_eq!(service.query(2, "registry show")["backend"], "consistent");
+    assert_eq!(service.query(2, "registry show")["backend"], "replicated");
 }
 
 #[test]

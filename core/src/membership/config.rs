@@ -131,8 +131,9 @@ impl MembershipConfig {
         }
     }
 
-    /// Returns the deserialization defaults. The empty cluster name fails validation.
-    fn nameless() -> Self {
+    /// Returns the deserialization defaults. The empty cluster name fails validation, unless a
+    /// system replaces it with its own.
+    pub(crate) fn nameless() -> Self {
         Self::lan("")
     }
 

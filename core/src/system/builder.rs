@@ -20,8 +20,10 @@ use super::{etcd, store_checks};
 use crate::actor::{ActorType, AddActorType, ClusterActor};
 use crate::cluster::{Child, ChildType, Cluster, ClusterSpec, Limits, Message, Task};
 use crate::label::Label;
+use crate::membership::MembershipConfig;
 use crate::process::{Context, ExitReason, IntoExit, Node};
-use crate::registry::RegistryConfig;
+use crate::registry::replicated::ReplicatedConfig;
+use crate::registry::{BackendConfig, RegistryConfig};
 use crate::runtime::{Identity as _, Runtime};
 #[cfg(all(feature = "tokio", feature = "raft"))]
 use crate::store::ClusterId;
@@ -184,16 +186,29 @@ impl SystemBuilder {
     }
 
     /// Adds a cluster-wide registry scope in which each name has at most one holder.
+    ///
+    /// In a cluster, the registry is kept in the [`store`](Self::store), so that this also holds
+    /// during a partition. A node with peers and no store fails to start, unless it chooses
+    /// [`replicated_names`](Self::replicated_names).
     pub fn names(mut self, scope: impl Into<Label>) -> Self {
         self.config.scopes.insert(scope.into(), Keys::Unique);
         self
     }
 
     /// Adds a cluster-wide registry scope of process groups, in which a name can have any
-    /// number of holders.
+    /// number of holders. It is in the same registry as the [`names`](Self::names).
     pub fn groups(mut self, scope: impl Into<Label>) -> Self {
         self.config.scopes.insert(scope.into(), Keys::Duplicate);
         self
+    }
+
+    /// Selects the registry backend [`replicated`](BackendConfig::Replicated), which needs no store
+    /// and stays available during a partition. A name can then have a holder on each side of it.
+    /// Call it on all nodes of a cluster.
+    pub fn replicated_names(self) -> Self {
+        let backend =
+            BackendConfig::replicated(MembershipConfig::nameless(), ReplicatedConfig::default());
+        self.registry(RegistryConfig::new().backend(backend))
     }
 
     /// Adds a registry with the given configuration. Scopes that are already configured are

@@ -63,8 +63,9 @@ pub struct SystemConfig {
     /// (groups). They take precedence over scopes of the same name in `registry`.
     pub scopes: BTreeMap<Label, Keys>,
     /// Advanced registry settings. A registry is started if this is set or `scopes` is not
-    /// empty. In a cluster, the default `memory` backend is replaced by `replicated`, and
-    /// `consistent` uses the cluster's `store`. For node-local names, use `partitioned`.
+    /// empty. In a cluster, the default `memory` backend is replaced by `consistent`, which uses
+    /// the cluster's `store`. Without one, select `replicated`, or `partitioned` for node-local
+    /// names.
     pub registry: Option<RegistryConfig>,
     /// The store for locks, elections and other coordination. Disabled by default.
     pub store: Option<StoreSettings>,

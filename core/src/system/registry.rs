@@ -6,9 +6,11 @@ use super::components::Components;
 use super::config::SystemConfig;
 use super::error::SystemError;
 use crate::failure::Severity;
+use crate::label::Label;
 use crate::membership::MembershipConfig;
 use crate::process::Node;
 use crate::registry::backend::DefaultStore;
+use crate::registry::consistent::ConsistentConfig;
 use crate::registry::replicated::ReplicatedConfig;
 use crate::registry::{self, BackendConfig, Peers, StartRegistryError};
 use crate::runtime::{Identity as _, NodeId};
@@ -22,6 +24,49 @@ use crate::store::{EngineKind, Store};
 struct Overridden {
     configured: &'static str,
     chosen: &'static str,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the registry uses the backend replicated, like the rest of its cluster, so a name can have two \
+     holders in a partition: run `steadfastctl registry switch consistent`, or accept that with \
+     `replicated_names` on the builder"
+)]
+struct InheritedReplicated;
+
+/// Returns the backend of a node that has the setting `configured`. `seeds` is `None` if the node
+/// is standalone.
+fn complete(
+    configured: BackendConfig,
+    cluster: &Label,
+    seeds: Option<&BTreeSet<NodeId>>,
+) -> BackendConfig {
+    match (configured, seeds) {
+        (BackendConfig::Memory {}, Some(_)) => {
+            BackendConfig::consistent(ConsistentConfig::default())
+        }
+        // A standalone node has no peer to replicate to.
+        (BackendConfig::Replicated { membership, .. }, None) if membership.cluster.is_empty() => {
+            BackendConfig::memory()
+        }
+        (
+            BackendConfig::Replicated {
+                mut membership,
+                replication,
+            },
+            Some(seeds),
+        ) if membership.cluster.is_empty() => {
+            membership.cluster = cluster.clone();
+            if membership.seeds.is_empty() {
+                membership.seeds.extend(seeds);
+            }
+            BackendConfig::Replicated {
+                membership,
+                replication,
+            }
+        }
+        (configured, _) => configured,
+    }
 }
 
 impl Components {
@@ -44,9 +89,12 @@ impl Components {
         let has_peers = seeds.len() > 1 || config.joins(node.runtime().node());
         let members = MembershipConfig::lan(config.cluster.clone()).seeds(seeds.iter().copied());
         let replicated = BackendConfig::replicated(members, ReplicatedConfig::default());
-        if has_peers && settings.backend == BackendConfig::memory() {
-            settings.backend = replicated.clone();
-        }
+        let is_default = has_peers && settings.backend == BackendConfig::memory();
+        settings.backend = complete(
+            settings.backend,
+            &config.cluster,
+            has_peers.then_some(seeds),
+        );
         settings.validate().map_err(|error| failed(error.into()))?;
         let is_external = |store: &Store| is_supplied || store.engine_kind() == EngineKind::Etcd;
         let has_external_store = store.as_ref().is_some_and(is_external);
@@ -56,6 +104,16 @@ impl Components {
             EngineKind::Raft => is_supplied || has_peers,
             EngineKind::Etcd | EngineKind::Other => true,
         });
+        if is_default && shared.is_none() {
+            return Err(SystemError::Config {
+                field: "registry",
+                problem:
+                    "needs a `store` that the nodes share, so that a name has one holder: add \
+                          one with `.store()`, or select the backend `replicated`, under which a \
+                          name can have two holders in a partition, with `.replicated_names()`"
+                        .into(),
+            });
+        }
         let default_store = match &self.coordinator {
             _ if has_peers && shared.is_none() => DefaultStore::Missing,
             Some(coordinator) => DefaultStore::System(coordinator.store().clone(), cluster),
@@ -63,14 +121,15 @@ impl Components {
         };
         let shares_names =
             has_peers || matches!(settings.backend, BackendConfig::Consistent { .. });
-        let peers = shared.filter(|_| shares_names).map(|store| Peers {
+        let mut peers = shared.filter(|_| shares_names).map(|store| Peers {
             store,
             cluster: config.cluster.clone(),
             configured: settings.backend.clone(),
+            is_default,
             replicated: has_peers.then_some(replicated),
             members: Box::new(self.members(node, seeds.clone())),
         });
-        let backend = match &peers {
+        let backend = match &mut peers {
             Some(peers) => peers
                 .join(node.runtime(), config.start_limit)
                 .await
@@ -78,7 +137,9 @@ impl Components {
             None => settings.backend.clone(),
         };
         let (configured, chosen) = (settings.backend.kind(), backend.kind());
-        if configured != chosen {
+        if configured != chosen && is_default {
+            node.failure(InheritedReplicated).report(Severity::Warning);
+        } else if configured != chosen {
             node.failure(Overridden { configured, chosen })
                 .report(Severity::Warning);
         }

@@ -42,6 +42,7 @@ async fn replicated(server: &Server) -> (System, System) {
             .id(id)
             .peers(peers.clone())
             .names("s")
+            .replicated_names()
             .start()
     };
     tokio::try_join!(start(1), start(2)).unwrap()

@@ -8,6 +8,7 @@ use steadfast::cluster::ChildType;
 use steadfast::membership::MembershipConfig;
 use steadfast::process::FullPolicy;
 use steadfast::registry::consistent::ConsistentConfig;
+use steadfast::registry::replicated::ReplicatedConfig;
 use steadfast::registry::{BackendConfig, FailOver, MonitorConfig, RegistryConfig};
 use steadfast::{System, SystemBuilder, SystemConfig};
 use steadfast_sim::{Plan, SimRuntime};
@@ -73,15 +74,20 @@ fn registry(
             ConsistentConfig::default().ttl(Duration::from_secs(rng.one_of(&[4, 10])));
         session.retry = Duration::from_millis(rng.one_of(&[50, 250]));
         session.answer_limit = Duration::from_secs(rng.one_of(&[2, 4]));
-        BackendConfig::consistent(session)
+        if rng.chance(0.4) {
+            // The system replaces it with the default `consistent` backend.
+            BackendConfig::memory()
+        } else {
+            BackendConfig::consistent(session)
+        }
     } else if is_alone {
         options::local(&mut rng)
     } else if domain.has_resolver || rng.chance(0.6) {
         let members = MembershipConfig::lan(system.cluster.clone()).seeds(plan.topology.ids());
         BackendConfig::replicated(members, options::replicated(domain, &mut rng))
     } else {
-        // The system replaces it with the default `replicated` backend.
-        BackendConfig::memory()
+        // The system supplies the cluster name and the seeds.
+        BackendConfig::replicated(MembershipConfig::lan(""), ReplicatedConfig::default())
     })
 }
 

@@ -104,7 +104,7 @@ impl Nodes {
             config.start = StartMode::Join;
         }
         let builder = System::from_config(config).id(id).peers((1..).zip(peers));
-        let builder = builder.names("names").messaging();
+        let builder = builder.names("names").replicated_names().messaging();
         match &self.data {
             Some(data) => builder.data(data.join(id.to_string())),
             None => builder,

@@ -249,7 +249,13 @@ where
 #[test]
 fn plain_reply_with_a_variant_after_a_skipped_one_fails_with_the_remedy() {
     let test = one_run("skipped-reply", 20);
-    let test = test.system(|builder| builder.messaging().names("names").worker("bank", bank));
+    let test = test.system(|builder| {
+        builder
+            .messaging()
+            .names("names")
+            .replicated_names()
+            .worker("bank", bank)
+    });
     test.run(async |world| {
         systems(&world).await;
         for error in [
@@ -348,7 +354,10 @@ async fn server(context: Context) -> Result<(), SystemError> {
 #[test]
 fn named_replies_of_processes_and_tasks_are_exact_or_fail() {
     let test = one_run("replies", 20).system(|builder| {
-        let builder = builder.names("names").worker("server", server);
+        let builder = builder
+            .names("names")
+            .replicated_names()
+            .worker("server", server);
         builder.task(async |_, Relabel(value)| Ok::<_, ExitReason>(json!([value])))
     });
     test.run_first(async |world, system| {

@@ -100,7 +100,10 @@ impl ClusterActor for Mailer {
 /// Adds the scope, and an application whose supervisor can hold a name.
 fn replicated(builder: SystemBuilder, session_ttl: Duration) -> SystemBuilder {
     let builder = builder.configure(|config| config.session_ttl = session_ttl);
-    builder.names(SCOPE).worker("idle", |_| pending::<()>())
+    builder
+        .names(SCOPE)
+        .replicated_names()
+        .worker("idle", |_| pending::<()>())
 }
 
 fn consistent(builder: SystemBuilder, session_ttl: Duration, names_ttl: Duration) -> SystemBuilder {

@@ -67,7 +67,9 @@ pub enum BackendConfig {
     /// use [`Replicated::spec`](crate::registry::replicated::Replicated::spec).
     Replicated {
         /// The membership configuration. Its port is exclusive to this registry's
-        /// membership.
+        /// membership. A [`System`](crate::System) supplies the cluster name if it is omitted,
+        /// and then also the seeds if there are none.
+        #[serde(default = "default_membership")]
         membership: Box<MembershipConfig>,
         /// The replication settings. Defaults to [`ReplicatedConfig::default`].
         #[serde(default)]
@@ -99,6 +101,10 @@ pub enum StoreConfig {
 
 const fn default_partitions() -> usize {
     8
+}
+
+fn default_membership() -> Box<MembershipConfig> {
+    Box::new(MembershipConfig::nameless())
 }
 
 impl BackendConfig {

@@ -375,6 +375,7 @@ async fn run(world: World, context: Context) -> Checked {
             .nodes(1..=3)
             .names(NAMES)
             .groups(GROUPS)
+            .replicated_names()
             .store_from(move |_| store.clone())
             .actors_with(desks.rebalance(0));
         systems.push(builder.start_on(&Host::new(&world, id)?.node).await?);

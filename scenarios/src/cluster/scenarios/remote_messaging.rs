@@ -292,6 +292,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
         .nodes(1..=plan.topology.nodes)
         .names(NAMES)
         .groups(GROUPS)
+        .replicated_names()
         .task(work)
         .supervisor(tolerant)
         .worker("subscriber", subscribe);

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use steadfast::membership::MembershipConfig;
 use steadfast::process::{Context, Node};
+use steadfast::registry::consistent::ConsistentConfig;
 use steadfast::registry::replicated::ReplicatedConfig;
 use steadfast::registry::{BackendConfig, Registry};
 use steadfast::runtime::{FileName, Identity as _, NodeId, Storage as _};
@@ -50,7 +51,8 @@ fn backend(settings: &Settings) -> Option<&'static str> {
     let registry = config.registry.as_ref();
     let backend = registry.map_or(BackendConfig::memory(), |registry| registry.backend.clone());
     let kind = match backend.kind() {
-        "memory" if is_shared(settings) => "replicated",
+        "memory" if is_shared(settings) => "consistent",
+        "replicated" if !is_shared(settings) => "memory",
         kind => kind,
     };
     (registry.is_some() || !config.scopes.is_empty()).then_some(kind)
@@ -247,10 +249,13 @@ async fn check_components(system: &System, settings: &Settings) -> Checked {
     let mut expected = config.registry.clone().unwrap_or_default();
     expected.scopes.extend(config.scopes.clone());
     if let Some(registry) = registry {
-        if expected.backend == BackendConfig::memory() && is_shared(settings) {
-            let members = MembershipConfig::lan(config.cluster.clone()).seeds(settings.cluster());
-            expected.backend = BackendConfig::replicated(members, ReplicatedConfig::default());
-        }
+        let members = MembershipConfig::lan(config.cluster.clone()).seeds(settings.cluster());
+        expected.backend = match (expected.backend.kind(), is_shared(settings)) {
+            ("memory", true) => BackendConfig::consistent(ConsistentConfig::default()),
+            ("replicated", true) => BackendConfig::replicated(members, ReplicatedConfig::default()),
+            ("replicated", false) => BackendConfig::memory(),
+            _ => expected.backend,
+        };
         expect_eq!("the registry's settings", registry.config(), &expected)?;
     }
     let status = system.status().await;

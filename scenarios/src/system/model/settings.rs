@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use steadfast::membership::MembershipConfig;
 use steadfast::registry::consistent::ConsistentConfig;
+use steadfast::registry::replicated::ReplicatedConfig;
 use steadfast::registry::{BackendConfig, Keys, MonitorConfig, RegistryConfig};
 use steadfast::runtime::NodeId;
 use steadfast::store::Store;
@@ -192,7 +194,15 @@ impl Settings {
                 config.scopes.insert(scope.into(), Keys::Duplicate);
                 builder.groups(scope)
             }
-            9..=11 => {
+            9 => {
+                let backend = BackendConfig::replicated(
+                    MembershipConfig::lan(""),
+                    ReplicatedConfig::default(),
+                );
+                config.registry = Some(config.registry.take().unwrap_or_default().backend(backend));
+                builder.replicated_names()
+            }
+            10 | 11 => {
                 let earlier = config.registry.take().unwrap_or_default();
                 config.registry = Some(change_registry(earlier, &mut same()));
                 builder.registry(change_registry(RegistryConfig::new(), &mut same()))

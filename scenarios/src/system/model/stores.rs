@@ -176,7 +176,10 @@ async fn register(context: Context) -> Result<(), SystemError> {
 pub(super) async fn cluster(world: &World, rng: &mut Rng) -> Checked {
     const QUOTA: usize = 1 << 14;
     let election = ms(rng.one_of(&[100, 200, 400]));
-    let common = System::builder().groups("nodes").worker("worker", register);
+    let common = System::builder()
+        .groups("nodes")
+        .replicated_names()
+        .worker("worker", register);
     let common = common.configure(|config| {
         let voters = ids(&[]);
         config.store = Some(StoreSettings::Raft { voters, election });

@@ -113,11 +113,14 @@ pub(super) fn outage(plan: &Plan, operation: &Operation) -> Option<Duration> {
 async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Checked {
     let settings = Settings::of(&plan);
     let start = || async {
-        let mut registry = RegistryConfig::new().watch_capacity(WATCH_CAPACITY);
-        if settings.is_consistent {
-            registry = registry.backend(BackendConfig::consistent(ConsistentConfig::default()));
-        }
-        let builder = System::builder()
+        let registry = RegistryConfig::new().watch_capacity(WATCH_CAPACITY);
+        let builder = if settings.is_consistent {
+            let backend = BackendConfig::consistent(ConsistentConfig::default());
+            System::builder().registry(RegistryConfig::new().backend(backend))
+        } else {
+            System::builder().replicated_names()
+        };
+        let builder = builder
             .id(node.runtime().node().0)
             .nodes(1..=plan.topology.nodes)
             .registry(registry)

@@ -481,7 +481,7 @@ impl Test {
     ///
     /// // In production: `service(System::from_config(config)).run().await`.
     /// fn service(system: SystemBuilder) -> SystemBuilder {
-    ///     system.names("jobs").worker("scheduler", scheduler)
+    ///     system.names("jobs").replicated_names().worker("scheduler", scheduler)
     /// }
     ///
     /// steadfast_sim::test("jobs")

@@ -267,7 +267,10 @@ impl Test {
     ///
     /// steadfast_sim::test("upgrade")
     ///     .seeds(0..1)
-    ///     .rolling_upgrade(|old| old.names("jobs"), |new| new.names("jobs").names("reports"))
+    ///     .rolling_upgrade(
+    ///         |old| old.store().names("jobs"),
+    ///         |new| new.store().names("jobs").names("reports"),
+    ///     )
     ///     .faults(|_| Vec::new())
     ///     .run(|world| async move {
     ///         assert!(!world.is_upgraded(NodeId(1)));

@@ -67,6 +67,7 @@ fn messaging(builder: SystemBuilder) -> SystemBuilder {
     builder
         .names("names")
         .groups("groups")
+        .replicated_names()
         .task(|_, Forever| pending::<Result<(), ExitReason>>())
         .worker("waits", waits)
         .worker("rejects", rejects)
@@ -187,7 +188,10 @@ fn excess_task_is_refused_and_blocks_no_call() {
 #[test]
 fn node_without_messaging_is_reported_as_unreachable() {
     let boot = async |node: Node<steadfast_sim::SimRuntime>| {
-        let old = System::builder().nodes([1, 2]).names("names");
+        let old = System::builder()
+            .nodes([1, 2])
+            .names("names")
+            .replicated_names();
         if steadfast::runtime::Identity::node(node.runtime()) == NodeId(2) {
             old.start_on(&node).await?;
             return Ok(());

@@ -44,7 +44,7 @@ async fn gate(context: Context, capacity: usize) -> Result<(), ExitReason> {
 }
 
 fn gates(builder: SystemBuilder) -> SystemBuilder {
-    let builder = builder.names("names").messaging();
+    let builder = builder.names("names").replicated_names().messaging();
     builder
         .worker("narrow", |context| gate(context, 1))
         .worker("wide", |context| gate(context, 100))

@@ -2,9 +2,7 @@
 
 use futures_util::future::try_join_all;
 use steadfast::registry::ClusterBackend::{Consistent, Replicated};
-use steadfast::registry::{
-    Query, Registration, Registry, RegistryConfig, SwitchError, SwitchOptions,
-};
+use steadfast::registry::{Query, Registration, Registry, SwitchError, SwitchOptions};
 use steadfast::runtime::NodeId;
 use steadfast::status::MemberState;
 
@@ -101,10 +99,7 @@ fn switch_is_refused_if_a_node_cannot_take_part() {
 #[test]
 fn gateway_takes_part_with_an_empty_registry() {
     let test = cluster(3).system_per_node(|id, builder| match id.0 {
-        3 => builder
-            .messaging()
-            .learner()
-            .registry(RegistryConfig::new()),
+        3 => builder.messaging().learner().replicated_names(),
         _ => with_store(builder),
     });
     test.run(|world| async move {

@@ -6,15 +6,15 @@ use steadfast::membership::MembershipConfig;
 use steadfast::registry::consistent::{Consistent, ConsistentConfig};
 use steadfast::registry::replicated::ReplicatedConfig;
 use steadfast::registry::{
-    BackendConfig, FailOver, MonitorConfig, Registration, Registry, RegistryConfig, RegistryError,
-    Removal, SwitchError, SwitchOptions,
+    BackendConfig, ClusterBackend, FailOver, MonitorConfig, Registration, Registry, RegistryConfig,
+    RegistryError, Removal, SwitchError, SwitchOptions,
 };
 use steadfast::runtime::NodeId;
 use steadfast_sim::TestError;
 
 use super::systems::{
     GROUPS, SCOPE, assert_held, cluster, consistent, consistent_config, register, registries,
-    replicated, with_store,
+    replicated, with_default_backend, with_store,
 };
 use crate::conformance::actors::is_reported;
 use crate::conformance::harness::{SECOND, assert_contains, assert_matches};
@@ -73,6 +73,61 @@ fn nodes_that_switch_one_by_one_share_the_store_and_a_restarted_one_is_not_ready
             assert!(restarted.ready().await.ok);
             Ok(())
         });
+}
+
+#[test]
+fn name_has_one_holder_in_a_partition_by_default() {
+    let test = cluster(3).system(|builder| with_default_backend(builder.store()));
+    test.partition("n3", SECOND * 3..SECOND * 60)
+        .run(|world| async move {
+            let [first, _, third] = registries(&world).await;
+            world.sleep_until(SECOND * 20).await;
+            register(&first, "billing").await?;
+            assert!(register(&third, "billing").await.is_err());
+            Ok(())
+        });
+}
+
+#[tokio::test(start_paused = true)]
+async fn cluster_without_a_store_must_select_replicated() {
+    let builder = System::builder().nodes([1, 2]).names(SCOPE);
+    let error = builder.clone().start().await.unwrap_err();
+    assert_contains(error, "`.replicated_names()`");
+
+    let config = toml::from_str("registry.backend.kind = 'replicated'").unwrap();
+    let configured = System::from_config(config).nodes([1, 2]);
+    for builder in [builder.replicated_names(), configured] {
+        let system = builder.start().await.unwrap();
+        assert_eq!(system.registry().unwrap().backend_kind(), "replicated");
+        system.stop().await.unwrap();
+    }
+}
+
+#[test]
+fn node_with_the_default_backend_shares_the_names_of_a_running_replicated_cluster() {
+    let test =
+        cluster(3).rolling_upgrade(with_store, |builder| with_default_backend(builder.store()));
+    test.faults(|_| Vec::new()).run(|world| async move {
+        let is_upgraded = || (1..=3).all(|node| world.is_upgraded(NodeId(node)));
+        assert!(world.until(SECOND * 150, is_upgraded).await);
+        let all = registries(&world).await;
+        assert_eq!(
+            all.each_ref().map(Registry::backend_kind),
+            ["replicated"; 3]
+        );
+        assert!(is_reported(&world, "registry switch consistent"));
+
+        // A node takes part in a switch once its record is written.
+        world.sleep(SECOND * 2).await;
+        all[0]
+            .switch_cluster(ClusterBackend::Consistent, SECOND * 10)
+            .await?;
+        assert_eq!(
+            all.each_ref().map(Registry::backend_kind),
+            ["consistent"; 3]
+        );
+        Ok(())
+    });
 }
 
 #[test]

@@ -30,11 +30,15 @@ pub(super) fn consistent_config() -> RegistryConfig {
     RegistryConfig::new().backend(BackendConfig::consistent(ConsistentConfig::default()))
 }
 
-pub(super) fn replicated(system: SystemBuilder) -> SystemBuilder {
+pub(super) fn with_default_backend(system: SystemBuilder) -> SystemBuilder {
     system
         .names(SCOPE)
         .groups(GROUPS)
         .worker("idle", |_| pending::<()>())
+}
+
+pub(super) fn replicated(system: SystemBuilder) -> SystemBuilder {
+    with_default_backend(system).replicated_names()
 }
 
 pub(super) fn with_store(system: SystemBuilder) -> SystemBuilder {

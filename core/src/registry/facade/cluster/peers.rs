@@ -30,6 +30,8 @@ pub(crate) struct Peers {
     pub(crate) cluster: Label,
     /// The backend in the node's configuration.
     pub(crate) configured: BackendConfig,
+    /// Whether `configured` is only the default, which yields to the backend of the running nodes.
+    pub(crate) is_default: bool,
     /// The default for `replicated`, or `None` if the nodes share only the store.
     pub(crate) replicated: Option<BackendConfig>,
     /// Returns the nodes that belong to the cluster, whether or not they are running.
@@ -145,7 +147,7 @@ impl Peers {
     /// Returns the backend with which this node starts. An undecided switch is undone, because it
     /// cannot include this node.
     pub(crate) async fn join(
-        &self,
+        &mut self,
         runtime: &AnyRuntime,
         limit: Duration,
     ) -> Result<BackendConfig, StartRegistryError> {
@@ -161,7 +163,7 @@ impl Peers {
         }
     }
 
-    async fn try_join(&self, node: NodeId) -> Result<BackendConfig, Label> {
+    async fn try_join(&mut self, node: NodeId) -> Result<BackendConfig, Label> {
         let records = self.read().await?;
         // Without `peers`, nothing else prevents two nodes with the default ID. Each would delete
         // the other's names as those of its predecessor, so this waits for the record to expire.
@@ -172,6 +174,11 @@ impl Peers {
             && !self.choose(&records, &undone).await?
         {
             return Err("a switch of the backend is in progress".into());
+        }
+        // Nodes with different backends share no names, so each name could have two holders for as
+        // long as a rolling restart takes.
+        if self.is_default && records.are_most_others_replicated(node) {
+            self.configured = self.config(ClusterBackend::Replicated)?;
         }
         let config = match records.choice.backend {
             Some(chosen) => self.config(chosen)?,

@@ -192,6 +192,18 @@ impl Records {
         self.undecided().is_none() && nodes.all(|node| node.record.progress.is_none())
     }
 
+    /// Returns `true` if more nodes use `replicated` than `consistent`, apart from `own`, whose
+    /// record is that of an earlier start.
+    pub(super) fn are_most_others_replicated(&self, own: NodeId) -> bool {
+        let users = |backend| {
+            let others = self.nodes.iter().filter(|(node, _)| **node != own);
+            others
+                .filter(|(_, present)| present.record.backend.shared() == Some(backend))
+                .count()
+        };
+        users(ClusterBackend::Replicated) > users(ClusterBackend::Consistent)
+    }
+
     pub(super) fn all_use(&self, backend: ClusterBackend) -> bool {
         self.nodes
             .values()

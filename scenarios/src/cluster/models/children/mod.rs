@@ -88,7 +88,7 @@ impl Client {
             builder = builder.child_type(child_type.backoff(ms(BACKOFFS[0]), ms(BACKOFFS[2])));
         }
         if self.has_names {
-            builder = builder.names(SCOPE);
+            builder = builder.names(SCOPE).replicated_names();
         }
         builder = builder.child_type(herd::child_type(&self.world));
         let host = Host::new(&self.world, id)?;

@@ -364,6 +364,7 @@ async fn run(world: World, _: Context) -> Checked {
             .id(id.0)
             .nodes(1..=2)
             .names(SCOPE)
+            .replicated_names()
             .messaging()
     };
     let sender = builder(NodeId(1)).start_on(&hosts[0].node).await?;

@@ -199,6 +199,8 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
         if settings.is_consistent {
             let backend = BackendConfig::consistent(ConsistentConfig::default());
             builder = builder.registry(RegistryConfig::new().backend(backend));
+        } else {
+            builder = builder.replicated_names();
         }
         builder = builder
             .id(id.0)
