@@ -30,6 +30,7 @@ mod encodings;
 mod harness;
 mod layouts;
 mod lifecycle;
+mod lost_locks;
 mod membership;
 mod process;
 mod registry;
