@@ -31,6 +31,7 @@ mod restarts;
 mod roles;
 mod slow_disks;
 mod stalls;
+mod strangers;
 mod system;
 mod traffic;
 mod transfers;

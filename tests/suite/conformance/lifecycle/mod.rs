@@ -7,6 +7,7 @@ mod late_writes;
 mod losses;
 mod mail;
 mod planned_stops;
+mod removals;
 mod requests;
 mod starts;
 mod suspensions;
