@@ -282,9 +282,9 @@ pub(crate) enum ActorCommand {
     List {
         #[arg(value_name = "TYPE")]
         actor_type: String,
-        /// The maximum number of actors.
-        #[arg(long, default_value_t = 1000, value_parser = parse_limit)]
-        limit: usize,
+        /// List at most this many actors, instead of all.
+        #[arg(long, value_parser = parse_limit)]
+        limit: Option<usize>,
         /// Continue a list at the position that it has printed.
         #[arg(long, value_name = "POSITION")]
         from: Option<String>,
@@ -324,9 +324,9 @@ pub(crate) enum ActorCommand {
     Reminders {
         #[command(flatten)]
         actor: Option<ChildName>,
-        /// The maximum number of actors, up to 100000.
-        #[arg(long, default_value_t = 1000, value_parser = parse_limit)]
-        limit: usize,
+        /// List at most this many actors. Without it, the command fails above 100000.
+        #[arg(long, value_parser = parse_limit)]
+        limit: Option<usize>,
     },
     /// Retry an actor's failed and due reminders now. This kills a running instance.
     ///
@@ -406,9 +406,9 @@ pub(crate) enum KeyCommand {
     List {
         #[arg(default_value = "", hide_default_value = true)]
         prefix: OsString,
-        /// The maximum number of keys.
-        #[arg(long, default_value_t = 1000, value_parser = parse_limit)]
-        limit: usize,
+        /// List at most this many keys, instead of all.
+        #[arg(long, value_parser = parse_limit)]
+        limit: Option<usize>,
         #[command(flatten)]
         escaping: Escaping,
         #[command(flatten)]
@@ -453,7 +453,8 @@ pub(crate) enum KeyCommand {
 pub(crate) enum QueueCommand {
     /// List the holders and the waiters.
     ///
-    /// JSON: `locks` or `elections` as in the node's `/status`, and `truncated`.
+    /// JSON: `locks` or `elections` as in the node's `/status`, and `truncated`, which is false:
+    /// the command fails if the list would be incomplete.
     List {
         /// List only those with this name.
         name: Option<String>,
@@ -509,9 +510,9 @@ pub(crate) enum ChildCommand {
         /// List only those on this node.
         #[arg(long, value_parser = parse_node)]
         node: Option<NodeId>,
-        /// The maximum number of children, up to 100000.
-        #[arg(long, default_value_t = 1000, value_parser = parse_limit)]
-        limit: usize,
+        /// List at most this many children. Without it, the command fails above 100000.
+        #[arg(long, value_parser = parse_limit)]
+        limit: Option<usize>,
     },
     /// Show where a child runs.
     ///

@@ -119,11 +119,11 @@ async fn list_pages_through_many_and_large_values() {
         store.transact(Transaction::of(puts)).await.unwrap();
     }
     store.put("l", "outside").await.unwrap();
-    let listed = node.run("key list k/ --limit 9999 --format json").json();
+    let listed = node.run("key list k/ --format json").json();
     let entries = listed["entries"].as_array().unwrap().iter();
     let expected = (0..2_500).map(|number| json!(format!("k/{number:04}")));
     assert!(entries.map(|entry| entry["key"].clone()).eq(expected));
-    node.check("key list k/", 0, "Listed 1000 of 2500 keys");
+    node.check("key list k/ --limit 1000", 0, "Listed 1000 of 2500 keys");
     node.system.stop().await.unwrap();
 }
 

@@ -25,7 +25,7 @@ const PAGE_LEN_MAX: usize = 1_000;
 const PAGE_BYTES: usize = 1 << 20;
 
 /// The maximum number of sessions, and of queue entries of each kind of lock, that are listed.
-const QUEUE_ENTRIES_MAX: usize = 10_000;
+const QUEUE_ENTRIES_MAX: usize = 100_000;
 
 /// The maximum number of children that are listed.
 pub(super) const CHILDREN_MAX: usize = 100_000;

@@ -87,7 +87,7 @@ fn list(
     remote: &Remote<'_>,
     actor_type: &Label,
     from: Cursor,
-    limit: usize,
+    limit: Option<usize>,
 ) -> Result<(), Failure> {
     let mut listed = Vec::new();
     let mut seen = BTreeSet::new();
@@ -95,7 +95,7 @@ fn list(
     let mut cursor = Some(from);
     // One more page shows whether the list ends at the limit.
     while let Some(from) = cursor.clone() {
-        let room = limit - listed.len();
+        let room = limit.unwrap_or(usize::MAX) - listed.len();
         let command = Command::Actors {
             actor_type: actor_type.clone(),
             from,
@@ -110,6 +110,12 @@ fn list(
         else {
             return Err(unexpected());
         };
+        if lacks_database && limit.is_none() {
+            return Err(FailureKind::Refused.because(
+                "this node lacks the type's `CheckpointStore`, so it cannot list the inactive \
+                 actors: use a node that has it, or set --limit for a partial list",
+            ));
+        }
         actors.retain(|(name, _)| seen.insert(name.clone()));
         if actors.len() > room {
             break;
@@ -230,11 +236,12 @@ fn date(unix_ms: u64) -> String {
     humantime::format_rfc3339_seconds(time).to_string()
 }
 
-fn late_actors(remote: &Remote<'_>, limit: usize) -> Result<(), Failure> {
-    let Response::LateActors(actors, total) = remote.client.call(Command::LateActors(limit))?
-    else {
+fn late_actors(remote: &Remote<'_>, limit: Option<usize>) -> Result<(), Failure> {
+    let command = Command::LateActors(limit.unwrap_or(usize::MAX));
+    let Response::LateActors(actors, total) = remote.client.call(command)? else {
         return Err(unexpected());
     };
+    super::check_complete(actors.len(), total, limit, "actors")?;
     let row = |actor: &LateActor| {
         let name = escape(format!("{}/{}", actor.actor_type, actor.name));
         [name, date(actor.due_ms), actor.failures.to_string()]

@@ -6,7 +6,7 @@ use serde_json::json;
 use steadfast::__private::control::{Change, Child, Command, Failure, FailureKind, Response};
 use steadfast::Label;
 
-use super::Remote;
+use super::{Remote, check_complete};
 use crate::arguments::{ChildCommand, ChildName, parse_node};
 use crate::client::unexpected;
 use crate::output::{cell, table};
@@ -44,18 +44,22 @@ pub(super) fn run(remote: &Remote<'_>, command: ChildCommand) -> Result<(), Fail
             node,
         })
     };
+    let mut requested_len = None;
     let command = match command {
         ChildCommand::List {
             text,
             child_type,
             node,
             limit,
-        } => Command::Children {
-            child_type: child_type.map(Label::from),
-            node,
-            text: text.into(),
-            limit,
-        },
+        } => {
+            requested_len = limit;
+            Command::Children {
+                child_type: child_type.map(Label::from),
+                node,
+                text: text.into(),
+                limit: limit.unwrap_or(usize::MAX),
+            }
+        }
         ChildCommand::Find(child) => {
             let (child_type, name) = child.split()?;
             Command::Child(child_type, name)
@@ -77,6 +81,7 @@ pub(super) fn run(remote: &Remote<'_>, command: ChildCommand) -> Result<(), Fail
     let Response::Children { children, total } = remote.client.call(command)? else {
         return Err(unexpected());
     };
+    check_complete(children.len(), total, requested_len, "children")?;
     let json = || match children.first() {
         Some(child) if is_single => json!(child),
         Some(_) | None => json!({ "total": total, "children": children }),

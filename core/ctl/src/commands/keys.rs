@@ -40,7 +40,7 @@ pub(super) fn run(remote: &Remote<'_>, command: KeyCommand) -> Result<(), Failur
             locality,
         } => {
             let range = KeyRange::prefix(argument(prefix, escaping.escaped)?);
-            list(remote, &range, limit, locality.local)
+            list(remote, &range, limit.unwrap_or(usize::MAX), locality.local)
         }
         KeyCommand::Watch {
             prefix,
@@ -153,7 +153,7 @@ fn list(
             Some(end) => KeyRange::between(next, end),
             None => KeyRange::since(next),
         };
-        let wanted = (page_len * 4).min(limit - all.entries.len());
+        let wanted = page_len.saturating_mul(4).min(limit - all.entries.len());
         let page = read(client, rest, Some(all.revision), wanted)?;
         page_len = page.entries.len();
         all.more = page.more && !page.entries.is_empty();

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use clap::CommandFactory as _;
 use serde_json::json;
-use steadfast::__private::control::{self, Change, Failure, Response};
+use steadfast::__private::control::{self, Change, Failure, FailureKind, Response};
 
 use crate::arguments::{
     ActorCommand, Arguments, ChildCommand, Command, MemberCommand, Options, RegistryCommand,
@@ -140,5 +140,40 @@ impl Remote<'_> {
         drop(bar);
         self.output
             .print(|| json!(outcome), || vec![outcome.message.clone()])
+    }
+}
+
+/// Fails if the node has truncated a list by more than `limit` requests.
+fn check_complete(
+    listed: usize,
+    total: usize,
+    limit: Option<usize>,
+    items: &str,
+) -> Result<(), Failure> {
+    if listed >= total.min(limit.unwrap_or(usize::MAX)) {
+        return Ok(());
+    }
+    Err(FailureKind::Refused.because(format!(
+        "there are {total} such {items}, but the node lists at most {listed}: narrow the \
+         selection, or set --limit {listed} for a partial list"
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn list_may_be_shorter_than_its_total_only_at_the_requested_limit() {
+        for (total, limit, is_complete) in [
+            (3, None, true),
+            (3, Some(9), true),
+            (5, Some(3), true),
+            (5, Some(4), false),
+            (5, None, false),
+        ] {
+            let checked = check_complete(3, total, limit, "children");
+            assert_eq!(checked.is_ok(), is_complete, "{total} {limit:?}");
+        }
     }
 }

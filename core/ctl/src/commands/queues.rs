@@ -1,7 +1,7 @@
 //! `lock` and `election`: lists holders and waiters, and ends a holder's session.
 
 use serde_json::json;
-use steadfast::__private::control::{Change, Command, Failure, Response};
+use steadfast::__private::control::{Change, Command, Failure, FailureKind, Response};
 use steadfast::Label;
 use steadfast::coordination::FencingToken;
 use steadfast::status::{ElectionStatus, LockStatus, QueuePlace};
@@ -29,6 +29,12 @@ pub(super) fn run(
             else {
                 return Err(unexpected());
             };
+            if is_truncated {
+                return Err(FailureKind::Refused.because(
+                    "the node cannot list so many sessions or queue entries: give a name, or use \
+                     `key list steadfast/`",
+                ));
+            }
             let output = remote.output;
             if is_election {
                 let json = || json!({ "elections": elections, "truncated": is_truncated });
@@ -36,9 +42,6 @@ pub(super) fn run(
             } else {
                 let json = || json!({ "locks": locks, "truncated": is_truncated });
                 output.print(json, || lock_table(&locks))?;
-            }
-            if is_truncated {
-                output.note("Some entries or their owners are not listed. Give a name to see one.");
             }
             Ok(())
         }
