@@ -13,6 +13,8 @@ groups:
         for: 5m
       - alert: StoreAlmostFull
         expr: steadfast_store_size_bytes / steadfast_store_quota_bytes > 0.8
+      - alert: StoreFull
+        expr: steadfast_store_full == 1
       - alert: GivenUp
         expr: increase(steadfast_restart_limits_exceeded_total[10m]) > 0
       - alert: ClusterChildGivenUp

@@ -133,7 +133,7 @@ fn locks_work_at_the_limits_of_watches_and_leases() {
         let session = system.session().await?;
         drop(watches);
         while store.grant(SECOND * 60).await.is_ok() {}
-        assert_refused(&system, store.grant(SECOND).await, "100000 leases").await;
+        assert_refused(&system, store.grant(SECOND).await, "90000 leases").await;
         world.sleep(SECOND * 2).await;
         let _held = Mutex::new(&session, "a").lock(SECOND).await?;
         session.close().await?;

@@ -30,7 +30,12 @@ impl Actor for Blob {
     }
 
     async fn stop(&mut self, _: &mut ActorContext<Self>) -> ActorResult {
-        self.0 = "x".repeat(100_000);
+        // A repetitive state would be compressed.
+        let next = |random: &u32| Some(random.wrapping_mul(1_664_525).wrapping_add(1_013_904_223));
+        let random = std::iter::successors(Some(1), next).take(100_000);
+        self.0 = random
+            .map(|random| char::from((random >> 25) as u8))
+            .collect();
         Ok(())
     }
 }
@@ -132,15 +137,16 @@ fn full_store_grants_locks_and_names_and_its_node_stays_ready() {
 /// Stops actors until their final states have used their reserve.
 async fn store_final_states(system: &System) -> Result<(), TestError> {
     let before = stored_bytes(system).await?;
-    for number in 0..RESERVE / 100_100 {
+    for number in 0..RESERVE / 50_000 {
         let name = number.to_string();
         system.actor::<Blob>(&*name)?.call(()).await?;
         let cluster = system.cluster()?;
         cluster.stop_child("blob", &*name, SECOND * 5).await?;
+        if stored_bytes(system).await? - before > RESERVE - 200_000 {
+            return Ok(());
+        }
     }
-    let stored = stored_bytes(system).await? - before;
-    ensure!(stored > RESERVE - 200_000, "the states have {stored} bytes");
-    Ok(())
+    Err("the states were not stored".into())
 }
 
 /// Wins elections with large values until the store refuses one.

@@ -10,7 +10,7 @@ use steadfast_sim::{Test, TestError, World};
 
 use crate::fixture::{
     CRASH, NODES, SECOND, boot_with, delay, ensure, leader, make_leader, on_note, put, replica_of,
-    simulation_without_boot, store_of, until_status,
+    simulation_without_boot, store_of, until_joined, until_status,
 };
 use crate::incidents::Incidents;
 
@@ -118,10 +118,20 @@ fn voter_that_cannot_store_data_delays_only_the_first_write_and_is_reported() {
 }
 
 #[test]
-fn voter_that_never_responded_does_not_delay_the_first_write() {
+fn voter_that_is_down_after_a_restart_does_not_delay_the_first_write() {
     unstarted("raft_first_write_majority", 0..3).run(|world| async move {
-        start(&world, NODES[0]).await?;
-        start(&world, NODES[1]).await?;
+        for node in NODES {
+            start(&world, node).await?;
+        }
+        for node in NODES {
+            until_joined(&world, node).await?;
+        }
+        for node in NODES {
+            replica_of(&world, node)?.stop_store().await?;
+        }
+        for node in &NODES[..2] {
+            replica_of(&world, *node)?.restart_store().await?;
+        }
         world.sleep(SECOND * 3).await;
         expect_prompt_write(&world, NODES[0]).await?;
         until_tolerance(&world, NODES[0], Some(0)).await

@@ -200,8 +200,11 @@ pub struct StoreStatus {
     /// The quota for `bytes`. `None` for etcd.
     #[serde(default)]
     pub bytes_max: Option<u64>,
+    /// Whether the store is full, so that writes of the application can fail. The node stays ready.
+    #[serde(default)]
+    pub is_full: bool,
     /// The reason why this node does not take full part in a replicated store, such as a
-    /// repair in progress, or the reason why etcd serves only reads.
+    /// repair in progress, or that etcd was restored to an earlier revision.
     #[serde(default)]
     pub problem: Option<Label>,
     /// The number of further voters that a Raft store can lose and still have a quorum. `None`

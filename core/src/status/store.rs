@@ -32,20 +32,22 @@ impl StoreHealth {
     pub(super) async fn check(sources: &Sources) -> Self {
         let mut unavailable = None;
         let mut status = None;
+        let mut full = None;
         if let Some(coordinator) = sources.coordinator.get() {
             let store = coordinator
                 .store()
                 .in_class(Class::System)
                 .within(READ_LIMIT);
-            let problem = etcd_problem(&store, &coordinator.client().root);
-            let (read, problem) = join(store.probe(), problem).await;
+            let etcd = check_etcd(&store, &coordinator.client().root);
+            let (read, etcd) = join(store.probe(), etcd).await;
             let error = read.err();
             unavailable = error.map(|error| format!("the store is unavailable: {error}").into());
+            full = etcd.full.filter(|_| unavailable.is_none());
             let bytes = store.stored_bytes().map(|bytes| bytes as u64);
             status = Some(StoreStatus {
                 bytes,
                 bytes_max: bytes.map(|_| store.limits().bytes_max as u64),
-                problem: if unavailable.is_none() { problem } else { None },
+                problem: etcd.restored.filter(|_| unavailable.is_none()),
                 ..empty(store.kind())
             });
         } else if sources.settings.store {
@@ -54,7 +56,9 @@ impl StoreHealth {
         #[cfg(feature = "raft")]
         if let Some(raft) = sources.raft.get() {
             let raft = raft.status();
-            if status.is_none() && raft.as_ref().is_some_and(|raft| raft.leader.is_none()) {
+            // A problem states the cause, which need not be the lack of a majority.
+            let lacks_leader = |raft: &RaftStatus| raft.leader.is_none() && raft.problem.is_none();
+            if status.is_none() && raft.as_ref().is_some_and(lacks_leader) {
                 unavailable = Some("the store is waiting for a majority of its nodes".into());
             }
             let own = sources.node.runtime().node();
@@ -62,10 +66,16 @@ impl StoreHealth {
             status =
                 Some(raft.map_or_else(|| empty("raft"), |raft| replicated(raft, own, has_read)));
         }
-        Self::assess(status, unavailable)
+        Self::assess(status, unavailable, full)
     }
 
-    fn assess(status: Option<StoreStatus>, unavailable: Option<Label>) -> Self {
+    /// `full` describes an engine that does not report its size, if it is full. A full store leaves
+    /// the node ready: all nodes share it, and they must stay reachable so that keys can be deleted.
+    fn assess(
+        mut status: Option<StoreStatus>,
+        unavailable: Option<Label>,
+        mut full: Option<Label>,
+    ) -> Self {
         let mut health = Self::default();
         let problem = status.as_ref().and_then(|status| status.problem.clone());
         health
@@ -79,22 +89,32 @@ impl StoreHealth {
             let size = format!("{bytes} of {quota} bytes are used");
             let remedy = "delete keys or raise the quota";
             if crate::store::is_full(bytes, quota) {
-                let full =
-                    format!("the store is full, so writes and locks can fail: {size}; {remedy}");
-                health.failures.push(full.into());
+                full =
+                    Some(format!("the store is full, so writes can fail: {size}; {remedy}").into());
             } else if free <= quota / 10 {
                 let warning = format!("the store is almost full: {size}; {remedy}");
                 health.warning = Some(warning.into());
             }
         }
+        if let Some(status) = &mut status {
+            status.is_full = full.is_some();
+        }
+        health.warning = full.or(health.warning);
         Self { status, ..health }
     }
 }
 
-/// Returns a condition of an etcd cluster under which reads still succeed.
-async fn etcd_problem(store: &Store, root: &str) -> Option<Label> {
+/// The conditions of an etcd cluster under which reads still succeed.
+#[derive(Default)]
+struct EtcdHealth {
+    restored: Option<Label>,
+    full: Option<Label>,
+}
+
+async fn check_etcd(store: &Store, root: &str) -> EtcdHealth {
+    let mut health = EtcdHealth::default();
     if store.engine_kind() != EngineKind::Etcd {
-        return None;
+        return health;
     }
     // A full cluster rejects every transaction that contains a put, even one that never runs.
     // Unlike listing the alarms, this also detects a cluster that is still over its quota
@@ -102,10 +122,13 @@ async fn etcd_problem(store: &Store, root: &str) -> Option<Label> {
     let key = format!("{root}/ready");
     let never = [Compare::exists(&*key), Compare::missing(&*key)];
     let write = Transaction::when(never).then([Operation::put(&*key, "")]);
-    match join(store.check_restore(root), store.transact(write)).await {
-        (Err(restored @ Unavailable::Restored { .. }), _) => Some(restored.to_string().into()),
-        (_, written) => written.err()?.full_reason().map(Into::into),
+    let (checked, written) = join(store.check_restore(root), store.transact(write)).await;
+    if let Err(restored @ Unavailable::Restored { .. }) = checked {
+        health.restored = Some(restored.to_string().into());
+    } else if let Err(error) = written {
+        health.full = error.full_reason().map(Into::into);
     }
+    health
 }
 
 fn empty(engine: &str) -> StoreStatus {
@@ -120,6 +143,7 @@ fn empty(engine: &str) -> StoreStatus {
         lag: BTreeMap::new(),
         bytes: None,
         bytes_max: None,
+        is_full: false,
         problem: None,
         fault_tolerance: None,
     }
@@ -146,6 +170,7 @@ fn replicated(raft: RaftStatus, own: NodeId, has_read: bool) -> StoreStatus {
         lag: replicated.map(|(node, last)| (node, lag(last))).collect(),
         bytes: Some(raft.bytes as u64),
         bytes_max: Some(raft.bytes_max as u64),
+        is_full: false,
         problem: raft.problem.map(Label::from),
         fault_tolerance: raft.fault_tolerance,
     }
@@ -161,7 +186,7 @@ mod tests {
             problem: Some("repairing".into()),
             ..empty("raft")
         };
-        let health = StoreHealth::assess(Some(status), None);
+        let health = StoreHealth::assess(Some(status), None, None);
         assert_eq!(health.failures, ["repairing"]);
     }
 }

@@ -99,7 +99,7 @@ async fn failed_application_is_not_ready_and_has_incidents() {
 }
 
 #[tokio::test]
-async fn almost_full_store_warns_and_full_store_is_not_ready() {
+async fn almost_full_and_full_stores_warn_and_stay_ready() {
     const QUOTA: usize = 100_000;
     let builder = System::builder().store_from(|node| {
         let options = LocalOptions::default().limits(Limits::default().bytes_max(QUOTA));
@@ -107,11 +107,11 @@ async fn almost_full_store_warns_and_full_store_is_not_ready() {
     });
     let system = builder.start().await.unwrap();
     let steps = [
-        (92_000, true, Some("is almost full")),
-        (99_500, false, Some("is full")),
-        (50_000, true, None),
+        (92_000, false, Some("is almost full")),
+        (99_500, true, Some("is full")),
+        (50_000, false, None),
     ];
-    for (len, is_ready, reason) in steps {
+    for (len, is_full, reason) in steps {
         let put = system.store().unwrap().put("k", vec![0; len]).await;
         put.unwrap();
         let status = system.status().await;
@@ -119,7 +119,8 @@ async fn almost_full_store_warns_and_full_store_is_not_ready() {
         assert_eq!(store.bytes, Some(len as u64 + 1));
         assert_eq!(store.bytes_max, Some(QUOTA as u64));
         let ready = system.ready().await;
-        assert_eq!((ready.ok, &ready), (is_ready, &status.ready));
+        assert_eq!((ready.ok, &ready), (true, &status.ready));
+        assert_eq!(store.is_full, is_full);
         let first = ready.reasons.first();
         let clause = first.and_then(|reason| reason.split([',', ':']).next());
         let found = clause.and_then(|clause| clause.strip_prefix("the store "));

@@ -10,7 +10,7 @@ use super::clock::AnyClock;
 use super::error::{Unavailable, WatchError};
 use super::permit::{Permit, Permits};
 use super::transaction::{Operation, Transaction};
-use crate::runtime::{AnyRuntime, Clock, timeout};
+use crate::runtime::{AnyRuntime, Clock, Timestamp, timeout};
 
 /// The smallest number of concurrent renewals and queries of leases. A low limit on requests must
 /// not make leases expire.
@@ -31,6 +31,19 @@ pub(crate) enum Class {
     Coordination,
     /// The cluster's host, the registry and the operator, which bound their requests themselves.
     System,
+}
+
+impl Class {
+    /// Returns the number of leases in the whole store at which this party's grants are refused, if
+    /// that is below the store's own limit. The rest is reserved for the parties after it.
+    pub(super) fn leases_max(self, of_store: usize) -> Option<usize> {
+        let reserved = match self {
+            Self::Application => of_store / 10,
+            Self::Coordination => of_store / 100,
+            Self::System => 0,
+        };
+        (reserved > 0).then_some(of_store - reserved)
+    }
 }
 
 /// The way in which a request counts towards the limit on requests.
@@ -89,6 +102,10 @@ impl Budgets {
         let limit = self.requests_max.max(LEASE_CALLS_MIN);
         let per_class = with_releases(limit).saturating_add(limit);
         per_class.saturating_mul(CLASSES)
+    }
+
+    pub(super) fn now(&self) -> Timestamp {
+        self.clock.now()
     }
 
     pub(super) fn admit(

@@ -11,7 +11,7 @@ use super::error::{CompactError, LeaseError, ReadError, TransactError, Unavailab
 use super::lease::{Granted, LeaseId, LeaseInfo, Revoked};
 use super::limits::Limits;
 use super::read::{Read, Reading};
-use super::reserve::Reserve;
+use super::reserve::{Occupancy, Reserve};
 use super::transaction::{Transacted, Transaction};
 use super::watch::{Watch, WatchFrom};
 use crate::runtime::AnyRuntime;
@@ -66,7 +66,8 @@ pub trait Engine: Send + Sync + fmt::Debug {
     /// Returns the limits that requests are checked against. Must be constant.
     fn limits(&self) -> &Limits;
 
-    /// Reads the entries of a range.
+    /// Reads the entries of a range. An engine may stop after [`Limits::read_len_max`] entries and
+    /// set [`Reading::more`], also in a transaction. The `Store` then reads the rest.
     fn read(&self, read: Read, limit: Duration) -> Pending<'_, Reading, ReadError>;
 
     /// Runs a transaction.
@@ -122,18 +123,29 @@ pub trait Engine: Send + Sync + fmt::Debug {
         None
     }
 
-    /// Returns that size and the quota, as this node knows them.
+    /// Returns the use of the quota, as this node knows it.
     #[doc(hidden)]
-    fn size_and_quota(&self) -> Option<(usize, usize)> {
-        Some((self.stored_bytes()?, self.limits().bytes_max))
+    fn occupancy(&self) -> Option<Occupancy> {
+        Some(Occupancy {
+            bytes: self.stored_bytes()?,
+            coordination_bytes: 0,
+            quota: self.limits().bytes_max,
+        })
     }
 
     /// Returns `true` if this node knows that the quota and the reserve for final states have less
     /// than `len` bytes free.
     #[doc(hidden)]
     fn lacks_reserve(&self, len: usize) -> bool {
-        self.size_and_quota()
-            .is_some_and(|(size, quota)| Reserve::States.raise(quota).saturating_sub(size) < len)
+        self.occupancy()
+            .is_some_and(|used| used.limit_with(Reserve::States).saturating_sub(used.bytes) < len)
+    }
+
+    /// Returns the number of leases that this node knows, if the engine limits them and a grant of
+    /// `lease` would add one.
+    #[doc(hidden)]
+    fn leases_before(&self, _lease: Option<LeaseId>) -> Option<usize> {
+        None
     }
 
     /// Returns a request for the size of the external database, if the engine has one. The request

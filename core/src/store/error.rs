@@ -209,6 +209,16 @@ pub enum Unknown {
     /// with [`Unavailable::Restored`].
     #[error("the outcome is unknown: the store's revision went back, as after a restore")]
     Restored,
+    /// The transaction was applied, but one of its reads has more entries than
+    /// [`Limits::read_len_max`](super::Limits::read_len_max), and fetching the rest failed.
+    #[error(
+        "the transaction was applied, but fetching the rest of a long read failed: {reason}; give \
+         the read a limit"
+    )]
+    Incomplete {
+        /// The error of the read.
+        reason: String,
+    },
 }
 
 impl Unknown {
@@ -222,7 +232,8 @@ impl Unknown {
             | Self::LeaderChanged
             | Self::Stopped
             | Self::Forgotten
-            | Self::Restored => false,
+            | Self::Restored
+            | Self::Incomplete { .. } => false,
         }
     }
 }
@@ -237,7 +248,8 @@ pub enum ReadError {
     /// The store is unavailable.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
-    /// The requested revision has been compacted. Not retryable.
+    /// The requested revision has been compacted. Not retryable, unless the read has requested no
+    /// revision: that of its first page was then compacted before the last page was read.
     #[error("revision {requested} is compacted: the oldest that can be read is {compacted}")]
     Compacted {
         /// The requested revision.

@@ -6,17 +6,20 @@ use std::time::Duration;
 
 use tracing::Instrument as _;
 
-use super::budgets::{Class, Demand};
+use super::budgets::{Budgets, Class, Demand};
 use super::bytes::{Key, Value};
 use super::check;
 use super::engine::{Engine, EngineKind, Pending, Usage};
 use super::entry::{Entry, Revision};
-use super::error::{CompactError, LeaseError, ReadError, TransactError, Unavailable, WatchError};
+use super::error::{
+    CompactError, LeaseError, ReadError, TransactError, Unavailable, Unknown, WatchError,
+};
 use super::evidence::{Call, attest_outage, describe_reading, describe_transacted};
 use super::injected;
 use super::lease::{Granted, LeaseId, LeaseInfo, Revoked};
 use super::limits::Limits;
 use super::outage::{self, OutageDetector, StoreError};
+use super::paging::{self, Pages};
 use super::permit::Permit;
 use super::prefixed::Prefixed;
 use super::range::KeyRange;
@@ -26,7 +29,7 @@ use super::transaction::{Done, Operation, Transacted, Transaction};
 use super::watch::{Watch, WatchFrom};
 use crate::process::Node;
 use crate::runtime::audit::{CoordinationEvidence, Evidence};
-use crate::runtime::{AnyRuntime, BoxFuture, Observer as _};
+use crate::runtime::{AnyRuntime, BoxFuture, Observer as _, Timestamp};
 use crate::telemetry::spans;
 
 /// A key-value store with etcd's operations: linearizable reads and transactions, leases and
@@ -178,8 +181,8 @@ impl Store {
 
     /// Returns the quota, or the configured limit if the engine does not report one.
     pub(crate) fn quota(&self) -> usize {
-        let reported = self.engine.size_and_quota();
-        reported.map_or(self.limits().bytes_max, |(_, quota)| quota)
+        let reported = self.engine.occupancy();
+        reported.map_or(self.limits().bytes_max, |used| used.quota)
     }
 
     /// See [`Engine::lacks_reserve`].
@@ -293,25 +296,46 @@ impl Store {
         Ok(watch)
     }
 
-    /// Reads the entries of a range.
+    /// Reads the entries of a range, at one revision. Only a [limit](Read::limit) truncates the
+    /// result.
     ///
     /// # Errors
     ///
     /// Returns [`ReadError`] if the range is invalid, the store is unavailable, or the
-    /// requested revision is compacted or in the future.
+    /// revision is compacted or in the future.
     pub async fn read(&self, read: Read) -> Result<Reading, ReadError> {
         check::range(self.limits(), &read.range)?;
         let call = Call::read(&*self.engine, &read);
-        let demand = match (read.consistency, self.engine_kind()) {
-            (Consistency::Local, EngineKind::Raft) => Demand::Exempt,
-            _ => Demand::Ordinary,
+        let result = if read.may_need_pages(self.limits()) {
+            Box::pin(self.read_in_pages(read)).await
+        } else {
+            self.send_read(read, self.limit).await
         };
-        let send = || self.requests.read(read, self.limit);
-        let result = self.request("read", demand, send).await;
         if let Some(mut call) = call {
             call.set_result(&result, describe_reading);
         }
         result
+    }
+
+    fn send_read(
+        &self,
+        read: Read,
+        limit: Duration,
+    ) -> impl Future<Output = Result<Reading, ReadError>> {
+        let demand = match (read.consistency, self.engine_kind()) {
+            (Consistency::Local, EngineKind::Raft) => Demand::Exempt,
+            _ => Demand::Ordinary,
+        };
+        self.request("read", demand, move || self.requests.read(read, limit))
+    }
+
+    async fn read_in_pages(&self, read: Read) -> Result<Reading, ReadError> {
+        let pages = TimedPages::begin(self);
+        let mut reading = self.send_read(read.clone(), self.limit).await?;
+        if read.lacks_entries(&reading) {
+            paging::complete_read(&pages, &read, &mut reading).await?;
+        }
+        Ok(reading)
     }
 
     /// Checks that the store serves reads. Unlike a user's read, this is absent from failure reports.
@@ -377,13 +401,37 @@ impl Store {
         check::transaction(self.limits(), &transaction)?;
         self.attest_deletions(&transaction);
         let call = Call::transact(&*self.engine, &transaction);
-        let demand = Demand::of(&transaction);
-        let send = || self.requests.transact(transaction, self.limit);
-        let result = self.request("transact", demand, send).await;
+        let result = if transaction.may_need_pages(self.limits()) {
+            Box::pin(self.transact_in_pages(transaction)).await
+        } else {
+            self.send_transaction(transaction).await
+        };
         if let Some(mut call) = call {
             call.set_result(&result, describe_transacted);
         }
         result
+    }
+
+    fn send_transaction(
+        &self,
+        transaction: Transaction,
+    ) -> impl Future<Output = Result<Transacted, TransactError>> {
+        let demand = Demand::of(&transaction);
+        let send = move || self.requests.transact(transaction, self.limit);
+        self.request("transact", demand, send)
+    }
+
+    async fn transact_in_pages(
+        &self,
+        transaction: Transaction,
+    ) -> Result<Transacted, TransactError> {
+        let pages = TimedPages::begin(self);
+        let mut transacted = self.send_transaction(transaction.clone()).await?;
+        let completed = paging::complete_transaction(&pages, &transaction, &mut transacted).await;
+        completed.map_err(|error| Unknown::Incomplete {
+            reason: error.to_string(),
+        })?;
+        Ok(transacted)
     }
 
     /// Like [`transact`](Self::transact), but uses the reserve if the store is full. The
@@ -448,8 +496,23 @@ impl Store {
         delay: Duration,
     ) -> Result<Granted, LeaseError> {
         check::grant(self.limits(), None, ttl)?;
-        let ttl = ttl.saturating_add(delay);
-        let send = || self.requests.grant(None, ttl, self.limit);
+        self.send_grant(None, ttl.saturating_add(delay)).await
+    }
+
+    /// Grants a lease, unless only those remain that are reserved for another [`Class`]. The state
+    /// machine cannot decide that: it must apply a grant as earlier releases do.
+    async fn send_grant(
+        &self,
+        lease: Option<LeaseId>,
+        ttl: Duration,
+    ) -> Result<Granted, LeaseError> {
+        let limit = self.class.leases_max(self.limits().leases_max);
+        let send = || -> Pending<'_, Granted, LeaseError> {
+            match limit.filter(|limit| self.engine.leases_before(lease) >= Some(*limit)) {
+                Some(limit) => Box::pin(std::future::ready(Err(LeaseError::TooMany { limit }))),
+                None => self.requests.grant(lease, ttl, self.limit),
+            }
+        };
         self.request("grant", Demand::Ordinary, send).await
     }
 
@@ -462,8 +525,7 @@ impl Store {
     /// (`Exists`).
     pub async fn grant_as(&self, lease: LeaseId, ttl: Duration) -> Result<Granted, LeaseError> {
         check::grant(self.limits(), Some(lease), ttl)?;
-        let send = || self.requests.grant(Some(lease), ttl, self.limit);
-        self.request("grant", Demand::Ordinary, send).await
+        self.send_grant(Some(lease), ttl).await
     }
 
     /// Renews a lease once and returns its TTL. Use [`KeepAlive`](super::KeepAlive) to
@@ -559,6 +621,33 @@ impl Store {
     pub async fn compact(&self, revision: Revision) -> Result<(), CompactError> {
         let send = || self.requests.compact(revision, self.limit);
         self.request("compact", Demand::Ordinary, send).await
+    }
+}
+
+/// The further pages of a request, which share its timeout. On an engine without a clock, each
+/// page has a timeout of its own.
+struct TimedPages<'a> {
+    store: &'a Store,
+    began: Option<Timestamp>,
+}
+
+impl<'a> TimedPages<'a> {
+    fn begin(store: &'a Store) -> Self {
+        let began = store.engine.budgets().map(Budgets::now);
+        Self { store, began }
+    }
+}
+
+impl Pages for TimedPages<'_> {
+    async fn page(&self, read: Read) -> Result<Reading, ReadError> {
+        let Self { store, began } = *self;
+        let times = store.engine.budgets().map(Budgets::now).zip(began);
+        let elapsed = times.map_or(Duration::ZERO, |(now, began)| now.since(began));
+        let limit = store.limit;
+        if elapsed >= limit {
+            return Err(Unavailable::TimedOut { limit }.into());
+        }
+        store.send_read(read, limit.saturating_sub(elapsed)).await
     }
 }
 

@@ -114,7 +114,7 @@ impl Injected {
         let is_put = |operation: &Operation| matches!(operation, Operation::Put { .. });
         let has_put = write.success.iter().chain(&write.failure).any(is_put);
         if has_put && self.is_full(Reserve::of(write)) {
-            let bytes_max = self.inner.size_and_quota().map_or(0, |(size, _)| size);
+            let bytes_max = self.inner.occupancy().map_or(0, |used| used.bytes);
             let bytes = bytes_max + 1;
             return Err(TransactError::Full { bytes, bytes_max });
         }

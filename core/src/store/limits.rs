@@ -18,7 +18,8 @@ pub struct Limits {
     pub transaction_len_max: usize,
     /// The maximum size of all keys and values of a transaction, in bytes.
     pub transaction_bytes_max: usize,
-    /// The maximum number of entries that one read returns.
+    /// The maximum number of entries in one response of etcd or of a transaction. A longer read
+    /// takes further requests. It also bounds the queue of a semaphore or a read-write lock.
     pub read_len_max: usize,
     /// The maximum total size of all live keys and values, in bytes. A transaction that
     /// would exceed it is rejected.
@@ -28,7 +29,7 @@ pub struct Limits {
     pub history_len_max: usize,
     /// The maximum total size of retained overwritten and deleted values, in bytes.
     pub history_bytes_max: usize,
-    /// The maximum number of leases.
+    /// The maximum number of leases. The last tenth is reserved for the library's sessions.
     pub leases_max: usize,
     /// The minimum lease TTL. Shorter TTLs are raised to it.
     pub lease_ttl_min: Duration,

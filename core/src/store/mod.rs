@@ -46,6 +46,8 @@
 //! | `readiness.rs` | tracking and awaiting an engine's readiness |
 //! | `evidence.rs` | descriptions of calls, for the simulator's reports |
 //! | `budgets.rs`, `permit.rs` | the bounds on concurrent requests and watches |
+//! | `paging.rs` | completing the reads that an engine has truncated |
+//! | `reserve.rs` | space beyond the quota |
 //! | `clock.rs` | the type-erased clock |
 //! | `prefixed.rs` | the key prefix of an etcd-backed store |
 //! | `local/` | the single-node, in-memory engine |
@@ -75,6 +77,7 @@ mod local;
 #[doc(hidden)]
 pub mod machine;
 mod outage;
+mod paging;
 mod permit;
 mod prefixed;
 #[cfg(feature = "raft")]
@@ -119,5 +122,7 @@ pub use range::KeyRange;
 pub use read::{Consistency, Order, Read, Reading};
 pub use renewal::{LeaseEnd, LeaseState};
 pub(crate) use reserve::Reserve;
+#[cfg(test)]
+pub(crate) use reserve::is_coordination_key;
 pub use transaction::{Compare, Done, Operand, Operation, Relation, Transacted, Transaction};
 pub use watch::{Change, Changes, Watch, WatchFrom, WatchSource};

@@ -1,5 +1,7 @@
 //! Reads at the current or an earlier revision.
 
+use std::cmp::Reverse;
+
 use serde::{Deserialize, Serialize};
 
 use super::entry::{Entry, Revision};
@@ -28,10 +30,12 @@ pub enum Order {
 
 /// A read of the entries of a range; etcd's `RangeRequest`.
 ///
+/// Without a [`limit`](Self::limit), it returns all entries of the range at one revision, or fails.
+///
 /// # Paging through large ranges
 ///
-/// By default, a read returns at most 10,000 entries, and sets [`Reading::more`] if it was
-/// truncated. To fetch the next page:
+/// To bound the memory and the time of each request, set a limit. While [`Reading::more`] is set,
+/// fetch the next page:
 ///
 /// 1. Append a zero byte to the last key returned. That gives the smallest key that sorts after
 ///    it, and the byte does not count against the key size limit.
@@ -83,9 +87,8 @@ impl Read {
         self
     }
 
-    /// Returns at most `limit` entries, and never more than
-    /// [`Limits::read_len_max`](super::Limits::read_len_max). [`Reading::more`] indicates
-    /// whether the result was truncated.
+    /// Returns at most `limit` entries. [`Reading::more`] indicates whether the result was
+    /// truncated.
     #[must_use]
     pub const fn limit(mut self, limit: usize) -> Self {
         self.limit = Some(limit);
@@ -118,6 +121,20 @@ impl Read {
     pub const fn range(&self) -> &KeyRange {
         &self.range
     }
+
+    /// Sorts entries that are in the order of keys. Those of one revision stay in that order.
+    pub(super) fn sort(&self, entries: &mut [Entry]) {
+        match (self.order, self.descending) {
+            (Order::Key, false) => {}
+            (Order::Key, true) => entries.reverse(),
+            (Order::CreateRevision, false) => entries.sort_by_key(|entry| entry.create_revision),
+            (Order::CreateRevision, true) => {
+                entries.sort_by_key(|entry| Reverse(entry.create_revision));
+            }
+            (Order::ModRevision, false) => entries.sort_by_key(|entry| entry.mod_revision),
+            (Order::ModRevision, true) => entries.sort_by_key(|entry| Reverse(entry.mod_revision)),
+        }
+    }
 }
 
 /// The result of a read.
@@ -130,7 +147,7 @@ pub struct Reading {
     pub entries: Vec<Entry>,
     /// The number of keys in the range, before filtering and truncation.
     pub count: usize,
-    /// Whether the result was truncated by the limit.
+    /// Whether the result was truncated by [`Read::limit`]. Never `true` without a limit.
     pub more: bool,
 }
 

@@ -288,6 +288,7 @@ impl Components {
                     options.voters.clone_from(voters);
                 }
                 options.learner = config.learner;
+                options.peers.clone_from(cluster);
                 options.election = *election;
                 options.heartbeat = *election / 4;
                 options.start_limit = config.start_limit;

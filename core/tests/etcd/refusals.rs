@@ -11,8 +11,8 @@ use steadfast::store::etcd::{EtcdOptions, EtcdStore};
 use steadfast::store::{KeyRange, Read, Revision, Store, TransactError, Unknown};
 
 use super::server::{
-    Server, access, assert_not_ready, configured, connect, node, session, wait_until_serving,
-    with_etcd, with_server, with_serving,
+    Server, access, configured, connect, node, session, wait_until_serving, with_etcd, with_server,
+    with_serving,
 };
 use super::sharing::Account;
 
@@ -96,7 +96,7 @@ fn full_store_reports_an_unknown_outcome_and_the_remedy() {
 }
 
 #[test]
-fn node_is_not_ready_while_the_cluster_is_full() {
+fn node_stays_ready_and_warns_while_the_cluster_is_full() {
     with_etcd(async {
         let servers = Server::cluster(3, &["--quota-backend-bytes", "1000000"]);
         let node = node();
@@ -109,10 +109,16 @@ fn node_is_not_ready_while_the_cluster_is_full() {
         assert!(system.ready().await.ok);
         assert_eq!(store.put("a", "").await, Ok(revision.next()));
         fill(&store).await;
-        assert_not_ready(&system, "NOSPACE").await;
+        let status = system.status().await;
+        let ready = status.ready;
+        assert!(
+            ready.ok && ready.reasons[0].contains("NOSPACE"),
+            "{ready:?}"
+        );
+        assert!(status.store.unwrap().is_full);
         free_space(&servers, &store).await;
         let ready = system.ready().await;
-        assert!(ready.ok, "{ready:?}");
+        assert!(ready.ok && ready.reasons.is_empty(), "{ready:?}");
         let _ = system.stop().await;
     });
 }

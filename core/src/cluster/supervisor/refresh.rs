@@ -86,7 +86,9 @@ async fn read(
     directory: &Directory,
     reads: impl Iterator<Item = Operation>,
 ) -> Result<Transacted, RefreshFailed> {
-    let hosts = Operation::Read(Read::new(record::all_but_children()));
+    // The view tolerates a truncated list of interrupted actors.
+    let len_max = directory.store().limits().read_len_max;
+    let hosts = Operation::Read(Read::new(record::all_but_children()).limit(len_max));
     let done = directory
         .store()
         .transact(Transaction::of(reads.chain([hosts])));

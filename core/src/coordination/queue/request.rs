@@ -310,9 +310,11 @@ impl Request {
             read = read.created_until(until.0);
         }
         if self.options.is_exclusive() {
-            read = read.descending().limit(2);
+            read.descending().limit(2)
+        } else {
+            // Each waiter reads all entries before its own, so the queue needs a bound.
+            read.limit(self.session.store().limits().read_len_max)
         }
-        read
     }
 
     fn queue(&self, reading: &Reading) -> Result<Queue, QueueError> {

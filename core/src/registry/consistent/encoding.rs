@@ -222,6 +222,22 @@ mod tests {
     use crate::testing::read_damaged;
 
     #[test]
+    fn store_reserves_space_for_names_and_not_for_values() {
+        let layout = KeyLayout::new(&"a/m".into());
+        let key = Key::new("scope", "name");
+        for (key, is_reserved) in [
+            (layout.name(&key), true),
+            (layout.member(&key, NodeId(1), Incarnation(2), 3, 4), true),
+            (layout.session(LeaseId(1)), true),
+            (layout.last_deletion(), true),
+            (layout.field("name"), false),
+            (layout.copies(&"shop".into()), false),
+        ] {
+            assert_eq!(store::is_coordination_key(&key), is_reserved, "{key}");
+        }
+    }
+
+    #[test]
     fn keys_round_trip() {
         let layout = KeyLayout::new(&"r".into());
         let key = Key::new("s/x", "a/b*");

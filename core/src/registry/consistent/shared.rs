@@ -40,7 +40,7 @@ pub(super) struct Shared {
 /// | a node fails | its names are released when its session TTL expires. On etcd, a session spreads its names over up to 64 leases, which expire separately. |
 /// | a node loses its session | its names are removed **before** another node can register them: watchers receive [`Cause::NodeGone`](crate::registry::Cause::NodeGone), and the holders receive an exit signal unless configured otherwise |
 /// | a holder exits | its names are removed locally at once, and from the store by the next transactions. A node that completes none for a TTL ends its session, so they are free within 2.1 times the TTL and one `answer_limit`, unless the store is full. |
-/// | the store is full | changes that need space fail; names are kept, and released as usual |
+/// | the store is full | new values fail. Names use the reserve for coordination, which etcd lacks; they are kept, and released as usual |
 /// | scopes | each node opens its own; nodes that open a scope with the same key kind share its names |
 /// | a registry switches to this backend | its names are first claimed in the store; a name held there by a remote process stays with that process, and the switch fails unless the caller [accepts](crate::registry::SwitchOptions::giving_up_taken_names) the loss |
 /// | registry-wide values | stored without a lease, and changed by compare-and-set, so a node that rewrites one without pause can make other writers time out; on a switch of one node, the previous backend's values are written only where none exists; a switch of the cluster changes none that another cluster has written |

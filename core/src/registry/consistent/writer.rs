@@ -160,6 +160,12 @@ impl Request {
         let is_put = |write: &Write| matches!(write.action, Action::Hold(_) | Action::Put(_));
         self.writes.iter().any(is_put)
     }
+
+    /// Returns `true` if the request puts a registry-wide value, which gets no reserve in a full store.
+    fn puts_value(&self) -> bool {
+        let is_value = |write: &Write| matches!(write.action, Action::Put(_));
+        self.writes.iter().any(is_value)
+    }
 }
 
 /// One lease of the session, and its record.
@@ -585,9 +591,14 @@ impl Writer {
             (true, _) => session.staged_after,
         };
         let is_shared = len == first.writes.len();
+        // A full store would reject the names in a transaction that also has a value.
+        let puts_value = first.puts_value();
         let mut requests = vec![first];
-        let mut fits =
-            |next: &mut Request| is_shared && next.writes.iter().all(|write| room.take(write));
+        let mut fits = |next: &mut Request| {
+            is_shared
+                && next.puts_value() == puts_value
+                && next.writes.iter().all(|write| room.take(write))
+        };
         while let Some(next) = self.queue.pop_front_if(&mut fits) {
             writes.extend_from_slice(&next.writes);
             requests.push(next);

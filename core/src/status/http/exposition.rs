@@ -161,6 +161,8 @@ fn store(r: &mut Registry, status: &Status, store: &StoreStatus) {
         let help = "Size of the store above which writes are rejected";
         gauge(r, "store_quota_bytes", help, number(quota));
     }
+    let help = "Whether the store is full, so that writes of the application can fail";
+    gauge(r, "store_full", help, f64::from(u8::from(store.is_full)));
     if store.engine != "raft" {
         return;
     }

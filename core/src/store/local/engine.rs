@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use super::store::LocalOptions;
 use crate::runtime::{AnyRuntime, Clock, Observer as _, Timestamp};
-use crate::store::Reserve;
 use crate::store::budgets::Budgets;
 use crate::store::clock::AnyClock;
 use crate::store::lease_clock::LeaseClock;
 use crate::store::machine::{Applied, Command, Machine, Refusal, Response};
 use crate::store::readiness::Readiness;
+use crate::store::reserve::Occupancy;
 use crate::store::watchers::Watchers;
 use crate::store::{
     Changes, CompactError, Engine, Granted, LeaseError, LeaseId, LeaseInfo, Limits, Pending, Read,
@@ -149,8 +149,8 @@ impl LocalEngine {
             let deadline = state.clock.next_deadline();
             let quota = state.machine.limits().bytes_max;
             // A reserve raises the quota for this command only.
-            if let Some(reserve) = Reserve::requested_by(&command) {
-                state.machine.set_quota(reserve.raise(quota));
+            if let Some(raised) = state.machine.occupancy().raised_quota(&command) {
+                state.machine.set_quota(raised);
             }
             let Applied {
                 answer: response,
@@ -213,6 +213,14 @@ impl LocalEngine {
 impl Engine for LocalEngine {
     fn stored_bytes(&self) -> Option<usize> {
         Some(self.state.lock().machine.bytes())
+    }
+
+    fn occupancy(&self) -> Option<Occupancy> {
+        Some(self.state.lock().machine.occupancy())
+    }
+
+    fn leases_before(&self, lease: Option<LeaseId>) -> Option<usize> {
+        self.state.lock().machine.leases_before(lease)
     }
 
     fn audited(&self) -> Option<(&AnyRuntime, Option<u128>)> {

@@ -10,6 +10,7 @@ use super::key_space::KeySpace;
 use super::leases::Leases;
 use super::sessions::{Lookup, Sessions};
 use super::snapshot::{self, SnapshotError};
+use crate::store::reserve::Occupancy;
 use crate::store::{
     Changes, Done, Granted, Key, KeyRange, LeaseId, Limits, Operation, Read, ReadError, Reading,
     Revision, Revoked, Transacted, Transaction,
@@ -79,6 +80,21 @@ impl Machine {
         self.keys.live_bytes()
     }
 
+    /// Returns the use of the quota.
+    pub(in crate::store) const fn occupancy(&self) -> Occupancy {
+        Occupancy {
+            bytes: self.keys.live_bytes(),
+            coordination_bytes: self.keys.coordination_bytes(),
+            quota: self.limits.bytes_max,
+        }
+    }
+
+    /// Returns the number of leases, unless `lease` is one of them.
+    pub(in crate::store) fn leases_before(&self, lease: Option<LeaseId>) -> Option<usize> {
+        let exists = lease.is_some_and(|lease| self.leases.contains(lease));
+        (!exists).then_some(self.leases.len())
+    }
+
     /// Returns the oldest revision that can be read and watched, or [`Revision::NONE`] if
     /// nothing has been compacted.
     #[must_use]
@@ -131,7 +147,7 @@ impl Machine {
     /// Returns [`ReadError::Compacted`] or [`ReadError::Future`] if the revision is outside
     /// the retained history.
     pub fn read(&self, read: &Read) -> Result<Reading, ReadError> {
-        evaluate::read(&self.keys, read, &self.limits)
+        evaluate::read(&self.keys, read)
     }
 
     /// Returns the changes of the first revision at or after `from` that affects the range.
@@ -244,7 +260,8 @@ impl Machine {
                 Operation::Read(read) => {
                     let revision = writing.revision();
                     let keys = writing.keys();
-                    Done::Read(evaluate::read_at(keys, read, revision, &self.limits))
+                    let len_max = self.limits.read_len_max;
+                    Done::Read(evaluate::read_at(keys, read, revision, len_max))
                 }
             });
         }

@@ -1,11 +1,9 @@
 //! Comparisons and reads over the keys.
 
-use std::cmp::{Ordering, Reverse};
+use std::cmp::Ordering;
 
 use super::key_space::KeySpace;
-use crate::store::{
-    Compare, Entry, Limits, Operand, Order, Read, ReadError, Reading, Relation, Revision,
-};
+use crate::store::{Compare, Entry, Operand, Order, Read, ReadError, Reading, Relation, Revision};
 
 /// Returns `true` if the comparison holds at a revision.
 pub(super) fn holds(keys: &KeySpace, compare: &Compare, revision: Revision) -> bool {
@@ -41,7 +39,7 @@ fn holds_for(compare: &Compare, entry: Option<&Entry>) -> bool {
 }
 
 /// Reads at the requested revision, or at the current one if none is given.
-pub(super) fn read(keys: &KeySpace, read: &Read, limits: &Limits) -> Result<Reading, ReadError> {
+pub(super) fn read(keys: &KeySpace, read: &Read) -> Result<Reading, ReadError> {
     let current = keys.revision();
     let requested = read.revision.unwrap_or(current);
     if requested > current {
@@ -54,12 +52,12 @@ pub(super) fn read(keys: &KeySpace, read: &Read, limits: &Limits) -> Result<Read
             compacted,
         });
     }
-    Ok(read_at(keys, read, requested, limits))
+    Ok(read_at(keys, read, requested, usize::MAX))
 }
 
-/// Reads at a revision, which may still be in progress.
-pub(super) fn read_at(keys: &KeySpace, read: &Read, at: Revision, limits: &Limits) -> Reading {
-    let limit = read.limit.unwrap_or(usize::MAX).min(limits.read_len_max);
+/// Reads at most `len_max` entries at a revision, which may still be in progress.
+pub(super) fn read_at(keys: &KeySpace, read: &Read, at: Revision, len_max: usize) -> Reading {
+    let limit = read.limit.unwrap_or(usize::MAX).min(len_max);
     // In the stored order, one entry beyond the limit shows that there are more.
     let needed = match (read.order, read.descending) {
         (Order::Key, false) => limit.saturating_add(1),
@@ -75,19 +73,7 @@ pub(super) fn read_at(keys: &KeySpace, read: &Read, at: Revision, limits: &Limit
         None if entries.len() < needed => entries.len(),
         Some(_) | None => keys.count_at(&read.range, at),
     };
-    match read.order {
-        Order::Key => {}
-        Order::CreateRevision => entries.sort_by_key(|entry| entry.create_revision),
-        Order::ModRevision => entries.sort_by_key(|entry| entry.mod_revision),
-    }
-    if read.descending {
-        // The sort is stable in both directions: entries of one revision stay in key order.
-        match read.order {
-            Order::Key => entries.reverse(),
-            Order::CreateRevision => entries.sort_by_key(|entry| Reverse(entry.create_revision)),
-            Order::ModRevision => entries.sort_by_key(|entry| Reverse(entry.mod_revision)),
-        }
-    }
+    read.sort(&mut entries);
     let more = entries.len() > limit;
     entries.truncate(limit);
     Reading {

@@ -8,6 +8,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::paged_map::{PagedMap, Position};
 #[cfg(feature = "raft")]
 use super::pieces::Item;
+use crate::store::reserve::is_coordination_key;
 use crate::store::{Change, Changes, Entry, Key, KeyRange, LeaseId, Limits, Revision, Value};
 
 /// A version of a key, or a tombstone if it has no value.
@@ -39,6 +40,15 @@ impl Version {
 
     fn bytes(&self, key: &Key) -> usize {
         key.len() + self.live.as_ref().map_or(0, |live| live.value.len())
+    }
+
+    /// Returns the size of a live version of a coordination key, and otherwise zero.
+    fn coordination_bytes(&self, key: &Key) -> usize {
+        if self.live.is_some() && is_coordination_key(key.as_bytes()) {
+            self.bytes(key)
+        } else {
+            0
+        }
     }
 
     /// Returns the contribution of a live version to the hash of the key space.
@@ -127,6 +137,9 @@ pub(super) struct KeySpace {
     /// The wrapping sum of the hashes of all live versions.
     #[serde(skip)]
     hash: u64,
+    /// The part of `live_bytes` that belongs to coordination keys. No command depends on it.
+    #[serde(skip)]
+    coordination_bytes: usize,
 }
 
 impl Serialize for KeySpace {
@@ -141,6 +154,9 @@ impl<'de> Deserialize<'de> for KeySpace {
         let rows = keys.versions.iter();
         let hashes = rows.filter_map(|(key, row)| Some(row.last()?.hash(key)));
         keys.hash = hashes.fold(0, u64::wrapping_add);
+        let rows = keys.versions.iter();
+        let sizes = rows.filter_map(|(key, row)| Some(row.last()?.coordination_bytes(key)));
+        keys.coordination_bytes = sizes.sum();
         Ok(keys)
     }
 }
@@ -156,6 +172,7 @@ impl KeySpace {
             live_bytes: 0,
             history_bytes: 0,
             hash: 0,
+            coordination_bytes: 0,
         }
     }
 
@@ -170,6 +187,10 @@ impl KeySpace {
     /// Returns the total size of live keys and values, in bytes.
     pub(super) const fn live_bytes(&self) -> usize {
         self.live_bytes
+    }
+
+    pub(super) const fn coordination_bytes(&self) -> usize {
+        self.coordination_bytes
     }
 
     /// Returns the entry of a key at an uncompacted revision, or at the revision in
@@ -338,6 +359,7 @@ impl KeySpace {
             None => self.history_bytes += version.bytes(key),
         }
         self.hash = self.hash.wrapping_add(version.hash(key));
+        self.coordination_bytes += version.coordination_bytes(key);
         let row = match place {
             Some(position) => self.versions.at_mut(position),
             None => return self.versions.insert_new(key.clone(), Row::One(version)),
@@ -345,6 +367,7 @@ impl KeySpace {
         if let Some(before) = row.last().filter(|before| before.live.is_some()) {
             self.history_bytes += before.bytes(key);
             self.live_bytes -= before.bytes(key);
+            self.coordination_bytes -= before.coordination_bytes(key);
             self.hash = self.hash.wrapping_sub(before.hash(key));
         }
         row.edit(|versions| versions.push(version));

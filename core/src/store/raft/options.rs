@@ -64,6 +64,8 @@ pub struct RaftOptions {
     pub scrub_interval: Duration,
     /// Whether this node, which must have `seeds`, stays out of the quorum.
     pub(crate) learner: bool,
+    /// Nodes besides the voters whose data prevents a bootstrap, if they respond.
+    pub(crate) peers: BTreeSet<NodeId>,
     /// Another file of the node that each pass verifies, with its contents.
     pub(crate) scrubbed_file: Option<(FileName, Vec<u8>)>,
 }
@@ -101,6 +103,7 @@ impl RaftOptions {
             watches_max: 10_000,
             scrub_interval: Duration::from_secs(60),
             learner: false,
+            peers: BTreeSet::new(),
             scrubbed_file: None,
         }
     }

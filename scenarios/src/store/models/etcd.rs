@@ -279,8 +279,8 @@ impl Model<'_> {
         expect_eq!("ready", system.ready().await.ok, true)
     }
 
-    /// Checks that a node is not ready while the cluster is full, and that the probe writes
-    /// nothing.
+    /// Checks that a node stays ready and warns while the cluster is full, and that the probe
+    /// writes nothing.
     async fn full_store(&self, rng: &mut Rng) -> Checked {
         let system = self.system(Port(2)).await?;
         self.restrictions.run_out_of_room();
@@ -292,9 +292,17 @@ impl Model<'_> {
             )?;
         }
         let before = self.inner.put(KEY, "").await?;
-        expect_not_ready(&system, "NOSPACE").await?;
+        expect_matches!(
+            "readiness without space",
+            system.ready().await,
+            ready if ready.ok && ready.reasons.iter().any(|text| text.contains("NOSPACE"))
+        )?;
         self.restrictions.make_room();
-        expect_eq!("ready with space", system.ready().await.ok, true)?;
+        expect_matches!(
+            "readiness with space",
+            system.ready().await,
+            ready if ready.ok && !ready.reasons.iter().any(|text| text.contains("NOSPACE"))
+        )?;
         expect_eq!(
             "the next revision",
             self.inner.put(KEY, "").await?,

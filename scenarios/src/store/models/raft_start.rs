@@ -15,7 +15,7 @@ use crate::common::model::{
     promptly,
 };
 
-/// A node waits two seconds for missing voters, and three before it reports that it cannot join.
+/// A node reports missing voters after two seconds, and that it cannot join after three.
 const WAITED: Duration = ms(3_500);
 
 actions! {
@@ -32,8 +32,7 @@ actions! {
 const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(1);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let description =
-        "a Raft store bootstraps once all or a majority of voters are up; obstacles are reported";
+    let description = "a Raft store bootstraps once all voters are up; obstacles are reported";
     builder("raft_start_model", description, WORKLOAD, run).build()
 }
 
@@ -97,13 +96,18 @@ async fn run(world: World, _: Context) -> Checked {
             let first = voter(1)?;
             world.sleep(ms(1_000)).await;
             voter(2)?;
-            world.sleep(ms(900)).await;
+            world.sleep(WAITED).await;
             expect_not_bootstrapped(&first)?;
+            expect_emitted(
+                &world,
+                1,
+                "reported n1 has no data, and is waiting for all voters",
+            );
+            let late = voter(3)?;
             first.store().put("key", "").await?;
-            expect_emitted(&world, 1, "reported n1 bootstrapped a new store without n3");
             expect_matches!(
                 "a key at a late voter",
-                voter(3)?.store().get("key").await?,
+                late.store().get("key").await?,
                 Some(_)
             )?;
         }

@@ -23,7 +23,7 @@ fn in_range<'a>(rows: &'a Rows, keys: &'a Keys) -> impl Iterator<Item = &'a Row>
 }
 
 /// Returns the result of a read.
-pub(crate) fn find(rows: &Rows, search: &ReadRequest, revision: u64, limits: &Limits) -> Found {
+pub(crate) fn find(rows: &Rows, search: &ReadRequest, revision: u64) -> Found {
     let count = in_range(rows, &search.keys).count();
     let until = search.created_until.unwrap_or(u64::MAX);
     let mut found: Vec<Row> = in_range(rows, &search.keys)
@@ -39,7 +39,7 @@ pub(crate) fn find(rows: &Rows, search: &ReadRequest, revision: u64, limits: &Li
         (SortBy::Changed, false) => found.sort_by_key(|row| row.changed),
         (SortBy::Changed, true) => found.sort_by_key(|row| Reverse(row.changed)),
     }
-    let limit = search.limit.unwrap_or(usize::MAX).min(limits.read_len_max);
+    let limit = search.limit.unwrap_or(usize::MAX);
     let more = found.len() > limit;
     found.truncate(limit);
     Found {
@@ -85,12 +85,7 @@ pub(crate) struct Changed {
 }
 
 /// Applies a transaction. `revision` is the store's revision afterwards.
-pub(crate) fn apply(
-    before: &Rows,
-    transaction: &Transaction,
-    revision: u64,
-    limits: &Limits,
-) -> Changed {
+pub(crate) fn apply(before: &Rows, transaction: &Transaction, revision: u64) -> Changed {
     let mut conditions = transaction.conditions.iter();
     let succeeded = conditions.all(|test| holds(before, test));
     let steps = if succeeded {
@@ -128,7 +123,7 @@ pub(crate) fn apply(
                 }
                 StepResult::Deleted(gone.len())
             }
-            Step::Read(search) => StepResult::Read(find(&rows, search, revision, limits)),
+            Step::Read(search) => StepResult::Read(find(&rows, search, revision)),
         });
     }
     Changed {

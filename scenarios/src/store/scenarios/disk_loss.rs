@@ -22,8 +22,8 @@ const DOWN: Duration = Duration::from_millis(50);
 /// The time between the two steps of a case. It suffices for an election and some writes.
 const STEP: Duration = Duration::from_millis(1_200);
 
-/// The time for which the voter with data is unreachable. Empty voters wait two seconds for
-/// it before they may bootstrap a cluster.
+/// The time for which the voter with data is unreachable. It outlasts every timeout of the
+/// empty voters.
 const PARTITION_TIME: Duration = Duration::from_millis(3_500);
 
 const LOAD: Load = Load {
@@ -89,7 +89,7 @@ async fn drive(world: World) -> Result<(), TestError> {
     let script = Script::new(world.plan());
     let episodes = world.plan().episodes.iter();
     let faults = episodes.filter(|episode| is_disruptive(episode.fault));
-    // With other faults, the empty voters may have no evidence that a cluster exists.
+    // With other faults, the last voter may lose its data too.
     if script.loses_quorum && !faults.eq(&script.episodes) {
         return Ok(());
     }

@@ -210,7 +210,7 @@ impl<'a> Sampler<'a> {
             Some(StepResult::Read(found)) => state::by_key(found.rows.clone()),
             _ => Rows::new(),
         };
-        let expected = state::apply(&before, &transaction, revision, self.store.limits());
+        let expected = state::apply(&before, &transaction, revision);
         let is_recent = revision >= self.newest + u64::from(!expected.changes.is_empty());
         ensure!(self.runtime, succeeded == expected.succeeded, MATCHES_MODEL:
             "the condition of `{call}` was {succeeded} at r{revision}, expected {}", !succeeded);
@@ -257,7 +257,7 @@ impl<'a> Sampler<'a> {
             other => return self.read_failed(&other),
         };
         if let Some(rows) = self.rows_at(request.at.unwrap_or(found.revision)).await? {
-            let expected = state::find(&rows, &request, found.revision, self.store.limits());
+            let expected = state::find(&rows, &request, found.revision);
             let is_recent = request.local || found.revision >= self.newest;
             ensure!(self.runtime, found == expected && is_recent, MATCHES_MODEL:
                 "`{}` after r{} returned {found}, expected {expected}",

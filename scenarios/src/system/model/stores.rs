@@ -199,7 +199,7 @@ pub(super) async fn cluster(world: &World, rng: &mut Rng) -> Checked {
     expect_duration(
         "a bootstrap waits for the voters",
         took,
-        delay.min(election * 10),
+        delay,
         election * 5,
     )?;
 

@@ -98,8 +98,8 @@ pub struct RaftStatus {
     pub bytes: usize,
     /// The quota for `bytes`; see [`Limits::bytes_max`](crate::store::Limits::bytes_max).
     pub bytes_max: usize,
-    /// The reason why this node does not take full part in its cluster: it is waiting for a
-    /// snapshot, is repairing damaged files, was removed, or has stopped serving.
+    /// The reason why this node does not take full part in its cluster: it is waiting for other
+    /// voters or a snapshot, is repairing damaged files, was removed, or has stopped serving.
     pub problem: Option<String>,
 }
 
@@ -120,10 +120,10 @@ impl<R: Runtime> RaftStore<R> {
     ///
     /// # Bootstrap
     ///
-    /// Voters with empty disks bootstrap a cluster once all of them respond, or once a
-    /// majority does and the others have not responded for ten election timeouts (two
-    /// seconds by default). A node configured with [`RaftOptions::join`] never bootstraps:
-    /// it joins a cluster created in that way or by [`bootstrap`](Self::bootstrap).
+    /// Voters with empty disks bootstrap a cluster once all of them have responded that they have
+    /// no data. Until then, [`RaftStatus::problem`] names the missing ones. To start without
+    /// them, call [`bootstrap`](Self::bootstrap) on one node, and configure all nodes with
+    /// [`RaftOptions::join`]. Such a node never bootstraps a cluster by itself.
     ///
     /// The first write of a new cluster waits, for at most ten election timeouts, until every
     /// voter that has responded has data and can therefore vote.
@@ -134,7 +134,8 @@ impl<R: Runtime> RaftStore<R> {
     /// again, so no acknowledged write is lost while a majority keeps its files. If too
     /// many nodes lose their files, the store reports this and waits for the nodes that
     /// have data instead of bootstrapping a new cluster. It bootstraps again only if no
-    /// voter has data; the store is then empty, and fencing tokens restart.
+    /// voter has data or any record of the cluster; the store is then empty, and fencing tokens
+    /// restart.
     ///
     /// A node whose files are damaged is repaired in the same way, and never bootstraps.
     ///

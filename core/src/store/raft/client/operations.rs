@@ -10,6 +10,7 @@ use crate::store::budgets::Budgets;
 use crate::store::machine::Command;
 use crate::store::raft::state::{ReplicaState, SharedState};
 use crate::store::raft::transport::{Request, Response, RpcError};
+use crate::store::reserve::Occupancy;
 use crate::store::{
     Changes, CompactError, Consistency, Done, Engine, Granted, LeaseError, LeaseId, LeaseInfo,
     Limits, Operation, Pending, Read, ReadError, Reading, Revision, Revoked, TransactError,
@@ -100,9 +101,12 @@ impl Engine for RaftEngine {
         })
     }
 
-    fn size_and_quota(&self) -> Option<(usize, usize)> {
-        let state = serving(&self.shared).ok()?;
-        Some((state.machine.bytes(), state.machine.limits().bytes_max))
+    fn occupancy(&self) -> Option<Occupancy> {
+        Some(serving(&self.shared).ok()?.machine.occupancy())
+    }
+
+    fn leases_before(&self, lease: Option<LeaseId>) -> Option<usize> {
+        serving(&self.shared).ok()?.machine.leases_before(lease)
     }
 
     fn budgets(&self) -> Option<&Budgets> {

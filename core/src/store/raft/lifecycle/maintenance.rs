@@ -32,13 +32,13 @@ struct SlowDisk {
     fsync: Duration,
 }
 
-/// Runs the periodic work until the disk fails. `quota` is the configured one.
-pub(crate) async fn run(replica: Arc<Replica>, quota: Option<usize>) -> ExitReason {
-    let Err(error) = maintain(&replica, quota).await;
+/// Runs the periodic work until the disk fails.
+pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
+    let Err(error) = maintain(&replica).await;
     replica.node.failure(error).escalate()
 }
 
-async fn maintain(replica: &Replica, quota: Option<usize>) -> Result<Infallible, StorageError> {
+async fn maintain(replica: &Replica) -> Result<Infallible, StorageError> {
     let runtime = replica.runtime();
     let election = replica.timeouts.election;
     let mut is_halt_saved = false;
@@ -77,7 +77,7 @@ async fn maintain(replica: &Replica, quota: Option<usize>) -> Result<Infallible,
             proposed = None;
         }
         if proposed.is_none()
-            && let Some(control) = next_setting(replica, quota)
+            && let Some(control) = next_setting(replica)
         {
             proposed = replica.proposals.enqueue(Step::Control(control)).ok();
         }
@@ -85,7 +85,7 @@ async fn maintain(replica: &Replica, quota: Option<usize>) -> Result<Infallible,
 }
 
 /// On the leader, returns the command that brings the replicated settings up to date.
-fn next_setting(replica: &Replica, quota: Option<usize>) -> Option<Control> {
+fn next_setting(replica: &Replica) -> Option<Control> {
     if !replica.is_leader() {
         return None;
     }
@@ -94,7 +94,8 @@ fn next_setting(replica: &Replica, quota: Option<usize>) -> Option<Control> {
         (machine.is_upgraded(), machine.limits().bytes_max)
     };
     if is_upgraded {
-        return quota
+        return replica
+            .quota
             .filter(|quota| *quota != bytes_max)
             .map(Control::Quota);
     }

@@ -216,6 +216,7 @@ async fn assemble(
         transport: peers.transport.clone(),
         identity,
         initial_voters,
+        quota: options.quota,
         joining,
         candidates: Candidates::new(options),
         changes: Changes::default(),
@@ -262,7 +263,7 @@ fn spawn_children(
     enter("members", Box::pin(change::run(run())))?;
     enter("copies", Box::pin(repair::run(run())))?;
     enter("joining", Box::pin(join::run(run())))?;
-    enter("upkeep", Box::pin(maintenance::run(run(), options.quota)))?;
+    enter("upkeep", Box::pin(maintenance::run(run())))?;
     let compaction = compaction::run(run(), Policy::of(options), log.clone());
     enter("compaction", Box::pin(compaction))?;
     enter("scrub", Box::pin(scrub::run(run(), options.clone(), log)))?;
@@ -275,7 +276,8 @@ fn spawn_children(
         spawn("resignation", Box::pin(resignation))?;
     }
     if replica.initial_voters.contains(&replica.id()) {
-        enter("founding", Box::pin(bootstrap::run(run())))?;
+        let peers = options.peers.iter().map(|node| node.0).collect();
+        enter("founding", Box::pin(bootstrap::run(run(), peers)))?;
     }
     enter("campaign", Box::pin(pre_vote::run(run())))
 }

@@ -2,13 +2,14 @@
 //!
 //! A disk may be empty because it is new or because its data was lost, so a voter first
 //! queries the others. If any of them has data, the voter receives a snapshot (see
-//! `repair.rs`). If all disks are empty, the voters bootstrap a cluster immediately. If a
-//! majority is empty and the rest do not respond before a timeout, the majority bootstraps
-//! without them, because a voter may start late. Any data that the rest hold then belongs
-//! to a different cluster.
+//! `repair.rs`). It bootstraps a cluster only once every voter has responded that its disk is
+//! empty, and no node knows of an earlier cluster. No timeout replaces a response: the voter that
+//! is down may be the last one with data. To start without it, an operator creates the cluster
+//! explicitly (see `api/new_cluster.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::error::RaftError;
@@ -16,151 +17,174 @@ use openraft::error::RaftError;
 use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::runtime::audit::Concern;
-use crate::runtime::{Clock, Entropy, NodeId};
+use crate::runtime::{Clock, Entropy, NodeId, Timestamp};
 use crate::store::raft::identity::{Affiliation, ClusterId};
-use crate::store::raft::quorum::node_list;
-use crate::store::raft::replica::Replica;
+use crate::store::raft::replica::{FoundingProblem, Replica};
 use crate::store::raft::transport::{Request, Response};
 
-/// The time to wait for unresponsive voters, in election timeouts.
-const WAIT_ELECTIONS: u32 = 10;
+/// The wait after which a warning is reported, in election timeouts.
+const WARN_AFTER: u32 = 10;
 
-/// Another voter's response.
+/// The time for which a response counts, in election timeouts. On a lossy network, the voters may
+/// never all respond in one round.
+const RESPONSE_LIFETIME: u32 = 10;
+
+/// Another node's response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum VoterStatus {
-    /// The voter's disk is empty. Carries its configured initial voters.
+enum PeerStatus {
+    /// The node's disk is empty. Carries its configured initial voters.
     Empty(BTreeSet<u32>),
-    /// The voter has no data, but knows that a cluster exists.
+    /// The node's disk is empty, and it never bootstraps a cluster, as a learner does not.
+    Joining,
+    /// The node has no usable data, but knows that a cluster exists.
     Waiting,
-    /// The voter has data of this cluster.
+    /// The node has data of this cluster.
     Established(ClusterId),
+}
+
+/// The knowledge of a voter with an empty disk.
+struct Survey<'a> {
+    id: u32,
+    voters: &'a BTreeSet<u32>,
+    /// The nodes that are queried: all other voters, and the configured peers that do not vote.
+    others: &'a BTreeSet<u32>,
+    statuses: BTreeMap<u32, PeerStatus>,
+    /// Whether this node knows that a cluster exists.
+    must_join: bool,
+    /// Whether the peers that do not vote have had time to respond. They may be down for good.
+    has_waited: bool,
 }
 
 /// The next action of a voter with an empty disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Decision {
-    /// Bootstrap a cluster, initially without these voters.
-    Bootstrap(BTreeSet<u32>),
-    /// Join an existing cluster, which this node may have belonged to.
-    Join,
-    Wait,
+    Bootstrap,
+    /// Record that a cluster exists, which this node may have belonged to, and wait for its data.
+    Join(FoundingProblem),
+    Wait(FoundingProblem),
 }
 
-/// Decides a voter's next action from the responses. `must_join` is set if it knows that a
-/// cluster exists, and `waited` if the others have had enough time to respond.
-fn decide(
-    (voters, id): (&BTreeSet<u32>, u32),
-    statuses: &BTreeMap<u32, VoterStatus>,
-    must_join: bool,
-    waited: bool,
-) -> Decision {
-    let established = |status: &VoterStatus| matches!(status, VoterStatus::Established(_));
-    if statuses.values().any(established) {
-        return Decision::Join;
+fn decide(survey: &Survey<'_>) -> Decision {
+    let (node, voters) = (NodeId(survey.id), survey.voters);
+    let mut is_cluster_known = survey.must_join;
+    let mut mismatch = None;
+    let mut silent = BTreeSet::new();
+    let mut joining = BTreeSet::new();
+    for id in survey.others {
+        let (other, is_voter) = (NodeId(*id), voters.contains(id));
+        match survey.statuses.get(id) {
+            Some(&PeerStatus::Established(cluster)) => {
+                return Decision::Join(FoundingProblem::ClusterHasData {
+                    node,
+                    other,
+                    cluster,
+                });
+            }
+            Some(PeerStatus::Waiting) => is_cluster_known = true,
+            // A voter with other initial voters would bootstrap a different membership.
+            Some(PeerStatus::Empty(theirs)) if is_voter && theirs != voters => {
+                mismatch = Some(FoundingProblem::OtherVoters {
+                    node,
+                    voters: voters.clone(),
+                    other,
+                    theirs: theirs.clone(),
+                });
+            }
+            Some(PeerStatus::Joining) if is_voter => joining.extend([*id]),
+            None if is_voter || !survey.has_waited => silent.extend([*id]),
+            Some(PeerStatus::Empty(_) | PeerStatus::Joining) | None => {}
+        }
     }
-    let is_missing = |voter: &u32| match statuses.get(voter) {
-        // A voter with other initial voters would bootstrap a different membership.
-        Some(VoterStatus::Empty(theirs)) => theirs != voters,
-        Some(VoterStatus::Waiting | VoterStatus::Established(_)) => false,
-        None => *voter != id,
-    };
-    let missing: BTreeSet<u32> = voters.iter().copied().filter(is_missing).collect();
-    // An unresponsive voter may be the last one with data.
-    let known = must_join
-        || statuses
-            .values()
-            .any(|status| *status == VoterStatus::Waiting);
-    if missing.is_empty() || (waited && !known && missing.len() * 2 < voters.len()) {
-        Decision::Bootstrap(missing)
+    if is_cluster_known {
+        Decision::Wait(FoundingProblem::ClusterIsKnown { node })
+    } else if let Some(mismatch) = mismatch {
+        Decision::Wait(mismatch)
+    } else if !silent.is_empty() {
+        Decision::Wait(FoundingProblem::Silent { node, silent })
+    } else if joining.len() * 2 >= voters.len() {
+        // A node that joins votes only once it has data, so no leader could be elected.
+        Decision::Wait(FoundingProblem::NoMajority { node, joining })
     } else {
-        Decision::Wait
+        Decision::Bootstrap
     }
 }
 
-/// A warning for operators about a voter with an empty disk.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-enum BootstrapWarning {
-    #[error(
-        "{node} bootstrapped a new store without {}, which did not respond. If they have data of \
-         an earlier store, it is not used. To use it, stop the other nodes and remove the files of \
-         the new store there",
-        node_list(.without)
-    )]
-    Bootstrapped {
-        node: NodeId,
-        without: BTreeSet<u32>,
-    },
-    #[error(
-        "{node} has no data of the store{}: it rejoins once a leader elected without it has \
-         sent it a snapshot. If too many voters lost their data for that, stop all nodes, copy the \
-         files of one with data to the others, and start all nodes; writes that this one had not \
-         received are lost. If the data belongs to another cluster, start that node on its own \
-         directory, and remove the files of the store at {node}",
-        has_data(.other)
-    )]
-    Waiting {
-        node: NodeId,
-        other: Option<(NodeId, ClusterId)>,
-    },
-    #[error(
-        "{node} was started with the voters {}, but {other} with {}: start all nodes with the same \
-         voters",
-        node_list(.voters), node_list(.theirs)
-    )]
-    OtherVoters {
-        node: NodeId,
-        voters: BTreeSet<u32>,
-        other: NodeId,
-        theirs: BTreeSet<u32>,
-    },
-}
-
-fn has_data(other: &Option<(NodeId, ClusterId)>) -> String {
-    match other {
-        Some((node, id)) => format!(", but {node} has data of cluster {id}"),
-        None => ", but a cluster is known to exist".to_owned(),
-    }
-}
-
-/// Polls the other voters until this node belongs to a cluster.
-pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
-    let runtime = replica.runtime();
-    let started_at = runtime.now();
-    let max_wait = replica.timeouts.election * WAIT_ELECTIONS;
-    let mut has_warned = false;
+/// Polls the other voters and the `peers` until this node belongs to a cluster.
+pub(crate) async fn run(replica: Arc<Replica>, peers: BTreeSet<u32>) -> ExitReason {
     // Damaged data must not be replaced by an empty cluster.
     if replica.health.loss().is_some() {
         return ExitReason::Normal;
     }
-    while let Affiliation::New { must_join, .. } = replica.identity.get() {
-        let statuses = query_all(&replica).await;
-        let waited = runtime.now().since(started_at) >= max_wait;
-        let voters = (&replica.initial_voters, replica.id());
-        let done = match decide(voters, &statuses, must_join, waited) {
-            Decision::Bootstrap(without) => bootstrap(&replica, without).await,
-            Decision::Join => match replica.identity.join().await {
-                Ok(()) => None,
-                Err(error) => Some(replica.node.failure(error).escalate()),
-            },
-            Decision::Wait => None,
+    let mut others = &replica.initial_voters | &peers;
+    others.remove(&replica.id());
+    let reason = poll(&replica, &others).await;
+    *replica.health.founding.lock() = None;
+    reason
+}
+
+async fn poll(replica: &Replica, others: &BTreeSet<u32>) -> ExitReason {
+    let runtime = replica.runtime();
+    let election = replica.timeouts.election;
+    let started_at = runtime.now();
+    let mut responses: BTreeMap<u32, (PeerStatus, Timestamp)> = BTreeMap::new();
+    let mut reported = Vec::new();
+    while !replica.has_data() {
+        let is_overdue = runtime.now().since(started_at) >= election * WARN_AFTER;
+        // Short rounds let voters that start together bootstrap together. A distant one needs more.
+        let limit = if is_overdue { election } else { election / 4 };
+        let queries = join_all(others.iter().map(|peer| query(replica, *peer, limit))).await;
+        let now = runtime.now();
+        let fresh = queries.into_iter().flatten();
+        responses.extend(fresh.map(|(peer, status)| (peer, (status, now))));
+        responses.retain(|_, (_, at)| now.since(*at) <= election * RESPONSE_LIFETIME);
+        let Affiliation::New { must_join, .. } = replica.identity.get() else {
+            break;
         };
-        if let Some(reason) = done {
-            return reason;
-        }
-        if waited
-            && !has_warned
-            && let Some(warning) = warning(&replica, statuses)
+        let statuses = responses.iter();
+        let statuses = statuses.map(|(peer, (status, _))| (*peer, status.clone()));
+        let survey = Survey {
+            id: replica.id(),
+            voters: &replica.initial_voters,
+            others,
+            statuses: statuses.collect(),
+            must_join,
+            has_waited: now.since(started_at) >= election,
+        };
+        let problem = match decide(&survey) {
+            Decision::Bootstrap => match bootstrap(replica).await {
+                Some(reason) => return reason,
+                None => None,
+            },
+            Decision::Join(problem) => match replica.identity.join().await {
+                Ok(()) => Some(problem),
+                Err(error) => return replica.node.failure(error).escalate(),
+            },
+            Decision::Wait(problem) => Some(problem),
+        };
+        replica.health.founding.lock().clone_from(&problem);
+        // Each kind of problem is reported once.
+        if let Some(problem) = problem.filter(|_| is_overdue && !replica.has_data())
+            && !reported.contains(&std::mem::discriminant(&problem))
         {
-            has_warned = true;
-            replica.node.failure(warning).report(Severity::Warning);
+            reported.push(std::mem::discriminant(&problem));
+            report(replica, problem);
         }
-        runtime.sleep(replica.timeouts.election / 4).await;
+        runtime.sleep(election / 4).await;
     }
     ExitReason::Normal
 }
 
+fn report(replica: &Replica, problem: FoundingProblem) {
+    let mut concerns = Vec::new();
+    if let FoundingProblem::Silent { silent, .. } = &problem {
+        concerns.extend(silent.iter().map(|id| Concern::Node(NodeId(*id))));
+    }
+    let failure = replica.node.failure(problem);
+    failure.about(concerns).report(Severity::Warning);
+}
+
 /// Bootstraps a cluster of all voters. Returns an exit reason if this process should exit.
-async fn bootstrap(replica: &Replica, without: BTreeSet<u32>) -> Option<ExitReason> {
+async fn bootstrap(replica: &Replica) -> Option<ExitReason> {
     // No request is served until the log has its first entry.
     let _change = replica.identity.begin_change()?;
     let is_new = !replica.has_data();
@@ -189,60 +213,17 @@ async fn bootstrap(replica: &Replica, without: BTreeSet<u32>) -> Option<ExitReas
         // openraft has stopped, which the store process detects.
         Err(RaftError::Fatal(_)) => return Some(ExitReason::Normal),
     }
-    if !without.is_empty() {
-        let node = NodeId(replica.id());
-        let concerns = Vec::from_iter(without.iter().map(|id| Concern::Node(NodeId(*id))));
-        let warning = BootstrapWarning::Bootstrapped { node, without };
-        let failure = replica.node.failure(warning);
-        failure.about(concerns).report(Severity::Warning);
-    }
     Some(ExitReason::Normal)
 }
 
-/// Returns a warning that explains why a node without data cannot participate, if one
-/// applies.
-fn warning(replica: &Replica, statuses: BTreeMap<u32, VoterStatus>) -> Option<BootstrapWarning> {
-    let Affiliation::New { must_join, .. } = replica.identity.get() else {
-        return None;
-    };
-    let node = NodeId(replica.id());
-    let voters = &replica.initial_voters;
-    let mut statuses = statuses.into_iter();
-    if must_join {
-        let other = statuses.find_map(|(other, status)| match status {
-            VoterStatus::Established(id) => Some((NodeId(other), id)),
-            VoterStatus::Empty(_) | VoterStatus::Waiting => None,
-        });
-        return Some(BootstrapWarning::Waiting { node, other });
-    }
-    statuses.find_map(|(other, status)| match status {
-        VoterStatus::Empty(theirs) if theirs != *voters => Some(BootstrapWarning::OtherVoters {
-            node,
-            voters: voters.clone(),
-            other: NodeId(other),
-            theirs,
-        }),
-        VoterStatus::Empty(_) | VoterStatus::Waiting | VoterStatus::Established(_) => None,
-    })
-}
-
-/// Queries all other voters concurrently.
-async fn query_all(replica: &Replica) -> BTreeMap<u32, VoterStatus> {
-    let others = replica.initial_voters.iter().copied();
-    let others = others.filter(|voter| *voter != replica.id());
-    let statuses = join_all(others.map(|voter| query(replica, voter))).await;
-    statuses.into_iter().flatten().collect()
-}
-
-async fn query(replica: &Replica, voter: u32) -> Option<(u32, VoterStatus)> {
+async fn query(replica: &Replica, peer: u32, limit: Duration) -> Option<(u32, PeerStatus)> {
     let request = Request::InitialVoters;
-    let limit = replica.timeouts.election / 4;
-    let envelope = replica.transport.try_call(voter, &request, limit).await?;
+    let envelope = replica.transport.try_call(peer, &request, limit).await?;
     let status = match envelope.theirs {
-        Affiliation::Member(id) | Affiliation::Upgrading(id) => VoterStatus::Established(id),
+        Affiliation::Member(id) | Affiliation::Upgrading(id) => PeerStatus::Established(id),
         Affiliation::New {
             must_join: true, ..
-        } => VoterStatus::Waiting,
+        } => PeerStatus::Waiting,
         Affiliation::New {
             must_join: false, ..
         }
@@ -250,78 +231,84 @@ async fn query(replica: &Replica, voter: u32) -> Option<(u32, VoterStatus)> {
             let Response::InitialVoters(voters) = envelope.response else {
                 return None;
             };
-            VoterStatus::Empty(voters)
+            if voters.is_empty() {
+                PeerStatus::Joining
+            } else {
+                PeerStatus::Empty(voters)
+            }
         }
     };
-    Some((voter, status))
+    Some((peer, status))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::assert_matches;
 
-    fn voters(count: u32) -> BTreeSet<u32> {
+    fn nodes(count: u32) -> BTreeSet<u32> {
         (1..=count).collect()
     }
 
-    /// Returns the decision of voter 1 of `count` for these responses.
-    fn decision(
-        count: u32,
-        statuses: &[(u32, VoterStatus)],
-        must_join: bool,
-        waited: bool,
-    ) -> Decision {
-        let statuses = statuses.iter().cloned().collect();
-        decide((&voters(count), 1), &statuses, must_join, waited)
-    }
-
-    fn bootstrap_without(without: &[u32]) -> Decision {
-        Decision::Bootstrap(without.iter().copied().collect())
-    }
-
-    #[test]
-    fn voters_bootstrap_immediately_if_all_disks_are_empty() {
-        let empty = VoterStatus::Empty(voters(3));
-        assert_eq!(decision(1, &[], false, false), bootstrap_without(&[]));
-        let all = [(2, empty.clone()), (3, empty.clone())];
-        assert_eq!(decision(3, &all, false, false), bootstrap_without(&[]));
-        assert_eq!(decision(3, &all[..1], false, false), Decision::Wait);
+    /// Returns the decision of the first of three voters, given the responses of the nodes from the
+    /// second on. Any after the third do not vote.
+    fn decision(statuses: &[Option<PeerStatus>], must_join: bool, has_waited: bool) -> Decision {
+        let numbered = (2..).zip(statuses.iter().cloned());
+        let responses = numbered
+            .clone()
+            .filter_map(|(id, status)| Some((id, status?)));
+        decide(&Survey {
+            id: 1,
+            voters: &nodes(3),
+            others: &numbered.map(|(id, _)| id).collect(),
+            statuses: responses.collect(),
+            must_join,
+            has_waited,
+        })
     }
 
     #[test]
-    fn unresponsive_minority_delays_bootstrap_until_the_timeout() {
-        let empty = VoterStatus::Empty(voters(3));
-        let one = [(2, empty)];
-        assert_eq!(decision(3, &one, false, true), bootstrap_without(&[3]));
-        assert_eq!(decision(3, &[], false, true), Decision::Wait);
-        let empty = VoterStatus::Empty(voters(4));
-        assert_eq!(decision(4, &[(2, empty)], false, true), Decision::Wait);
+    fn bootstrap_needs_every_voter_to_be_empty_and_no_evidence_of_a_cluster() {
+        let all = [
+            Some(PeerStatus::Empty(nodes(3))),
+            Some(PeerStatus::Joining),
+            None,
+            Some(PeerStatus::Empty(nodes(4))),
+            Some(PeerStatus::Waiting),
+            Some(PeerStatus::Established(ClusterId(1))),
+        ];
+        for case in 0..all.len().pow(3) * 4 {
+            let (must_join, has_waited) = (case & 1 == 1, case & 2 == 2);
+            let picks = [1, 6, 36].map(|place| case / 4 / place % all.len());
+            let expected = !must_join
+                && matches!(picks, [0, 0 | 1, _] | [1, 0, _])
+                && (matches!(picks[2], 0 | 1 | 3) || (picks[2] == 2 && has_waited));
+            let statuses = picks.map(|pick| all[pick].clone());
+            let decision = decision(&statuses, must_join, has_waited);
+            assert_eq!(decision == Decision::Bootstrap, expected, "{statuses:?}");
+            assert_eq!(matches!(decision, Decision::Join(_)), picks.contains(&5));
+        }
     }
 
     #[test]
-    fn no_bootstrap_while_a_voter_may_have_data() {
-        let empty = VoterStatus::Empty(voters(3));
-        let data = VoterStatus::Established(ClusterId(1));
-        let statuses = [(2, empty.clone()), (3, data)];
-        assert_eq!(decision(3, &statuses, false, true), Decision::Join);
-        // Voter 2 knows that data existed, and the unresponsive voter may have it.
-        let statuses = [(2, VoterStatus::Waiting)];
-        assert_eq!(decision(3, &statuses, false, true), Decision::Wait);
-        let statuses = [(2, empty.clone())];
-        assert_eq!(decision(3, &statuses, true, true), Decision::Wait);
-        // All voters have lost their data.
-        let statuses = [(2, VoterStatus::Waiting), (3, empty)];
-        assert_eq!(decision(3, &statuses, true, false), bootstrap_without(&[]));
-    }
-
-    #[test]
-    fn voter_with_other_initial_voters_is_not_counted() {
-        let same = VoterStatus::Empty(voters(3));
-        let other = VoterStatus::Empty(voters(4));
-        let statuses = [(2, same), (3, other.clone())];
-        assert_eq!(decision(3, &statuses, false, false), Decision::Wait);
-        assert_eq!(decision(3, &statuses, false, true), bootstrap_without(&[3]));
-        let statuses = [(2, other.clone()), (3, other)];
-        assert_eq!(decision(3, &statuses, false, true), Decision::Wait);
+    fn waiting_voter_names_the_obstacle() {
+        let problem = |statuses: &[Option<PeerStatus>]| match decision(statuses, false, true) {
+            Decision::Wait(problem) => problem,
+            other => panic!("{other:?}"),
+        };
+        let empty = Some(PeerStatus::Empty(nodes(3)));
+        let silent = FoundingProblem::Silent {
+            node: NodeId(1),
+            silent: BTreeSet::from([3]),
+        };
+        assert_eq!(problem(&[empty, None, None]), silent);
+        assert_matches!(
+            problem(&[Some(PeerStatus::Empty(nodes(2))), None]),
+            FoundingProblem::OtherVoters { .. }
+        );
+        assert_matches!(
+            problem(&[Some(PeerStatus::Joining), Some(PeerStatus::Joining)]),
+            FoundingProblem::NoMajority { .. }
+        );
     }
 }

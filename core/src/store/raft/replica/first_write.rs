@@ -45,7 +45,7 @@ pub(crate) fn is_delayed(replica: &Replica) -> bool {
     if replica.shared.lock().machine.has_opened_session() {
         return false;
     }
-    // The bootstrap has already waited for the voters that have never responded.
+    // A voter that has not responded to this run may be down, and must not delay the others.
     let lacks_data = |voter: &u32| replica.transport.lacks_data(NodeId(*voter));
     let members = replica.membership();
     let voters: BTreeSet<u32> = members.voter_ids().filter(lacks_data).collect();

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use openraft::raft::AppendEntriesRequest;
 
+use super::founding::FoundingProblem;
 use super::joining::{self, JoinProblem};
 use super::run::Replica;
 use crate::failure::Severity;
@@ -23,6 +24,8 @@ pub(crate) enum Problem {
     Halted(Halt),
     #[error(transparent)]
     Join(JoinProblem),
+    #[error(transparent)]
+    Founding(FoundingProblem),
     #[error("{node} is receiving a snapshot: {received} of about {total} bytes")]
     Receiving {
         node: NodeId,
@@ -71,6 +74,8 @@ pub(crate) struct Health {
     damage: Mutex<Option<Damage>>,
     /// A damaged file whose data is still in memory.
     pub(crate) rewriting: Mutex<Option<FileName>>,
+    /// The reason why this voter does not bootstrap a cluster, while it has no data.
+    pub(crate) founding: Mutex<Option<FoundingProblem>>,
     /// The contents of the file `halted`, once this run has written it.
     pub(crate) saved_halt: Mutex<Option<Halt>>,
 }
@@ -122,7 +127,9 @@ pub(crate) fn problem(replica: &Replica) -> Option<Problem> {
     } else if let Some(problem) = joining::problem(replica) {
         Some(Problem::Join(problem))
     } else if let Affiliation::New { must_join, .. } = affiliation {
-        must_join.then_some(Problem::Empty { node })
+        let founding = replica.health.founding.lock().clone();
+        let empty = must_join.then_some(Problem::Empty { node });
+        founding.map(Problem::Founding).or(empty)
     } else if let Some(file) = replica.health.rewriting.lock().clone() {
         Some(Problem::Rewriting { node, file })
     } else {

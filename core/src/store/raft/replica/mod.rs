@@ -13,10 +13,12 @@
 //! | `compaction.rs` | taking snapshots and purging the log |
 //! | `lease_expiry.rs` | expiring leases, and checkpoints of their TTLs |
 //! | `health.rs` | the conditions under which a node stops voting or serving |
+//! | `founding.rs` | the reasons why a voter does not bootstrap a cluster |
 //! | `joining.rs` | the state of joins |
 
 pub(super) mod compaction;
 pub(super) mod first_write;
+mod founding;
 pub(super) mod health;
 pub(super) mod heartbeats;
 mod joining;
@@ -28,6 +30,7 @@ pub(super) mod snapshot_receiver;
 mod state_machine;
 
 pub(super) use compaction::Policy;
+pub(super) use founding::FoundingProblem;
 pub(super) use health::{Health, Problem};
 pub(super) use joining::{Candidates, JoinProblem, Joining};
 pub(super) use proposals::{Outcome, PendingProposal, Proposals};

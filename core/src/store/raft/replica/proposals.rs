@@ -19,12 +19,12 @@ use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
 use crate::runtime::{AnyRuntime, BoxFuture};
+use crate::store::TransactError;
 use crate::store::machine::{self, Control, Refusal, SessionId};
 use crate::store::raft::adapter::{Batch, Step, WithRuntime};
 use crate::store::raft::codec::encoded_len;
 use crate::store::raft::state::SharedState;
 use crate::store::raft::transport::RpcError;
-use crate::store::{Reserve, TransactError};
 use crate::sync::Mutex;
 
 /// The maximum number of queued proposals. Control commands are exempt, so that clients' writes
@@ -325,7 +325,7 @@ async fn write(replica: Arc<Replica>, entry: NextEntry) -> ControlFlow<()> {
     } else if replica.is_backlogged() {
         RpcError::Busy
     } else {
-        let (batch, added) = grant_reserve(&replica, steps);
+        let (batch, added) = grant_reserves(&replica, steps);
         match replica.commit(batch).await {
             Some(Ok(written)) => {
                 let mut responses = written.data.0;
@@ -352,21 +352,25 @@ async fn write(replica: Arc<Replica>, entry: NextEntry) -> ControlFlow<()> {
     flow
 }
 
-/// Raises the quota around each step that requests a [`Reserve`]. Returns the batch, and the
-/// positions of the added steps in ascending order.
-fn grant_reserve(replica: &Replica, steps: Vec<Step>) -> (Batch, Vec<usize>) {
-    let requested = |step: &Step| step.command().and_then(Reserve::requested_by);
-    if steps.iter().find_map(requested).is_none() || !replica.shared.lock().machine.is_upgraded() {
+/// Raises the quota around each step that may use a reserve. Returns the batch, and the positions
+/// of the added steps in ascending order.
+fn grant_reserves(replica: &Replica, steps: Vec<Step>) -> (Batch, Vec<usize>) {
+    let (is_upgraded, applied) = {
+        let machine = &replica.shared.lock().machine;
+        (machine.is_upgraded(), machine.occupancy())
+    };
+    let raised = |step: &Step| applied.raised_quota(step.command()?);
+    if !is_upgraded || steps.iter().find_map(raised).is_none() {
         return (Batch::from(steps), Vec::new());
     }
-    // If this undoes a change of the quota that is in flight, the leader repeats that change.
-    let quota = replica.shared.lock().machine.limits().bytes_max;
+    // The applied quota would undo this leader's change of it, if that is in flight.
+    let quota = replica.quota.unwrap_or(applied.quota);
     let mut batch = Vec::new();
     let mut added = Vec::new();
     for step in steps {
-        if let Some(reserve) = requested(&step) {
+        if let Some(raised) = raised(&step) {
             added.extend([batch.len(), batch.len() + 2]);
-            let raise = Step::Control(Control::Quota(reserve.raise(quota)));
+            let raise = Step::Control(Control::Quota(raised));
             batch.extend([raise, step, Step::Control(Control::Quota(quota))]);
         } else {
             batch.push(step);

@@ -79,6 +79,8 @@ pub(crate) struct Replica {
     pub(crate) identity: Identity,
     /// The configured initial voters.
     pub(crate) initial_voters: BTreeSet<u32>,
+    /// The configured quota, which this node sets on all nodes while it is the leader.
+    pub(crate) quota: Option<usize>,
     /// The join state, if this node is configured to join a cluster.
     pub(crate) joining: Option<Joining>,
     /// On the leader: the learners that have requested promotion.

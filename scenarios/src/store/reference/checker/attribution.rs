@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::store::Limits;
 use steadfast_sim::check::Findings;
 
 use super::{
@@ -74,13 +73,7 @@ impl Attribution {
     }
 
     /// Attributes each unexplained revision to an indeterminate call, or reports a violation.
-    pub(super) fn finish(
-        &self,
-        revisions: &Revisions,
-        open: &OpenCalls,
-        limits: &Limits,
-        findings: &mut Findings,
-    ) {
+    pub(super) fn finish(&self, revisions: &Revisions, open: &OpenCalls, findings: &mut Findings) {
         let mut matching = Matching::default();
         for (&revision, Reported { changes, at }) in &revisions.reported {
             let is_explained =
@@ -92,7 +85,7 @@ impl Attribution {
                 let Call::Change(transaction) = &invocation.request else {
                     return false;
                 };
-                let done = apply(before, transaction, revision, limits);
+                let done = apply(before, transaction, revision);
                 invocation.at <= *at && without_before(&done.changes) == without_before(changes)
             });
             if matching.add(candidates.map(|(call, _)| call.as_str()).collect()) {

@@ -348,7 +348,9 @@ impl StoreResponses {
         completed: &Completed,
         findings: &mut Findings,
     ) {
-        let Some(limits) = &self.limits else { return };
+        if self.limits.is_none() {
+            return;
+        }
         let invocation = &completed.invocation;
         match (&invocation.request, &completed.response) {
             (Call::Read(search), Response::Found(found)) => {
@@ -361,7 +363,7 @@ impl StoreResponses {
                 let nothing = Rows::new();
                 let rows = self.revisions.states.get(&at);
                 let rows = rows.or((at < FIRST).then_some(&nothing));
-                let expected = rows.map(|rows| find(rows, search, revision, limits));
+                let expected = rows.map(|rows| find(rows, search, revision));
                 if let Some(expected) = expected.filter(|expected| expected != found) {
                     let detail = format!(
                         "{call} ({}) returned {found}\nexpected {expected}",
@@ -383,7 +385,7 @@ impl StoreResponses {
                     self.revisions.states.get(&revision)
                 };
                 let Some(rows) = before else { return };
-                let expected = apply(rows, transaction, revision, limits);
+                let expected = apply(rows, transaction, revision);
                 let success = expected.succeeded;
                 if *succeeded != success || *done != expected.done {
                     let found = listed(done);
@@ -595,9 +597,9 @@ impl Checker for StoreResponses {
     }
 
     fn finish(&mut self, findings: &mut Findings) {
-        if let Some(limits) = &self.limits {
+        if self.limits.is_some() {
             self.attribution
-                .finish(&self.revisions, &self.open, limits, findings);
+                .finish(&self.revisions, &self.open, findings);
         }
         let reports = self.revisions.reported.values();
         if let Some(last) = reports.map(|reported| reported.at).max()
