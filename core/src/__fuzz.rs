@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 
 use crate::actor::{self, ClusterActor, Replacement};
 use crate::cluster::encoding::Readers;
-use crate::cluster::{self, Encoding};
+use crate::cluster::{self, wire::Format};
 use crate::control;
 use crate::label::Label;
 use crate::membership::{self, Envelope};
@@ -65,10 +65,10 @@ pub fn messaging(mut bytes: &[u8]) {
     }
 }
 
-/// Decodes the body of a message in both encodings.
+/// Decodes the body of a message in each format.
 pub fn message<T: Serialize + DeserializeOwned>(bytes: &[u8]) {
-    for encoding in [Encoding::Positional, Encoding::Named] {
-        drop(black_box(cluster::wire::decode::<T>(bytes, encoding)));
+    for format in [Format::Bare, Format::Positional, Format::Named] {
+        drop(black_box(cluster::wire::decode::<T>(bytes, format)));
     }
 }
 

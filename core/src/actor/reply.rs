@@ -15,7 +15,7 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::evidence::{Step, check_named, check_positional};
-use crate::cluster::wire::{self, Payload};
+use crate::cluster::wire::{self, Format, Payload};
 use crate::cluster::{Encoding, remote_reply, truncated};
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, Reply};
@@ -72,8 +72,8 @@ struct Codec {
 impl Codec {
     fn of<T: Serialize + DeserializeOwned + Send + 'static>() -> Self {
         Self {
-            decode: |payload, encoding| {
-                let response: Result<T, NoResult> = wire::decode_reply(payload, encoding)?;
+            decode: |payload, format| {
+                let response: Result<T, NoResult> = wire::decode_reply(payload, format)?;
                 Ok(response.map(|value| Box::new(value) as AnyValue))
             },
             inspect: |value, runtime, actor, encoding| {
@@ -186,8 +186,8 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Serialize for ReplyTo<T> 
 impl<'de, T: Serialize + DeserializeOwned + Send + 'static> Deserialize<'de> for ReplyTo<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         <[(); 0]>::deserialize(deserializer)?;
-        let reply = remote_reply::open(|response: AnyResponse, encoding| {
-            wire::encode_typed_reply(&response.map(downcast::<T>), encoding)
+        let reply = remote_reply::open(|response: AnyResponse, format| {
+            wire::encode_typed_reply(&response.map(downcast::<T>), format)
         });
         let call = Arc::new(Call {
             reply: Mutex::new(reply),
@@ -225,8 +225,8 @@ impl Asked {
     }
 
     /// Decodes the response of another node.
-    pub(super) fn decode(&self, reply: &Payload, encoding: Encoding) -> Result<AnyResponse, Label> {
-        (self.0.codec.get().ok_or(MISSING)?.decode)(reply, encoding)
+    pub(super) fn decode(&self, reply: &Payload, format: Format) -> Result<AnyResponse, Label> {
+        (self.0.codec.get().ok_or(MISSING)?.decode)(reply, format)
     }
 }
 

@@ -13,7 +13,7 @@ use super::deadline::Deadline;
 use super::error::{Interruption, ReceiverError, Rejection, RemoteError};
 use super::handle::Cluster;
 use super::jobs::Jobs;
-use super::message::{Encoding, Message};
+use super::message::Message;
 use super::messaging::{
     Caller, Delivered, Destination, Envelope, Holder, Lane, Letter, Mode, Parcel, Policy, QueueId,
 };
@@ -246,7 +246,7 @@ impl<M: Message> ClusterAddress<M> {
         caller: Option<Caller>,
         limit: Duration,
         message: impl FnOnce(Reply<T>) -> I,
-        decode: impl FnOnce(&wire::Payload, Encoding) -> Result<T, Label>,
+        decode: impl FnOnce(&wire::Payload, wire::Format) -> Result<T, Label>,
     ) -> Result<T, RemoteError>
     where
         M: From<I> + Into<I>,

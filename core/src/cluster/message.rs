@@ -24,12 +24,26 @@ pub(super) const TOO_DEEP: &str = "it is nested too deeply for the stack of this
 /// A node accepts both, so a type can switch in a rolling upgrade. That release must not also change
 /// the type.
 ///
-/// That release can be the one that upgrades Steadfast, because a node sends by position to a node
-/// with 0.1.4 or earlier.
-///
 /// A message that a node cannot decode fails as `NotDelivered`, and such a reply as `Failed`. The
 /// caller's error names the type and the remedy. So does an incident on that node, at most once a
 /// minute for each type.
+///
+/// # Checks of positional messages
+///
+/// A message, its reply, a task's input and output, a stored send and the state of a cluster child
+/// each carry a digest of the names, positions and types of the fields and variants in the value. A
+/// node whose type gives the bytes another meaning refuses them. The sender decodes a copy of each
+/// value to compute the digest, so a type's own conversions do not affect the check.
+///
+/// The value of a plain `Reply<T>` carries its names instead. The caller refuses it if one of them has
+/// another position in `T`.
+///
+/// These changes are not detected:
+///
+/// - Swapped elements of a tuple that have the same type, or any types in a plain `Reply<T>`.
+/// - In a plain `Reply<T>`, a field or variant whose name the caller does not have.
+/// - Any change, if a release of Steadfast before 0.2.0 has encoded the value or made the call.
+/// - Any change of the initial state of a child, if the node that has started it lacks its type.
 ///
 /// # Checks of named messages
 ///
@@ -56,20 +70,18 @@ pub(super) const TOO_DEEP: &str = "it is nested too deeply for the stack of this
 ///
 /// The sender refuses a value that would arrive as another one, with `NotDelivered(Unencodable)`
 /// for a message or task, and `Failed(InvalidResult)` for the reply of an actor or task. To detect
-/// that, each thread decodes a copy of the first value that contains a given struct or variant. The
+/// that, each thread compares the first value that has a given struct or variant with its copy. The
 /// receiver rejects a value that does not decode at all. A type's own conversions, such as
 /// `deserialize_with` and `other`, still apply.
 ///
-/// The sender of a plain `Reply<T>` need not be able to decode it, so it also sends the names of
-/// the value's variants, except the first of each enum. The call returns `Failed(InvalidResult)` if
-/// the caller's enum has such a name at an earlier position. When you rename a variant, do not give
-/// it the name of another one in the same release.
+/// The sender of a plain `Reply<T>` need not be able to decode it, so the caller's check of its names
+/// returns `Failed(InvalidResult)` instead. When you rename a field or variant, do not give it the name
+/// of another one in the same release.
 ///
 /// These cases are not detected:
 ///
-/// - In a plain `Reply<T>`, a shifted field, or a variant whose name the caller does not accept,
-///   such as the one with `skip_deserializing` itself. That is indistinguishable from a renamed
-///   variant.
+/// - In a plain `Reply<T>`, an omitted field, or a variant whose name the caller does not accept,
+///   such as the one with `skip_deserializing` itself.
 /// - A plain `Reply<T>` from or to a node whose release of Steadfast lacks this check.
 /// - The initial state of a child, if the node that starts it has not registered its type.
 /// - A `skip_serializing` field together with a `skip_deserializing` one, if they are unnamed. Such
@@ -99,13 +111,14 @@ pub(super) const TOO_DEEP: &str = "it is nested too deeply for the stack of this
 #[non_exhaustive]
 pub enum Encoding {
     /// postcard, which identifies fields and variants by position. It is the fastest. The only
-    /// compatible change is a new variant at the end of an enum. It does not support
+    /// compatible change is a new variant at the end of an enum, and a receiver refuses a value that
+    /// another change affects. It does not support
     /// `serde_json::Value`, `tag`, `untagged`, `flatten` or `skip_serializing_if`.
     ///
     /// Variants with `skip` or `skip_deserializing` must be the last of their enum, and a field must
     /// be skipped in both directions or in neither. The sender refuses a value that would otherwise
     /// arrive as another one. The value of a plain [`Reply`](crate::process::Reply) is checked by
-    /// the caller instead, and only for a variant that follows a skipped one.
+    /// the caller instead.
     #[default]
     Positional,
     /// MessagePack with the names of fields and variants, as for an actor's state. They can be

@@ -14,8 +14,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::error::{ReceiverError, Rejection};
-use super::message::Encoding;
-use super::wire::{self, Payload};
+use super::wire::{self, Format, Payload};
 use crate::process::Reply;
 use crate::runtime::BoxFuture;
 
@@ -24,7 +23,7 @@ pub(crate) type EncodedReply = BoxFuture<'static, Result<Payload, ReceiverError>
 
 thread_local! {
     static ENCODED: Cell<Option<usize>> = const { Cell::new(None) };
-    static DECODED: RefCell<Option<(Encoding, Vec<EncodedReply>)>> = const { RefCell::new(None) };
+    static DECODED: RefCell<Option<(Format, Vec<EncodedReply>)>> = const { RefCell::new(None) };
 }
 
 /// Runs `encode`, which must not panic, and counts the replies that it serializes.
@@ -35,21 +34,18 @@ pub(crate) fn encoding<T>(encode: impl FnOnce() -> T) -> (T, usize) {
 }
 
 /// Runs `decode`, which must not panic, and collects the replies that it deserializes. Their values
-/// are sent in `encoding`.
-pub(crate) fn decoding<T>(
-    encoding: Encoding,
-    decode: impl FnOnce() -> T,
-) -> (T, Vec<EncodedReply>) {
-    let outer = DECODED.replace(Some((encoding, Vec::new())));
+/// are sent in `format`.
+pub(crate) fn decoding<T>(format: Format, decode: impl FnOnce() -> T) -> (T, Vec<EncodedReply>) {
+    let outer = DECODED.replace(Some((format, Vec::new())));
     let result = decode();
     let (_, mut replies) = DECODED.replace(outer).unwrap_or_default();
-    remove_dropped(encoding, &mut replies);
+    remove_dropped(format, &mut replies);
     (result, replies)
 }
 
 /// Removes the replies that serde has decoded for `untagged` variants that then did not fit.
-fn remove_dropped(encoding: Encoding, replies: &mut Vec<EncodedReply>) {
-    if encoding.is_named() {
+fn remove_dropped(format: Format, replies: &mut Vec<EncodedReply>) {
+    if format == Format::Named {
         let mut task = Context::from_waker(Waker::noop());
         replies.retain_mut(|reply| reply.as_mut().poll(&mut task).is_pending());
     }
@@ -85,21 +81,21 @@ impl<'de, T: Serialize + Send + 'static> Deserialize<'de> for Reply<T> {
 /// Deserializes a reply channel whose value is encoded with `encode`.
 pub(crate) fn receive<'de, D: Deserializer<'de>, T: Send + 'static, P: Into<Payload> + 'static>(
     deserializer: D,
-    encode: fn(&T, Encoding) -> Result<P, Rejection>,
+    encode: fn(&T, Format) -> Result<P, Rejection>,
 ) -> Result<Reply<T>, D::Error> {
     <[(); 0]>::deserialize(deserializer)?;
-    let reply = open(move |value, encoding| encode(&value, encoding));
+    let reply = open(move |value, format| encode(&value, format));
     reply.ok_or_else(|| D::Error::custom(NOT_IN_REMOTE_CALL))
 }
 
 /// Creates the channel of a reply that is being deserialized. Returns `None` outside [`decoding`].
 pub(crate) fn open<T: Send + 'static, P: Into<Payload>>(
-    encode: impl FnOnce(T, Encoding) -> Result<P, Rejection> + Send + 'static,
+    encode: impl FnOnce(T, Format) -> Result<P, Rejection> + Send + 'static,
 ) -> Option<Reply<T>> {
     DECODED.with_borrow_mut(|decoded| {
-        let (encoding, replies) = decoded.as_mut()?;
-        let encoding = *encoding;
-        remove_dropped(encoding, replies);
+        let (format, replies) = decoded.as_mut()?;
+        let format = *format;
+        remove_dropped(format, replies);
         // One more than a call may have is enough to reject the message.
         if replies.len() == 2 {
             return None;
@@ -107,7 +103,7 @@ pub(crate) fn open<T: Send + 'static, P: Into<Payload>>(
         let (reply, receiver) = Reply::channel();
         replies.push(Box::pin(async move {
             let value = receiver.await.ok_or(ReceiverError::NoReply)?;
-            encode(value, encoding)
+            encode(value, format)
                 .map(P::into)
                 .map_err(wire::invalid_result)
         }));

@@ -7,9 +7,9 @@ use postcard::de_flavors::{Flavor, Slice};
 use postcard::{Error, Result};
 
 /// The stack that a decoder can use without a check, so that ordinary values never query its size.
-const UNCHECKED_LEN: usize = 64 << 10;
+pub(super) const UNCHECKED_LEN: usize = 64 << 10;
 /// The stack that must remain for one more level, and for an error.
-const RESERVE_LEN: usize = 64 << 10;
+pub(super) const RESERVE_LEN: usize = 64 << 10;
 
 /// A slice whose `finalize` fails only if the stack was about to overflow.
 pub(super) struct StackGuard<'a> {
@@ -29,7 +29,7 @@ impl<'a> StackGuard<'a> {
 }
 
 #[inline]
-fn stack_address() -> usize {
+pub(super) fn stack_address() -> usize {
     let local = 0_u8;
     std::ptr::from_ref(&local).addr()
 }
@@ -70,11 +70,12 @@ impl<'a> Flavor<'a> for StackGuard<'a> {
 
 #[cfg(test)]
 mod tests {
-    use serde::Deserialize;
+    use serde::{Deserialize, Serialize};
 
+    use crate::cluster::encoding::Shape;
     use crate::cluster::message::{LEN_MAX, decode};
 
-    #[derive(Deserialize)]
+    #[derive(Serialize, Deserialize)]
     struct List(Option<Box<Self>>);
 
     #[test]
@@ -86,5 +87,15 @@ mod tests {
 
         let problem = stacker::grow(1 << 20, || decode::<List>(&nested(LEN_MAX - 1)).err());
         assert!(problem.unwrap().contains("nested too deeply"));
+    }
+
+    #[test]
+    fn digest_of_a_deep_value_does_not_overflow_the_stack() {
+        let mut list = (0..50_000).fold(List(None), |list, _| List(Some(Box::new(list))));
+        assert!(stacker::grow(256 << 10, || Shape::of(&list).is_ok()));
+        // Its destructor would recurse.
+        while let Some(rest) = list.0 {
+            list = *rest;
+        }
     }
 }

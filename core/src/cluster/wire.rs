@@ -1,7 +1,8 @@
-//! The bodies of messages and replies in either [`Encoding`], and the errors of their types.
+//! The bodies of messages and replies in each [`Format`], and the errors of their types.
 //!
-//! A positional body is postcard. A named one is a [`Form`] and a [`Body`] in postcard, and then the
-//! bytes that they describe. A reply has the encoding of its request.
+//! Except in [`Format::Bare`], a body starts with a header: a [`Form`] and a [`Body`] in postcard.
+//! Every release since 0.1.5 reads that, and checks the digest in it. A reply has the format of its
+//! request.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -14,11 +15,52 @@ use crate::label::Label;
 
 const NAMED: &str = "`const ENCODING: Encoding = Encoding::Named`";
 
+/// The way in which a request and its reply are encoded.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Format {
+    /// Unchecked postcard. Releases before 0.2.0 send a positional type in this way, and those before
+    /// 0.1.5 read nothing else.
+    #[default]
+    Bare,
+    /// [`Encoding::Positional`]: postcard, with the digest of the value's shape.
+    Positional,
+    /// [`Encoding::Named`].
+    Named,
+}
+
+impl Format {
+    /// Returns the format of a request's body.
+    pub(crate) fn of(body: &[u8], has_header: bool) -> Self {
+        if !has_header {
+            return Self::Bare;
+        }
+        // A named type that falls back to positions has the other form.
+        match postcard::from_bytes::<(Form, Body)>(body) {
+            Ok((Form::Compact, Body::Positional(_))) => Self::Positional,
+            Ok(_) | Err(_) => Self::Named,
+        }
+    }
+
+    pub(crate) const fn has_header(self) -> bool {
+        !matches!(self, Self::Bare)
+    }
+}
+
+impl From<Encoding> for Format {
+    fn from(encoding: Encoding) -> Self {
+        match encoding {
+            Encoding::Positional => Self::Positional,
+            Encoding::Named => Self::Named,
+        }
+    }
+}
+
 /// The encoded result of a request.
 #[derive(Debug, Default)]
 pub(crate) struct Payload {
     pub(super) body: Vec<u8>,
-    /// The postcard of the [`encoding::variants`] that the caller must check, or empty.
+    /// The postcard of the [`encoding::parts`] of a plain reply, which the caller must check, or
+    /// empty. In [`Format::Bare`], it has only their [`encoding::later_variants`].
     pub(super) variants: Vec<u8>,
 }
 
@@ -30,73 +72,104 @@ impl From<Vec<u8>> for Payload {
 }
 
 /// [`decode_reply`] or [`decode_any`].
-pub(crate) type Decode<T> = fn(&Payload, Encoding) -> Result<T, Label>;
+pub(crate) type Decode<T> = fn(&Payload, Format) -> Result<T, Label>;
 
 /// Encodes a message that contains exactly `replies` reply channels.
 pub(super) fn encode_message<M: Message>(
     message: &M,
     replies: usize,
-    encoding: Encoding,
+    format: Format,
 ) -> Result<Vec<u8>, Rejection> {
-    // The constant spares other types the code for names.
-    let encoded = if const { M::ENCODING.is_named() } && encoding.is_named() {
-        encode_named(message, replies)
-    } else {
-        message::encode_checked(message, replies)
-    };
-    encoded.map_err(|cause| explain(cause, M::__type_name(), encoding))
+    let encoded = encode_for::<M, M>(message, replies, format);
+    encoded.map_err(|cause| explain(cause, M::__type_name(), format))
 }
 
-/// Encodes the result of a request in `encoding`, for the message type `M`.
+/// Encodes the result of a request in `format`, for the message type `M`.
 pub(crate) fn encode_reply<M: Message, T: Serialize + DeserializeOwned>(
     reply: &T,
-    encoding: Encoding,
+    format: Format,
 ) -> Result<Vec<u8>, Rejection> {
-    let encoded = match encoding {
-        Encoding::Positional => message::encode_checked(reply, 0),
-        Encoding::Named if const { M::ENCODING.is_named() } => encode_named(reply, 0),
-        // The caller's release has only switched the encoding, so it has the same type.
-        Encoding::Named => message::encode_checked(reply, 0)
-            .and_then(|bytes| join(Ok(Encoded::positional(None, bytes)))),
-    };
-    encoded.map_err(|cause| explain(cause, std::any::type_name::<T>(), encoding))
+    let encoded = encode_for::<M, T>(reply, 0, format);
+    encoded.map_err(|cause| explain(cause, std::any::type_name::<T>(), format))
+}
+
+fn encode_for<M: Message, T: Serialize + DeserializeOwned>(
+    value: &T,
+    replies: usize,
+    format: Format,
+) -> Result<Vec<u8>, Rejection> {
+    // The constant spares other types the code for names. A caller whose release has only switched
+    // the encoding has the same type, and so accepts positions.
+    if const { M::ENCODING.is_named() } && format == Format::Named {
+        encode_named(value, replies)
+    } else {
+        encode_positional(value, replies, format)
+    }
 }
 
 /// Like [`encode_reply`], without knowledge of the message type.
 pub(crate) fn encode_typed_reply<T: Serialize + DeserializeOwned>(
     reply: &T,
-    encoding: Encoding,
+    format: Format,
 ) -> Result<Vec<u8>, Rejection> {
-    let encoded = match encoding {
-        Encoding::Positional => message::encode_checked(reply, 0),
-        Encoding::Named => encode_named(reply, 0),
+    let encoded = match format {
+        Format::Bare | Format::Positional => encode_positional(reply, 0, format),
+        Format::Named => encode_named(reply, 0),
     };
-    encoded.map_err(|cause| explain(cause, std::any::type_name::<T>(), encoding))
+    encoded.map_err(|cause| explain(cause, std::any::type_name::<T>(), format))
 }
 
 /// Like [`encode_reply`], for the value of a [`Reply`](crate::process::Reply), which need not
 /// implement `Deserialize` on this node.
 pub(crate) fn encode_any_reply<T: Serialize>(
     reply: &T,
-    encoding: Encoding,
+    format: Format,
 ) -> Result<Payload, Rejection> {
-    let encoded = match encoding {
-        Encoding::Positional => encode_with_variants(reply),
-        Encoding::Named => draft(reply, 0)
+    let encoded = match format {
+        Format::Bare | Format::Positional => encode_with_parts(reply, format),
+        Format::Named => draft(reply, 0)
             .and_then(|draft| join(draft.encode_unchecked(reply, LEN_MAX)))
             .map(Payload::from),
     };
-    encoded.map_err(|cause| explain(cause, std::any::type_name::<T>(), encoding))
+    encoded.map_err(|cause| explain(cause, std::any::type_name::<T>(), format))
 }
 
-fn encode_with_variants(reply: &impl Serialize) -> Result<Payload, Rejection> {
-    let mut payload = Payload::from(message::encode(reply, 0)?);
-    // A value that serializes only once, such as an iterator, is sent unchecked, as a message is.
-    let variants = encoding::variants(reply).unwrap_or_default();
-    if !variants.is_empty() {
-        payload.variants = message::encode(&variants, 0)?;
+fn encode_positional<T: Serialize + DeserializeOwned>(
+    value: &T,
+    replies: usize,
+    format: Format,
+) -> Result<Vec<u8>, Rejection> {
+    let bytes = message::encode_checked(value, replies)?;
+    if !format.has_header() {
+        return Ok(bytes);
     }
-    Ok(payload)
+    with_positional_header(encoding::digest(value, &bytes), bytes)
+}
+
+fn with_positional_header(digest: Option<u64>, bytes: Vec<u8>) -> Result<Vec<u8>, Rejection> {
+    let (form, body) = (Form::Compact, Body::Positional(digest));
+    join(Ok(Encoded { form, body, bytes }))
+}
+
+/// Encodes a plain reply by position. Its caller cannot compute a digest, so it receives names.
+fn encode_with_parts(reply: &impl Serialize, format: Format) -> Result<Payload, Rejection> {
+    let bytes = message::encode(reply, 0)?;
+    // A value that serializes only once, such as an iterator, is sent unchecked, as a message is.
+    let parts = encoding::parts(reply).unwrap_or_default();
+    let (body, variants) = if format.has_header() {
+        (with_positional_header(None, bytes)?, encode_list(&parts)?)
+    } else {
+        (bytes, encode_list(&encoding::later_variants(&parts))?)
+    };
+    Ok(Payload { body, variants })
+}
+
+/// Encodes a list, or returns no bytes if it is empty.
+fn encode_list<T: Serialize>(list: &[T]) -> Result<Vec<u8>, Rejection> {
+    match list {
+        [] => Ok(Vec::new()),
+        _ => message::encode(&list, 0),
+    }
 }
 
 pub(crate) fn encode_named<T: Serialize + DeserializeOwned>(
@@ -128,76 +201,75 @@ pub(crate) fn split(body: &[u8]) -> Result<Encoded<&[u8]>, Label> {
 }
 
 /// Adds the type and the remedy to the error of an encoder.
-fn explain(cause: Rejection, type_name: &str, encoding: Encoding) -> Rejection {
+fn explain(cause: Rejection, type_name: &str, format: Format) -> Rejection {
     let Rejection::Unencodable(problem) = cause else {
         return cause;
     };
+    let is_positional = format != Format::Named;
     let needs_names = postcard::Error::SerializeSeqLengthUnknown.to_string();
-    Rejection::Unencodable(match encoding {
-        Encoding::Positional if *problem == needs_names => {
-            format!("`{type_name}`: {problem}; `flatten` needs {NAMED}").into()
-        }
+    Rejection::Unencodable(if is_positional && *problem == needs_names {
+        format!("`{type_name}`: {problem}; `flatten` needs {NAMED}").into()
+    } else if is_positional && *problem == postcard::Error::SerdeSerCustom.to_string() {
         // postcard discards the text of serde's error.
-        Encoding::Positional if *problem == postcard::Error::SerdeSerCustom.to_string() => {
-            let remedy =
-                "to send a variant with `skip` or `skip_serializing`, remove that attribute";
-            format!("`{type_name}`: {problem}; {remedy}").into()
-        }
-        Encoding::Positional | Encoding::Named => format!("`{type_name}`: {problem}").into(),
+        let remedy = "to send a variant with `skip` or `skip_serializing`, remove that attribute";
+        format!("`{type_name}`: {problem}; {remedy}").into()
+    } else {
+        format!("`{type_name}`: {problem}").into()
     })
 }
 
 /// Decodes a value that [`encode_message`] or [`encode_reply`] has returned.
 pub(crate) fn decode<T: Serialize + DeserializeOwned>(
     body: &[u8],
-    encoding: Encoding,
+    format: Format,
 ) -> Result<T, Label> {
-    if !encoding.is_named() {
+    if !format.has_header() {
         return message::decode(body);
     }
     let encoded = split(body)?;
     let value: T = encoded.decode()?;
-    if !encoded.fits(&value) {
+    if encoded.fits(&value) {
+        Ok(value)
+    } else if encoded.form == Form::Compact {
+        Err("the sender's fields or variants have another order, name or type".into())
+    } else {
         let problem = "it was sent by position, because it has a value such as `Some(None)` or is \
                        very large, and the sender has another type";
-        return Err(problem.into());
+        Err(problem.into())
     }
-    Ok(value)
 }
 
 /// Like [`decode`], for the result of an actor or task.
 pub(crate) fn decode_reply<T: Serialize + DeserializeOwned>(
     reply: &Payload,
-    encoding: Encoding,
+    format: Format,
 ) -> Result<T, Label> {
-    decode(&reply.body, encoding)
+    decode(&reply.body, format)
 }
 
 /// Decodes a value that [`encode_any_reply`] has returned.
-pub(crate) fn decode_any<T: DeserializeOwned>(
-    reply: &Payload,
-    encoding: Encoding,
-) -> Result<T, Label> {
+pub(crate) fn decode_any<T: DeserializeOwned>(reply: &Payload, format: Format) -> Result<T, Label> {
     let Payload { body, variants } = reply;
+    if !format.has_header() {
+        return message::decode(body);
+    }
+    let encoded = split(body)?;
     if !variants.is_empty() {
-        let variants: Vec<_> = catch_errors(|| postcard::from_bytes(variants))?;
-        encoding::check_variants::<T>(body, &variants)?;
+        let parts: Vec<_> = catch_errors(|| postcard::from_bytes(variants))?;
+        encoding::check_parts::<T>(encoded.bytes, &parts)?;
     }
-    match encoding {
-        Encoding::Positional => message::decode(body),
-        Encoding::Named => split(body)?.decode(),
-    }
+    encoded.decode()
 }
 
 /// Decodes a message, and returns it with the future of its reply if it is a call.
 pub(super) fn decode_message<M: Message>(
     body: &[u8],
-    encoding: Encoding,
+    format: Format,
     is_call: bool,
 ) -> Result<(M, Option<EncodedReply>), Rejection> {
-    let (message, mut replies) = remote_reply::decoding(encoding, || decode(body, encoding));
+    let (message, mut replies) = remote_reply::decoding(format, || decode(body, format));
     let undecodable = |problem: &str| {
-        let remedy = remedy(problem, encoding);
+        let remedy = remedy(problem, format);
         Rejection::Undecodable(format!("`{}`: {problem}; {remedy}", M::__type_name()).into())
     };
     let message = message.map_err(|problem| undecodable(&problem))?;
@@ -210,29 +282,28 @@ pub(super) fn decode_message<M: Message>(
 }
 
 /// Describes the error of decoding the reply to a message of type `M`.
-pub(super) fn undecodable_reply<M: Message>(problem: &str, encoding: Encoding) -> Label {
-    let (name, remedy) = (M::__type_name(), remedy(problem, encoding));
+pub(super) fn undecodable_reply<M: Message>(problem: &str, format: Format) -> Label {
+    let (name, remedy) = (M::__type_name(), remedy(problem, format));
     format!("cannot decode the reply to `{name}`: {problem}; {remedy}").into()
 }
 
-fn remedy(problem: &str, encoding: Encoding) -> String {
-    match encoding {
-        Encoding::Positional if problem == postcard::Error::WontImplement.to_string() => {
+fn remedy(problem: &str, format: Format) -> String {
+    let needs_names = problem == postcard::Error::WontImplement.to_string();
+    match format {
+        Format::Bare | Format::Positional if needs_names => {
             format!("`serde_json::Value`, `tag` and `untagged` need {NAMED}")
         }
-        Encoding::Positional => format!(
+        Format::Bare | Format::Positional => format!(
             "if the two nodes have different releases, finish or roll back the upgrade; a type that \
              changes or uses `skip_serializing_if` needs {NAMED}, as does one that skips a field in \
              one direction, or a variant before others"
         ),
-        Encoding::Named if problem == postcard::Error::WontImplement.to_string() => {
+        Format::Named if needs_names => {
             "`Some(Value::Null)` cannot be sent: use a plain `Value`".to_owned()
         }
-        Encoding::Named => {
-            "give a new field a name and `#[serde(default)]`, and send a new variant \
+        Format::Named => "give a new field a name and `#[serde(default)]`, and send a new variant \
                             only once every node has it"
-                .to_owned()
-        }
+            .to_owned(),
     }
 }
 
@@ -242,4 +313,62 @@ pub(super) fn invalid_result(cause: Rejection) -> ReceiverError {
         return ReceiverError::InvalidResult(problem);
     }
     ReceiverError::InvalidResult(cause.to_string().into())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::Deserialize;
+
+    use super::*;
+
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    enum Command {
+        Stop,
+        Move { from: u8, to: u8 },
+    }
+
+    impl Message for Command {
+        const NAME: &str = "command";
+    }
+
+    const MOVE: Command = Command::Move { from: 1, to: 2 };
+
+    #[test]
+    fn positional_body_has_the_header_that_named_types_of_earlier_releases_use() {
+        let body = encode_message(&MOVE, 0, Format::Positional).unwrap();
+        let digest = encoding::Shape::of(&MOVE).unwrap().digest;
+        let expected = postcard::to_extend(&digest, vec![1, 2, 1]).unwrap();
+        assert_eq!(body, [expected, vec![1, 1, 2]].concat());
+        assert_eq!(Format::of(&body, true), Format::Positional);
+        assert_eq!(decode(&body, Format::Named), Ok(MOVE));
+        let fallback = encode_named(&Some(None::<u8>), 0).unwrap();
+        assert_eq!(Format::of(&fallback, true), Format::Named);
+    }
+
+    #[test]
+    fn request_of_an_earlier_release_gets_a_reply_without_a_header() {
+        assert_eq!(decode(&[1, 1, 2], Format::Bare), Ok(MOVE));
+        let reply = encode_reply::<Command, _>(&MOVE, Format::Bare);
+        assert_eq!(reply.unwrap(), [1, 1, 2]);
+        let plain = encode_any_reply(&(Command::Stop, MOVE, MOVE), Format::Bare).unwrap();
+        assert_eq!(plain.body, [0, 1, 1, 2, 1, 1, 2]);
+        assert_eq!(plain.variants, b"\x01\0\x01\x04Move");
+    }
+
+    #[test]
+    fn value_whose_shape_changes_in_its_own_conversion_is_accepted() {
+        #[derive(Debug, PartialEq, Serialize, Deserialize)]
+        #[serde(from = "Vec<u8>")]
+        struct Distinct(Vec<u8>);
+
+        impl From<Vec<u8>> for Distinct {
+            fn from(mut numbers: Vec<u8>) -> Self {
+                numbers.dedup();
+                Self(numbers)
+            }
+        }
+
+        let body = encode_typed_reply(&Distinct(vec![1, 1]), Format::Positional).unwrap();
+        assert_eq!(decode(&body, Format::Positional), Ok(Distinct(vec![1])));
+    }
 }

@@ -157,7 +157,7 @@ pub(super) fn start<A: ClusterActor>(
             Ok(mut instance) => {
                 let result = instance.run().await;
                 instance.runner.context.end_replies(&result);
-                result.map(|()| Ending::Returned(Ok(Value::from(Vec::new()))))
+                result.map(|()| Ending::Returned(Ok(Vec::new().into())))
             }
             Err(problem) => Ok(Ending::Undecodable(problem)),
         }

@@ -12,8 +12,9 @@ use serde::{Deserialize, Serialize};
 use super::contents::{Contents, DEPTH_MAX, SHALLOW_DEPTH_MAX, with_stack};
 use super::fields::{self, Comparison};
 use super::shape::Shape;
-use crate::cluster::message::{self, Encoding, catch_errors};
+use crate::cluster::message::{self, catch_errors};
 use crate::cluster::remote_reply;
+use crate::cluster::wire::Format;
 use crate::label::Label;
 
 /// The maximum length of a body before it is compressed.
@@ -62,7 +63,7 @@ pub(crate) enum Layout {
 /// An encoded value.
 #[derive(Clone, Copy)]
 pub(crate) struct Encoded<B> {
-    /// Applies only to a body with names.
+    /// Decoding needs it only for a body with names.
     pub(crate) form: Form,
     pub(crate) body: Body,
     pub(crate) bytes: B,
@@ -211,7 +212,7 @@ pub(crate) fn from_named<T: DeserializeOwned>(bytes: &[u8], form: Form) -> Resul
 
 /// Runs `decode` for a value that is never delivered, so that its `Reply` leads nowhere.
 pub(super) fn for_comparison<T>(decode: impl FnOnce() -> T) -> T {
-    remote_reply::decoding(Encoding::Named, decode).0
+    remote_reply::decoding(Format::Named, decode).0
 }
 
 /// Compares MessagePack with the value that it has decoded to.

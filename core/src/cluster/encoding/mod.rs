@@ -15,21 +15,21 @@
 //! | `check.rs`, `contents/` | the comparison of a value with its decoded copy |
 //! | `fields.rs`, `scan.rs` | the comparison of stored bytes with the value that they decode to |
 //! | `shape.rs` | the digest of a value's type |
-//! | `positions.rs`, `sites.rs` | the check of a value in the default encoding, which is plain postcard |
-//! | `variants.rs` | the caller's check of a plain reply in that encoding |
+//! | `positions.rs`, `sites.rs` | the check of a value in the default encoding, which is postcard with a digest |
+//! | `parts.rs` | the caller's check of a plain reply in that encoding |
 
 mod body;
 mod check;
 mod contents;
 mod draft;
 mod fields;
+mod parts;
 mod positions;
 mod scan;
 mod shape;
 mod sites;
 #[cfg(test)]
 mod tests;
-mod variants;
 
 pub(crate) use body::{Body, Encoded, Form, Layout};
 #[cfg(all(unix, feature = "control"))]
@@ -38,7 +38,7 @@ pub(crate) use check::is_as_by_position;
 pub(crate) use contents::digests_of;
 pub use contents::values_of;
 pub(crate) use draft::{Draft, Readers};
-pub(crate) use positions::{SHIFTED, is_shifted};
+pub(crate) use parts::{check_parts, later_variants};
+pub(crate) use positions::{SHIFTED, digest, is_shifted};
 pub(crate) use shape::Shape;
-pub(crate) use sites::variants;
-pub(crate) use variants::check_variants;
+pub(crate) use sites::parts;

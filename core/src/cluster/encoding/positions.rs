@@ -2,7 +2,8 @@
 //!
 //! Serde counts a skipped variant when it writes an index, but not when it reads one, and a field
 //! that is skipped in one direction shifts the later ones. Only decoding reveals that. It is a
-//! property of the type, so the sender decodes a value only if that has unverified [`Sites`].
+//! property of the type, so the sender compares a value with its copy only if it has unverified
+//! [`Sites`]. A receiver whose type differs from the sender's detects that by the [`digest`].
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -11,6 +12,7 @@ use super::body::{Form, for_comparison, from_named_quickly, to_named};
 use super::check::{IsEquivalent, tolerated};
 use super::contents::{Contents, FieldIds, places, with_stack};
 use super::fields;
+use super::shape::Shape;
 use super::sites::Sites;
 use crate::cluster::message::{self, to_positional};
 use crate::cluster::remote_reply;
@@ -27,6 +29,15 @@ pub(crate) fn is_shifted<T: Serialize + DeserializeOwned>(value: &T, bytes: &[u8
     let mut sites = Sites::new((decode::<T> as *const ()).addr());
     let check = || sites.collect(value) && verify(value, bytes, &sites) == Ok(false);
     remote_reply::encoding(check).0
+}
+
+/// Returns the digest that a reader with the same type computes for `bytes`, the postcard of `value`.
+///
+/// It is that of a decoded copy, because the type's own conversions can change the shape.
+pub(crate) fn digest<T: Serialize + DeserializeOwned>(value: &T, bytes: &[u8]) -> Option<u64> {
+    let copy = decode::<T>(bytes);
+    let (shape, _) = remote_reply::encoding(|| Shape::of(copy.as_ref().unwrap_or(value)));
+    Some(shape.ok()?.digest)
 }
 
 /// Returns whether the bytes decode to the value.

@@ -10,7 +10,11 @@ use serde::ser::{self, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::cluster::message::catch_errors;
+use crate::cluster::stack_guard::{RESERVE_LEN, UNCHECKED_LEN, stack_address};
 use crate::label::Label;
+
+/// The size of each further stack segment for a deeply nested value.
+const SEGMENT_LEN: usize = 1 << 20;
 
 #[derive(Default)]
 pub(crate) struct Shape {
@@ -20,11 +24,16 @@ pub(crate) struct Shape {
     pub(crate) skipped: Option<&'static str>,
     /// The names of the variants, each with whether it has data.
     variants: BTreeSet<(&'static str, bool)>,
+    /// The address of the stack at the start of the walk.
+    stack_start: usize,
 }
 
 impl Shape {
     pub(crate) fn of(value: &impl Serialize) -> Result<Self, Label> {
-        let mut shape = Self::default();
+        let mut shape = Self {
+            stack_start: stack_address(),
+            ..Self::default()
+        };
         catch_errors(|| {
             value.serialize(Walker {
                 shape: &mut shape,
@@ -66,11 +75,26 @@ impl Walker<'_> {
     }
 
     fn part<T: Serialize + ?Sized>(&mut self, value: &T) -> Walked {
-        value.serialize(Walker {
-            shape: self.shape,
-            path: self.path,
-        })
+        let is_deep = self.shape.stack_start.abs_diff(stack_address()) > UNCHECKED_LEN;
+        let path = self.path;
+        let mut walk = || {
+            value.serialize(Walker {
+                shape: self.shape,
+                path,
+            })
+        };
+        if is_deep {
+            with_enough_stack(&mut walk)
+        } else {
+            walk()
+        }
     }
+}
+
+/// A received value may be as deep as its decoder could nest, which can need less stack than this walk.
+#[cold]
+fn with_enough_stack(walk: &mut dyn FnMut() -> Walked) -> Walked {
+    stacker::maybe_grow(RESERVE_LEN, SEGMENT_LEN, walk)
 }
 
 macro_rules! scalars {

@@ -1,7 +1,7 @@
 //! The structs and variants of a value that this thread has not yet verified.
 //!
 //! This walk runs for every positional message. It ignores all data, so the compiler removes it for
-//! parts such as a list of numbers. With `REPLY`, it instead lists the [`variants`] of a plain reply.
+//! parts such as a list of numbers. With `REPLY`, it instead lists the [`parts`] of a plain reply.
 
 use std::any::type_name;
 use std::cell::{Cell, RefCell};
@@ -12,7 +12,7 @@ use serde::de::value::Error;
 use serde::ser::{self, Serialize, Serializer};
 
 use super::contents::mix;
-use super::variants::Variant;
+use super::parts::Part;
 use crate::cluster::message::catch_errors;
 use crate::label::Label;
 
@@ -36,16 +36,17 @@ pub(super) struct Sites {
     pub(super) fields: Vec<&'static str>,
     /// A field that `skip_serializing_if` has omitted. The effect of that depends on the data.
     pub(super) omitted: Option<&'static str>,
-    variants: Vec<Variant<'static>>,
-    /// The ordinal of the next [`Variant`].
+    parts: Vec<Part<'static>>,
+    /// The values of [`Part::ordinal`] and [`Part::later_ordinal`] for the next part.
     ordinal: u32,
+    later_ordinal: u32,
 }
 
-/// Returns the distinct variants of a value. The types of the program bound their number.
-pub(crate) fn variants(value: &impl Serialize) -> Result<Vec<Variant<'static>>, Label> {
+/// Returns the distinct structs and variants of a value. The types of the program bound their number.
+pub(crate) fn parts(value: &impl Serialize) -> Result<Vec<Part<'static>>, Label> {
     let mut sites = Sites::default();
     catch_errors(|| sites.walk::<true, _>(value))?;
-    Ok(sites.variants)
+    Ok(sites.parts)
 }
 
 impl Sites {
@@ -112,6 +113,8 @@ struct Walker<'a, const REPLY: bool> {
 struct Parts<'a, const REPLY: bool> {
     sites: &'a mut Sites,
     is_new: bool,
+    /// With `REPLY`, the index in [`Sites::parts`] of a new struct or variant.
+    part: usize,
 }
 
 impl<'a, const REPLY: bool> Walker<'a, REPLY> {
@@ -125,7 +128,11 @@ impl<'a, const REPLY: bool> Walker<'a, REPLY> {
         let site = of.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ address(name) ^ layout ^ sites.root;
         let is_recent = RECENT.with(|recent| recent[slot(site)].get() == site);
         let is_new = !is_recent && sites.add(site);
-        Ok(Parts { sites, is_new })
+        Ok(Parts {
+            sites,
+            is_new,
+            part: 0,
+        })
     }
 
     #[inline]
@@ -136,25 +143,49 @@ impl<'a, const REPLY: bool> Walker<'a, REPLY> {
         variant: &'static str,
         len: usize,
     ) -> Result<Parts<'a, REPLY>, Error> {
-        if REPLY && index > 0 {
-            let site = mix(mix(self.of) ^ address(variant)) ^ u64::from(index);
-            let Sites {
-                new,
-                variants,
-                ordinal,
-                ..
-            } = self.sites;
-            if let Err(at) = new.binary_search(&site) {
-                new.insert(at, site);
-                variants.push(Variant {
-                    ordinal: *ordinal,
-                    index,
-                    name: variant,
-                });
-            }
-            *ordinal += 1;
+        if REPLY {
+            return self.part(Some((index, variant)), variant);
         }
         self.site(name, index, len)
+    }
+
+    #[inline]
+    fn structure(self, name: &'static str, len: usize) -> Result<Parts<'a, REPLY>, Error> {
+        if REPLY {
+            return self.part(None, name);
+        }
+        self.site(name, 0, len)
+    }
+
+    /// Counts a struct or variant of a reply, and lists it if this is its first occurrence.
+    #[inline]
+    fn part(
+        self,
+        variant: Option<(u32, &'static str)>,
+        name: &'static str,
+    ) -> Result<Parts<'a, REPLY>, Error> {
+        let Self { sites, of } = self;
+        let index = variant.map_or(0, |(index, _)| index);
+        let site = mix(mix(of) ^ address(name)) ^ u64::from(index);
+        let part = sites.parts.len();
+        let found = sites.new.binary_search(&site);
+        if let Err(at) = found {
+            sites.new.insert(at, site);
+            sites.parts.push(Part {
+                ordinal: sites.ordinal,
+                variant,
+                fields: Vec::new(),
+                later_ordinal: sites.later_ordinal,
+            });
+        }
+        sites.ordinal += 1;
+        sites.later_ordinal += u32::from(index > 0);
+        let is_new = found.is_err();
+        Ok(Parts {
+            sites,
+            is_new,
+            part,
+        })
     }
 
     #[inline]
@@ -162,6 +193,7 @@ impl<'a, const REPLY: bool> Walker<'a, REPLY> {
         Ok(Parts {
             sites: self.sites,
             is_new: false,
+            part: 0,
         })
     }
 }
@@ -207,7 +239,7 @@ impl<'a, const REPLY: bool> Serializer for Walker<'a, REPLY> {
         serialize_seq(_: Option<usize>) => collection();
         serialize_map(_: Option<usize>) => collection();
         serialize_tuple(_: usize) => collection();
-        serialize_struct(name: &'static str, len: usize) => site(name, 0, len);
+        serialize_struct(name: &'static str, len: usize) => structure(name, len);
         serialize_tuple_struct(name: &'static str, len: usize) => site(name, 0, len);
         serialize_tuple_variant(name: &'static str, index: u32, variant: &'static str, len: usize)
             => variant(name, index, variant, len);
@@ -268,7 +300,9 @@ macro_rules! parts {
                 where
                     T: Serialize + ?Sized,
                 {
-                    $(if self.is_new {
+                    $(if self.is_new && REPLY {
+                        self.sites.parts[self.part].fields.push($name);
+                    } else if self.is_new {
                         self.sites.fields.push($name);
                     })?
                     self.sites.walk::<REPLY, _>(value)

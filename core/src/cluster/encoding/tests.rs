@@ -109,7 +109,7 @@ fn conversions_nonces_and_hash_sets_are_sent() {
 }
 
 #[test]
-fn sender_decodes_only_the_first_value_of_a_type() {
+fn only_the_first_value_of_a_type_is_checked_for_shifts() {
     let [first, second] = [1, 2].map(|number| {
         encode_checked(&Counted { number }, 0).unwrap();
         DECODED.load(Ordering::Relaxed)

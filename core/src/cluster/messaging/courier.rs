@@ -145,7 +145,7 @@ impl Carrier<Posted> for Courier<'_> {
         }
         let envelope = Envelope {
             process: target.process,
-            encoding: letter.encode(self.transport, node)?,
+            format: letter.encode(self.transport, node)?,
             ..letter.envelope(target.holder)
         };
         let request = Request::Message {

@@ -328,10 +328,10 @@ impl Driver {
                 incoming.last_seen = id;
                 incoming.message(&self.hub, id, envelope, body)?;
             }
-            Frame::Task(id, name, version, encoding) => {
+            Frame::Task(id, name, version, format) => {
                 incoming.last_seen = id;
                 let (from, kind) = (incoming.from, (name, version));
-                match self.tasks.start(&self.context, from, kind, encoding, body) {
+                match self.tasks.start(&self.context, from, kind, format, body) {
                     Ok((process, response)) => {
                         self.hub.transport.attest(|_| ClusterEvidence::TaskStarted {
                             from,

@@ -56,7 +56,7 @@ impl<M: Message + Into<I>, I: Send + 'static> Inlet for Typed<M, I> {
     fn offer(&self, envelope: &Envelope<'_>, body: &[u8]) -> Result<Offered, Rejection> {
         message::check_type::<M>(envelope.type_name, envelope.version)?;
         let (message, reply) =
-            wire::decode_message::<M>(body, envelope.encoding, envelope.mode == Mode::Call)?;
+            wire::decode_message::<M>(body, envelope.format, envelope.mode == Mode::Call)?;
         let waiting = self.0.start_send(message.into());
         let waiting = waiting.map_err(|error| rejection(&error))?;
         let waiting = waiting.map(|waiting| -> BoxFuture<'static, _> {

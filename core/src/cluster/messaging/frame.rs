@@ -1,11 +1,11 @@
-//! The frames of a link's byte stream: a 32-bit length, a postcard header and a body. [`NAMED`]
-//! precedes the header of a request whose body has [`Encoding::Named`].
+//! The frames of a link's byte stream: a 32-bit length, a postcard header and a body. [`MARK`]
+//! precedes the header of a request whose body is not [`Format::Bare`].
 
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::error::{ReceiverError, Rejection};
-use crate::cluster::message::{self, Encoding};
-use crate::cluster::wire::Payload;
+use crate::cluster::message;
+use crate::cluster::wire::{Format, Payload};
 use crate::process::ProcessId;
 use crate::types::Key;
 
@@ -13,7 +13,7 @@ use crate::types::Key;
 const LEN_MAX: usize = message::LEN_MAX + (64 << 10);
 
 /// A byte that is not the index of any variant of [`Frame`].
-const NAMED: u8 = 0x7f;
+const MARK: u8 = 0x7f;
 
 /// The unit of ordering and flow control: one receiving process, or one cluster child.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -68,7 +68,7 @@ pub(crate) struct Envelope<'a> {
     pub(crate) type_name: &'a str,
     pub(crate) version: u32,
     #[serde(skip)]
-    pub(crate) encoding: Encoding,
+    pub(crate) format: Format,
 }
 
 /// The header of a frame. The number is the ID of a request; a node's IDs increase in
@@ -78,7 +78,7 @@ pub(crate) enum Frame<'a> {
     /// The body is a message.
     Message(u64, #[serde(borrow)] Envelope<'a>),
     /// The body is the input of the task with this name and version.
-    Task(u64, &'a str, u32, #[serde(skip)] Encoding),
+    Task(u64, &'a str, u32, #[serde(skip)] Format),
     /// Requests a `Failed` frame when the process exits.
     Monitor(u64, ProcessId),
     /// The requester has stopped waiting.
@@ -102,7 +102,7 @@ pub(super) type Response = Result<Payload, ReceiverError>;
 /// message. No request has it, so a release that does not know it ignores the frame.
 pub(super) const CALLER: u64 = 0;
 
-/// The number in a [`Frame::Response`] whose body lists the variants in the next response. Earlier
+/// The number in a [`Frame::Response`] whose body has the names in the next response. Earlier
 /// releases ignore it, as they do [`CALLER`].
 pub(super) const VARIANTS: u64 = 0;
 
@@ -111,17 +111,17 @@ pub(super) const VARIANTS: u64 = 0;
 pub(crate) struct Malformed;
 
 impl<'a> Frame<'a> {
-    /// Returns the encoding of a request's body.
-    pub(crate) const fn encoding(&self) -> Encoding {
+    /// Returns the format of a request's body.
+    pub(crate) const fn format(&self) -> Format {
         match self {
-            Self::Message(_, Envelope { encoding, .. }) | Self::Task(.., encoding) => *encoding,
+            Self::Message(_, Envelope { format, .. }) | Self::Task(.., format) => *format,
             Self::Monitor(..)
             | Self::Cancel(_)
             | Self::Accepted(..)
             | Self::Rejected(..)
             | Self::Response(_)
             | Self::Failed(..)
-            | Self::Goodbye(_) => Encoding::Positional,
+            | Self::Goodbye(_) => Format::Bare,
         }
     }
 
@@ -129,8 +129,8 @@ impl<'a> Frame<'a> {
     pub(crate) fn write(&self, body: &[u8], stream: &mut Vec<u8>) {
         let start = stream.len();
         stream.extend_from_slice(&[0; 4]);
-        if self.encoding().is_named() {
-            stream.push(NAMED);
+        if self.format().has_header() {
+            stream.push(MARK);
         }
         let written = postcard::to_io(self, &mut *stream);
         written.unwrap_or_else(|_| unreachable!("a header can be written to a vector"));
@@ -153,14 +153,11 @@ impl<'a> Frame<'a> {
             return Ok(None);
         };
         *stream = rest;
-        let named = frame.strip_prefix(&[NAMED]);
-        let read = postcard::take_from_bytes(named.unwrap_or(frame));
+        let marked = frame.strip_prefix(&[MARK]);
+        let read = postcard::take_from_bytes(marked.unwrap_or(frame));
         let (mut header, body) = read.map_err(|_| Malformed)?;
-        if named.is_some()
-            && let Self::Message(_, Envelope { encoding, .. }) | Self::Task(.., encoding) =
-                &mut header
-        {
-            *encoding = Encoding::Named;
+        if let Self::Message(_, Envelope { format, .. }) | Self::Task(.., format) = &mut header {
+            *format = Format::of(body, marked.is_some());
         }
         Ok(Some((header, body)))
     }
@@ -173,8 +170,8 @@ mod tests {
     #[test]
     fn damaged_frames_are_rejected_without_a_panic() {
         let frames = [
-            Frame::Task(1, "resize", 2, Encoding::Positional),
-            Frame::Task(1, "resize", 2, Encoding::Named),
+            Frame::Task(1, "resize", 2, Format::Bare),
+            Frame::Task(1, "resize", 2, Format::Named),
             Frame::Rejected(2, Lane(3), Rejection::UnknownType("x".into())),
         ];
         let mut valid = Vec::new();

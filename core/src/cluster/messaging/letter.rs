@@ -11,7 +11,7 @@ use super::queue::{Holder, Policy};
 use super::transport::{PendingRequest, Transport};
 use crate::cluster::error::Rejection;
 use crate::cluster::message::{Encoding, Message};
-use crate::cluster::wire;
+use crate::cluster::wire::{self, Format};
 use crate::process::{DeliveryError, ProcessId, Waiting};
 use crate::runtime::NodeId;
 use crate::types::Key;
@@ -51,7 +51,7 @@ pub(crate) trait Payload: Send {
     /// Returns the encoding that its type prefers.
     fn encoding(&self) -> Encoding;
 
-    fn encode(&self, replies: usize, encoding: Encoding) -> Result<Vec<u8>, Rejection>;
+    fn encode(&self, replies: usize, format: Format) -> Result<Vec<u8>, Rejection>;
 
     /// Offers the message to a mailbox. While that is pending, the endpoint is ignored.
     fn poll_offer(&mut self, to: &Endpoint, task: &Waker) -> Poll<Result<(), Rejection>>;
@@ -91,11 +91,11 @@ impl<M: Message + From<I> + Into<I>, I: Send + 'static> Payload for Parcel<M, I>
         M::ENCODING
     }
 
-    fn encode(&self, replies: usize, encoding: Encoding) -> Result<Vec<u8>, Rejection> {
+    fn encode(&self, replies: usize, format: Format) -> Result<Vec<u8>, Rejection> {
         let Some(message) = &self.message else {
             return Ok(Vec::new());
         };
-        wire::encode_message(message, replies, encoding)
+        wire::encode_message(message, replies, format)
     }
 
     fn poll_offer(&mut self, to: &Endpoint, task: &Waker) -> Poll<Result<(), Rejection>> {
@@ -123,17 +123,17 @@ impl<M: Message + From<I> + Into<I>, I: Send + 'static> Payload for Parcel<M, I>
 
 /// The last encoding of a message, which is kept while it waits.
 #[derive(Default)]
-pub(super) struct Body(Option<(Encoding, Vec<u8>)>);
+pub(super) struct Body(Option<(Format, Vec<u8>)>);
 
 impl Body {
-    /// Calls `encode` unless it has this encoding.
+    /// Calls `encode` unless it has this format.
     pub(super) fn update(
         &mut self,
-        encoding: Encoding,
+        format: Format,
         encode: impl FnOnce() -> Result<Vec<u8>, Rejection>,
     ) -> Result<(), Rejection> {
-        if self.0.as_ref().is_none_or(|(own, _)| *own != encoding) {
-            self.0 = Some((encoding, encode()?));
+        if self.0.as_ref().is_none_or(|(own, _)| *own != format) {
+            self.0 = Some((format, encode()?));
         }
         Ok(())
     }
@@ -184,17 +184,17 @@ impl Letter {
         }
     }
 
-    /// Encodes the message for a node, unless that has been done, and returns the encoding.
+    /// Encodes the message for a node, unless that has been done, and returns the format.
     pub(crate) fn encode(
         &mut self,
         transport: &Transport,
         node: NodeId,
-    ) -> Result<Encoding, Rejection> {
-        let encoding = transport.encoding_for(node, self.payload.encoding());
+    ) -> Result<Format, Rejection> {
+        let format = transport.format_for(node, self.payload.encoding());
         let replies = usize::from(self.mode == Mode::Call);
         self.body
-            .update(encoding, || self.payload.encode(replies, encoding))?;
-        Ok(encoding)
+            .update(format, || self.payload.encode(replies, format))?;
+        Ok(format)
     }
 
     pub(super) fn envelope(&self, holder: Holder) -> Envelope<'_> {
@@ -247,7 +247,7 @@ impl<'a> Envelope<'a> {
             name: &to.key().name,
             type_name,
             version,
-            encoding: Encoding::Positional,
+            format: Format::Bare,
         }
     }
 }

@@ -13,8 +13,8 @@ use super::transport::{PendingRequest, Request, Transport};
 use super::waiter::Waiter;
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{ReceiverError, Rejection};
-use crate::cluster::message::{self, Encoding, Message, truncated};
-use crate::cluster::wire::{self, invalid_result};
+use crate::cluster::message::{self, Message, truncated};
+use crate::cluster::wire::{self, Format, invalid_result};
 use crate::failure::Severity;
 use crate::process::reply::{ReplySender, reply};
 use crate::process::{Context, ExitReason, Node, ProcessId, ProcessSpec};
@@ -41,9 +41,9 @@ pub(crate) async fn request_task<T: Task>(
     let queued = poll_fn(|task| {
         // An exclusive borrow spares the type of the input `Sync`.
         let input = &mut *input;
-        let encoding = transport.encoding_for(to, T::ENCODING);
-        body.update(encoding, || wire::encode_message(input, 0, encoding))?;
-        let request = Request::Task(T::NAME, T::VERSION, encoding);
+        let format = transport.format_for(to, T::ENCODING);
+        body.update(format, || wire::encode_message(input, 0, format))?;
+        let request = Request::Task(T::NAME, T::VERSION, format);
         waiter.poll(request, body.bytes(), task.waker())
     });
     let queued = deadline.run(queued).await;
@@ -56,7 +56,7 @@ pub(crate) async fn request_task<T: Task>(
 type Body = BoxFuture<'static, Result<Response, ExitReason>>;
 type Prepared = Box<dyn FnOnce(Context) -> Body + Send>;
 /// Checks the version of an input and decodes it.
-type Prepare = dyn Fn(u32, Encoding, &[u8]) -> Result<Prepared, Rejection> + Send + Sync;
+type Prepare = dyn Fn(u32, Format, &[u8]) -> Result<Prepared, Rejection> + Send + Sync;
 
 /// The body of a task type, with its types erased.
 #[derive(Clone)]
@@ -74,14 +74,14 @@ impl TaskType {
         E: Into<ExitReason>,
     {
         let body = Arc::new(body);
-        let prepare = move |version: u32, encoding, input: &[u8]| -> Result<Prepared, Rejection> {
+        let prepare = move |version: u32, format, input: &[u8]| -> Result<Prepared, Rejection> {
             message::check_type::<T>(T::NAME, version)?;
-            let (input, _) = wire::decode_message(input, encoding, false)?;
+            let (input, _) = wire::decode_message(input, format, false)?;
             let body = body.clone();
             Ok(Box::new(move |context| {
                 Box::pin(async move {
                     let output = body(context, input).await.map_err(Into::into)?;
-                    let encoded = wire::encode_reply::<T, _>(&output, encoding);
+                    let encoded = wire::encode_reply::<T, _>(&output, format);
                     Ok(encoded.map(Into::into).map_err(invalid_result))
                 })
             }))
@@ -130,12 +130,12 @@ impl Tasks {
         context: &Context,
         caller: Member,
         (name, version): (&str, u32),
-        encoding: Encoding,
+        format: Format,
         input: &[u8],
     ) -> Result<(ProcessId, BoxFuture<'static, Response>), Rejection> {
         let task = self.types.iter().find(|task| task.name == name);
         let task = task.ok_or_else(|| Rejection::UnknownType(truncated(name)))?;
-        let body = (task.prepare)(version, encoding, input)?;
+        let body = (task.prepare)(version, format, input)?;
         let (returned, mut output) = reply();
         let spec = ProcessSpec::new(name).system(false);
         let process = context.spawn_child(spec, async move |context| {

@@ -14,7 +14,7 @@ use super::peer::{Outcome, Peer, QUEUED_MAX, QueueId, RequestKind};
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{Interruption, ReceiverError, RemoteError, WAITS_MAX};
 use crate::cluster::message::{Encoding, Message};
-use crate::cluster::wire;
+use crate::cluster::wire::{self, Format};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::reply::ReplyReceiver;
@@ -69,8 +69,8 @@ pub(crate) enum Request<'a> {
         /// The deadline and the trace, if the message is a call to an actor.
         caller: Option<&'a Caller>,
     },
-    /// The name and version of a task, and the encoding of its input.
-    Task(&'a str, u32, Encoding),
+    /// The name and version of a task, and the format of its input.
+    Task(&'a str, u32, Format),
     Monitor(ProcessId),
     Probe(ProcessId),
 }
@@ -79,7 +79,7 @@ impl<'a> Request<'a> {
     pub(super) const fn frame(self, id: u64) -> Frame<'a> {
         match self {
             Self::Message { envelope, .. } => Frame::Message(id, envelope),
-            Self::Task(name, version, encoding) => Frame::Task(id, name, version, encoding),
+            Self::Task(name, version, format) => Frame::Task(id, name, version, format),
             Self::Monitor(process) | Self::Probe(process) => Frame::Monitor(id, process),
         }
     }
@@ -234,14 +234,14 @@ impl Transport {
         limit
     }
 
-    /// Returns the encoding in which to send a type that prefers one. It can change until the link
+    /// Returns the format in which to send a type with this encoding. It can change until the link
     /// is established.
-    pub(crate) fn encoding_for(&self, node: NodeId, preferred: Encoding) -> Encoding {
+    pub(crate) fn format_for(&self, node: NodeId, encoding: Encoding) -> Format {
         let needs_positions = |peer: &Peer| peer.link.needs_positions();
-        if preferred.is_named() && self.lock().peers.get(&node).is_some_and(needs_positions) {
-            return Encoding::Positional;
+        if self.lock().peers.get(&node).is_some_and(needs_positions) {
+            return Format::Bare;
         }
-        preferred
+        encoding.into()
     }
 
     /// Returns `true` if a link to the node is established, and otherwise starts one.
@@ -332,7 +332,7 @@ impl Transport {
             transport: self.clone(),
             to,
             id,
-            encoding: frame.encoding(),
+            format: frame.format(),
             outcome: peer.add_pending(id, request.kind()),
             is_settled: false,
             kind: request.kind(),
@@ -378,8 +378,8 @@ pub(crate) struct PendingRequest {
     transport: Arc<Transport>,
     to: NodeId,
     id: u64,
-    /// The encoding of the request, and so of its result.
-    encoding: Encoding,
+    /// The format of the request, and so of its result.
+    format: Format,
     outcome: ReplyReceiver<Outcome>,
     is_settled: bool,
     kind: RequestKind,
@@ -396,13 +396,13 @@ impl PendingRequest {
     pub(crate) async fn result<M: Message, T>(
         self,
         deadline: &Deadline<'_>,
-        decode: impl FnOnce(&wire::Payload, Encoding) -> Result<T, Label>,
+        decode: impl FnOnce(&wire::Payload, Format) -> Result<T, Label>,
     ) -> Result<T, RemoteError> {
         let transport = self.transport.clone();
         let node = self.to;
-        let encoding = self.encoding;
-        decode(&self.until(deadline).await?, encoding).map_err(|problem| {
-            let problem = wire::undecodable_reply::<M>(&problem, encoding);
+        let format = self.format;
+        decode(&self.until(deadline).await?, format).map_err(|problem| {
+            let problem = wire::undecodable_reply::<M>(&problem, format);
             transport.attest_incompatible(node, M::NAME, &problem);
             transport.report(node, &format!("reply to {}", M::NAME), || problem.clone());
             RemoteError::Failed(ReceiverError::InvalidResult(problem))

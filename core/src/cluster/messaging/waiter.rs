@@ -67,8 +67,8 @@ impl Waiter {
         }
         let credit = runtime.threshold("cluster.messaging.credit", Lane::MESSAGES_MAX);
         let Some(lane) = peer.blocked_on(request.lane(), credit) else {
-            if peer.link.needs_positions() && request.frame(0).encoding().is_named() {
-                // The link was established after the caller chose the encoding.
+            if peer.link.needs_positions() && request.frame(0).format().has_header() {
+                // The link was established after the caller chose the format.
                 waker.wake_by_ref();
                 return Poll::Pending;
             }

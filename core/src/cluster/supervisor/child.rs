@@ -13,22 +13,23 @@ use super::directory::Directory;
 use super::exit::{Ending, Kind};
 use super::mail::Mail;
 use super::plan::Policy;
-use super::states::{Fence, Survey, encode_loadable};
+use super::record::EncodedState;
+use super::states::{Fence, Survey, decode_state, encode_loadable};
 use crate::cluster::handle::Cluster;
-use crate::cluster::message::{self, Message};
+use crate::cluster::message::Message;
 use crate::cluster::messaging::{Inlet, inlet};
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, FullPolicy, Mailbox};
 use crate::runtime::{BoxFuture, NodeId};
-use crate::store::Value;
 use crate::types::{FencingToken, Key};
 
 /// One instance of a cluster child, with messages of type `M` and a state of type `S`.
 ///
 /// A state has at most 128 KiB and is encoded like a message, so make it an enum if it may change.
 /// A state that could not be decoded again is not stored: the handover fails, as does `start_child`
-/// on a node that runs the type. A node that cannot decode a stored state reports a warning, and
-/// leaves the child to another. If none can, the child waits for one.
+/// on a node that runs the type. A node that cannot decode a stored state, or whose type has
+/// reordered, renamed or retyped fields or variants, reports a warning and leaves the child to another.
+/// If none can decode it, the child waits for one.
 ///
 /// A child that returns on its own should first close its mailbox and receive the remaining
 /// messages. Otherwise they are dropped, which is reported.
@@ -83,7 +84,7 @@ pub(crate) struct StartArgs {
     pub(crate) was_interrupted: bool,
     pub(crate) activity: Arc<Activity>,
     pub(crate) mail: Option<Box<Mail>>,
-    pub(super) state: Value,
+    pub(super) state: EncodedState,
     pub(super) mailbox: MailboxSettings,
 }
 
@@ -91,7 +92,7 @@ pub(crate) struct StartArgs {
 pub(crate) type Body = BoxFuture<'static, Result<Ending, ExitReason>>;
 type Start = dyn Fn(Context, StartArgs) -> (Box<dyn Inlet>, Body) + Send + Sync;
 /// Encodes an initial state, or returns `None` if it has another type.
-type Encode = fn(&dyn Any) -> Option<Result<Value, Label>>;
+type Encode = fn(&dyn Any) -> Option<Result<EncodedState, Label>>;
 type Placement = dyn Fn(&str, &[NodeId]) -> NodeId + Send + Sync;
 
 /// The body and settings shared by a family of cluster children.
@@ -133,7 +134,7 @@ pub struct ChildType {
     pub(super) rebalance_rate: u32,
     pub(super) placement: Option<Arc<Placement>>,
     /// The initial state, if this is the type of a singleton.
-    pub(super) singleton: Option<Result<Value, Label>>,
+    pub(super) singleton: Option<Result<EncodedState, Label>>,
 }
 
 impl ChildType {
@@ -158,7 +159,7 @@ impl ChildType {
         let start = move |context: Context, args: StartArgs| -> (Address<M>, Body) {
             let (address, mailbox) =
                 context.unreported_mailbox::<M>(args.mailbox.capacity, args.mailbox.policy);
-            let state = match message::decode(&args.state) {
+            let state = match decode_state(&args.state) {
                 Ok(state) => state,
                 Err(problem) => {
                     let problem = format!("it is not a {}: {problem}", type_name::<S>());
@@ -335,7 +336,7 @@ impl ChildType {
     }
 
     /// Returns the state with which a child is created, if it is the singleton of this type.
-    pub(super) fn initial_state(&self, key: &Key) -> Option<&Value> {
+    pub(super) fn initial_state(&self, key: &Key) -> Option<&EncodedState> {
         let state = self.singleton.as_ref()?.as_ref().ok();
         state.filter(|_| key.name == key.scope)
     }

@@ -3,17 +3,17 @@
 use super::activity::{Origin, Remains, Stage, Status};
 use super::mail::Packed;
 use super::plan::{Run, Termination};
+use super::record::EncodedState;
 use crate::cluster::message::truncated;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{ExitReason, Loss};
-use crate::store::Value;
 
 /// The result of a body that has not failed.
 #[derive(Debug, Clone)]
 pub(crate) enum Ending {
     /// Contains the encoded state, or the reason why that cannot be stored.
-    Returned(Result<Value, Label>),
+    Returned(Result<EncodedState, Label>),
     /// This node cannot decode the stored state. The body has accepted no message.
     Undecodable(Label),
 }

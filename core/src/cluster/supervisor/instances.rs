@@ -96,7 +96,7 @@ impl Instance {
             was_interrupted: stored.record.extension.was_interrupted
                 || child_type.kind().is_on_demand && hosts.may_be_marked(key),
             mail,
-            state: stored.record.state.clone(),
+            state: stored.record.encoded_state(),
             mailbox: child_type.mailbox,
         };
         let (ending, returned) = reply();

@@ -15,8 +15,8 @@
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::cluster::message::{Encoding, Message};
-use crate::cluster::wire;
+use crate::cluster::message::Message;
+use crate::cluster::wire::{self, Format};
 use crate::store::Value;
 
 /// The most bytes that a record needs for the length of one message.
@@ -31,7 +31,8 @@ const REFERENCE_TAG: &[u8] = b"backlog";
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Mail {
     version: u32,
-    is_named: bool,
+    /// See [`Format::has_header`].
+    has_header: bool,
     messages: Vec<Value>,
 }
 
@@ -53,7 +54,7 @@ impl Mail {
         let mut messages = Vec::new();
         let mut is_complete = true;
         for message in sends {
-            match wire::encode_message(message, 0, M::ENCODING) {
+            match wire::encode_message(message, 0, M::ENCODING.into()) {
                 Ok(bytes) if bytes.len() + PREFIX_LEN <= room => {
                     room -= bytes.len() + PREFIX_LEN;
                     messages.push(bytes.into());
@@ -63,7 +64,7 @@ impl Mail {
         }
         let mail = Box::new(Self {
             version: M::VERSION,
-            is_named: M::ENCODING.is_named(),
+            has_header: true,
             messages,
         });
         (mail.count() > 0).then_some(Packed { mail, is_complete })
@@ -71,13 +72,10 @@ impl Mail {
 
     /// Returns the messages that this node can decode. The caller must report the others.
     pub(crate) fn unpack<M: Message>(&self) -> Vec<M> {
-        let encoding = if self.is_named {
-            Encoding::Named
-        } else {
-            Encoding::Positional
-        };
+        let decode =
+            |body: &Value| wire::decode_message(body, Format::of(body, self.has_header), false);
         let messages = self.messages.iter().filter(|_| self.version == M::VERSION);
-        let decoded = messages.filter_map(|body| wire::decode_message(body, encoding, false).ok());
+        let decoded = messages.filter_map(|body| decode(body).ok());
         decoded.map(|(message, _)| message).collect()
     }
 
@@ -113,7 +111,7 @@ impl Mail {
         messages.resize(self.count(), Vec::new().into());
         Box::new(Self {
             version: REFERENCE_VERSION,
-            is_named: false,
+            has_header: false,
             messages,
         })
     }
@@ -149,11 +147,13 @@ mod tests {
     #[test]
     fn mail_has_a_fixed_encoding_and_omits_oversized_unencodable_and_outdated_messages() {
         let note = |len| Note::<7>::Bytes(vec![9; len]);
-        let sends = [note(1), Note::Local, note(20), note(0)];
-        let Packed { mail, is_complete } = Mail::pack(sends.iter(), 20).unwrap();
+        let sends = [note(1), Note::Local, note(40), note(0)];
+        let Packed { mail, is_complete } = Mail::pack(sends.iter(), 40).unwrap();
         assert!(!is_complete);
-        let bytes = postcard::to_stdvec(&mail).unwrap();
-        assert_eq!(bytes, [7, 0, 2, 3, 0, 1, 9, 2, 0, 0]);
+        assert_eq!(mail.unpack::<Note<7>>(), [note(1), note(0)]);
+        assert!(postcard::to_stdvec(&mail).unwrap().starts_with(&[7, 1, 2]));
+        // Release 0.1.7 has stored the same messages in this way.
+        let mail: Mail = postcard::from_bytes(&[7, 0, 2, 3, 0, 1, 9, 2, 0, 0]).unwrap();
         assert_eq!(mail.unpack::<Note<7>>(), [note(1), note(0)]);
         assert_eq!(mail.unpack::<Note<8>>(), []);
         let reference = mail.reference();
@@ -164,5 +164,33 @@ mod tests {
             bytes[..19],
             *b"\xff\xff\xff\xff\x0f\0\x02\x1bbacklog\0\0\0\x0b"
         );
+    }
+
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Route {
+        from: u8,
+        to: u8,
+    }
+
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct SwappedRoute {
+        to: u8,
+        from: u8,
+    }
+
+    impl Message for Route {
+        const NAME: &str = "route";
+    }
+
+    impl Message for SwappedRoute {
+        const NAME: &str = "route";
+    }
+
+    #[test]
+    fn mail_is_not_unpacked_with_reordered_fields() {
+        let sends = [Route { from: 1, to: 2 }];
+        let mail = Mail::pack(sends.iter(), usize::MAX).unwrap().mail;
+        assert_eq!(mail.unpack::<Route>(), sends);
+        assert_eq!(mail.unpack::<SwappedRoute>(), []);
     }
 }

@@ -10,12 +10,12 @@
 use std::time::Duration;
 
 use super::placement::Hosts;
-use super::record::{Phase, Record};
+use super::record::{EncodedState, Phase, Record};
 use crate::cluster::message::truncated;
 use crate::cluster::messaging::hash;
 use crate::label::Label;
 use crate::runtime::NodeId;
-use crate::store::{LeaseId, Value};
+use crate::store::LeaseId;
 use crate::supervision::Backoff;
 use crate::types::Key;
 
@@ -117,7 +117,7 @@ pub(super) enum Termination {
     /// It returned on its own.
     Finished,
     /// It has handed over. Contains its state, unless it is passive.
-    Stopped(Option<Value>),
+    Stopped(Option<EncodedState>),
     /// It was killed in its handover, or has returned a state that cannot be stored.
     Interrupted,
     Failed(Label),
@@ -288,7 +288,9 @@ fn supervise(mut record: Record, conditions: &Conditions<'_>) -> Step {
         Some(Termination::Stopped(state)) => {
             record.extension.was_interrupted = false;
             record.extension.problem = None;
-            record.state = state.clone().unwrap_or(record.state);
+            if let Some(state) = state {
+                record.set_state(state.clone());
+            }
         }
         Some(Termination::Interrupted) => {
             record.extension.was_interrupted = true;

@@ -57,6 +57,21 @@ pub(super) enum Phase {
     Unreadable,
 }
 
+/// The state of a child, by position.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) struct EncodedState {
+    pub(super) bytes: Value,
+    /// The digest of the shape that the bytes decode to, if it is known.
+    pub(super) digest: Option<u64>,
+}
+
+impl From<Vec<u8>> for EncodedState {
+    fn from(bytes: Vec<u8>) -> Self {
+        let (bytes, digest) = (bytes.into(), None);
+        Self { bytes, digest }
+    }
+}
+
 /// A child.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Record {
@@ -102,6 +117,9 @@ pub(super) struct RecordExtension {
     pub(super) overdue_starts: u32,
     /// The messages that a failed start has left to the next instance.
     pub(super) mail: Option<Box<Mail>>,
+    /// See [`EncodedState::digest`]. A release that does not know it drops it with each write, so it
+    /// never describes another state.
+    pub(super) state_digest: Option<u64>,
 }
 
 /// Identifies one start of a child: the revision that created its record, and its number.
@@ -135,16 +153,31 @@ impl Record {
         self.extension.was_interrupted || self.owner.is_some()
     }
 
-    pub(super) fn new(state: Value) -> Self {
+    pub(super) fn new(state: EncodedState) -> Self {
         Self {
             phase: Phase::Active,
             owner: None,
             starts: 0,
             restarts: 0,
             lost_node: false,
-            state,
-            extension: RecordExtension::default(),
+            state: state.bytes,
+            extension: RecordExtension {
+                state_digest: state.digest,
+                ..RecordExtension::default()
+            },
         }
+    }
+
+    pub(super) fn encoded_state(&self) -> EncodedState {
+        EncodedState {
+            bytes: self.state.clone(),
+            digest: self.extension.state_digest,
+        }
+    }
+
+    pub(super) fn set_state(&mut self, state: EncodedState) {
+        self.state = state.bytes;
+        self.extension.state_digest = state.digest;
     }
 
     pub(crate) fn read(value: &[u8]) -> Self {
@@ -282,7 +315,7 @@ fn decode_padded<T: DeserializeOwned, E: DeserializeOwned>(value: &[u8]) -> Opti
     let (record, rest) = postcard::take_from_bytes(value.strip_prefix(&[VERSION])?).ok()?;
     Some((
         record,
-        postcard::from_bytes(&[rest, &[0; 8]].concat()).ok()?,
+        postcard::from_bytes(&[rest, &[0; 16]].concat()).ok()?,
     ))
 }
 
@@ -411,6 +444,7 @@ mod tests {
             timeout_ms: Some(9),
             overdue_starts: 10,
             mail: None,
+            state_digest: None,
         };
         let record = Record {
             extension,
@@ -418,11 +452,12 @@ mod tests {
         };
         let bytes = [
             1, 0, 0, 0, 0, 0, 1, 9, 2, 1, 3, 1, 4, 1, 0, 1, 5, 1, 6, 1, 1, b'x', 1, 7, 1, 8, 1, 9,
-            10, 0,
+            10, 0, 0,
         ];
         assert_eq!(*record.encode(), bytes);
         assert_eq!(Record::read(&bytes), record);
         assert_eq!(postcard::from_bytes(&bytes[1..]), Ok(plain));
+        assert_eq!(Record::read(&bytes[..30]), record);
         assert_eq!(Record::read(&bytes[..29]), record);
         let released = Record::read(&bytes[..17]).extension;
         assert_eq!((released.pinned, released.problem), (Some(NodeId(5)), None));

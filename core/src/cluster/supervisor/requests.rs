@@ -10,14 +10,14 @@ use super::directory::Directory;
 use super::handover::is_more_urgent;
 use super::listing::{ChildLocation, ClusterChild};
 use super::placement::Hosts;
-use super::record::{self, HostRecord, Phase, Record, StoredRecord};
+use super::record::{self, EncodedState, HostRecord, Phase, Record, StoredRecord};
 use super::states::encode_state;
 use super::view::View;
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::ChildError;
 use crate::runtime::{Clock as _, NodeId, timeout};
 use crate::store::{
-    Compare, KeyRange, LeaseId, Operation, Read, Reserve, Revision, Store, Transaction, Value,
+    Compare, KeyRange, LeaseId, Operation, Read, Reserve, Revision, Store, Transaction,
 };
 use crate::types::Key;
 
@@ -26,7 +26,7 @@ pub(crate) fn initial_state<S: Serialize + 'static>(
     child_type: Option<&ChildType>,
     key: &Key,
     state: &S,
-) -> Result<Value, ChildError> {
+) -> Result<EncodedState, ChildError> {
     let invalid = |problem: String| Err(ChildError::Invalid(problem.into()));
     let name = &key.scope;
     if let Err(error) = key.check() {
@@ -124,7 +124,11 @@ impl<'a> Requests<'a> {
         Ok(done.succeeded.then_some(done.revision))
     }
 
-    pub(crate) async fn start_child(self, key: &Key, state: Value) -> Result<(), ChildError> {
+    pub(crate) async fn start_child(
+        self,
+        key: &Key,
+        state: EncodedState,
+    ) -> Result<(), ChildError> {
         let directory = self.directory;
         if !directory.type_names.contains(&key.scope) {
             let hosts = self.store.read(Read::new(KeyRange::prefix(record::HOSTS)));

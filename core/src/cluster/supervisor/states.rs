@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::directory::Directory;
-use super::record::{self, StartId, StoredRecord};
+use super::record::{self, EncodedState, StartId, StoredRecord};
 use crate::cluster::encoding::{Readers, SHIFTED, Shape, is_shifted};
 use crate::cluster::error::ChildError;
 use crate::cluster::handle::Cluster;
@@ -14,15 +14,15 @@ use crate::cluster::message;
 use crate::label::Label;
 use crate::runtime::BoxFuture;
 use crate::store::{
-    self, Compare, Entry, Operation, Reserve, Revision, TransactError, Transaction, Value,
+    self, Compare, Entry, Operation, Reserve, Revision, TransactError, Transaction,
 };
 use crate::types::Key;
 
 /// The maximum encoded length of a child's state.
 pub(crate) const STATE_LEN_MAX: usize = 128 << 10;
 
-/// Encodes a state by position.
-pub(super) fn encode_state(state: &impl Serialize) -> Result<Value, Label> {
+/// Encodes a state by position, without a digest, which depends on the way in which it decodes.
+pub(super) fn encode_state(state: &impl Serialize) -> Result<EncodedState, Label> {
     match message::encode(state, 0) {
         Ok(bytes) if bytes.len() <= STATE_LEN_MAX => Ok(bytes.into()),
         Ok(bytes) => {
@@ -34,13 +34,15 @@ pub(super) fn encode_state(state: &impl Serialize) -> Result<Value, Label> {
 }
 
 /// Like [`encode_state`], but fails unless the state can be decoded again.
-pub(crate) fn encode_loadable<S: Serialize + DeserializeOwned>(state: &S) -> Result<Value, Label> {
+pub(crate) fn encode_loadable<S: Serialize + DeserializeOwned>(
+    state: &S,
+) -> Result<EncodedState, Label> {
     let unloadable = |problem: &str| {
         Label::from(format!(
             "the state is not stored, because it could not be loaded: {problem}"
         ))
     };
-    let bytes = encode_state(state)?;
+    let bytes = encode_state(state)?.bytes;
     // An encoding by position has no field names, so an omitted field would shift the others.
     let shape = Shape::of(state)?;
     if let Some(field) = shape.skipped {
@@ -49,7 +51,8 @@ pub(crate) fn encode_loadable<S: Serialize + DeserializeOwned>(state: &S) -> Res
         )));
     }
     let copy: S = message::decode(&bytes).map_err(|problem| unloadable(&problem))?;
-    if Shape::of(&copy)?.other_variants(&shape).next().is_some() {
+    let loaded = Shape::of(&copy)?;
+    if loaded.other_variants(&shape).next().is_some() {
         return Err(unloadable(
             "a variant would change, as it does after one with `#[serde(skip)]`: move that one to \
              the end of its enum",
@@ -58,7 +61,24 @@ pub(crate) fn encode_loadable<S: Serialize + DeserializeOwned>(state: &S) -> Res
     if is_shifted(state, &bytes) {
         return Err(unloadable(SHIFTED));
     }
-    Ok(bytes)
+    // A state without any part, such as `()`, needs no extension in its record.
+    let digest = (!bytes.is_empty()).then_some(loaded.digest);
+    Ok(EncodedState { bytes, digest })
+}
+
+/// Decodes a state, unless a different type has encoded it.
+pub(super) fn decode_state<S: Serialize + DeserializeOwned>(
+    state: &EncodedState,
+) -> Result<S, Label> {
+    let decoded = message::decode(&state.bytes)?;
+    match state.digest {
+        Some(digest) if Shape::of(&decoded)?.digest != digest => {
+            let problem = "its fields or variants were stored with another order, name or type: \
+                           restore that type, and add the new one as a variant at the end of an enum";
+            Err(problem.into())
+        }
+        Some(_) | None => Ok(decoded),
+    }
 }
 
 /// A condition for a write, which holds only while no later instance of a child can have started.

@@ -6,7 +6,7 @@ use serde::ser::SerializeStructVariant as _;
 
 use super::interpreter::Fields;
 use super::*;
-use crate::cluster::{self, Encoding, Message, encode_loadable, wire};
+use crate::cluster::{self, Message, encode_loadable, wire};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Skip {
@@ -157,7 +157,7 @@ impl Message for Data {
 
 /// Checks one value, and returns its outcome.
 fn check(data: &Data) -> &'static str {
-    let sent = wire::encode_reply::<Data, _>(data, Encoding::Positional);
+    let sent = wire::encode_reply::<Data, _>(data, wire::Format::Bare);
     let Ok(bytes) = postcard::to_stdvec(data) else {
         crate::testing::assert_contains(sent.unwrap_err(), "remove that attribute");
         return "unencodable";

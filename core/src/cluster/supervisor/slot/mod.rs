@@ -39,7 +39,7 @@ use super::mail::Mail;
 use super::mode::{Cause, Mode};
 use super::placement::Hosts;
 use super::plan::{Policy, Run, Termination};
-use super::record::{Phase, Record, StartId, StoredRecord};
+use super::record::{EncodedState, Phase, Record, StartId, StoredRecord};
 use crate::label::Label;
 use crate::process::{ExitReason, Loss};
 use crate::runtime::{NodeId, Timestamp};
@@ -174,7 +174,7 @@ pub(super) struct Env<'a> {
     pub(super) kind: Kind,
     pub(super) policy: &'a Policy,
     /// The initial state, if the child is a singleton.
-    pub(super) initial: Option<&'a Value>,
+    pub(super) initial: Option<&'a EncodedState>,
     pub(super) stored: Option<&'a StoredRecord>,
     pub(super) mail_place: MailPlace,
     pub(super) hosts: &'a Hosts,
@@ -671,7 +671,7 @@ impl Slot {
         let lifetime = env.now.since(instance.started_at);
         let stored = env.stored.map(|stored| &stored.record.state);
         let exited = Exited {
-            has_new_state: matches!(&termination, Termination::Stopped(Some(state)) if Some(state) != stored),
+            has_new_state: matches!(&termination, Termination::Stopped(Some(state)) if Some(&state.bytes) != stored),
             termination,
             run: Run {
                 is_slow: lifetime >= SLOW_START,

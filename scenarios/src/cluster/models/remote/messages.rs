@@ -84,7 +84,7 @@ impl<B: Body, const IS_NAMED: bool, const VERSION: u32> Task for Order<B, IS_NAM
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Release {
     Same,
-    /// Only the named encoding supports this.
+    /// The positional encoding refuses this.
     Reordered,
     AddsField,
     LacksField,
@@ -118,9 +118,7 @@ impl Request {
         let (sample, reaction) = (self.sample.clone(), self.reaction);
         match self.release {
             Release::Same => self.send_body(cluster, Current { sample, reaction }),
-            Release::Reordered => {
-                self.send_as::<_, true, 1>(cluster, Reordered { reaction, sample })
-            }
+            Release::Reordered => self.send_body(cluster, Reordered { reaction, sample }),
             Release::AddsField => {
                 let body = Extended {
                     sample,

@@ -186,7 +186,6 @@ impl Client {
             OtherVersion,
             OtherName,
         ]);
-        request.is_named |= request.release == Reordered;
         self.exchange(&request).await?;
         let is_lost = request.mode == Mode::Cast && rejection(&request).is_some();
         let report = "reported 1 cast messages to n2 failed";
