@@ -7,17 +7,18 @@
 
 use std::time::Duration;
 
-use steadfast::{System, SystemError};
+use steadfast::{System, SystemBuilder, SystemError};
 
 #[tokio::main]
 async fn main() -> Result<(), SystemError> {
     let endpoint = std::env::args().nth(1);
-    report(endpoint.unwrap_or_else(|| "http://127.0.0.1:2379".to_owned())).await
+    let endpoint = endpoint.unwrap_or_else(|| "http://127.0.0.1:2379".to_owned());
+    report(System::builder().cluster("reports").etcd([endpoint])).await
 }
 
 /// Runs a critical section under the lock.
-pub(crate) async fn report(endpoint: String) -> Result<(), SystemError> {
-    let system = System::builder().etcd([endpoint]).start().await?;
+pub(crate) async fn report(builder: SystemBuilder) -> Result<(), SystemError> {
+    let system = builder.start().await?;
     println!("waiting for the lock");
     let guard = system.lock("report", Duration::from_secs(60)).await?;
     println!("acquired the lock with {}", guard.token());

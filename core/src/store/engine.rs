@@ -155,6 +155,19 @@ pub trait Engine: Send + Sync + fmt::Debug {
         None
     }
 
+    /// Returns a request for the versions of the external database's members that respond. It fails if
+    /// none does, and is sent when it is first polled.
+    #[doc(hidden)]
+    fn member_versions(&self) -> Option<Pending<'_, Vec<String>, Unavailable>> {
+        None
+    }
+
+    /// Returns `true` if the engine adds a prefix to all keys.
+    #[doc(hidden)]
+    fn is_prefixed(&self) -> bool {
+        false
+    }
+
     /// Returns the engine's runtime if it is audited, and the identity of the data if it is
     /// known. Engines of one kind have the same identity exactly if they share their data.
     #[doc(hidden)]

@@ -195,6 +195,16 @@ impl Store {
         self.engine.usage(self.limit)
     }
 
+    /// See [`Engine::member_versions`].
+    pub(crate) fn member_versions(&self) -> Option<Pending<'_, Vec<String>, Unavailable>> {
+        self.engine.member_versions()
+    }
+
+    /// See [`Engine::is_prefixed`].
+    pub(crate) fn is_prefixed(&self) -> bool {
+        self.engine.is_prefixed()
+    }
+
     /// See [`Engine::check_restore`].
     pub(crate) async fn check_restore(&self, root: &str) -> Result<(), Unavailable> {
         let _permit = self.admit(Demand::Ordinary)?;

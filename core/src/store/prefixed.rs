@@ -161,6 +161,14 @@ impl Engine for Prefixed {
         self.inner.usage(limit)
     }
 
+    fn member_versions(&self) -> Option<Pending<'_, Vec<String>, Unavailable>> {
+        self.inner.member_versions()
+    }
+
+    fn is_prefixed(&self) -> bool {
+        true
+    }
+
     fn check_restore(&self, root: &str, limit: Duration) -> Pending<'_, (), Unavailable> {
         let root = format!("{}{root}", self.prefix.0);
         self.inner.check_restore(&root, limit)

@@ -257,7 +257,8 @@ impl SystemBuilder {
     }
 
     /// Adds coordination through an etcd cluster, with endpoints of the form
-    /// `http://host:2379`. Requires the `etcd` feature.
+    /// `http://host:2379`. Requires the `etcd` feature, and a [`cluster`](Self::cluster) name or an
+    /// [`etcd_prefix`](Self::etcd_prefix).
     pub fn etcd<E: Into<String>>(mut self, endpoints: impl IntoIterator<Item = E>) -> Self {
         let endpoints = endpoints.into_iter().map(Into::into).collect();
         self.config.store = Some(StoreSettings::Etcd { endpoints });
@@ -265,11 +266,17 @@ impl SystemBuilder {
         self
     }
 
-    /// Sets the prefix of all keys in etcd, such as `shop/`, so that several clusters can share
-    /// one etcd. It also applies to an etcd from [`store_from`](Self::store_from), after that
+    /// Sets the name of the cluster. On etcd, a new cluster gets the key prefix `NAME/`.
+    pub fn cluster(mut self, name: impl Into<Label>) -> Self {
+        self.config.cluster = name.into();
+        self
+    }
+
+    /// Sets the prefix of all keys in etcd, in place of the one that is derived from the
+    /// [`cluster`](Self::cluster) name. It also applies to an etcd from [`store_from`](Self::store_from), after that
     /// store's own prefix. Other engines ignore it.
     pub fn etcd_prefix(mut self, prefix: impl Into<String>) -> Self {
-        self.config.etcd_prefix = prefix.into();
+        self.config.etcd_prefix = Some(prefix.into());
         self
     }
 
@@ -465,7 +472,7 @@ impl SystemBuilder {
         node: &Node,
         parts: &mut Parts,
     ) -> Result<System, SystemError> {
-        let cluster = self.cluster(node.runtime().node());
+        let cluster = self.cluster_nodes(node.runtime().node());
         for add in &self.actor_types {
             add(self.messaging.get_or_insert_default());
         }
@@ -491,7 +498,7 @@ impl SystemBuilder {
             let messaging = self.messaging.as_ref();
             let has_children = messaging.is_some_and(|spec| !spec.child_types.is_empty());
             if has_children && store.engine_kind() == EngineKind::Etcd {
-                let claimed = etcd::claim(node, &self.config, store).await;
+                let claimed = etcd::claim(node, &self.config, store, &components.etcd_prefix).await;
                 claimed.map_err(|error| SystemError::start("store", error))?;
             }
             let has_actors = !self.actor_types.is_empty();
@@ -527,7 +534,7 @@ impl SystemBuilder {
     }
 
     /// Returns the nodes of the cluster, including this one.
-    fn cluster(&self, own: NodeId) -> BTreeSet<NodeId> {
+    fn cluster_nodes(&self, own: NodeId) -> BTreeSet<NodeId> {
         let mut cluster: BTreeSet<_> = self.config.peers.keys().copied().collect();
         cluster.extend(&self.nodes);
         cluster.insert(own);

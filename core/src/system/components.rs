@@ -42,6 +42,8 @@ pub(super) struct Components {
     #[cfg(feature = "raft")]
     pub(super) raft: Option<RaftStore>,
     pub(super) registry: Option<Registry>,
+    /// The prefix that the node adds to its keys, if the store is etcd.
+    pub(super) etcd_prefix: String,
     /// The sources of the node's status.
     pub(super) sources: Arc<Sources>,
     #[cfg(feature = "http")]
@@ -71,6 +73,7 @@ impl Components {
             #[cfg(feature = "raft")]
             raft: None,
             registry: None,
+            etcd_prefix: String::new(),
             sources,
             #[cfg(feature = "http")]
             http: None,
@@ -96,13 +99,16 @@ impl Components {
         let mut plain_store = None;
         if let Some(mut store) = store {
             if store.engine_kind() == EngineKind::Etcd {
-                store = store.prefixed(&config.etcd_prefix);
+                components.etcd_prefix = etcd::prepare(node, config, &store).await?;
+                store = store.prefixed(&components.etcd_prefix);
             }
             components
                 .wait_for_store(node, &store, config.start_limit)
                 .await?;
-            if let Some(monitor) = etcd::usage_monitor(config, &store) {
-                components.start_child("store", monitor).await?;
+            if store.engine_kind() == EngineKind::Etcd {
+                for worker in etcd::workers(config, &store.in_class(Class::System)) {
+                    components.start_child("store", worker).await?;
+                }
             }
             plain_store = Some(store.in_class(Class::System));
             let store = store.detecting_outages(node.runtime().clone());
@@ -312,6 +318,8 @@ impl Components {
                 use crate::store::etcd::{EtcdOptions, EtcdStore};
 
                 let members = super::credentials::read::cluster(config, endpoints)?;
+                let members =
+                    members.allow_plaintext_password(config.allow_plaintext_etcd_password);
                 let clock = node.runtime().clone();
                 Ok(EtcdStore::connect(clock, members, EtcdOptions::default()))
             }

@@ -34,7 +34,8 @@ pub struct SystemConfig {
     /// The ID of this node, which must be unique in the cluster. Defaults to 1.
     pub id: NodeId,
     /// The cluster name. Nodes of different clusters do not share registry names, and a
-    /// data directory belongs to one cluster. Defaults to `steadfast`.
+    /// data directory belongs to one cluster. Defaults to `steadfast`, with which etcd needs an
+    /// `etcd_prefix`.
     pub cluster: Label,
     /// Whether a node without data bootstraps a cluster or joins one. Applies only to a
     /// replicated `store`. Defaults to `found`.
@@ -74,9 +75,26 @@ pub struct SystemConfig {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub allow_unshared_store: bool,
     /// The prefix of all keys if the store is etcd, such as `shop/`. Clusters with different
-    /// prefixes can share one etcd. Empty by default.
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub etcd_prefix: String,
+    /// prefixes can share one etcd. A new cluster defaults to its name and a `/`. A node refuses to
+    /// start without this setting if its cluster may have data under another prefix, or under none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub etcd_prefix: Option<String>,
+    /// The time for which etcd keeps its history. The nodes compact older revisions, which affects all
+    /// clients of that etcd. Defaults to 5 minutes.
+    #[serde(rename = "etcd_retention_ms", with = "crate::milliseconds")]
+    pub etcd_retention: Duration,
+    /// Whether this node leaves the compaction of etcd to others, without which etcd fills up.
+    /// Defaults to `false`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allow_uncompacted_etcd: bool,
+    /// Whether the node accepts a release of etcd that can give one lock to two nodes: any before
+    /// 3.4.42, 3.5.28 or 3.6.9 in its series. Defaults to `false`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allow_unsafe_etcd_release: bool,
+    /// Whether `etcd_password` may be sent without TLS to an endpoint that is not a loopback address.
+    /// Defaults to `false`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allow_plaintext_etcd_password: bool,
     /// The file or environment variable with the name of the etcd user. Requires `etcd_password`.
     /// Like that and `etcd_tls`, it is read at startup, and only if `store` selects etcd.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -139,7 +157,11 @@ impl Default for SystemConfig {
             registry: None,
             store: None,
             allow_unshared_store: false,
-            etcd_prefix: String::new(),
+            etcd_prefix: None,
+            etcd_retention: Duration::from_secs(300),
+            allow_uncompacted_etcd: false,
+            allow_unsafe_etcd_release: false,
+            allow_plaintext_etcd_password: false,
             etcd_user: None,
             etcd_password: None,
             etcd_tls: None,
@@ -231,6 +253,8 @@ impl SystemConfig {
             Some(("start", problem.to_owned()))
         } else if self.session_ttl.is_zero() {
             Some(("session_ttl_ms", "must not be zero".to_owned()))
+        } else if self.etcd_retention.is_zero() {
+            Some(("etcd_retention_ms", "must not be zero".to_owned()))
         } else {
             self.unexpanded_path()
                 .or_else(|| self.store_problem())

@@ -11,6 +11,7 @@ mod contract;
 #[cfg(all(unix, feature = "control"))]
 mod control;
 mod coordination;
+mod defaults;
 #[path = "../../examples/etcd_lock.rs"]
 #[expect(dead_code, reason = "the test does not call its `main`")]
 mod etcd_lock;

@@ -5,7 +5,9 @@ use std::time::Duration;
 use steadfast::coordination::{Counter, Election, LockError, Mutex, SessionOptions};
 use steadfast::runtime::Clock as _;
 
-use super::server::{Server, connect, coordinator, node, session, with_etcd, with_serving};
+use super::server::{
+    Server, configured, connect, coordinator, node, session, with_etcd, with_serving,
+};
 use crate::etcd_lock::report;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -57,10 +59,10 @@ fn election_and_counter_work() {
 fn second_instance_of_the_example_waits_for_the_lock() {
     with_etcd(async {
         let server = Server::open();
-        let endpoint = server.address();
+        let builder = configured([&server], "cluster = 'reports'");
         let node = node();
         let started_at = node.runtime().now();
-        let (one, other) = tokio::join!(report(endpoint.clone()), report(endpoint));
+        let (one, other) = tokio::join!(report(builder.clone()), report(builder));
         one.and(other).unwrap();
         let elapsed = node.runtime().now().since(started_at);
         assert!(elapsed >= Duration::from_secs(4), "{elapsed:?}");

@@ -113,8 +113,21 @@ pub(crate) fn access<'a>(
     (cluster, options)
 }
 
-/// Returns a builder from a configuration file with these further settings.
+/// Returns a builder from a configuration file with these further settings. It accepts any release.
 pub(crate) fn configured<'a>(
+    members: impl IntoIterator<Item = &'a Server>,
+    settings: &str,
+) -> SystemBuilder {
+    with_any_release(configured_strictly(members, settings))
+}
+
+/// Overrides the refusal of an old etcd, such as Debian's.
+pub(crate) fn with_any_release(builder: SystemBuilder) -> SystemBuilder {
+    builder.configure(|config| config.allow_unsafe_etcd_release = true)
+}
+
+/// Like [`configured`], without that override.
+pub(crate) fn configured_strictly<'a>(
     members: impl IntoIterator<Item = &'a Server>,
     settings: &str,
 ) -> SystemBuilder {
@@ -130,6 +143,9 @@ pub(crate) fn configured<'a>(
             "etcd_user.file = {file:?}\netcd_password.file = {file:?}"
         ));
         lines.push(format!("etcd_prefix = '{PREFIX}'"));
+    } else if !settings.contains("cluster") {
+        // The keys are then those of `connect`.
+        lines.push("etcd_prefix = ''".to_owned());
     }
     lines.push(settings.to_owned());
     System::from_config(toml::from_str(&lines.join("\n")).unwrap())

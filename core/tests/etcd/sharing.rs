@@ -7,7 +7,7 @@ use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
 use steadfast::store::{KeyRange, Read};
 use steadfast::{System, SystemError};
 
-use super::server::{Server, configured, connect, node, with_etcd};
+use super::server::{Server, configured, connect, node, with_any_release, with_etcd};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const OWNER: &str = "steadfast-cluster/name";
@@ -103,7 +103,11 @@ fn clusters_with_different_prefixes_share_no_keys() {
             custom(EtcdOptions::default()).etcd_prefix("app/3/"),
             custom(EtcdOptions::default().prefix("app/4/")),
         ] {
-            let system = builder.actors::<Account>().start().await.unwrap();
+            let system = with_any_release(builder)
+                .actors::<Account>()
+                .start()
+                .await
+                .unwrap();
             let guard = system.lock("archive", TIMEOUT).await.unwrap();
             running.push((system, guard));
         }

@@ -156,8 +156,7 @@ impl Settings {
         config.registry = Some(registry);
         if let Some(mut rng) = Variation::EtcdPrefix.of(plan) {
             // The second is also the beginning of keys that the library and the workload use.
-            rng.one_of(&["shop/", "s"])
-                .clone_into(&mut config.etcd_prefix);
+            config.etcd_prefix = Some(rng.one_of(&["shop/", "s"]).to_owned());
         }
         let placement = Variation::Placement.of(plan);
         let mailbox_len = rng.one_of(&[1, 2, 1_024]);

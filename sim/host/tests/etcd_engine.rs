@@ -53,7 +53,10 @@ const DURATION: Duration = Duration::from_secs(16);
 /// Serves the store on port 7000, and contends for the lock. The arguments are the endpoints.
 #[tokio::main]
 async fn app() -> Checked {
-    let system = System::builder().etcd(std::env::args().skip(1));
+    let system = System::builder()
+        .cluster("app")
+        .etcd(std::env::args().skip(1));
+    let system = system.configure(|config| config.allow_unsafe_etcd_release = true);
     let system = system.start().await?;
     tokio::spawn(contend(system.clone()));
     let listener = TcpListener::bind("0.0.0.0:7000").await?;

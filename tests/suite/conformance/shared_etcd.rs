@@ -11,6 +11,7 @@ use steadfast::{System, SystemBuilder, SystemError};
 use steadfast_sim::etcd::{Member, MemberWire, Restrictions};
 use steadfast_sim::{TestError, World};
 
+use super::actors::count_incidents;
 use super::cluster_moves::one_run;
 use super::harness::{SECOND, assert_contains, assert_matches};
 
@@ -73,12 +74,12 @@ fn with_etcd<F>(name: &'static str, body: impl Fn(Etcd) -> F + Copy + Send + Syn
 where
     F: Future<Output = Result<(), TestError>> + Send + 'static,
 {
-    let test = one_run(name, 3_600).nodes(6);
+    let test = one_run(name, 4_800).nodes(6);
     test.run(move |world| async move { body(Etcd::start(world).await?).await });
 }
 
 fn named(cluster: &'static str) -> SystemBuilder {
-    System::builder().configure(|config| config.cluster = cluster.into())
+    System::builder().cluster(cluster)
 }
 
 #[test]
@@ -161,6 +162,41 @@ fn history_is_compacted_except_for_the_last_five_minutes() {
                 assert_matches!(read, Err(ReadError::Compacted { .. }));
             }
             etcd.world.sleep(MINUTE).await;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn history_is_kept_for_other_clients_on_request() {
+    with_etcd("kept", async |mut etcd| {
+        let first = etcd.data.put("key", "").await?;
+        etcd.data.put("key", "").await?;
+        let builder = named("shop").etcd_prefix("shop/");
+        let builder = builder.configure(|config| config.allow_uncompacted_etcd = true);
+        let _system = etcd.join(builder).await?;
+        etcd.world.sleep(MINUTE * 11).await;
+        Ok(etcd.read_at(first).await?)
+    });
+}
+
+#[test]
+fn denied_compaction_is_reported_once_unless_another_client_compacts() {
+    with_etcd("denied", async |mut etcd| {
+        etcd.restrictions.deny_compaction();
+        let _system = etcd.join(named("shop")).await?;
+        for (is_compacted, incidents) in [(true, 0), (false, 1)] {
+            for _ in 0..7 {
+                let revision = etcd.data.put("key", "").await?;
+                etcd.world.sleep(MINUTE * 5).await;
+                if is_compacted {
+                    etcd.data.compact(revision).await?;
+                }
+            }
+            assert_eq!(
+                count_incidents(&etcd.world, "cannot compact etcd"),
+                incidents
+            );
         }
         Ok(())
     });

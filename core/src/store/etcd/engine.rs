@@ -36,6 +36,11 @@ pub(super) fn refusal_error(refusal: &WireRefusal) -> Unavailable {
     Unavailable::Failed { reason }
 }
 
+/// Returns `true` if the user lacks the permission for a request.
+pub(crate) fn is_denial(error: &Unavailable) -> bool {
+    matches!(error, Unavailable::Failed { reason } if reason.contains(": permission denied"))
+}
+
 /// Returns the error for a cluster over its quota. The outcome is unknown because a member
 /// that detects the condition while applying a request applies it and still returns an
 /// error.

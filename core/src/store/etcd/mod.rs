@@ -41,5 +41,6 @@ mod wire;
 
 #[cfg(feature = "etcd")]
 pub use client::{EtcdCluster, EtcdTls};
+pub(crate) use engine::is_denial;
 pub use store::{EtcdOptions, EtcdStore};
 pub use wire::{Call, Wire, WireError, WireEvent, WireRefusal, WireWatch};

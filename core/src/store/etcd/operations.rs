@@ -3,10 +3,14 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::engine::{EtcdEngine, RequestFailure, Retry, first_of, quota_exceeded, refusal_error};
+use futures_util::future::join_all;
+
+use super::engine::{
+    EtcdEngine, RequestFailure, Retry, first_of, is_denial, quota_exceeded, refusal_error,
+};
 use super::revisions::catch_up;
 use super::watch::EtcdWatch;
-use super::wire::{WireError, WireEvent, WireRefusal};
+use super::wire::{Call, WireError, WireEvent, WireRefusal};
 use crate::runtime::{Clock, Timestamp, timeout};
 use crate::store::budgets::Budgets;
 use crate::store::{
@@ -237,6 +241,43 @@ impl EtcdEngine {
         self.revisions.check()
     }
 
+    /// Awaits a read-only call to one member, without a retry or a failover.
+    async fn query<T>(&self, call: Call<'_, T>, limit: Duration) -> Result<T, Unavailable> {
+        match timeout(&self.clock, limit, call).await {
+            Ok(Ok(response)) => Ok(response),
+            Ok(Err(WireError::Refused(refusal))) => Err(refusal_error(&refusal)),
+            Ok(Err(WireError::NotTaken { reason } | WireError::Lost { reason })) => {
+                Err(Unavailable::Unreachable { limit, reason })
+            }
+            Err(_) => Err(Unavailable::TimedOut { limit }),
+        }
+    }
+
+    /// See [`Engine::member_versions`].
+    async fn versions(&self, calls: Vec<Call<'_, String>>) -> Result<Vec<String>, Unavailable> {
+        let mut queries = Vec::new();
+        for call in calls {
+            queries.push(self.query(call, self.options.attempt));
+        }
+        let mut versions = Vec::new();
+        let mut errors = Vec::new();
+        let mut has_response = false;
+        for response in join_all(queries).await {
+            match response {
+                Ok(version) => versions.push(version),
+                // Only current releases, such as 3.5.28, restrict the status to the role `root`.
+                Err(error) if is_denial(&error) => has_response = true,
+                Err(error) => errors.push(error),
+            }
+        }
+        has_response |= !versions.is_empty();
+        // An error that a retry cannot cure, such as a wrong password, is the most useful.
+        match errors.into_iter().min_by_key(Unavailable::is_retryable) {
+            Some(error) if !has_response => Err(error),
+            Some(_) | None => Ok(versions),
+        }
+    }
+
     async fn revoke_lease(&self, lease: LeaseId, limit: Duration) -> Result<Revoked, LeaseError> {
         let deadline = self.deadline(limit);
         let ended = self.send(Retry::IfUnsent, deadline, limit, |wire, endpoint| {
@@ -379,16 +420,12 @@ impl Engine for EtcdEngine {
     fn usage(&self, limit: Duration) -> Option<Pending<'_, Usage, Unavailable>> {
         // A failure of this request is no reason for the others to change their endpoint.
         let call = self.wire.usage(self.endpoints.current(&*self.wire))?;
-        Some(Box::pin(async move {
-            match timeout(&self.clock, limit, call).await {
-                Ok(Ok(usage)) => Ok(usage),
-                Ok(Err(WireError::Refused(refusal))) => Err(refusal_error(&refusal)),
-                Ok(Err(WireError::NotTaken { reason } | WireError::Lost { reason })) => {
-                    Err(Unavailable::Unreachable { limit, reason })
-                }
-                Err(_) => Err(Unavailable::TimedOut { limit }),
-            }
-        }))
+        Some(Box::pin(self.query(call, limit)))
+    }
+
+    fn member_versions(&self) -> Option<Pending<'_, Vec<String>, Unavailable>> {
+        let calls = (0..self.wire.endpoints()).map(|endpoint| self.wire.version(endpoint));
+        Some(Box::pin(self.versions(calls.collect::<Option<_>>()?)))
     }
 
     fn check_restore(&self, root: &str, limit: Duration) -> Pending<'_, (), Unavailable> {

@@ -73,6 +73,12 @@ pub trait Wire: Send + Sync + fmt::Debug {
         None
     }
 
+    /// Returns a request for the version of the member's release, if it has one.
+    #[doc(hidden)]
+    fn version(&self, _endpoint: usize) -> Option<Call<'_, String>> {
+        None
+    }
+
     /// Makes the calls that wait for a login to the member fail with [`WireError::NotTaken`] when
     /// they are next polled. The login continues. Returns `true` if one is in progress.
     #[doc(hidden)]

@@ -177,7 +177,7 @@ impl Settings {
             3..=5 => builder.data(&*config.data.insert(rng.one_of(&DATA_PATHS).into())),
             6 => {
                 config.id = NodeId(rng.one_of(&[1, 6]));
-                config.etcd_prefix = scope.into();
+                config.etcd_prefix = Some(scope.into());
                 let control = config
                     .control
                     .insert(rng.one_of(&["a/~", "a/~", "./~/a", "~/a"]).into());

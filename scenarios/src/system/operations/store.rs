@@ -234,7 +234,12 @@ pub(super) async fn mirror(caller: &mut Caller) -> Outcome {
 /// Writes beside the system's prefix, as another client of etcd, and compares the two views.
 pub(super) async fn prefix(caller: &mut Caller) -> Outcome {
     const FOREIGN: &[u8] = b"foreign";
-    let prefix = caller.system.config().etcd_prefix.clone();
+    let config = caller.system.config();
+    let prefix = match (&config.etcd_prefix, &*config.cluster) {
+        (Some(prefix), _) => prefix.clone(),
+        (None, "steadfast") => String::new(),
+        (None, name) => format!("{name}/"),
+    };
     let whole = Handles::own(simulator(&caller.context)).filter(|_| !prefix.is_empty());
     let Some(WholeEtcd(whole)) = whole else {
         return Ok(());

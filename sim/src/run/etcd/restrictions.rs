@@ -25,6 +25,7 @@ pub(super) enum Quota {
 struct State {
     quota: Quota,
     permitted: Option<KeyRange>,
+    denies_compaction: bool,
     users: u64,
     learners: BTreeSet<NodeId>,
     hung: BTreeSet<NodeId>,
@@ -54,6 +55,11 @@ impl Restrictions {
     /// Restricts all reads, writes and watches to this key range.
     pub fn permit_only(&self, range: KeyRange) {
         self.0.lock().permitted = Some(range);
+    }
+
+    /// Denies compactions, as current releases do to every user without the role `root`.
+    pub fn deny_compaction(&self) {
+        self.0.lock().denies_compaction = true;
     }
 
     /// Simulates a change of users or roles. Existing connections then serve only their
@@ -118,11 +124,13 @@ impl Restrictions {
             let reason = "etcdserver: rpc not supported for learner".to_owned();
             return Err(WireError::NotTaken { reason });
         }
-        let Some(permitted) = &state.permitted else {
-            return Ok(());
+        let is_denied = state.denies_compaction && matches!(rpc, Rpc::Compact(_));
+        let is_permitted = |permitted: &KeyRange| {
+            ranges(rpc)
+                .iter()
+                .all(|range| contains_range(permitted, range))
         };
-        let is_permitted = |range: &KeyRange| contains_range(permitted, range);
-        if ranges(rpc).iter().all(is_permitted) {
+        if !is_denied && state.permitted.as_ref().is_none_or(is_permitted) {
             return Ok(());
         }
         let reason = "etcdserver: permission denied".to_owned();

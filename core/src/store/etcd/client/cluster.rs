@@ -1,16 +1,19 @@
 //! Endpoints, credentials and TLS settings of an etcd cluster.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use etcd_client::{Certificate, ConnectOptions, Identity, TlsOptions};
+use tonic::transport::Uri;
 
 /// Upper bound for durations. The client adds them to instants, which could otherwise
 /// overflow.
 const DURATION_MAX: Duration = Duration::from_secs(365 * 86_400);
 
 /// Connection settings for an etcd cluster: endpoints, credentials and TLS. Requires etcd
-/// 3.4 or later. Releases before 3.4.42, 3.5.28 and 3.6.9 can serve stale reads.
+/// 3.4 or later. Releases before 3.4.42, 3.5.28 and 3.6.9 can give one lock to two nodes, so a
+/// [`System`](crate::System) refuses them.
 ///
 /// ```
 /// use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore, EtcdTls};
@@ -23,7 +26,7 @@ const DURATION_MAX: Duration = Duration::from_secs(365 * 86_400);
 ///     .user("steadfast", "a password")
 ///     .tls(EtcdTls::new(ca).identity(certificate, key));
 ///
-/// let builder = steadfast::System::builder().store_from(move |node| {
+/// let builder = steadfast::System::builder().cluster("shop").store_from(move |node| {
 ///     EtcdStore::connect(node.runtime().clone(), secured.clone(), EtcdOptions::default())
 /// });
 /// ```
@@ -43,6 +46,7 @@ pub struct EtcdCluster {
     /// The user name and password, in the form that `etcd_client` takes.
     pub(super) user: Option<(String, String)>,
     tls: Option<EtcdTls>,
+    allows_plaintext_password: bool,
     connect_limit: Duration,
     probe_interval: Duration,
     probe_limit: Duration,
@@ -65,6 +69,7 @@ impl EtcdCluster {
             endpoints,
             user: None,
             tls: None,
+            allows_plaintext_password: false,
             connect_limit: Duration::from_secs(1),
             probe_interval: Duration::from_secs(10),
             probe_limit: Duration::from_secs(5),
@@ -72,7 +77,8 @@ impl EtcdCluster {
     }
 
     /// Sets the user name and password. The auth token is refreshed automatically. The
-    /// credentials are ignored if the cluster has authentication disabled.
+    /// credentials are ignored if the cluster has authentication disabled. Every endpoint must have TLS
+    /// or a loopback address; otherwise all requests fail with `Unavailable::Failed`.
     ///
     /// A node logs in when it first uses a member, and again when the member rejects its token. It
     /// has two connections to each member, one of them for lease renewals. All requests on a
@@ -88,6 +94,14 @@ impl EtcdCluster {
     #[must_use]
     pub fn user(mut self, name: impl Into<String>, password: impl Into<String>) -> Self {
         self.user = Some((name.into(), password.into()));
+        self
+    }
+
+    /// Sets whether the password may be sent without TLS to an endpoint that is not a loopback
+    /// address. Defaults to `false`.
+    #[must_use]
+    pub const fn allow_plaintext_password(mut self, is_allowed: bool) -> Self {
+        self.allows_plaintext_password = is_allowed;
         self
     }
 
@@ -117,6 +131,19 @@ impl EtcdCluster {
         self
     }
 
+    /// Returns the first endpoint that forbids a login, because the network would see the password.
+    pub(super) fn exposing_endpoint(&self) -> Option<&String> {
+        if self.user.is_none() || self.allows_plaintext_password {
+            return None;
+        }
+        // The client adds the scheme to an endpoint that has none.
+        let has_tls = |endpoint: &str| {
+            endpoint.starts_with("https://") || self.tls.is_some() && !endpoint.contains("://")
+        };
+        let mut endpoints = self.endpoints.iter();
+        endpoints.find(|endpoint| !has_tls(endpoint) && !is_loopback(endpoint))
+    }
+
     pub(super) fn options(&self) -> ConnectOptions {
         let interval = self.probe_interval.min(DURATION_MAX);
         let limit = self.probe_limit.min(DURATION_MAX);
@@ -132,6 +159,14 @@ impl EtcdCluster {
         }
         options
     }
+}
+
+fn is_loopback(endpoint: &str) -> bool {
+    let uri = endpoint.parse::<Uri>().ok();
+    let host = uri.as_ref().and_then(Uri::host).unwrap_or_default();
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    host.eq_ignore_ascii_case("localhost")
+        || address.is_ok_and(|address| address.to_canonical().is_loopback())
 }
 
 impl fmt::Debug for EtcdCluster {
@@ -198,5 +233,37 @@ impl fmt::Debug for EtcdTls {
             .field("identity", &self.identity.is_some())
             .field("domain", &self.domain)
             .finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn password_needs_tls_or_a_loopback_address_on_every_endpoint() {
+        let with_user =
+            |endpoint| EtcdCluster::new(["http://127.0.0.1:1", endpoint]).user("a", "b");
+        for endpoint in [
+            "https://etcd:1",
+            "http://localhost:1",
+            "http://[::1]:1",
+            "127.0.0.2:1",
+        ] {
+            assert_eq!(with_user(endpoint).exposing_endpoint(), None);
+        }
+        for endpoint in [
+            "http://etcd:1",
+            "etcd:1",
+            "http://localhost.test:1",
+            "http://localhost:1@etcd:1",
+        ] {
+            assert_eq!(with_user(endpoint).exposing_endpoint().unwrap(), endpoint);
+            let allowed = with_user(endpoint).allow_plaintext_password(true);
+            assert_eq!(allowed.exposing_endpoint(), None);
+            assert_eq!(EtcdCluster::new([endpoint]).exposing_endpoint(), None);
+        }
+        let secured = with_user("etcd:1").tls(EtcdTls::new(""));
+        assert_eq!(secured.exposing_endpoint(), None);
     }
 }

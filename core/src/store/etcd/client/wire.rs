@@ -49,6 +49,16 @@ async fn log_in(
     endpoint: usize,
     known: Option<Client>,
 ) -> Result<Client, LoginFailure> {
+    if let Some(exposed) = cluster.exposing_endpoint() {
+        let reason = format!(
+            "the password would be sent to {exposed:?} in plaintext: use `https://` with `etcd_tls`, \
+             or set `allow_plaintext_etcd_password = true` (`EtcdCluster::allow_plaintext_password`)"
+        );
+        return Err(LoginFailure {
+            error: WireRefusal::Other { reason }.into(),
+            may_have_hashed: false,
+        });
+    }
     let mut client = match known {
         Some(client) => client,
         None => {
@@ -276,6 +286,14 @@ impl Wire for ClientWire {
             &self.connections[endpoint],
             |client| async move { client.maintenance_client().status().await },
             |status| Ok(response::usage(&status)),
+        ))
+    }
+
+    fn version(&self, endpoint: usize) -> Option<Call<'_, String>> {
+        Some(self.call(
+            &self.connections[endpoint],
+            |client| async move { client.maintenance_client().status().await },
+            |status| Ok(status.version().to_owned()),
         ))
     }
 
