@@ -247,13 +247,12 @@ pub(crate) enum MemberCommand {
     /// promoted in its place. The removal is refused if the responding voters would have no quorum
     /// afterwards, or if the node is the last voter and no learner can replace it.
     ///
-    /// A removed node that is still running, or is started again, can read and write. Within a few
-    /// seconds it reports that it was removed, is no longer ready, and fails its watches, so it
-    /// cannot start with the `consistent` registry. To rejoin it, start it with an empty data
-    /// directory.
+    /// A running node first hands over its children, and the removal is refused if no other node can
+    /// run one of them. If the node has crashed, the command waits until its session has expired.
+    /// The default timeout is 60s.
     ///
-    /// The stop of a removed node suspends no other node, and its children can still call all
-    /// others while they hand over.
+    /// The other nodes then refuse its requests, and it cannot start again. To rejoin it, start it
+    /// with an empty data directory.
     Remove(NodeArgument),
     /// Make another voter the leader of the Raft store. Run it on the leader.
     Transfer(NodeArgument),

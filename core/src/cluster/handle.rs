@@ -514,6 +514,18 @@ impl Cluster {
         self.end_drain(node, limit).await.map(drop)
     }
 
+    /// Moves the children off a node before its removal. Sets `has_drained` if it drains the node.
+    #[cfg(feature = "raft")]
+    pub(super) async fn vacate(
+        &self,
+        node: NodeId,
+        limit: Duration,
+        has_drained: &mut bool,
+    ) -> Result<(), ChildError> {
+        self.request(limit, |requests| requests.vacate(node, has_drained))
+            .await
+    }
+
     /// Like [`undrain`](Self::undrain), and returns whether the node was drained.
     pub(crate) async fn end_drain(
         &self,

@@ -70,6 +70,8 @@ mod message;
 mod messaging;
 mod monitor;
 pub(crate) mod remote_reply;
+#[cfg(feature = "raft")]
+mod removal;
 mod stack_guard;
 mod supervisor;
 pub(crate) mod wire;
@@ -85,6 +87,8 @@ pub(crate) use message::{LEN_MAX as MESSAGE_LEN_MAX, catch_errors, decode, trunc
 pub(crate) use messaging::Caller;
 pub use messaging::Task;
 pub use monitor::{Down, Monitor};
+#[cfg(feature = "raft")]
+pub(crate) use removal::remove_node;
 #[cfg(test)]
 pub(crate) use supervisor::encode_loadable;
 pub(crate) use supervisor::{

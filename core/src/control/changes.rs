@@ -551,7 +551,7 @@ impl Handler<'_> {
         }
         if self.children_on(node) > 0 {
             effects.push(format!(
-                "{node} still has children: consider `drain` first."
+                "The children of {node} move to other nodes first."
             ));
         }
         Ok(effects)
@@ -560,7 +560,8 @@ impl Handler<'_> {
     async fn remove_member(&self, node: NodeId) -> Result<Outcome, Failure> {
         self.removal_effects(node)?;
         let raft = self.raft(ETCD_REMOVAL)?;
-        raft.remove_node(node, self.timeout).await?;
+        let cluster = self.sources.cluster.get();
+        crate::cluster::remove_node(raft, cluster, node, self.timeout).await?;
         Ok(Outcome::new(format!("removed {node}")))
     }
 

@@ -20,7 +20,7 @@ use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Context, ExitReason, Signal};
 use crate::runtime::audit::Concern;
-use crate::runtime::{Clock, Entropy, Inbox, Message, Network, NodeId, Timestamp};
+use crate::runtime::{Clock, Entropy, Inbox, Message, Network, NodeId, StoreMembers, Timestamp};
 use crate::supervision::ChildSpec;
 use crate::sync::yield_now;
 
@@ -61,6 +61,8 @@ struct Driver {
     timer: Option<(Timestamp, Sleep)>,
     /// Number of messages sent so far, or `None` once one has been received.
     unanswered: Option<u32>,
+    /// `None` unless the node has a Raft store.
+    store_members: Option<Arc<StoreMembers>>,
     stopped: bool,
 }
 
@@ -98,6 +100,7 @@ impl Driver {
             // A placeholder until `start` runs.
             role: Role::Departed(Identity::new(own.node, own.incarnation, 0).departing()),
             outbox: Outbox::new(hub.config.sends_per_second_max, now),
+            store_members: context.node().extension(),
             context,
             hub,
             inbox,
@@ -260,6 +263,9 @@ impl Driver {
             self.reject(from, OpenError::Garbage);
             return Ok(());
         };
+        if self.is_excluded(&decoded.header) {
+            return Ok(());
+        }
         self.unanswered = None;
         let now = self.context.runtime().now();
         let quiet_period = self.hub.config.suspicion;
@@ -292,6 +298,15 @@ impl Driver {
                 self.announce_leave(departing, decoded.header.src)
             }
         }
+    }
+
+    /// Returns `true` if the sender or this node was removed from the store. Each then declares the
+    /// other down, which releases its names, unless it leaves gracefully before that.
+    fn is_excluded(&self, header: &Header<Identity>) -> bool {
+        let members = self.store_members.as_ref();
+        matches!(self.role, Role::Member(_))
+            && !header.src.departing
+            && members.is_some_and(|members| members.excludes(header.src.node))
     }
 
     /// Handles a report of another incarnation of this node that outranks this one. If that

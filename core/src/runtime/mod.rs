@@ -27,6 +27,7 @@
 //! | the evidence that the simulator audits | `audit.rs` |
 //! | the escaping of text in log lines | `log.rs`, `one_line.rs` |
 //! | the paths of a node's TLS files | `tls_files.rs` |
+//! | the members of the node's replicated store | `store_members.rs` |
 //! | the production runtime (feature `tokio`) | [`tokio`] |
 
 mod any;
@@ -47,6 +48,7 @@ mod request;
 mod result;
 mod spawner;
 mod storage;
+mod store_members;
 mod task;
 mod tls_files;
 #[cfg(feature = "tokio")]
@@ -63,6 +65,8 @@ pub(crate) use one_line::OneLine;
 pub use request::{Request, RequestCounts, RequestError, RequestLimits, Requester, Responder};
 pub use spawner::Spawner;
 pub use storage::{FileName, Storage, StorageError, StorageOperation};
+#[cfg(any(feature = "tokio", not(steadfast_minimal)))]
+pub(crate) use store_members::StoreMembers;
 pub(crate) use task::panic_text;
 pub use task::{TaskEnd, TaskHandle, supervised_boxed_task, supervised_task};
 pub use tls_files::TlsFiles;

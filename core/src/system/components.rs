@@ -309,6 +309,7 @@ impl Components {
                 let started = supervisor.start_child(child).await;
                 started.map_err(|error| SystemError::start("store", error))?;
                 let store = raft.store();
+                super::admission::follow_members(node, &raft);
                 self.sources.set_raft(&raft);
                 self.raft = Some(raft);
                 Ok(store)

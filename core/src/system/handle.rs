@@ -332,7 +332,8 @@ impl System {
     /// leader, which first transfers leadership. Succeeds if the node is not a member.
     /// Times out after [`SystemConfig::start_limit`].
     ///
-    /// Stop the removed node afterwards. It can still read and write, but its watches end.
+    /// If the node is running, its cluster children and actors move to other nodes first. Stop it
+    /// afterwards: the other nodes refuse its store requests, messages and tasks.
     ///
     /// # Errors
     ///
@@ -345,7 +346,8 @@ impl System {
     #[cfg(feature = "raft")]
     pub async fn remove_node(&self, id: u32) -> Result<(), SystemError> {
         let limit = self.0.config.start_limit;
-        Ok(self.raft()?.remove_node(NodeId(id), limit).await?)
+        let cluster = self.cluster().ok();
+        Ok(crate::cluster::remove_node(self.raft()?, cluster, NodeId(id), limit).await?)
     }
 
     /// Writes a backup of the replicated store to a file. It contains everything committed

@@ -30,6 +30,8 @@
 
 mod actors;
 #[cfg(feature = "raft")]
+mod admission;
+#[cfg(feature = "raft")]
 pub(crate) mod backup_file;
 mod builder;
 mod components;

@@ -55,7 +55,7 @@ pub(crate) fn run(
         Command::Status => return status::status(&remote()?),
         Command::Member(MemberCommand::List) => status::members(&remote()?),
         Command::Member(MemberCommand::Remove(target)) => {
-            remote()?.change(Change::RemoveMember(target.node))
+            within(HANDOVER_TIMEOUT)?.change(Change::RemoveMember(target.node))
         }
         Command::Member(MemberCommand::Transfer(target)) => {
             remote()?.change(Change::TransferLeadership(target.node))

@@ -16,7 +16,7 @@ use super::link::{self, Packet};
 use super::peer::{Effects, Peer};
 use super::task::{TaskType, Tasks};
 use crate::cluster::deadline::Timer;
-use crate::cluster::error::{ReceiverError, RemoteError};
+use crate::cluster::error::{ReceiverError, Rejection, RemoteError};
 use crate::cluster::wire::Payload;
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason, Signal, StopExtension};
@@ -327,6 +327,10 @@ impl Driver {
             Frame::Message(id, ref envelope) => {
                 incoming.last_seen = id;
                 incoming.message(&self.hub, id, envelope, body)?;
+            }
+            Frame::Task(id, name, ..) if !self.hub.serves(incoming.from.node, false) => {
+                incoming.last_seen = id;
+                incoming.refuse(&self.hub, id, Lane::NONE, name, Rejection::NoReceiver);
             }
             Frame::Task(id, name, version, format) => {
                 incoming.last_seen = id;

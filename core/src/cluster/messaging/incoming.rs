@@ -125,6 +125,10 @@ impl Incoming {
     /// Offers a message to its mailbox.
     fn offer(&mut self, hub: &Hub, id: u64, envelope: &Envelope<'_>, body: &[u8]) -> Offer {
         let lane = envelope.lane;
+        if !hub.serves(self.from.node, envelope.process.is_none()) {
+            self.reject(id, lane, Rejection::NoReceiver);
+            return Offer::Settled;
+        }
         let offered = hub.endpoints.find(envelope).and_then(|endpoint| {
             if envelope.mode == Mode::Locate {
                 endpoint.is_located.store(true, Ordering::Relaxed);

@@ -50,6 +50,50 @@ impl Requests<'_> {
         Ok(())
     }
 
+    /// Moves the children off a node that is about to be removed, or waits until its lease has
+    /// ended. Unless the node is drained already, this drains it for the duration of that lease, so
+    /// that a later node with its ID is not drained, and sets `has_drained`.
+    #[cfg(feature = "raft")]
+    pub(crate) async fn vacate(
+        self,
+        node: NodeId,
+        has_drained: &mut bool,
+    ) -> Result<(), ChildError> {
+        use crate::store::TransactError;
+
+        self.load_view().await;
+        let drained = record::drained_key(node);
+        let host_lease = || self.directory.view.lock().hosts.lease_of(node);
+        let pause = || self.directory.runtime().sleep(self.directory.retry_delay());
+        while let Some(lease) = host_lease() {
+            let mark = Transaction::when([Compare::missing(&drained)])
+                .then([Operation::put_leased(&drained, "", lease)])
+                .otherwise([Operation::read(&drained)]);
+            let marked = self.store.transact_with_reserve(Reserve::Records, mark);
+            let marked = match marked.await {
+                // The view is about to show the end of the lease.
+                Err(TransactError::LeaseNotFound { .. }) => {
+                    pause().await;
+                    continue;
+                }
+                marked => marked?,
+            };
+            *has_drained |= marked.succeeded;
+            let earlier = marked.readings().find_map(|read| read.entries.first());
+            let drained_since = earlier.map_or(marked.revision, |mark| mark.create_revision);
+            self.directory.catch_up(drained_since).await;
+            loop {
+                match self.is_vacated(node, drained_since, marked.revision) {
+                    _ if host_lease() != Some(lease) => break,
+                    Ok(true) => return Ok(()),
+                    Ok(false) => pause().await,
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Returns one of `children` that was interrupted on a host that cannot record this, because it
     /// has crashed or is of an earlier release. Replaces them with those that the node still has.
     fn find_unmarked_loss(&self, node: NodeId, children: &mut Vec<(Key, LeaseId)>) -> Option<Key> {

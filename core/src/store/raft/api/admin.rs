@@ -2,12 +2,13 @@
 
 use std::error::Error;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::backup::{self, Backup, BackupError};
 use super::handle::RaftStore;
 use super::new_cluster::{FoundError, create_cluster};
-use crate::runtime::{AnyRuntime, NodeId, Runtime, timeout};
+use crate::runtime::{AnyRuntime, NodeId, Runtime, StoreMembers, timeout};
 use crate::store::raft::client::leader_calls;
 use crate::store::raft::election::{Responders, probe_voters};
 use crate::store::raft::identity::ClusterId;
@@ -101,8 +102,8 @@ impl<R: Runtime> RaftStore<R> {
     /// [joined](RaftOptions::join) is eligible to vote. Succeeds if the node is not a
     /// member.
     ///
-    /// Stop the node afterwards: it can still read and write, but receives no changes. If
-    /// it [joined](RaftOptions::join), its watches fail with an error. A running node
+    /// Stop the node afterwards: its requests fail, except for the revocation of a lease. Its cluster
+    /// children are not handed over first, as they are by `System::remove_node`. A running node
     /// without data rejoins, so stop such a node first.
     ///
     /// # Errors
@@ -119,6 +120,11 @@ impl<R: Runtime> RaftStore<R> {
         limit: Duration,
     ) -> Result<(), ChangeMembersError> {
         leader_calls::remove_node(self.engine(), node, limit).await
+    }
+
+    /// Returns the members, which the store keeps up to date.
+    pub(crate) fn members(&self) -> Arc<StoreMembers> {
+        self.engine().shared.lock().members.clone()
     }
 
     /// Returns the reason why this node cannot participate in its cluster, if known.

@@ -13,6 +13,7 @@ use crate::store::budgets::Budgets;
 use crate::store::clock::AnyClock;
 use crate::store::machine::{self, Command, Proposal, Refusal, SessionId};
 use crate::store::permit::Permits;
+use crate::store::raft::membership::join;
 use crate::store::raft::options::RaftOptions;
 use crate::store::raft::replica::Replica;
 use crate::store::raft::state::{ReplicaState, SharedState};
@@ -265,6 +266,7 @@ impl RaftEngine {
                 Err(error) => return Err(error.into()),
             };
             let remaining = deadline.since(self.runtime.now());
+            let was_admissible = join::is_admissible(&replica);
             let known = replica.leader();
             let target = replica.leadership.hint(known).or(known);
             let response = match target {
@@ -298,7 +300,10 @@ impl RaftEngine {
                     elections = ATTEMPT_ELECTIONS_MAX.min(elections + 1);
                     replica.leadership.set_hint(known, None);
                 }
-                Err(RpcError::Busy) => busy = true,
+                Err(RpcError::NotMember) if !was_admissible && !join::is_admissible(&replica) => {
+                    return Err(fail_as_removed(&replica, unknown));
+                }
+                Err(RpcError::Busy | RpcError::NotMember) => busy = true,
             }
             let remaining = deadline.since(self.runtime.now());
             if remaining.is_zero() {
@@ -482,6 +487,17 @@ impl fmt::Debug for RaftEngine {
     }
 }
 
+/// Records this node's removal, and returns the failure of the request that has revealed it. An
+/// earlier attempt of that request may have been applied if `is_unknown`.
+fn fail_as_removed(replica: &Replica, is_unknown: bool) -> RequestFailure {
+    join::set_removed(replica, true);
+    if is_unknown {
+        RequestFailure::Unknown(Unknown::Stopped)
+    } else {
+        ReplicaState::removal_error().into()
+    }
+}
+
 /// Queries a member for the current leader. A removed node receives no messages that
 /// identify it.
 async fn find_leader(replica: &Replica, attempt: usize, limit: Duration) -> Option<u32> {
@@ -494,7 +510,7 @@ async fn find_leader(replica: &Replica, attempt: usize, limit: Duration) -> Opti
         .transport
         .try_call(member, &Request::ReadIndex, limit);
     match envelope.await?.response.into_read_index() {
-        Ok(_) => Some(member),
+        Ok(_) | Err(RpcError::NotMember) => Some(member),
         Err(RpcError::NotLeader(leader)) => leader,
         Err(_) => None,
     }

@@ -37,6 +37,7 @@ failures!(TransactError, LeaseError, CompactError);
 fn serving(shared: &SharedState) -> Result<MutexGuard<'_, ReplicaState>, Unavailable> {
     let state = shared.lock();
     state.check_halted()?;
+    state.check_member()?;
     if state.open {
         Ok(state)
     } else {
@@ -57,7 +58,7 @@ fn evaluate(state: MutexGuard<'_, ReplicaState>, read: &Read) -> Result<Reading,
 
 impl RaftEngine {
     /// Reads through a transaction at the leader. Used when this node lags too far because
-    /// its disk is stalled or it was removed.
+    /// its disk is stalled.
     async fn read_at_leader(&self, read: Read, limit: Duration) -> Result<Reading, ReadError> {
         let command = Command::Transact(Transaction::of([Operation::Read(read)]));
         let timed_out = Unavailable::TimedOut { limit };
@@ -233,11 +234,6 @@ impl WatchSource for RaftWatch {
             Ok(state) => state,
             Err(error) => return Poll::Ready(Err(error.into())),
         };
-        if state.removed {
-            let reason = "this node was removed from the cluster and receives no changes";
-            let reason = reason.to_owned();
-            return Poll::Ready(Err(Unavailable::Failed { reason }.into()));
-        }
         let state = &mut *state;
         state
             .watchers

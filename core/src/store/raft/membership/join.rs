@@ -40,7 +40,9 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
         last_contact = last_contact.max(replica.leadership.last_contact().unwrap_or(started_at));
         let elections = runtime.tuned("store.join.isolated", ISOLATED_AFTER, 3);
         let is_isolated = runtime.now().since(last_contact) > election * elections;
-        if is_isolated || wants_admission(&replica) {
+        // The log of a removed node may list it for good, so only the leader can undo the removal.
+        let is_removed = replica.shared.lock().removed;
+        if is_isolated || is_removed || wants_admission(&replica) {
             // A hint is followed once: the nodes of another cluster may name each other.
             let followed = hint.take();
             let target = followed.or_else(|| {
@@ -54,8 +56,6 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
                 }
                 Some(Err(_)) | None => {}
             }
-        } else if replica.leadership.last_contact().is_some() && replica.is_member(replica.id()) {
-            set_removed(&replica, false);
         }
         if !has_warned
             && runtime.now().since(started_at) >= election * WARN_AFTER
@@ -87,7 +87,7 @@ pub(crate) async fn confirm_removal(replica: &Replica, mut turn: usize) -> bool 
 }
 
 /// Records whether this node was removed, and reports a removal.
-fn set_removed(replica: &Replica, removed: bool) {
+pub(crate) fn set_removed(replica: &Replica, removed: bool) {
     if replica.shared.set_removed(removed)
         && removed
         && let Some(cluster) = replica.identity.get().cluster()
@@ -95,6 +95,11 @@ fn set_removed(replica: &Replica, removed: bool) {
         let node = NodeId(replica.id());
         replica.report_own(JoinProblem::Removed { node, cluster }, Severity::Warning);
     }
+}
+
+/// Returns `true` if the leader would add this node, should it not be a member.
+pub(crate) fn is_admissible(replica: &Replica) -> bool {
+    !replica.has_data() || replica.joining.as_ref().is_some_and(Joining::is_resigning)
 }
 
 /// Returns `true` if this node is configured to join, and lacks data or a vote, or is resigning.
@@ -144,7 +149,7 @@ async fn request_join(
     let request = Request::Join(JoinRequest {
         node: replica.id(),
         // The leader adds a node that is not a member only if it reports no data.
-        has_data: replica.has_data() && !joining.is_some_and(Joining::is_resigning),
+        has_data: !is_admissible(replica),
         may_vote: joining.is_some_and(|joining| joining.may_vote),
     });
     let limit = replica.timeouts.election * 2;

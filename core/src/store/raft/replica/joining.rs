@@ -70,8 +70,8 @@ pub(crate) enum JoinProblem {
         cluster: ClusterId,
     },
     #[error(
-        "{node} was removed from cluster {cluster}: it can read and write, but its watches have \
-         failed. Stop it. To let it join again, start it on an empty directory"
+        "{node} was removed from cluster {cluster}: the other nodes refuse its requests. \
+         Stop it. To let it join again, start it on an empty directory"
     )]
     Removed { node: NodeId, cluster: ClusterId },
 }

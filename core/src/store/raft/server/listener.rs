@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::access::{self, Refusal};
 use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::runtime::{
@@ -137,9 +138,16 @@ async fn respond(
         replica.timeouts.election * ELECTIONS_MAX
     };
     let is_read = is_read(&request);
-    let response = replica.handle_peer_request(theirs, request, metadata);
-    let response = timeout(runtime, limit, response).await;
-    let response = response.ok()??;
+    let response = match refusal(replica, from, theirs, &request) {
+        Some(refuse) => {
+            let error = Box::pin(access::error_for(replica, from.0));
+            refuse(timeout(runtime, limit, error).await.ok()?)
+        }
+        None => {
+            let response = replica.handle_peer_request(theirs, request, metadata);
+            timeout(runtime, limit, response).await.ok()??
+        }
+    };
     let len = encoded_len(&response);
     let is_large = match metadata {
         Some(_) => len > transport.small_len_max,
@@ -160,6 +168,19 @@ async fn respond(
         encode(&response)
     };
     Some((bytes, own))
+}
+
+/// Returns the way to refuse a request that needs a membership which its sender lacks. The requests
+/// of a node that shares no data with this one are declined instead.
+fn refusal(
+    replica: &Replica,
+    from: NodeId,
+    theirs: Affiliation,
+    request: &rpc::Request,
+) -> Option<Refusal> {
+    let refuse = access::restriction(request, from.0).filter(|_| !replica.is_member(from.0))?;
+    let relation = replica.identity.get().relation(theirs);
+    (!matches!(relation, Relation::Unready | Relation::Foreign)).then_some(refuse)
 }
 
 /// Returns the rejection of a proposal or a read. Unlike a decline, it shows that the request had

@@ -5,7 +5,7 @@ use std::sync::{Arc, MutexGuard};
 use std::task::{Poll, Waker};
 
 use super::divergence::{Halt, StateHashes};
-use crate::runtime::Timestamp;
+use crate::runtime::{NodeId, StoreMembers, Timestamp};
 use crate::store::lease_clock::LeaseClock;
 use crate::store::machine::{LeaseChange, Machine};
 use crate::store::raft::adapter::{Batch, LogId, Membership, Meta, Reply, Weight, discard};
@@ -24,6 +24,8 @@ pub(crate) struct ReplicaState {
     pub(crate) machine: Machine,
     pub(crate) applied: Option<LogId>,
     pub(crate) membership: Membership,
+    /// The nodes of `membership`, for the layers outside the store.
+    pub(crate) members: Arc<StoreMembers>,
     /// The deadlines of leases, only at the leader.
     pub(crate) clock: Option<LeaseClock>,
     /// The term in which `clock` was started.
@@ -51,6 +53,7 @@ impl ReplicaState {
             machine: Machine::new(limits),
             applied: None,
             membership: Membership::default(),
+            members: Arc::default(),
             clock: None,
             clock_term: 0,
             watchers: Watchers::default(),
@@ -81,6 +84,26 @@ impl ReplicaState {
             return Err(Unavailable::Failed { reason });
         }
         Ok(())
+    }
+
+    /// Fails if this node was removed from the cluster.
+    pub(crate) fn check_member(&self) -> Result<(), Unavailable> {
+        if self.removed {
+            return Err(Self::removal_error());
+        }
+        Ok(())
+    }
+
+    /// Returns the error of a request on a node that was removed.
+    pub(crate) fn removal_error() -> Unavailable {
+        let reason = "this node was removed from the cluster: stop it".to_owned();
+        Unavailable::Failed { reason }
+    }
+
+    fn set_membership(&mut self, membership: Membership) {
+        let nodes = membership.nodes().map(|(node, _)| NodeId(*node));
+        self.members.set(nodes.collect());
+        self.membership = membership;
     }
 
     /// Stops serving. Returns the tasks to wake.
@@ -188,7 +211,7 @@ impl SharedState {
         let woken = {
             let mut state = self.lock();
             if let Some(membership) = membership {
-                state.membership = membership;
+                state.set_membership(membership);
             }
             state.advance(at)
         };
@@ -202,7 +225,7 @@ impl SharedState {
             let mut state = self.lock();
             let before = std::mem::replace(&mut state.machine, machine);
             state.applied = applied;
-            state.membership = members;
+            state.set_membership(members);
             state.clock = None;
             state.hashes = StateHashes::default();
             let mut woken = state.watchers.wake_all();
@@ -237,6 +260,7 @@ impl SharedState {
                 return false;
             }
             state.removed = removed;
+            state.members.set_removed(removed);
             state.watchers.wake_all()
         };
         woken.into_iter().for_each(Waker::wake);

@@ -247,6 +247,9 @@ pub(crate) enum RpcError {
     /// The request was applied, but the response is large. The requester can look it up
     /// locally after applying the same entry.
     Applied,
+    /// The leader has confirmed that the requester is not a member, and did nothing. Releases before
+    /// 0.2.0 cannot decode this, and retry until their timeout.
+    NotMember,
 }
 
 /// Decodes a message and its metadata, if it has one.
