@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use steadfast::cluster::{Child, ChildType, Cluster, Message};
 use steadfast::process::Reply;
 use steadfast::runtime::NodeId;
-use steadfast::{Context, System, SystemConfig, SystemError};
+use steadfast::{Context, SecretSource, System, SystemConfig, SystemError};
 
 type Failure = Box<dyn Error + Send + Sync>;
 
@@ -47,6 +47,7 @@ async fn start(id: u32, peers: &str, data: &Path) -> Result<System, SystemError>
     System::from_config(config)
         .id(id)
         .peers((1..).zip(peers.split(',')))
+        .secret(SecretSource::file(data.join("secret")))
         .data(data.join(id.to_string()))
         .child_type(ChildType::new("counters", counter))
         .start()
@@ -72,6 +73,11 @@ async fn increment_all(cluster: &Cluster) -> Vec<NodeId> {
 
 async fn demonstrate() -> Result<(), Failure> {
     let data = tempfile::tempdir()?;
+    // A real cluster takes its secret from `steadfastctl secret`.
+    let mut secret = [0_u8; 32];
+    getrandom::fill(&mut secret)?;
+    let secret = secret.map(|byte| format!("{byte:02x}")).concat();
+    std::fs::write(data.path().join("secret"), secret)?;
     let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0"));
     let addresses = listeners.map(|listener| Ok(listener?.local_addr()?.to_string()));
     let peers = addresses

@@ -103,7 +103,7 @@
 //! | `tokio` (default) | The production runtime, [`runtime::tokio`](runtime). |
 //! | `control` (default) | The socket for `steadfastctl`; see [`SystemBuilder::control`]. Implies `tokio`. |
 //! | `raft` | `store::RaftStore`, a store replicated across several nodes. |
-//! | `tls` | TLS for connections between nodes. Implies `tokio`. |
+//! | `tls` (default) | TLS for connections between nodes. Implies `tokio`. |
 //! | `http` | A status page, probes and Prometheus metrics; see [`SystemBuilder::http`]. Implies `tokio`. |
 //! | `etcd` | The client that connects [`store::etcd`] to a real cluster. Building it requires `protoc`. |
 //!

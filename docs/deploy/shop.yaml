@@ -73,9 +73,13 @@ spec:
             - { name: data, mountPath: /var/lib/shop }
             - { name: run, mountPath: /run/shop }
             - { name: config, mountPath: /etc/shop }
+            # With `subPath`, a new secret would not reach a running pod.
+            - { name: secret, mountPath: /etc/shop-secret, readOnly: true }
       volumes:
         - { name: run, emptyDir: {} }
         - { name: config, configMap: { name: shop } }
+        # The mode is 0440. `fsGroup` lets the program read the file.
+        - { name: secret, secret: { secretName: shop, defaultMode: 288 } }
   volumeClaimTemplates:
     - metadata:
         name: data

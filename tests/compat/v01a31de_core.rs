@@ -31,7 +31,7 @@ async fn a_node_keeps_its_place() -> Result<(), Box<dyn std::error::Error>> {
     let network = TcpNetwork::bind(([127, 0, 0, 1], 0).into()).await?;
     let runtime = TokioRuntime::builder(NodeId(1))
         .storage(files.path())
-        .tcp_network(network.silence_limit(Duration::from_secs(30)))
+        .tcp_network(network.without_tls().silence_limit(Duration::from_secs(30)))
         .own_thread(true)
         .build()?;
     let node = Node::new(runtime);

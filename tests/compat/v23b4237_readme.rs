@@ -149,7 +149,7 @@ mod shared_names {
         me: NodeId,
         addresses: BTreeMap<NodeId, SocketAddr>,
     ) -> Result<Registry<TokioRuntime>, Box<dyn std::error::Error>> {
-        let mut network = TcpNetwork::bind(addresses[&me]).await?;
+        let mut network = TcpNetwork::bind(addresses[&me]).await?.without_tls();
         for (node, address) in &addresses {
             network = network.peer(*node, *address);
         }

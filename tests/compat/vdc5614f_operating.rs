@@ -36,7 +36,11 @@ async fn a_cluster_is_founded_looked_at_and_restored() -> Result<(), SystemError
     let addresses = free_addresses();
     let node = |id: u32, folder: &str| -> SystemBuilder {
         let peers = (1..).zip(addresses.clone());
-        let builder = System::builder().id(id).peers(peers).names("shops");
+        let builder = System::builder()
+            .id(id)
+            .peers(peers)
+            .without_tls()
+            .names("shops");
         builder.data(files.path().join(folder)).join().http("0")
     };
     let cluster = node(1, "1").bootstrap().await?;

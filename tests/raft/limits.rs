@@ -5,13 +5,15 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use steadfast::process::Node;
 use steadfast::runtime::Identity as _;
-use steadfast::store::{LeaseError, RaftOptions, RaftStatus, TransactError, Unavailable};
+use steadfast::store::{
+    LeaseError, RaftOptions, RaftStatus, ReadError, TransactError, Unavailable,
+};
 use steadfast_sim::fault::Target;
 use steadfast_sim::{SimRuntime, test};
 
 use crate::fixture::{
-    NODES, WATCHDOG, boot_with, cut, ensure, leader, make_leader, options, replicas, simulation,
-    store_of, until_problem, until_status,
+    NODES, WATCHDOG, boot_with, cut, leader, make_leader, options, replicas, simulation, store_of,
+    until_problem, until_status,
 };
 use crate::matching::assert_matches;
 
@@ -44,18 +46,23 @@ fn quota_of_the_leader_applies_to_all_nodes() {
 }
 
 #[test]
-fn removed_node_reports_its_removal_after_a_restart_and_can_read_large_values() {
+fn removed_node_reports_its_removal_after_a_restart_and_can_neither_read_nor_write() {
     simulation("raft_removed", 0..2).run(|world| async move {
         let raft = leader(&world).await?.raft;
         raft.remove_node(NODES[2], LIMIT).await?;
         let [first, _, removed] = replicas(&world)?;
         removed.stop_store().await?;
         removed.restart_store().await?;
-        let value: Vec<u8> = (0..=250).cycle().take(200_000).collect();
-        first.raft.store().put("a", value.clone()).await?;
-        let found = removed.raft.store().get("a").await?;
-        let is_same = found.map(|entry| entry.value) == Some(value.into());
-        ensure!(is_same, "the removed node reads another value");
+        first.raft.store().put("a", "1").await?;
+        let store = removed.raft.store();
+        assert_matches!(
+            store.get("a").await,
+            Err(ReadError::Unavailable(Unavailable::Failed { .. }))
+        );
+        assert_matches!(
+            store.put("a", "2").await,
+            Err(TransactError::Unavailable(Unavailable::Failed { .. }))
+        );
         until_problem(&world, NODES[2], "n3 was removed").await
     });
 }

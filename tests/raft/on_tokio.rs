@@ -30,7 +30,9 @@ const BUSY: u32 = 5;
 /// Adds the three nodes, which have these addresses, to a network.
 pub(crate) fn with_peers(network: TcpNetwork, addresses: &[SocketAddr]) -> TcpNetwork {
     let peers = NODES.into_iter().zip(addresses);
-    peers.fold(network, |network, (peer, at)| network.peer(peer, *at))
+    peers.fold(network.without_tls(), |network, (peer, at)| {
+        network.peer(peer, *at)
+    })
 }
 
 struct Nodes {

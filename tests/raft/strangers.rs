@@ -1,10 +1,13 @@
-//! The nodes that a cluster on real sockets admits.
+//! The nodes and the clients of the status server that a cluster on real sockets admits.
 
-use std::net::TcpListener;
+use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
+use steadfast::__private::generate_secret;
 use steadfast::runtime::NodeId;
-use steadfast::{System, SystemBuilder, SystemError, TlsSettings};
+use steadfast::{SecretSource, System, SystemBuilder, SystemError, TlsSettings};
 use tempfile::TempDir;
 
 use crate::matching::assert_matches;
@@ -35,10 +38,25 @@ impl Site {
         builder.data(self.files.path().join(id.to_string())).store()
     }
 
+    /// Writes a file for the node `id`, and returns the reference to it.
+    fn file(&self, id: u32, name: &str, text: &str) -> SecretSource {
+        let path = self.files.path().join(format!("{name}-{id}"));
+        fs::write(&path, text).expect("failed to write the file");
+        SecretSource::file(path)
+    }
+
+    fn with_secret(&self, id: u32, peers: &[u32], text: &str) -> SystemBuilder {
+        self.node(id, peers).secret(self.file(id, "secret", text))
+    }
+
     fn plaintext(&self, id: u32, peers: &[u32]) -> SystemBuilder {
         let builder = self.node(id, peers);
         builder.configure(|config| config.tls = Some(TlsSettings::Off))
     }
+}
+
+fn new_secret() -> String {
+    generate_secret().expect("the operating system has random bytes")
 }
 
 /// Asserts that a node cannot join the cluster of `member`.
@@ -80,4 +98,151 @@ async fn without_tls_a_node_joins_only_once_a_member_lists_it() {
     second.store().unwrap().put("a", "2").await.unwrap();
     second.stop().await.unwrap();
     first.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_joins_only_with_the_secret_of_the_cluster() {
+    let (site, secret) = (Site::new(), new_secret());
+    // The name is not valid in a DNS name, as certificate files would require.
+    let named = |builder: SystemBuilder| builder.configure(|config| config.cluster = "_ 1".into());
+    let first = named(site.with_secret(1, &[1], &secret));
+    let first = first.start().await.unwrap();
+    tokio::join!(
+        Box::pin(assert_rejected(named(site.plaintext(2, &[1, 2])), &first)),
+        Box::pin(assert_rejected(
+            named(site.with_secret(3, &[1, 3], &new_secret())),
+            &first
+        )),
+    );
+
+    let second = named(site.with_secret(2, &[1, 2], &format!("{secret}\r\n")));
+    let second = second.join().start().await.unwrap();
+    second.store().unwrap().put("a", "1").await.unwrap();
+    let shown = format!(
+        "{second:?} {:?} {:?}",
+        second.config(),
+        second.status().await
+    );
+    assert!(!shown.contains(&secret), "{shown}");
+    second.stop().await.unwrap();
+    first.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unusable_secret_fails_the_start_and_is_not_shown() {
+    let (site, valid) = (Site::new(), new_secret());
+    let with_text = |id, text: &str| site.with_secret(id, &[id], text);
+    for (builder, hidden, expected) in [
+        (
+            with_text(1, &valid[1..]),
+            &valid[1..],
+            "64 hexadecimal digits",
+        ),
+        (with_text(2, &"5a".repeat(32)), "5a5a5a5a", "not random"),
+        (with_text(3, &valid).without_tls(), &valid[..], "remove one"),
+        (
+            site.node(1, &[1]).secret(SecretSource::env(&valid)),
+            &valid[..],
+            "not the value itself",
+        ),
+    ] {
+        let error = builder.start().await.unwrap_err().to_string();
+        assert!(
+            error.contains(expected) && !error.contains(hidden),
+            "{error}"
+        );
+    }
+}
+
+/// Each step restarts one node, as in a rolling restart, and the two must stay connected.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cluster_moves_from_plaintext_to_a_secret_and_then_to_another() {
+    let (site, old, new) = (Site::new(), new_secret(), new_secret());
+    let both = &[1, 2];
+    let optional = Some(TlsSettings::Optional);
+    let steps = [
+        (old.clone(), optional),
+        (old.clone(), None),
+        (format!("{old}\n{new}\n"), None),
+        (format!("{new}\n{old}\n"), None),
+        (new, None),
+    ];
+    let start = |id| Box::pin(site.plaintext(id, both).start());
+    let mut nodes = Vec::from(<[System; 2]>::from(
+        tokio::try_join!(start(1), start(2)).unwrap(),
+    ));
+    for (secrets, tls) in steps {
+        for id in [1, 2] {
+            nodes.remove(0).stop().await.unwrap();
+            let builder = site.with_secret(id, both, &secrets);
+            let builder = builder.configure(|config| config.tls.clone_from(&tls));
+            // The start needs the vote of the other node.
+            nodes.push(builder.start().await.unwrap());
+        }
+    }
+    for node in nodes {
+        node.stop().await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn status_server_gives_a_forwarded_request_only_probes_and_metrics() {
+    let (site, secret, token) = (Site::new(), new_secret(), new_secret());
+    let with_token = |text: &str| {
+        let token = site.file(1, "token", text);
+        let builder = site.with_secret(1, &[1], &secret).http("0");
+        builder.configure(|config| config.http_token = Some(token))
+    };
+    for (text, expected) in [
+        ("short", "at least 32"),
+        (&secret[..], "the cluster secret"),
+    ] {
+        let error = with_token(text).start().await.unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+    let system = with_token(&format!("{token}\n")).start().await.unwrap();
+    let lock = system.lock("payroll", REJECTED_AFTER * 10).await.unwrap();
+    // The node reads the file again, and its readiness probe then quotes the error.
+    site.file(1, "secret", "damaged");
+    while system.ready().await.reasons.is_empty() {
+        system.sleep(Duration::from_millis(100)).await;
+    }
+    let get = |path: &str, headers: &str| {
+        let mut stream = TcpStream::connect(system.http_address().unwrap()).unwrap();
+        write!(stream, "GET {path} HTTP/1.0\r\n{headers}\r\n").unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        response
+    };
+    let forwarded = "X-Forwarded-For: 192.0.2.7\r\n";
+    for (path, code) in [
+        ("/", 401),
+        ("/status", 401),
+        ("/ready", 200),
+        ("/alive", 200),
+        ("/metrics", 200),
+    ] {
+        let response = get(path, forwarded);
+        assert!(
+            response.starts_with(&format!("HTTP/1.0 {code}")),
+            "{response}"
+        );
+        assert!(
+            !response.contains("payroll") && !response.contains("hexadecimal"),
+            "{response}"
+        );
+    }
+    for headers in [
+        String::new(),
+        format!("{forwarded}Authorization: Bearer {token}\r\n"),
+    ] {
+        let status = get("/status", &headers);
+        assert!(
+            status.contains("payroll") && !status.contains(&token),
+            "{status}"
+        );
+        assert!(get("/ready", &headers).contains("hexadecimal"));
+    }
+    lock.release().await.unwrap();
+    system.stop().await.unwrap();
 }

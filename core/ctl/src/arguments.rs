@@ -72,7 +72,8 @@ pub(crate) struct Options {
     #[arg(long, short, global = true)]
     pub(crate) yes: bool,
     /// Timeout of the operation, such as 30s. [default: 10s; 10m for `drain`, `actor check` and
-    /// `actor convert`; 1m for the rest of `actor`, for `registry switch`, and to restart, move or stop a child]
+    /// `actor convert`; 1m for the rest of `actor`, for `registry switch` and `member remove`, and to
+    /// restart, move or stop a child]
     ///
     /// The command waits 5 s longer for a node that does not respond at all. A watch and the
     /// transfer of a backup have no timeout.
@@ -202,6 +203,17 @@ pub(crate) enum Command {
         /// A backup, or the data directory of a stopped node.
         path: PathBuf,
     },
+    /// Print a new random secret for a cluster, or for `http_token`. Needs no running node.
+    ///
+    /// Give the same secret to every node, in the environment variable STEADFAST_SECRET or in the
+    /// file that its setting `secret` names. A process that has it can join the cluster.
+    ///
+    /// JSON: `secret`, or `file` with --out.
+    Secret {
+        /// Write the secret to a new file that only its owner can read.
+        #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+        out: Option<PathBuf>,
+    },
     /// Generate a CA and TLS certificates for the nodes. Needs no running node.
     ///
     /// JSON: `nodes`, each with `node`, `authority`, `certificate` and `key`.
@@ -249,7 +261,6 @@ pub(crate) enum MemberCommand {
     ///
     /// A running node first hands over its children, and the removal is refused if no other node can
     /// run one of them. If the node has crashed, the command waits until its session has expired.
-    /// The default timeout is 60s.
     ///
     /// The other nodes then refuse its requests, and it cannot start again. To rejoin it, start it
     /// with an empty data directory.

@@ -303,3 +303,20 @@ fn man_writes_a_page_for_each_command() {
     assert!(page.contains(".SH SYNOPSIS"), "{page}");
     run("man missing").expect(3, "missing");
 }
+
+#[test]
+fn secret_is_new_each_time_and_its_file_is_private_and_never_replaced() {
+    let directory = tempfile::tempdir().unwrap();
+    let run = |line| finish(&mut command(directory.path(), line));
+    let (first, second) = (run("secret"), run("--format json secret").json());
+    assert_eq!(first.text.trim_end().len(), 64);
+    assert_ne!(second["secret"].as_str().unwrap(), first.text.trim_end());
+
+    let path = directory.path().join("file");
+    let written = run("secret --out file");
+    let secret = fs::read_to_string(&path).unwrap();
+    assert!(written.code == 0 && !written.text.contains(secret.trim_end()));
+    assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    run("secret --out file").expect(4, "already exists");
+    assert_eq!(fs::read_to_string(&path).unwrap(), secret);
+}

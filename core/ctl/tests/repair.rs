@@ -316,8 +316,11 @@ async fn blocked_instance_on_another_node_is_fenced_and_delays_its_successor() -
     let peers = listeners.map(|(id, listener)| (id, listener.local_addr().unwrap().to_string()));
     let other = System::builder().data(site.directory.path().join("other"));
     let (first, second) = tokio::join!(
-        Box::pin(site.start_with(site.builder().id(1).peers(peers.clone()), None)),
-        Box::pin(site.start_with(other.id(2).peers(peers), None)),
+        Box::pin(site.start_with(
+            site.builder().id(1).peers(peers.clone()).without_tls(),
+            None
+        )),
+        Box::pin(site.start_with(other.id(2).peers(peers).without_tls(), None)),
     );
     add(&first, "hot", 7).await?;
     until("it runs on n2", || {

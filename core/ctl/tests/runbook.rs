@@ -40,7 +40,9 @@ impl Service {
             fs::write(directory.path().join(format!("{node}.toml")), config).unwrap();
         }
         let nodes = BTreeMap::new();
-        Self { directory, nodes }
+        let service = Self { directory, nodes };
+        service.succeeds("secret --out secret", "wrote");
+        service
     }
 
     fn path(&self, name: impl Display) -> PathBuf {

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor};
 use steadfast::coordination::Election;
 use steadfast::store::{KeyRange, Operation, Read};
-use steadfast::{Context, System, SystemConfig, TlsFiles};
+use steadfast::{Context, System, SystemConfig};
 use tokio::fs::{self, OpenOptions};
 use tokio::io::AsyncWriteExt as _;
 use tracing_subscriber::filter::{LevelFilter, Targets};
@@ -31,8 +31,6 @@ struct Config {
     journal: PathBuf,
     /// Node N keeps its data in the subdirectory `N`, and serves `steadfastctl` at `N.sock`.
     data: PathBuf,
-    /// The directory to which `steadfastctl certificates` wrote the node certificates.
-    certificates: Option<PathBuf>,
     /// The base port of the status pages. Node N listens on this port plus N.
     status_port: Option<u32>,
     node: SystemConfig,
@@ -133,7 +131,6 @@ async fn main() -> Result<(), Failure> {
     let Config {
         journal,
         data,
-        certificates,
         status_port,
         node,
     } = toml::from_str(&fs::read_to_string(file).await?)?;
@@ -142,13 +139,6 @@ async fn main() -> Result<(), Failure> {
         .id(id)
         .data(data.join(number))
         .control(data.join(format!("{number}.sock")));
-    if let Some(directory) = certificates {
-        let file = |name: &str| directory.join(name);
-        let certificate = format!("n{number}.pem");
-        let key = format!("n{number}.key");
-        let files = TlsFiles::new(file("authority.pem"), file(&certificate), file(&key));
-        system = system.tls(files);
-    }
     if let Some(port) = status_port {
         system = system.http((port + id).to_string());
     }

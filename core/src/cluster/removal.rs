@@ -29,8 +29,9 @@ pub(crate) async fn remove_node(
         Err(error) => Err(handover_error(node, error, limit)),
     };
     if has_drained
-        && let Err(cause @ (ChangeMembersError::Refused { .. } | ChangeMembersError::Unavailable(_))) =
-            &removed
+        && let Err(
+            cause @ (ChangeMembersError::Refused { .. } | ChangeMembersError::Unavailable(_)),
+        ) = &removed
         && let Err(error) = cluster.undrain(node, limit).await
     {
         let reason = format!("{node} stays a member ({cause}), and may stay drained ({error})");

@@ -550,9 +550,7 @@ impl Handler<'_> {
             ));
         }
         if self.children_on(node) > 0 {
-            effects.push(format!(
-                "The children of {node} move to other nodes first."
-            ));
+            effects.push(format!("The children of {node} move to other nodes first."));
         }
         Ok(effects)
     }

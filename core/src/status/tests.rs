@@ -138,7 +138,7 @@ async fn leader_and_follower_without_a_quorum_report_no_leader() {
     let start = |id: u32| {
         let builder = System::builder().id(id).peers((1..).zip(addresses.clone()));
         let data = files.path().join(id.to_string());
-        Box::pin(builder.data(data).store().start())
+        Box::pin(builder.without_tls().data(data).store().start())
     };
     let started = tokio::try_join!(start(1), start(2), start(3), start(4));
     let mut systems = <[System; 4]>::from(started.unwrap());

@@ -293,9 +293,9 @@ impl SystemBuilder {
     /// `/alive` are the readiness and liveness probes.
     ///
     /// `address` is `host:port`, or a port on the loopback interface such as `"7180"`. With
-    /// port 0, [`System::http_address`] returns the assigned port. There is no
-    /// authentication, so bind a non-loopback address only on a private network. Requires
-    /// the `http` feature. Simulated nodes ignore this setting.
+    /// port 0, [`System::http_address`] returns the assigned port. Other machines get only the
+    /// probes and the metrics, unless they send [`SystemConfig::http_token`]. Requires the `http`
+    /// feature. Simulated nodes ignore this setting.
     pub fn http(mut self, address: impl Into<String>) -> Self {
         self.config.http = Some(address.into());
         self

@@ -153,7 +153,9 @@ impl Components {
         if let Some(address) = &config.http
             && status::has_sockets(node)
         {
-            let (child, bound) = http::child_spec(self.sources.clone(), address.as_str().into());
+            let token = super::credentials::token::read(config)?;
+            let address = address.as_str().into();
+            let (child, bound) = http::child_spec(self.sources.clone(), address, token);
             self.start_child("HTTP server", child).await?;
             self.http = Some(bound);
         }

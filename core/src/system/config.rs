@@ -51,8 +51,13 @@ pub struct SystemConfig {
     pub peers: BTreeMap<NodeId, String>,
     /// The listen address. Defaults to this node's address in `peers`.
     pub listen: Option<String>,
-    /// TLS between nodes: the certificate files, or `"off"`. If unset, TLS is disabled, and
-    /// a node that is reachable from other hosts logs a warning.
+    /// The file or environment variable with the cluster secret, which a node with `peers` needs
+    /// unless `tls` replaces it; see [`SystemBuilder::secret`](super::SystemBuilder::secret).
+    /// Defaults to the variable `STEADFAST_SECRET`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secret: Option<SecretSource>,
+    /// Certificate files in place of `secret`, `"off"` for no credentials, or `"optional"` during a
+    /// migration. If it is unset, `STEADFAST_TLS=optional` in the environment selects the last.
     pub tls: Option<TlsSettings>,
     /// This node's data directory. Required for a replicated store.
     pub data: Option<PathBuf>,
@@ -122,6 +127,10 @@ pub struct SystemConfig {
     /// interface. Disabled by default. Requires the `http` feature.
     #[serde(deserialize_with = "address_or_port")]
     pub http: Option<String>,
+    /// The file or environment variable with the bearer token of the status server, which is read at
+    /// startup. Other machines get only probes and metrics without it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub http_token: Option<SecretSource>,
     /// The path of the Unix socket through which `steadfastctl` operates this node. Disabled by
     /// default.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -150,6 +159,7 @@ impl Default for SystemConfig {
             learner: false,
             peers: BTreeMap::new(),
             listen: None,
+            secret: None,
             tls: None,
             data: None,
             allow_unlocked_data: false,
@@ -169,6 +179,7 @@ impl Default for SystemConfig {
             snapshot_entries: None,
             snapshot_bytes: None,
             http: None,
+            http_token: None,
             control: None,
             session_ttl: Duration::from_secs(10),
             start_limit: Duration::from_secs(60),

@@ -5,18 +5,48 @@ use std::pin::pin;
 
 use super::builder::SystemBuilder;
 use super::config::SystemConfig;
+use super::credentials::SecretSource;
 use super::error::SystemError;
 use super::handle::System;
 use super::lifecycle::close;
-use super::tls::TlsSettings;
+use super::tls::{OPTIONAL, TlsSettings};
 use crate::process::Node;
 use crate::runtime::TlsFiles;
 use crate::runtime::tokio::{AddressError, TcpNetwork, TokioRuntime, termination_requested};
 use crate::sync::{Either, either};
 
+/// The variable that can select [`TlsSettings::Optional`] unless the setting `tls` is set, so that
+/// a migration needs no change to the program.
+const TLS_VARIABLE: &str = "STEADFAST_TLS";
+
 impl SystemBuilder {
-    /// Enables mutual TLS on connections to the other nodes of the cluster. Requires the
-    /// `tls` feature.
+    /// Sets the location of the cluster secret, with which nodes authenticate each other and encrypt
+    /// their connections. Defaults to the environment variable `STEADFAST_SECRET`. Requires the
+    /// default feature `tls`.
+    ///
+    /// A secret is 64 random hexadecimal digits, as `steadfastctl secret` prints them. During a
+    /// rotation there can be up to eight, separated by white space or commas: the node uses the
+    /// first, and accepts all. A file is read again every ten seconds.
+    ///
+    /// ```
+    /// use steadfast::{SecretSource, System};
+    ///
+    /// let builder = System::builder().secret(SecretSource::file("/etc/shop/secret"));
+    /// ```
+    pub fn secret(mut self, source: SecretSource) -> Self {
+        self.config.secret = Some(source);
+        self
+    }
+
+    /// Lets the node run without credentials, as the setting `tls = "off"` does. Connections between
+    /// nodes are then neither encrypted nor authenticated; see [`TlsSettings::Off`].
+    pub fn without_tls(mut self) -> Self {
+        self.config.tls = Some(TlsSettings::Off);
+        self
+    }
+
+    /// Uses certificate files instead of a cluster [`secret`](Self::secret). Requires the default
+    /// feature `tls`.
     pub fn tls(mut self, files: TlsFiles) -> Self {
         self.config.tls = Some(TlsSettings::Files(files));
         self
@@ -121,16 +151,48 @@ async fn network(config: &SystemConfig, own: &str) -> Result<TcpNetwork, SystemE
         network = network.peer_at(*peer, address).map_err(invalid)?;
     }
     match &config.tls {
-        None => Ok(network),
         Some(TlsSettings::Off) => Ok(network.without_tls()),
-        #[cfg(feature = "tls")]
-        Some(TlsSettings::Files(files)) => Ok(network.tls(files.clone())),
-        #[cfg(not(feature = "tls"))]
-        Some(TlsSettings::Files(_)) => Err(SystemError::Config {
+        Some(settings) => with_tls(network, config, Some(settings)),
+        None => with_tls(network, config, default_tls()?.as_ref()),
+    }
+}
+
+/// Returns the setting `tls` that the environment selects.
+fn default_tls() -> Result<Option<TlsSettings>, SystemError> {
+    match std::env::var_os(TLS_VARIABLE).filter(|value| !value.is_empty()) {
+        None => Ok(None),
+        Some(value) if value == OPTIONAL => Ok(Some(TlsSettings::Optional)),
+        Some(_) => Err(SystemError::Config {
             field: "tls",
-            problem: "needs the feature `tls` of the package `steadfast`".into(),
+            problem: format!("is taken from {TLS_VARIABLE}, which must be {OPTIONAL:?} or unset")
+                .into(),
         }),
     }
+}
+
+#[cfg(feature = "tls")]
+fn with_tls(
+    network: TcpNetwork,
+    config: &SystemConfig,
+    settings: Option<&TlsSettings>,
+) -> Result<TcpNetwork, SystemError> {
+    if let Some(TlsSettings::Files(files)) = settings {
+        return Ok(network.tls(files.clone()));
+    }
+    let read = super::credentials::cluster_secret::reader(config)?;
+    Ok(network.secret(read, settings == Some(&TlsSettings::Optional)))
+}
+
+#[cfg(not(feature = "tls"))]
+fn with_tls(
+    _: TcpNetwork,
+    _: &SystemConfig,
+    _: Option<&TlsSettings>,
+) -> Result<TcpNetwork, SystemError> {
+    Err(SystemError::Config {
+        field: "tls",
+        problem: "is not \"off\", so it needs the feature `tls` of the package `steadfast`".into(),
+    })
 }
 
 /// Listens on the first resolved address of `host:port` that can be bound.

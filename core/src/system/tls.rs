@@ -3,21 +3,28 @@
 use std::fmt;
 
 use serde::de::value::MapAccessDeserializer;
-use serde::de::{Error, MapAccess, Visitor};
+use serde::de::{Error, MapAccess, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::runtime::TlsFiles;
 
-/// The serialized form of [`TlsSettings::Off`].
+/// The serialized forms of [`TlsSettings::Off`] and [`TlsSettings::Optional`].
 const OFF: &str = "off";
+pub(super) const OPTIONAL: &str = "optional";
 
-/// The TLS settings for connections between nodes: a table with the fields of [`TlsFiles`],
-/// or `"off"`.
+/// The alternatives to TLS with the cluster secret, for connections between nodes: `"off"`,
+/// `"optional"`, or a table with the fields of [`TlsFiles`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TlsSettings {
-    /// TLS is deliberately disabled, and no warning is logged.
+    /// Connections are neither encrypted nor authenticated. The node admits only nodes that it or
+    /// another admitted node lists in `peers`, and the members of its Raft store, but any process can
+    /// claim the ID of one.
     Off,
+    /// The node uses the cluster secret, but also connects as with [`Off`](Self::Off) to nodes that
+    /// have no TLS. This is the first step of a rolling migration, and protects no node. Requires
+    /// the `tls` feature.
+    Optional,
     /// TLS is enabled with these certificates. Requires the `tls` feature.
     Files(TlsFiles),
 }
@@ -26,6 +33,7 @@ impl Serialize for TlsSettings {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
             Self::Off => serializer.serialize_str(OFF),
+            Self::Optional => serializer.serialize_str(OPTIONAL),
             Self::Files(files) => files.serialize(serializer),
         }
     }
@@ -43,14 +51,16 @@ impl<'de> Visitor<'de> for TlsVisitor {
     type Value = TlsSettings;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("\"off\", or a table with `authority`, `certificate` and `key`")
+        f.write_str("\"off\", \"optional\", or a table with `authority`, `certificate` and `key`")
     }
 
     fn visit_str<E: Error>(self, word: &str) -> Result<TlsSettings, E> {
-        if word == OFF {
-            return Ok(TlsSettings::Off);
+        match word {
+            OFF => Ok(TlsSettings::Off),
+            OPTIONAL => Ok(TlsSettings::Optional),
+            // The text is not quoted, because it may be a secret.
+            _ => Err(E::invalid_value(Unexpected::Other("another text"), &self)),
         }
-        Err(E::invalid_value(serde::de::Unexpected::Str(word), &self))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, table: A) -> Result<TlsSettings, A::Error> {
@@ -68,16 +78,19 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_off_or_a_table_of_files() {
+    fn settings_are_a_word_or_a_table_of_files() {
         let off: Settings = toml::from_str("tls = \"off\"").unwrap();
         assert_eq!(off.tls, TlsSettings::Off);
+        let optional: Settings = toml::from_str("tls = \"optional\"").unwrap();
+        assert_eq!(optional.tls, TlsSettings::Optional);
+        assert_eq!(toml::to_string(&optional).unwrap(), "tls = \"optional\"\n");
         let text = "[tls]\nauthority = \"a.pem\"\ncertificate = \"n1.pem\"\nkey = \"n1.key\"\n";
         let files: Settings = toml::from_str(text).unwrap();
         let expected = TlsFiles::new("a.pem", "n1.pem", "n1.key");
         assert_eq!(files.tls, TlsSettings::Files(expected));
         assert_eq!(toml::to_string(&files).unwrap(), text);
         for (wrong, expected) in [
-            ("tls = \"on\"", "expected \"off\", or a table"),
+            ("tls = \"on\"", "expected \"off\", \"optional\", or a table"),
             ("tls = { key = \"n1.key\" }", "missing field `authority`"),
             ("tls = { keys = \"n1.key\" }", "unknown field `keys`"),
         ] {

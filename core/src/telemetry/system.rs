@@ -84,7 +84,7 @@ pub(crate) fn http_started(runtime: &AnyRuntime, address: SocketAddr) {
     emit!(source info "http.started" url = %format_args!("http://{address}/"));
     if !address.ip().is_loopback() {
         emit!(source warn "http.exposed" %address,
-            what = "any client that can reach this address can read the node's status");
+            what = "any client that can reach this address can read the node's probes and metrics");
     }
 }
 

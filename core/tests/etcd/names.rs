@@ -41,6 +41,7 @@ async fn replicated(server: &Server) -> (System, System) {
         configured([server], "")
             .id(id)
             .peers(peers.clone())
+            .without_tls()
             .names("s")
             .replicated_names()
             .start()

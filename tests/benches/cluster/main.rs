@@ -104,7 +104,11 @@ impl Nodes {
             config.start = StartMode::Join;
         }
         let builder = System::from_config(config).id(id).peers((1..).zip(peers));
+<<<<<<< HEAD
         let builder = builder.names("names").replicated_names().messaging();
+=======
+        let builder = builder.without_tls().names("names").messaging();
+>>>>>>> 2201b635 (system: require credentials on a node with peers)
         match &self.data {
             Some(data) => builder.data(data.join(id.to_string())),
             None => builder,

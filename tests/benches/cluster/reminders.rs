@@ -78,7 +78,10 @@ fn builder(id: u32, ports: &str, data: &str) -> SystemBuilder {
     }
     let peers = ports.split(',').map(|port| format!("127.0.0.1:{port}"));
     let builder = System::from_config(config).id(id).peers((1..).zip(peers));
-    builder.messaging().data(format!("{data}/{id}"))
+    builder
+        .without_tls()
+        .messaging()
+        .data(format!("{data}/{id}"))
 }
 
 /// Calls each actor, and returns the replies in the order of the keys.

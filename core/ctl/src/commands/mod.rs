@@ -6,6 +6,7 @@ mod children;
 mod keys;
 mod offline;
 mod queues;
+mod secret;
 mod status;
 
 use std::process::ExitCode;
@@ -83,6 +84,7 @@ pub(crate) fn run(
         Command::Bootstrap(cluster) => offline::create(output, cluster, None),
         Command::Restore { backup, cluster } => offline::create(output, cluster, Some(&backup)),
         Command::Verify { path } => offline::verify(output, &path),
+        Command::Secret { out } => secret::run(output, out.as_deref()),
         Command::Certificates(arguments) => offline::certificates(output, &arguments),
         Command::Completions { shell } => {
             let mut script = Vec::new();

@@ -63,7 +63,14 @@ impl Requests<'_> {
 
         self.load_view().await;
         let drained = record::drained_key(node);
-        let host_lease = || self.directory.view.lock().hosts.lease_of(node);
+        let host_lease = || {
+            let view = self.directory.view.lock();
+            let hosts = &view.hosts;
+            // A host that is stopping offers nothing, but may still have children.
+            let is_own =
+                |lease: &LeaseId| hosts.record(*lease).is_some_and(|host| host.node == node);
+            hosts.lease_of(node).or_else(|| hosts.leases().find(is_own))
+        };
         let pause = || self.directory.runtime().sleep(self.directory.retry_delay());
         while let Some(lease) = host_lease() {
             let mark = Transaction::when([Compare::missing(&drained)])

@@ -83,6 +83,15 @@ pub enum BuildError {
         /// A description of the problem.
         problem: String,
     },
+    /// The TCP network has neither certificates nor the explicit choice of plaintext.
+    #[error("the TCP network has no credentials: call `tls` on it, or else `without_tls`")]
+    NoCredentials,
+    /// The cluster secret cannot be used.
+    #[error("{problem}")]
+    Secret {
+        /// A description of the problem.
+        problem: String,
+    },
     /// The in-process network holds an open node with this id.
     #[error("{node} is already on this network")]
     NodeInUse {
@@ -223,12 +232,7 @@ impl TokioBuilder {
                 let ports = ports.clone();
                 let clock = clock.clone();
                 let transport = TcpLink::start(*network, start, ports, clock, handle);
-                Transport::Tcp(transport.map_err(|error| match error {
-                    LinkError::Io(source) => BuildError::Thread(source),
-                    LinkError::Certificate { file, problem } => {
-                        BuildError::Certificate { file, problem }
-                    }
-                })?)
+                Transport::Tcp(transport.map_err(link_error)?)
             }
         };
         Ok(TokioRuntime::new(Shared {
@@ -262,5 +266,16 @@ impl TokioBuilder {
             directory: open.root().to_owned(),
             source,
         })
+    }
+}
+
+fn link_error(error: LinkError) -> BuildError {
+    match error {
+        LinkError::Io(source) => BuildError::Thread(source),
+        LinkError::NoCredentials => BuildError::NoCredentials,
+        LinkError::Credentials { file, problem } => match file {
+            Some(file) => BuildError::Certificate { file, problem },
+            None => BuildError::Secret { problem },
+        },
     }
 }

@@ -30,7 +30,8 @@
 //! | `thread.rs` | the dedicated thread for system tasks |
 //! | `ports.rs` | a node's inboxes and message counters |
 //! | `local.rs` | the in-process network |
-//! | `tcp/` | the TCP network, with optional TLS |
+//! | `secret.rs` | the format of a cluster secret |
+//! | `tcp/` | the TCP network, and its TLS |
 
 mod builder;
 mod claim;
@@ -39,6 +40,7 @@ mod incarnation;
 mod local;
 mod node;
 mod ports;
+pub(crate) mod secret;
 mod storage;
 mod tcp;
 mod termination;

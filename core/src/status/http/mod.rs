@@ -1,5 +1,6 @@
 //! The read-only HTTP status server, which runs as a process of its node.
 
+mod access;
 #[cfg(test)]
 mod browser_tests;
 mod exposition;
@@ -9,7 +10,7 @@ mod tests;
 
 use std::convert::Infallible;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
@@ -19,6 +20,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, TcpStream};
 
+pub(crate) use self::access::Token;
 use self::respond::Responder;
 use super::sources::Sources;
 use crate::label::Label;
@@ -64,7 +66,11 @@ impl HttpAddress {
 
 /// Returns the server's child spec. `address` is `host:port`, or a port on the loopback
 /// interface.
-pub(crate) fn child_spec(sources: Arc<Sources>, address: Label) -> (ChildSpec, HttpAddress) {
+pub(crate) fn child_spec(
+    sources: Arc<Sources>,
+    address: Label,
+    token: Option<Token>,
+) -> (ChildSpec, HttpAddress) {
     let bound = HttpAddress::default();
     let known = bound.clone();
     sources.node.reporter().count_events();
@@ -72,7 +78,7 @@ pub(crate) fn child_spec(sources: Arc<Sources>, address: Label) -> (ChildSpec, H
         let sources = sources.clone();
         let address = address.clone();
         let bound = bound.clone();
-        serve(context, sources, address, bound)
+        serve(context, sources, address, token.clone(), bound)
     };
     // A system process, so that busy application threads do not delay it.
     let spec = ChildSpec::worker("http", body)
@@ -85,6 +91,7 @@ async fn serve(
     context: Context,
     sources: Arc<Sources>,
     address: Label,
+    token: Option<Token>,
     bound: HttpAddress,
 ) -> Result<(), HttpError> {
     let listener = listen(&address, &bound).await;
@@ -95,14 +102,16 @@ async fn serve(
     }
     context.ready();
     let runtime = context.runtime().clone();
-    let responder = Arc::new(Responder::new(sources, local));
+    let responder = Arc::new(Responder::new(sources, local, token));
     let mut connections: Vec<BoxFuture<'static, ()>> = Vec::new();
     std::future::poll_fn(|task| {
         connections.retain_mut(|connection| connection.as_mut().poll(task).is_pending());
         while let Poll::Ready(accepted) = listener.poll_accept(task) {
             let is_accepted = accepted.is_ok();
             let mut connection = match accepted {
-                Ok((stream, _)) => serve_connection(stream, runtime.clone(), responder.clone()),
+                Ok((stream, client)) => {
+                    serve_connection(stream, client.ip(), runtime.clone(), responder.clone())
+                }
                 // For example, the file descriptors are exhausted.
                 Err(_) => Box::pin(runtime.sleep(ACCEPT_BACKOFF)),
             };
@@ -134,13 +143,14 @@ async fn listen(address: &str, bound: &HttpAddress) -> io::Result<TcpListener> {
 /// Serves the request of one connection.
 fn serve_connection(
     stream: TcpStream,
+    client: IpAddr,
     runtime: AnyRuntime,
     responder: Arc<Responder>,
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let service = service_fn(|request| {
             let responder = responder.clone();
-            async move { Ok::<_, Infallible>(responder.respond(&request).await) }
+            async move { Ok::<_, Infallible>(responder.respond(client, &request).await) }
         });
         let mut http = http1::Builder::new();
         http.keep_alive(false).max_buf_size(HEAD_LEN_MAX);

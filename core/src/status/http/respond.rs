@@ -6,12 +6,12 @@ use std::sync::Arc;
 use http_body_util::Full;
 use hyper::body::Bytes;
 use hyper::header::{
-    ACCEPT, ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderName,
-    HeaderValue, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
+    ACCEPT, ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderName, HeaderValue,
+    REFERRER_POLICY, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
 };
-use hyper::http::uri::Authority;
 use hyper::{Method, Request, Response, StatusCode};
 
+use super::access::{Access, Token, names_loopback};
 use super::exposition::{self, Format};
 use crate::runtime::{Entropy as _, EntropyStream, OneLine};
 use crate::status::report::ProbeResult;
@@ -44,23 +44,25 @@ const HEADERS: [(HeaderName, &str); 6] = [
 pub(super) struct Responder {
     sources: Arc<Sources>,
     address: SocketAddr,
+    token: Option<Token>,
     entropy: Mutex<EntropyStream>,
 }
 
 type HttpResponse = Response<Full<Bytes>>;
 
 impl Responder {
-    pub(super) fn new(sources: Arc<Sources>, address: SocketAddr) -> Self {
+    pub(super) fn new(sources: Arc<Sources>, address: SocketAddr, token: Option<Token>) -> Self {
         let runtime = sources.node.runtime();
         let entropy = Mutex::new(runtime.stream("http"));
         Self {
             sources,
             address,
+            token,
             entropy,
         }
     }
 
-    pub(super) async fn respond<B>(&self, request: &Request<B>) -> HttpResponse {
+    pub(super) async fn respond<B>(&self, client: IpAddr, request: &Request<B>) -> HttpResponse {
         if request.method() != Method::GET && request.method() != Method::HEAD {
             let mut rejection = response(
                 StatusCode::METHOD_NOT_ALLOWED,
@@ -72,15 +74,16 @@ impl Responder {
             return rejection;
         }
         // Prevents DNS rebinding, which would let another site read the responses.
-        let host = request.headers().get(HOST);
-        if self.address.ip().is_loopback() && !host.is_none_or(is_loopback) {
+        if self.address.ip().is_loopback() && !names_loopback(request.headers()) {
             let message = "The Host header must be `localhost` or a loopback address.\n";
             return response(StatusCode::MISDIRECTED_REQUEST, TEXT, message);
         }
+        let access = Access::of(client, request.headers(), self.token.as_ref());
         match request.uri().path() {
+            "/" | "/status" if access == Access::Public => unauthorized(),
             "/" => self.page(),
-            "/ready" => probe(&self.sources.ready().await, "ready"),
-            "/alive" => probe(&self.sources.alive().await, "alive"),
+            "/ready" => probe(&self.sources.ready().await, "ready", access),
+            "/alive" => probe(&self.sources.alive().await, "alive", access),
             "/status" => self.status(request.uri().query().unwrap_or_default()).await,
             "/metrics" => {
                 let status = self.sources.summary().await;
@@ -141,30 +144,27 @@ fn failed(error: &dyn std::error::Error) -> HttpResponse {
     response(StatusCode::INTERNAL_SERVER_ERROR, TEXT, message)
 }
 
-/// Returns a probe response. Probes check the status code; the body is for humans.
-fn probe(result: &ProbeResult, message: &str) -> HttpResponse {
+fn unauthorized() -> HttpResponse {
+    let message = "Other machines must send the node's `http_token` in the header \
+        `Authorization: Bearer TOKEN`. /metrics, /ready and /alive need none.\n";
+    let mut rejection = response(StatusCode::UNAUTHORIZED, TEXT, message);
+    let scheme = HeaderValue::from_static("Bearer");
+    rejection.headers_mut().insert(WWW_AUTHENTICATE, scheme);
+    rejection
+}
+
+/// Returns a probe response. Probes check the status code; the body is for humans. Its reasons can
+/// quote errors, so they are not public.
+fn probe(result: &ProbeResult, message: &str, access: Access) -> HttpResponse {
     let (status, not) = if result.ok {
         (StatusCode::OK, "")
     } else {
         (StatusCode::SERVICE_UNAVAILABLE, "not ")
     };
     let mut text = format!("{not}{message}\n");
-    for reason in &result.reasons {
+    for reason in result.reasons.iter().filter(|_| access == Access::Full) {
         text.push_str(&OneLine(reason).to_string());
         text.push('\n');
     }
     response(status, TEXT, text)
-}
-
-/// Returns `true` if a `Host` header names the loopback interface.
-fn is_loopback(host: &HeaderValue) -> bool {
-    let authority = host.to_str().ok().and_then(|host| host.parse().ok());
-    authority.is_some_and(|authority: Authority| {
-        let name = authority.host().to_ascii_lowercase();
-        let address = name.trim_start_matches('[').trim_end_matches(']');
-        let address = address
-            .parse()
-            .is_ok_and(|address: IpAddr| address.is_loopback());
-        address || name == "localhost" || name.ends_with(".localhost")
-    })
 }

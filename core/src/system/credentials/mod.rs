@@ -1,8 +1,14 @@
-//! The settings that refer to credentials for etcd. They hold no secret, so a configuration can be
-//! printed and serialized.
+//! The settings that refer to credentials. They hold no secret, so a configuration can be printed
+//! and serialized.
 
+#[cfg(feature = "tls")]
+pub(super) mod cluster_secret;
 #[cfg(feature = "etcd")]
 pub(super) mod read;
+#[cfg(any(feature = "etcd", feature = "http", feature = "tls"))]
+mod source;
+#[cfg(feature = "http")]
+pub(super) mod token;
 
 use std::path::PathBuf;
 
@@ -10,6 +16,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::config::{StoreSettings, SystemConfig};
+use super::tls::TlsSettings;
 
 /// The location of a secret, written as `{ file = "PATH" }` or `{ env = "NAME" }`. Line breaks at
 /// the end of the secret are ignored.
@@ -41,12 +48,30 @@ enum Source {
 impl SecretSource {
     /// Refers to the contents of a file.
     pub fn file(path: impl Into<PathBuf>) -> Self {
-        Self(Source::File(path.into()))
+        Self::new(Source::File(path.into()))
     }
 
     /// Refers to the value of an environment variable.
     pub fn env(name: impl Into<String>) -> Self {
-        Self(Source::Env(name.into()))
+        Self::new(Source::Env(name.into()))
+    }
+
+    /// Discards a generated secret that is given in place of a path or a name, which errors quote.
+    fn new(source: Source) -> Self {
+        let is_secret = |text: &str| {
+            let text = text.trim();
+            text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+        };
+        match &source {
+            Source::File(path) if path.to_str().is_some_and(is_secret) => Self(Source::Invalid),
+            Source::Env(name) if is_secret(name) => Self(Source::Invalid),
+            Source::File(_) | Source::Env(_) | Source::Invalid => Self(source),
+        }
+    }
+
+    /// Returns `true` if the setting has a value in place of a reference.
+    const fn is_literal(&self) -> bool {
+        matches!(self.0, Source::Invalid)
     }
 }
 
@@ -58,7 +83,7 @@ impl<'de> Deserialize<'de> for SecretSource {
             Source(Source),
             Other(IgnoredAny),
         }
-        Ok(Self(match Written::deserialize(deserializer)? {
+        Ok(Self::new(match Written::deserialize(deserializer)? {
             Written::Source(source) => source,
             Written::Other(IgnoredAny) => Source::Invalid,
         }))
@@ -95,8 +120,25 @@ impl EtcdTlsFiles {
 const NOT_A_SOURCE: &str =
     "must be `{ file = \"PATH\" }` or `{ env = \"NAME\" }`, and not the value itself";
 
-/// Returns the first setting for etcd's credentials that is invalid or contradicts another.
+/// Returns the first setting for credentials that is invalid or contradicts another.
 pub(super) fn problem(config: &SystemConfig) -> Option<(&'static str, String)> {
+    node_problem(config).or_else(|| etcd_problem(config))
+}
+
+fn node_problem(config: &SystemConfig) -> Option<(&'static str, String)> {
+    let (field, problem) = match (&config.secret, &config.http_token, &config.tls) {
+        (Some(source), ..) if source.is_literal() => ("secret", NOT_A_SOURCE),
+        (_, Some(source), _) if source.is_literal() => ("http_token", NOT_A_SOURCE),
+        (Some(_), _, Some(TlsSettings::Off | TlsSettings::Files(_))) => (
+            "secret",
+            "is set, but `tls` is \"off\" or has certificate files: remove one of the two settings",
+        ),
+        _ => return None,
+    };
+    Some((field, problem.to_owned()))
+}
+
+fn etcd_problem(config: &SystemConfig) -> Option<(&'static str, String)> {
     let is_plain = |endpoint: &String| endpoint.starts_with("http://");
     let is_pem = |path: &PathBuf| path.to_string_lossy().contains("-----BEGIN");
     let has_pem = config.etcd_tls.as_ref().is_some_and(|tls| {

@@ -1,15 +1,11 @@
-//! Reading the credentials that the settings refer to. No error quotes their contents.
+//! Reading the credentials for etcd. No error quotes their contents.
 
-use std::fs::File;
-use std::io::Read as _;
 use std::path::Path;
 
-use super::{EtcdTlsFiles, NOT_A_SOURCE, SecretSource, Source};
+use super::EtcdTlsFiles;
+use super::source::{file, secret};
 use crate::store::etcd::{EtcdCluster, EtcdTls};
 use crate::system::{SystemConfig, SystemError};
-
-/// The maximum size of a file, in case the path is that of a device or a log.
-const FILE_BYTES_MAX: usize = 1 << 20;
 
 /// Returns the connection settings for `endpoints`, with the configured credentials.
 pub(in crate::system) fn cluster(
@@ -33,25 +29,6 @@ pub(in crate::system) fn cluster(
         cluster = cluster.tls(tls(files).map_err(invalid("etcd_tls"))?);
     }
     Ok(cluster)
-}
-
-fn secret(source: &SecretSource) -> Result<String, String> {
-    let (origin, bytes) = match &source.0 {
-        Source::File(path) => (format!("the file {path:?}"), file(path)?),
-        Source::Env(name) => {
-            let origin = format!("the environment variable {name:?}");
-            let Some(value) = std::env::var_os(name) else {
-                return Err(format!("refers to {origin}, which is not set"));
-            };
-            (origin, value.into_encoded_bytes())
-        }
-        Source::Invalid => return Err(NOT_A_SOURCE.to_owned()),
-    };
-    match std::str::from_utf8(&bytes).map(|text| text.trim_end_matches(['\r', '\n'])) {
-        Ok("") => Err(format!("refers to {origin}, which is empty")),
-        Ok(text) => Ok(text.to_owned()),
-        Err(_) => Err(format!("refers to {origin}, which is not UTF-8")),
-    }
 }
 
 fn tls(files: &EtcdTlsFiles) -> Result<EtcdTls, String> {
@@ -78,20 +55,11 @@ fn pem(path: &Path, label: &str) -> Result<Vec<u8>, String> {
     ))
 }
 
-fn file(path: &Path) -> Result<Vec<u8>, String> {
-    let mut bytes = Vec::new();
-    let limit = FILE_BYTES_MAX as u64 + 1;
-    let problem = match File::open(path).and_then(|file| file.take(limit).read_to_end(&mut bytes)) {
-        Ok(..=FILE_BYTES_MAX) => return Ok(bytes),
-        Ok(_) => format!("is larger than {FILE_BYTES_MAX} bytes"),
-        Err(error) => format!("cannot be read: {error}"),
-    };
-    Err(format!("refers to the file {path:?}, which {problem}"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::system::SecretSource;
+    use crate::system::credentials::source::FILE_BYTES_MAX;
 
     #[test]
     fn secret_loses_only_its_final_line_breaks() {

@@ -13,6 +13,7 @@ fn free_addresses() -> [String; 3] {
 }
 
 /// Waits until the store of a system has these voters.
+#[cfg(feature = "tls")]
 async fn wait_for_voters(system: &System, voters: &[u32]) {
     let voters = voters.iter().copied().map(NodeId).collect();
     let mut seen = None;
@@ -26,15 +27,26 @@ async fn wait_for_voters(system: &System, voters: &[u32]) {
     panic!("the voters never became {voters:?}: {seen:?}");
 }
 
+#[cfg(feature = "tls")]
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_is_bootstrapped_joined_reduced_and_restored() {
+    use crate::runtime::tokio::secret::generate;
+    use crate::system::SecretSource;
+
     let files = tempfile::tempdir().unwrap();
     let addresses = free_addresses();
+    let secret = files.path().join("secret");
+    std::fs::write(&secret, generate().unwrap()).unwrap();
+    let secret = SecretSource::file(secret);
     let node = |id: u32, directory: &str| {
         // One other node is enough to find the rest.
         let peers = (1..).zip(addresses.clone());
         let known = peers.filter(|(peer, _)| [1, id].contains(peer));
-        let builder = System::builder().id(id).peers(known).names("shops");
+        let builder = System::builder()
+            .id(id)
+            .peers(known)
+            .secret(secret.clone())
+            .names("shops");
         builder.data(files.path().join(directory)).join()
     };
     let cluster = node(1, "1").bootstrap().await.unwrap();
@@ -99,7 +111,13 @@ async fn failed_join_names_the_peers_and_the_remedy() {
     let files = tempfile::tempdir().unwrap();
     let config = toml::from_str("start_limit_ms = 1000").unwrap();
     let alone = System::from_config(config).peers((1..).zip(free_addresses()));
-    let error = alone.data(files.path()).join().start().await.unwrap_err();
+    let error = alone
+        .without_tls()
+        .data(files.path())
+        .join()
+        .start()
+        .await
+        .unwrap_err();
     let text = format!("{error:?}");
     for part in ["no response from n2, n3", "call `bootstrap` once"] {
         assert!(text.contains(part), "{text}");
@@ -113,7 +131,7 @@ async fn three_nodes_share_names_and_locks_across_a_restart() {
     let builder = |id: u32| {
         let data = files.path().join(id.to_string());
         let node = System::builder().id(id).peers((1..).zip(addresses.clone()));
-        node.data(data).names("shops").store()
+        node.without_tls().data(data).names("shops").store()
     };
     for round in 0..2 {
         let third = builder(3).worker("shop", shop).start();

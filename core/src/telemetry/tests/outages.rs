@@ -39,7 +39,7 @@ struct TestNode {
 impl TestNode {
     async fn start(files: &TempDir, node: NodeId, network: TcpNetwork) -> Self {
         let builder = TokioRuntime::builder(node).storage(files.path().join(node.to_string()));
-        let node = Node::new(builder.tcp_network(network).build().unwrap());
+        let node = Node::new(builder.tcp_network(network.without_tls()).build().unwrap());
         let store = RaftStore::start(&node, "store", RaftOptions::new(NODES)).unwrap();
         let membership = MembershipConfig::fast("trio").seeds(NODES);
         let backend = BackendConfig::replicated(membership, ReplicatedConfig::default());

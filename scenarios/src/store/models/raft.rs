@@ -8,8 +8,8 @@ use std::time::Duration;
 use steadfast::process::Context;
 use steadfast::runtime::{NodeId, Port, Storage as _};
 use steadfast::store::{
-    Backup, ChangeMembersError, FoundError, KeyRange, Limits, RaftOptions, RaftStatus, RaftStore,
-    Revision, TransferError, Unavailable, WatchError,
+    Backup, ChangeMembersError, FoundError, KeyRange, LeaseError, Limits, RaftOptions, RaftStatus,
+    RaftStore, ReadError, Revision, TransactError, TransferError, Unavailable, WatchError,
 };
 use steadfast_sim::check::Checker;
 use steadfast_sim::check::builtin::{RaftLogs, RaftTerms};
@@ -164,14 +164,26 @@ impl<'a> Model<'a> {
         expect_eq!("the revision of a write", revision, self.revision)
     }
 
-    /// Checks that a removed member does not lead, and still serves its clients.
-    async fn use_removed(&mut self, member: &Member) -> Checked {
+    /// Checks that a removed member does not lead, and cannot use the store.
+    async fn use_removed(member: &Member) -> Checked {
         expect_matches!("the leader of a removed node", member.status()?.leader, leader if *leader != Some(member.id))?;
-        self.write(member, 1, TIMEOUT).await?;
-        expect_eq!("the last write", member.read().await?, Some(self.revision))?;
         let store = member.handle.store();
-        let lease = store.grant(LONG).await?.lease;
-        Ok(store.keep_alive(lease).await.map(drop)?)
+        expect_matches!(
+            "a write of a removed node",
+            store.put(KEY, "").await,
+            Err(TransactError::Unavailable(Unavailable::Failed { .. }))
+        )?;
+        expect_matches!(
+            "a read of a removed node",
+            store.get(KEY).await,
+            Err(ReadError::Unavailable(Unavailable::Failed { .. }))
+        )?;
+        expect_matches!(
+            "a lease of a removed node",
+            store.grant(LONG).await,
+            Err(LeaseError::Unavailable(Unavailable::Failed { .. }))
+        )?;
+        Ok(())
     }
 
     /// Checks that writes cause no election, and that old entries and snapshots are deleted
@@ -346,7 +358,7 @@ impl<'a> Model<'a> {
                 if action == Action::Remove {
                     other.handle.remove_node(member.id, TIMEOUT).await?;
                     self.world.sleep(ms(1_000)).await;
-                    self.use_removed(&member).await?;
+                    Self::use_removed(&member).await?;
                     // The removed node is not notified of elections and must query for the
                     // new leader.
                     let third = self.members[(index + 2) % 3].clone();
@@ -356,7 +368,7 @@ impl<'a> Model<'a> {
                         (&third, &other)
                     };
                     from.handle.transfer_lead(to.id, TIMEOUT).await?;
-                    self.use_removed(&member).await?;
+                    Self::use_removed(&member).await?;
                     let status = other.status()?;
                     expect_eq!(
                         "voters, learners",

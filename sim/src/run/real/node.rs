@@ -115,7 +115,7 @@ impl LiveNode {
         scenario: Arc<dyn Scenario>,
         reporter: Arc<Reporter>,
     ) -> io::Result<Self> {
-        let mut network = TcpNetwork::bind(config.address).await?;
+        let mut network = TcpNetwork::bind(config.address).await?.without_tls();
         for (node, address) in &config.peers {
             network = network.peer(*node, *address);
         }

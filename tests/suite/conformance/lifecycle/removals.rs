@@ -1,8 +1,12 @@
 //! A node that keeps running after its removal from the cluster.
 
-use steadfast::store::{Consistency, KeyRange, Read, TransactError, Unavailable};
+use std::future::pending;
 
-use super::{Counter, Job, counter_on, counters};
+use steadfast::process::ProcessSpec;
+use steadfast::store::{Consistency, KeyRange, Read, TransactError, Unavailable};
+use steadfast::{Context, SystemError};
+
+use super::{Counter, Job, counter_on, counters, nodes, only_host};
 use crate::conformance::cluster_moves::TestExt as _;
 use crate::conformance::harness::{SECOND, assert_matches};
 
@@ -39,6 +43,57 @@ fn removed_node_cannot_call_an_actor_that_it_has_located() {
 
         assert_matches!(through_removed.call(Job::Add).await, Err(_));
         assert_eq!(counter.call(Job::Read).await?.count, 2);
+        Ok(())
+    });
+}
+
+#[test]
+fn removal_hands_over_the_children_and_leaves_the_node_id_undrained() {
+    counters("removed_host", 3).run_systems(async |world, all| {
+        let counter = counter_on(&all[0], "a", 3).await?;
+        all[0].remove_node(3).await?;
+        let status = counter.within(SECOND).call(Job::Read).await?;
+        assert!(status.node != 3 && status.count == 1, "{status:?}");
+        let cluster = all[0].cluster()?;
+        assert!(
+            world
+                .until(SECOND * 8, || cluster.drained().is_empty())
+                .await
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn removal_is_refused_if_no_other_node_can_run_a_child() {
+    only_host("removed_only_host", 3, 3).run_systems(async |_, all| {
+        let counter = all[0].actor::<Counter>("a")?;
+        counter.call(Job::Add).await?;
+        let error = all[0].remove_node(3).await.unwrap_err().to_string();
+        assert!(error.contains("no other node can run"), "{error}");
+        assert!(all[0].cluster()?.drained().is_empty());
+        assert_eq!(counter.call(Job::Add).await?.count, 2);
+        Ok(())
+    });
+}
+
+#[test]
+fn replicated_names_of_a_removed_node_are_released() {
+    let test = nodes("removed_holder", 3);
+    let test = test.system(|builder| builder.store().names("jobs"));
+    test.run_systems(async |world, all| {
+        let hold = async |context: Context| {
+            context.register("jobs", "billing").await?;
+            pending::<Result<(), SystemError>>().await
+        };
+        all[2].node().start(ProcessSpec::new("holder"), hold)?;
+        let names = all[0].registry()?;
+        names
+            .await_registered("jobs", "billing", SECOND * 10)
+            .await?;
+        all[0].remove_node(3).await?;
+        let is_released = || names.names("jobs").is_ok_and(|names| names.is_empty());
+        assert!(world.until(SECOND * 30, is_released).await);
         Ok(())
     });
 }

@@ -124,7 +124,7 @@ fn crashed_node_rejoins_with_a_lower_incarnation() {
 
 async fn bind() -> TcpNetwork {
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
-    TcpNetwork::bind(any).await.unwrap()
+    TcpNetwork::bind(any).await.unwrap().without_tls()
 }
 
 /// Starts a node that connects to `peers` over TCP.

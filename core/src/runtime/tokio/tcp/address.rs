@@ -56,14 +56,6 @@ impl Address {
         self.0.parse().ok()
     }
 
-    /// Returns `true` if the address is known to be a loopback address.
-    pub(super) fn is_loopback(&self) -> bool {
-        match self.literal() {
-            Some(address) => address.ip().is_loopback(),
-            None => self.0.starts_with("localhost:"),
-        }
-    }
-
     /// Returns `false` for a wildcard address, which other nodes cannot connect to.
     pub(super) fn is_specified(&self) -> bool {
         self.literal()
@@ -170,12 +162,5 @@ mod tests {
             let error = Address::parse(bad).unwrap_err().to_string();
             assert!(error.ends_with("or `[::1]:7100` for IPv6"), "{error}");
         }
-    }
-
-    #[test]
-    fn loopback_addresses_are_recognized() {
-        let loopback = |text| Address::parse(text).unwrap().is_loopback();
-        assert!(loopback("127.0.0.1:1") && loopback("[::1]:1") && loopback("localhost:1"));
-        assert!(!loopback("10.0.0.1:1") && !loopback("localhost.example:1"));
     }
 }

@@ -18,7 +18,6 @@ use super::outbox::{Enqueue, Outbox};
 use super::peers::Peers;
 use super::rejection::RejectionLog;
 use super::tls::Tls;
-#[cfg(feature = "tls")]
 use crate::label::Label;
 use crate::runtime::tokio::clock::TokioClock;
 use crate::runtime::tokio::log;
@@ -36,12 +35,17 @@ const CLUSTER: &str = "steadfast";
 pub(in crate::runtime::tokio) enum LinkError {
     /// An I/O error.
     Io(io::Error),
-    /// The certificates cannot be used.
+    /// Neither TLS nor its absence was chosen.
+    NoCredentials,
+    /// A certificate or key file, or without a file the cluster secret, cannot be used.
     #[cfg_attr(
         not(feature = "tls"),
-        expect(dead_code, reason = "only TLS has certificates")
+        expect(dead_code, reason = "only TLS has credentials")
     )]
-    Certificate { file: PathBuf, problem: String },
+    Credentials {
+        file: Option<PathBuf>,
+        problem: String,
+    },
 }
 
 /// The state of a node's certificate. Times are since the Unix epoch.
@@ -80,22 +84,13 @@ impl TcpLink {
         clock: TokioClock,
         handle: Handle,
     ) -> Result<Self, LinkError> {
-        network.warn_if_exposed();
         let node = ports.node();
         let cluster = network.cluster;
-        let tls = match network.security {
-            Security::Unset | Security::Off => None,
-            #[cfg(feature = "tls")]
-            Security::Tls(files) => {
-                let cluster = cluster.clone().unwrap_or_else(|| Label::from(CLUSTER));
-                let tls = Tls::load(files, node, cluster);
-                let tls = tls.map_err(|error| LinkError::Certificate {
-                    file: error.file,
-                    problem: error.problem,
-                })?;
-                Some(Arc::new(tls))
-            }
-        };
+        let tls = load_tls(network.security, node, cluster.as_ref())?.map(Arc::new);
+        if tls.as_ref().is_some_and(|tls| tls.is_optional()) {
+            log!(warn "link.unprotected" "TLS is optional, so this node accepts unauthenticated \
+                connections: require TLS as soon as all nodes have it");
+        }
         let own = Arc::new(NodeIdentity {
             node,
             incarnation,
@@ -236,6 +231,43 @@ impl TcpLink {
         dialers.retain(|dialer| dialer.end().is_none());
         dialers.push(spawn(&self.handle, dialer.run()));
         Ok(())
+    }
+}
+
+/// Loads the node's certificates. Returns `None` if TLS is disabled.
+#[cfg_attr(
+    not(feature = "tls"),
+    expect(
+        unused_variables,
+        clippy::needless_pass_by_value,
+        reason = "only TLS has credentials"
+    )
+)]
+fn load_tls(
+    security: Security,
+    node: NodeId,
+    cluster: Option<&Label>,
+) -> Result<Option<Tls>, LinkError> {
+    match security {
+        Security::Unset => Err(LinkError::NoCredentials),
+        Security::Off => Ok(None),
+        #[cfg(feature = "tls")]
+        Security::Tls(files) => {
+            let cluster = cluster.cloned().unwrap_or_else(|| Label::from(CLUSTER));
+            Ok(Some(Tls::load(files, node, cluster)?))
+        }
+        #[cfg(feature = "tls")]
+        Security::Secret { read, optional } => Ok(Some(Tls::derive(read, optional, node)?)),
+    }
+}
+
+#[cfg(feature = "tls")]
+impl From<super::tls::CredentialsError> for LinkError {
+    fn from(error: super::tls::CredentialsError) -> Self {
+        Self::Credentials {
+            file: error.file,
+            problem: error.problem,
+        }
     }
 }
 

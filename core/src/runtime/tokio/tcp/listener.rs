@@ -64,6 +64,8 @@ pub(super) struct Listener {
 struct Opened {
     stream: BufReader<Incoming>,
     node: NodeId,
+    /// Whether the peer has presented a certificate for `node`.
+    is_authenticated: bool,
     /// Whether the peer can decode a rejection.
     reads_rejections: bool,
     /// The certificate generation at the time of the handshake.
@@ -230,6 +232,7 @@ impl Listener {
         Ok(Opened {
             stream,
             node,
+            is_authenticated: certificate.is_some(),
             reads_rejections: false,
             generation,
             renewal_requested_at: None,
@@ -261,6 +264,9 @@ impl Listener {
             FrameKind::Control(Control::Introduction(introduction)) => (true, Some(introduction)),
         };
         self.own.admit(node, introduction.as_ref())?;
+        if !opened.is_authenticated && !self.peers.is_listed(node) {
+            return Err(Rejection::Unlisted(node).into());
+        }
         if let Some(introduction) = introduction {
             self.claim(opened, &introduction, connection).await?;
             if let Some(address) = introduction.address {

@@ -4,9 +4,9 @@
 //! sends to. On that connection it writes a hello that identifies it, then one frame per
 //! message, interleaved with heartbeats. The peer sends only heartbeat responses.
 //!
-//! With TLS, both ends authenticate their node id and cluster with certificates. Without
-//! TLS, traffic is unencrypted and the hello is trusted, which is suitable only for a
-//! single machine or a trusted network.
+//! With TLS, both ends authenticate their node id with certificates, and a valid certificate admits
+//! a node. Without TLS, traffic is unencrypted and the hello is trusted, so a node is admitted only
+//! if it is listed; see `Peers::is_listed`.
 //!
 //! | file | contents |
 //! |---|---|

@@ -1,9 +1,9 @@
 //! TCP network configuration.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
+use std::{fmt, io};
 
 use tokio::net::TcpListener;
 
@@ -13,20 +13,38 @@ use crate::label::Label;
 use crate::runtime::NodeId;
 #[cfg(feature = "tls")]
 use crate::runtime::TlsFiles;
-use crate::runtime::tokio::log;
+#[cfg(feature = "tls")]
+use crate::runtime::tokio::secret::ReadSecrets;
 
 /// Whether connections are encrypted and mutually authenticated.
-#[derive(Debug)]
 pub(super) enum Security {
-    /// Not configured. Connections are plaintext.
+    /// Not configured, so the network does not start.
     Unset,
     /// TLS is explicitly disabled.
     Off,
     #[cfg(feature = "tls")]
     Tls(TlsFiles),
+    #[cfg(feature = "tls")]
+    #[cfg_attr(steadfast_minimal, expect(dead_code, reason = "only a system sets it"))]
+    Secret { read: ReadSecrets, optional: bool },
+}
+
+impl fmt::Debug for Security {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unset => f.write_str("Unset"),
+            Self::Off => f.write_str("Off"),
+            #[cfg(feature = "tls")]
+            Self::Tls(files) => files.fmt(f),
+            #[cfg(feature = "tls")]
+            Self::Secret { .. } => f.write_str("Secret"),
+        }
+    }
 }
 
 /// A listening socket and the addresses of the node's peers.
+///
+/// It needs either certificates (`tls`) or [`without_tls`](Self::without_tls).
 ///
 /// Connections are made on demand, and messages wait for them in a bounded per-peer queue.
 /// A peer that refuses a connection is unreachable until a later on-demand attempt
@@ -130,9 +148,18 @@ impl TcpNetwork {
         self
     }
 
-    /// Explicitly disables TLS, so that connections are unencrypted and unauthenticated.
-    /// This silences the warning that a node logs when it uses plaintext beyond the
-    /// loopback interface.
+    /// Enables mutual TLS with certificates that are derived from the cluster secret, which is read
+    /// again every ten seconds. If `optional`, plaintext connections are allowed too.
+    #[cfg(all(feature = "tls", not(steadfast_minimal)))]
+    pub(crate) fn secret(mut self, read: ReadSecrets, optional: bool) -> Self {
+        self.security = Security::Secret { read, optional };
+        self
+    }
+
+    /// Disables TLS, so that connections are unencrypted, and the ID that a peer claims is trusted.
+    ///
+    /// The node accepts connections only from nodes whose address it has: its own
+    /// [peers](Self::peer), and those whose addresses they pass on.
     #[must_use]
     pub fn without_tls(mut self) -> Self {
         self.security = Security::Off;
@@ -149,17 +176,5 @@ impl TcpNetwork {
     pub fn silence_limit(mut self, limit: Duration) -> Self {
         self.silence_limit = limit.max(Self::SILENCE_LIMIT_MIN);
         self
-    }
-
-    /// Logs a warning if plaintext traffic can leave this machine and TLS was not
-    /// explicitly disabled.
-    pub(super) fn warn_if_exposed(&self) {
-        let outside = !self.address.ip().is_loopback()
-            || self.peers.values().any(|address| !address.is_loopback());
-        if outside && matches!(self.security, Security::Unset) {
-            log!(warn "link.unprotected" "connections \
-                between nodes are not encrypted or authenticated: set `tls` to the certificate \
-                files, or to \"off\"");
-        }
     }
 }

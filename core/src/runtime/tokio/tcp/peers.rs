@@ -8,7 +8,7 @@ use super::address::{Address, AddressError};
 use super::control::{ADDRESSES_MAX, KnownAddress};
 use super::outbox::Outbox;
 use crate::runtime::tokio::log;
-use crate::runtime::{Incarnation, NodeId};
+use crate::runtime::{Incarnation, NodeId, StoreMembers};
 use crate::sync::Mutex;
 
 /// The entry of one peer.
@@ -39,6 +39,8 @@ struct State {
     revision: u64,
     /// Whether it has been logged that the table is full.
     is_full_logged: bool,
+    /// The members of the node's Raft store, if it has one.
+    members: Option<Arc<StoreMembers>>,
 }
 
 /// The address and connection state of a peer.
@@ -100,8 +102,8 @@ impl Peers {
     }
 
     /// Removes the address of `node`, and returns `false` if it had none. The node is
-    /// unreachable until its address is set again or it restarts. Messages from it are
-    /// still received.
+    /// unreachable until its address is set again or it restarts. Its open connections
+    /// continue, but without TLS it cannot open another.
     pub fn remove(&self, node: NodeId) -> bool {
         let mut state = self.state.lock();
         let Some(peer) = state.peers.get_mut(&node) else {
@@ -130,6 +132,22 @@ impl Peers {
             Some((*node, state))
         });
         listed.collect()
+    }
+
+    /// Admits the members of a store without a certificate, even if they have no address here.
+    #[cfg(any(test, all(feature = "raft", not(steadfast_minimal))))]
+    pub(crate) fn admit_members(&self, members: Arc<StoreMembers>) {
+        self.state.lock().members = Some(members);
+    }
+
+    /// Returns `true` if `node` may connect without a certificate: it has an address here, or is a
+    /// member of the store. Only admitted peers can pass an address on, so a node that joins needs
+    /// to be listed by one member, and need not list the leader.
+    pub(super) fn is_listed(&self, node: NodeId) -> bool {
+        let state = self.state.lock();
+        let (peer, members) = (state.peers.get(&node), state.members.as_ref());
+        peer.is_some_and(|peer| peer.addresses().next().is_some())
+            || members.is_some_and(|members| members.contains(node))
     }
 
     /// Returns the send queue of `node`, if it has an address.

@@ -30,10 +30,15 @@ pub(crate) enum Rejection {
     OtherVersion(u16, u16),
     #[error("the connecting node sent a malformed control message")]
     Malformed,
-    #[error("the listening node uses TLS, the connecting one does not: set `tls` there, too")]
+    #[error("the listening node uses TLS, the connecting one does not: give it credentials, too")]
     TlsMissing,
-    #[error("the connecting node uses TLS, the listening one does not: set `tls` there, too")]
+    #[error("the connecting node uses TLS, the listening one does not: give it credentials, too")]
     TlsUnexpected,
+    #[error(
+        "{0} has no credentials, and the listening node does not list it: add it to `peers` there, \
+         or give all nodes a cluster secret"
+    )]
+    Unlisted(NodeId),
     #[error("the TLS handshake failed: {0}")]
     Handshake(String),
     #[error("the certificate presented by {node} is not valid for that node: {reason}")]

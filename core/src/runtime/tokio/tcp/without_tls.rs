@@ -15,11 +15,11 @@ pub(super) enum PeerCertificate {}
 
 #[derive(Debug, thiserror::Error)]
 #[error("TLS is not compiled in")]
-pub(super) enum FileError {}
+pub(super) enum CredentialsError {}
 
 #[expect(clippy::unused_async, reason = "as with the feature")]
 impl Tls {
-    pub(super) fn reload(&self) -> Result<bool, FileError> {
+    pub(super) fn reload(&self) -> Result<bool, CredentialsError> {
         match *self {}
     }
 

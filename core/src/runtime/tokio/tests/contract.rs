@@ -183,7 +183,7 @@ impl Drop for TokioHarness {
 pub(in crate::runtime::tokio) async fn bind_again(address: SocketAddr) -> TcpNetwork {
     loop {
         match TcpNetwork::bind(address).await {
-            Ok(network) => return network,
+            Ok(network) => return network.without_tls(),
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
                 tokio::task::yield_now().await;
             }

@@ -1,6 +1,7 @@
 //! Tests of nodes that communicate over TCP.
 
 mod addresses;
+mod admission;
 #[cfg(feature = "tls")]
 mod certificate_files;
 #[cfg(feature = "tls")]
@@ -30,7 +31,9 @@ use super::{TcpNetwork, frame};
 use crate::runtime::tokio::TokioRuntime;
 use crate::runtime::tokio::tests::contract::bind_again;
 use crate::runtime::tokio::tests::on_current_thread;
-use crate::runtime::{Clock, Inbox, Message, Network, NodeId, Port, SendError, timeout};
+use crate::runtime::{
+    Clock, Inbox, Message, Network, NodeId, Port, SendError, StoreMembers, timeout,
+};
 use crate::testing::Log;
 
 /// The loopback address, with a port that the operating system chooses.
@@ -70,14 +73,23 @@ fn logged(program: impl AsyncFnOnce(&Log)) {
     });
 }
 
-fn build(node: NodeId, mut network: TcpNetwork) -> TokioRuntime {
+/// Builds a node that admits the IDs of all tests, as members of a store.
+fn build(node: NodeId, network: TcpNetwork) -> TokioRuntime {
+    let runtime = build_without_members(node, network);
+    let members = Arc::new(StoreMembers::default());
+    members.set((1..200).map(NodeId).collect());
+    runtime.peers().unwrap().admit_members(members);
+    runtime
+}
+
+fn build_without_members(node: NodeId, mut network: TcpNetwork) -> TokioRuntime {
     network.limits = LIMITS;
     let builder = TokioRuntime::builder(node).tcp_network(network);
     builder.build().unwrap()
 }
 
 async fn listen() -> TcpNetwork {
-    TcpNetwork::bind(LOOPBACK).await.unwrap()
+    TcpNetwork::bind(LOOPBACK).await.unwrap().without_tls()
 }
 
 /// Returns a node, its inbox at `PORT` and its listen address.

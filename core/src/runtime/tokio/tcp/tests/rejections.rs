@@ -223,20 +223,3 @@ async fn incomplete_large_messages_time_out() {
         assert_eq!(stream.read(&mut [0]).await.unwrap_or(0), 0);
     }
 }
-
-#[test]
-fn plaintext_beyond_loopback_warns_unless_tls_is_disabled_explicitly() {
-    logged(async |log| {
-        let everywhere = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
-        let meant = TcpNetwork::bind(everywhere).await.unwrap().without_tls();
-        let near = listen().await.peer(TWO, LOOPBACK);
-        drop([build(ONE, meant), build(ONE, near)]);
-        assert_eq!(log.count(&["link.unprotected"]), 0);
-        let far = listen().await.peer_at(TWO, "n2.example:7100").unwrap();
-        let exposed = TcpNetwork::bind(everywhere).await.unwrap();
-        for (warnings, network) in [(1, far), (2, exposed)] {
-            drop(build(ONE, network));
-            assert_eq!(log.count(&["link.unprotected"]), warnings);
-        }
-    });
-}

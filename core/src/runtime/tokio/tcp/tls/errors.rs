@@ -87,8 +87,8 @@ fn certificate(error: &CertificateError) -> String {
              `certificate` file"
         }
         C::BadSignature => {
-            "the certificate is not signed by the authority that it names: check that the \
-             `authority` file is current, and that an RSA authority has at least 2048 bits"
+            "the certificate is not signed by the authority that it names: check that both nodes \
+             have the same cluster secret, or that the `authority` file is current, and that an RSA authority has at least 2048 bits"
         }
         C::UnsupportedSignatureAlgorithmContext { .. }
         | C::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {

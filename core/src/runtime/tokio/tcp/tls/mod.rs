@@ -1,8 +1,10 @@
 //! Mutual TLS, with certificates that can be rotated at run time.
 //!
-//! This file loads the certificates. `verifier.rs` checks that a certificate identifies a
+//! This file loads the certificates, from files or through `derived.rs` from the cluster secret.
+//! `verifier.rs` checks that a certificate identifies a
 //! node, `expiry.rs` warns before one expires, and `errors.rs` describes failures.
 
+mod derived;
 mod errors;
 mod expiry;
 mod verifier;
@@ -30,17 +32,25 @@ use self::verifier::{NodeVerifier, verify_name};
 use super::Stream;
 use super::rejection::Rejection;
 use crate::label::Label;
+use crate::runtime::tokio::secret::ReadSecrets;
 use crate::runtime::{NodeId, TlsFiles};
 
-/// An error in a certificate or key file.
+/// An error in a node's credentials.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{}: {problem}", .file.display())]
-pub(super) struct FileError {
-    pub(super) file: PathBuf,
+#[error("{}{problem}", .file.as_ref().map_or_else(String::new, |file| format!("{}: ", file.display())))]
+pub(super) struct CredentialsError {
+    /// The certificate or key file, or `None` for the cluster secret.
+    pub(super) file: Option<PathBuf>,
     pub(super) problem: String,
 }
 
-/// The contents of the files.
+/// The origin of a node's certificates.
+enum Source {
+    Files(TlsFiles),
+    Secret { read: ReadSecrets, optional: bool },
+}
+
+/// The certificates and the key, in PEM format.
 #[derive(PartialEq, Eq)]
 struct Content {
     authority: Vec<u8>,
@@ -48,7 +58,7 @@ struct Content {
     key: Vec<u8>,
 }
 
-/// The TLS configuration built from the files.
+/// The TLS configuration built from a [`Content`].
 struct Loaded {
     content: Content,
     generation: u64,
@@ -62,7 +72,7 @@ pub(super) type PeerCertificate = CertificateDer<'static>;
 
 /// The certificates of a node.
 pub(super) struct Tls {
-    files: TlsFiles,
+    source: Source,
     node: NodeId,
     cluster: Label,
     loaded: ArcSwap<Loaded>,
@@ -70,27 +80,50 @@ pub(super) struct Tls {
 
 impl Tls {
     /// Reads the files.
-    pub(super) fn load(files: TlsFiles, node: NodeId, cluster: Label) -> Result<Self, FileError> {
-        let content = read(&files)?;
-        let loaded = load(&files, (node, &cluster), content, 0)?;
+    pub(super) fn load(
+        files: TlsFiles,
+        node: NodeId,
+        cluster: Label,
+    ) -> Result<Self, CredentialsError> {
+        Self::new(Source::Files(files), node, cluster)
+    }
+
+    /// Derives the certificates from the cluster secret.
+    pub(super) fn derive(
+        read: ReadSecrets,
+        optional: bool,
+        node: NodeId,
+    ) -> Result<Self, CredentialsError> {
+        let source = Source::Secret { read, optional };
+        Self::new(source, node, derived::DOMAIN.into())
+    }
+
+    fn new(source: Source, node: NodeId, cluster: Label) -> Result<Self, CredentialsError> {
+        let content = source.read(node)?;
+        let loaded = load(source.files(), (node, &cluster), content, 0)?;
         Ok(Self {
-            files,
+            source,
             node,
             cluster,
             loaded: ArcSwap::from_pointee(loaded),
         })
     }
 
-    /// Reloads the files, and returns `true` if they changed and are in use. On error, the
-    /// current certificates stay in use.
-    pub(super) fn reload(&self) -> Result<bool, FileError> {
-        let content = read(&self.files)?;
+    /// Reloads the files or the secret, and returns `true` if they changed and are in use. On
+    /// error, the current certificates stay in use.
+    pub(super) fn reload(&self) -> Result<bool, CredentialsError> {
+        let content = self.source.read(self.node)?;
         let present = self.loaded.load();
         if present.content == content {
             return Ok(false);
         }
         let identity = (self.node, &self.cluster);
-        let loaded = load(&self.files, identity, content, present.generation + 1)?;
+        let loaded = load(
+            self.source.files(),
+            identity,
+            content,
+            present.generation + 1,
+        )?;
         self.loaded.store(Arc::new(loaded));
         Ok(true)
     }
@@ -109,7 +142,10 @@ impl Tls {
 
     /// Returns `true` if connections to and from nodes without TLS are allowed.
     pub(super) const fn is_optional(&self) -> bool {
-        self.files.optional
+        match &self.source {
+            Source::Files(files) => files.optional,
+            Source::Secret { optional, .. } => *optional,
+        }
     }
 
     /// Returns the number of times the certificates have changed.
@@ -154,6 +190,30 @@ impl Tls {
     }
 }
 
+impl Source {
+    fn read(&self, node: NodeId) -> Result<Content, CredentialsError> {
+        match self {
+            Self::Files(files) => read(files),
+            Self::Secret { read, .. } => {
+                let secrets = read().map_err(|problem| unusable(None, problem))?;
+                derived::content(&secrets, node).map_err(|error| {
+                    unusable(
+                        None,
+                        format!("cannot derive certificates from the secret: {error}"),
+                    )
+                })
+            }
+        }
+    }
+
+    const fn files(&self) -> Option<&TlsFiles> {
+        match self {
+            Self::Files(files) => Some(files),
+            Self::Secret { .. } => None,
+        }
+    }
+}
+
 /// Returns the DNS name that a node's certificate must be valid for.
 fn name(node: NodeId, cluster: &Label) -> Result<ServerName<'static>, String> {
     let name = format!("{node}.{cluster}");
@@ -166,11 +226,11 @@ fn name(node: NodeId, cluster: &Label) -> Result<ServerName<'static>, String> {
     })
 }
 
-fn read(files: &TlsFiles) -> Result<Content, FileError> {
+fn read(files: &TlsFiles) -> Result<Content, CredentialsError> {
     let read = |file: &Path| match fs::read(file) {
         Ok(content) => Ok(without_byte_order_marks(&content)),
         Err(error) => Err(unusable(
-            file,
+            Some(file),
             format!("cannot read the file: {error}; check the path and its permissions"),
         )),
     };
@@ -189,14 +249,17 @@ fn without_byte_order_marks(pem: &[u8]) -> Vec<u8> {
     lines.copied().collect()
 }
 
-fn unusable(file: &Path, problem: impl Into<String>) -> FileError {
-    FileError {
-        file: file.to_owned(),
+fn unusable(file: Option<&Path>, problem: impl Into<String>) -> CredentialsError {
+    CredentialsError {
+        file: file.map(Path::to_owned),
         problem: problem.into(),
     }
 }
 
-fn certificates(file: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, FileError> {
+fn certificates(
+    file: Option<&Path>,
+    pem: &[u8],
+) -> Result<Vec<CertificateDer<'static>>, CredentialsError> {
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     match certificates {
         Ok(certificates) if certificates.is_empty() => Err(unusable(
@@ -208,7 +271,10 @@ fn certificates(file: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>,
     }
 }
 
-fn private_key(file: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, FileError> {
+fn private_key(
+    file: Option<&Path>,
+    pem: &[u8],
+) -> Result<PrivateKeyDer<'static>, CredentialsError> {
     let key = PrivateKeyDer::from_pem_slice(pem).map_err(|error| {
         // The markers of PKCS #8 and of OpenSSL's traditional format.
         let markers = ["BEGIN ENCRYPTED", "4,ENCRYPTED"];
@@ -231,25 +297,28 @@ fn private_key(file: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, FileEr
 /// Builds the configuration and validates the files against each other, so that a mistake
 /// is detected locally and not by every peer.
 fn load(
-    files: &TlsFiles,
+    files: Option<&TlsFiles>,
     (node, cluster): (NodeId, &Label),
     content: Content,
     generation: u64,
-) -> Result<Loaded, FileError> {
-    let name = name(node, cluster).map_err(|reason| unusable(&files.certificate, reason))?;
+) -> Result<Loaded, CredentialsError> {
+    let authority_file = files.map(|files| files.authority.as_path());
+    let certificate_file = files.map(|files| files.certificate.as_path());
+    let key_file = files.map(|files| files.key.as_path());
+    let name = name(node, cluster).map_err(|reason| unusable(certificate_file, reason))?;
     let provider = Arc::new(ring::default_provider());
     let mut roots = RootCertStore::empty();
-    for certificate in certificates(&files.authority, &content.authority)? {
+    for certificate in certificates(authority_file, &content.authority)? {
         let added = roots.add(certificate);
-        added.map_err(|error| unusable(&files.authority, describe(&error)))?;
+        added.map_err(|error| unusable(authority_file, describe(&error)))?;
     }
     let roots = Arc::new(roots);
-    let chain = certificates(&files.certificate, &content.certificate)?;
-    let key = private_key(&files.key, &content.key)?;
+    let chain = certificates(certificate_file, &content.certificate)?;
+    let key = private_key(key_file, &content.key)?;
 
     let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
     let clients = clients.build();
-    let clients = clients.map_err(|error| unusable(&files.authority, error.to_string()))?;
+    let clients = clients.map_err(|error| unusable(authority_file, error.to_string()))?;
     let servers = Arc::new(NodeVerifier::new(roots, &provider));
     // Peers verify the certificate in both roles.
     let own = &chain[0];
@@ -262,10 +331,10 @@ fn load(
     };
     verify(now)
         .and_then(|()| servers.verify_server_cert(own, intermediates, &name, &[], now))
-        .map_err(|error| unusable(&files.certificate, describe(&error)))?;
+        .map_err(|error| unusable(certificate_file, describe(&error)))?;
     let expiry = Expiry::from_verifier(chain.len(), verify);
 
-    let of_key = |error: Error| unusable(&files.key, describe(&error));
+    let of_key = |error: Error| unusable(key_file, describe(&error));
     let mut server = ServerConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&[&TLS13])
         .map_err(of_key)?
