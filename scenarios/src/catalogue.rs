@@ -58,6 +58,7 @@ pub fn catalogue() -> Vec<Arc<dyn Scenario>> {
         store::scenarios::outages::scenario(),
         coordination::scenarios::locks(),
         coordination::scenarios::fencing(),
+        coordination::scenarios::lock_loss(),
         coordination::scenarios::elections(),
         coordination::scenarios::counters(),
         coordination::scenarios::agreements(),

@@ -81,7 +81,9 @@ fn told(reason: ExitReason) -> String {
         ExitReason::Normal => "normal".to_owned(),
         ExitReason::Shutdown(None) => "shutdown".to_owned(),
         ExitReason::Shutdown(Some(detail)) => format!("shutdown: {detail}"),
-        ExitReason::Error(ErrorCause { message, causes }) => format!("{message} {causes:?}"),
+        ExitReason::Error(ErrorCause {
+            message, causes, ..
+        }) => format!("{message} {causes:?}"),
         ExitReason::Panic(text) => format!("panic: {text}"),
         ExitReason::Killed => "killed".to_owned(),
         ExitReason::NoProcess => "no process".to_owned(),

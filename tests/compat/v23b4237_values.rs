@@ -260,6 +260,7 @@ mod process {
         let ErrorCause {
             causes: _,
             message: _,
+            ..
         } = value;
     }
 

@@ -70,7 +70,7 @@ async fn schedule(context: Context) -> Result<(), Failure> {
         for worker in system.registry()?.names("workers")? {
             // The transaction is fenced: it fails once a later leader has a higher term.
             let job = Operation::put(
-                format!("jobs/{worker}/{}-{number}", leadership.term().0.0),
+                format!("jobs/{worker}/{}-{number}", leadership.term().get()),
                 "",
             );
             leadership.transact([job]).await?;

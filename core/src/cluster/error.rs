@@ -1,5 +1,6 @@
 //! Errors of messages, tasks and cluster children.
 
+use std::error::Error;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -21,19 +22,29 @@ pub(super) const WAITS_MAX: usize = 65_536;
 /// A rejected message does not affect the receiving process. A node without messaging, including
 /// one of an earlier release, does not respond, so the sender gets `NotDelivered(Unreachable)` at
 /// its timeout.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, strum_macros::Display)]
 #[non_exhaustive]
 pub enum RemoteError {
     /// The receiver has not received the request and never will. A retry is safe.
-    #[error("not delivered: {0}")]
+    #[strum(to_string = "not delivered: {0}")]
     NotDelivered(Rejection),
     /// The receiver may have handled the request, or may still handle it. Retry only if the
     /// request is idempotent.
-    #[error("the outcome is unknown: {0}")]
+    #[strum(to_string = "the outcome is unknown: {0}")]
     Unknown(Interruption),
     /// The request was delivered, but the receiver did not produce a result.
-    #[error("the receiver failed: {0}")]
+    #[strum(to_string = "the receiver failed: {0}")]
     Failed(ReceiverError),
+}
+
+impl Error for RemoteError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        // The message includes the text of every cause, but not the type of an outage.
+        let Self::Failed(ReceiverError::Exited(reason)) = self else {
+            return None;
+        };
+        reason.source()
+    }
 }
 
 /// The reason why a request was not delivered.

@@ -9,7 +9,7 @@ use super::protocol::{Change, Outcome, Response, quoted};
 use super::server::Connection;
 use crate::actor::{Edit, Replacement};
 use crate::cluster::{ChildError, ChildLocation, Restarted, StateReport};
-use crate::coordination::Overview;
+use crate::coordination::{GRACE_MAX, Overview};
 use crate::label::Label;
 use crate::runtime::Clock as _;
 use crate::status::QueuePlace;
@@ -385,23 +385,40 @@ impl Handler<'_> {
         Ok(effects)
     }
 
-    /// Revokes the holders' leases. Unlike deleting their queue entries, this makes the holders
-    /// detect the loss.
+    /// Ends the holders' sessions, and then revokes their leases. Unlike deleting their queue
+    /// entries, this makes the holders detect the loss.
     async fn end_sessions(&self, holders: &[QueuePlace]) -> Result<Outcome, Failure> {
         let sessions = holders.iter().map(session);
         let sessions = sessions.collect::<Result<BTreeSet<_>, _>>()?;
         let runtime = self.sources.node.runtime();
         let deadline = runtime.now() + self.timeout;
+        // A session ends when its key is deleted, but its locks stay taken until the revocation.
         for (ended, lease) in sessions.iter().enumerate() {
             let store = self.store()?.within(deadline.since(runtime.now()));
-            match store.revoke(*lease).await {
-                Ok(_) | Err(LeaseError::NotFound { .. }) => {}
+            let key = format!("{}/session/{:016x}", root(), lease.0);
+            match store.delete(KeyRange::key(key)).await {
+                Ok(_) => {}
                 // Once a session has ended, the store's error could wrongly imply that the command
                 // had no effect.
                 Err(error) if ended == 0 => return Err(error.into()),
                 Err(error) => {
                     let ended = count(ended, "session");
                     let message = format!("ended {ended}, then failed: {error}");
+                    return Err(FailureKind::Unknown.because(message));
+                }
+            }
+        }
+        // A node that receives the deletion stops its holders within this time.
+        runtime.sleep(GRACE_MAX).await;
+        for lease in &sessions {
+            let rest = (deadline + GRACE_MAX).since(runtime.now());
+            match self.store()?.within(rest).revoke(*lease).await {
+                Ok(_) | Err(LeaseError::NotFound { .. }) => {}
+                Err(error) => {
+                    let ended = count(sessions.len(), "session");
+                    let message = format!(
+                        "ended {ended}, but a lock may stay taken until its lease expires: {error}"
+                    );
                     return Err(FailureKind::Unknown.because(message));
                 }
             }

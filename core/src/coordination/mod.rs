@@ -3,8 +3,9 @@
 //!
 //! A [`Coordinator`] opens [`Session`]s. Locks, leaderships and barriers are held under a
 //! session, which is like an etcd lease or a ZooKeeper session, and are lost when it ends.
-//! Each grant has a [`FencingToken`]. A holder is notified of a loss before the next grant,
-//! unless the session was [revoked in the store](Session#lost-sessions).
+//! Each grant has a [`FencingToken`]. A process that keeps a lost lock or leadership is
+//! [stopped](LockGuard#lost-locks) before the next grant, unless the session was
+//! [revoked in the store](Session#lost-sessions).
 //!
 //! A waiting request keeps its place in the queue until its future completes or is dropped, as with
 //! tokio's `Mutex`. One that is no longer polled therefore blocks later ones, even after its timeout.
@@ -62,6 +63,8 @@ pub(crate) use overview::Selection;
 pub(crate) use overview::{EntryView, Overview, QueueView, SessionView};
 pub use permits::{LockKind, PermitRequest};
 pub use queue::ReleaseError;
+#[cfg(all(unix, feature = "control"))]
+pub(crate) use session::GRACE_MAX;
 pub use session::{CloseError, Session, SessionError, SessionOptions};
 
 /// The old name of [`DoubleBarrierGuard`].

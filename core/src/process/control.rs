@@ -3,13 +3,12 @@
 
 use std::any::Any;
 use std::collections::{BTreeMap, VecDeque};
-use std::convert::Infallible;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Poll, Waker};
 
-use super::names::Names;
+use super::outages::Outages;
 use super::reply::ReplySender;
 use super::signal::{MonitorRef, Signal};
 use crate::failure::InterruptFlag;
@@ -64,8 +63,8 @@ pub(super) struct UnreadExit {
 }
 
 /// A future that the task of a process polls beside its body, and that may kill the process. It is
-/// dropped with that task.
-pub(super) type Watchdog = BoxFuture<'static, Infallible>;
+/// dropped when it completes, or with that task.
+pub(super) type Watchdog = BoxFuture<'static, ()>;
 
 struct State {
     /// Whether the process was killed. This overrides `exit`, whichever came first.
@@ -75,10 +74,10 @@ struct State {
     traps_exits: bool,
     /// Whether an abnormal exit means that it has skipped its cleanup.
     must_finish: bool,
-    /// Whether it was requested to stop, other than for a lost name.
+    /// Whether it was requested to stop, other than for a lost name or lock.
     is_stop_requested: bool,
     /// Boxed, because few processes have one.
-    names: Option<Box<Names>>,
+    outages: Option<Box<Outages>>,
     signals: VecDeque<Signal>,
     /// The failures that are reported if the process exits without reading them.
     unread: BTreeMap<ProcessId, UnreadExit>,
@@ -87,8 +86,8 @@ struct State {
     // Separate from `task`, because a body may poll its signals with its own waker.
     receiver: Option<Waker>,
     task: Option<Waker>,
-    /// The watchdog, until the task has taken it.
-    watchdog: Option<Watchdog>,
+    /// The watchdogs that the task has yet to take.
+    watchdogs: Vec<Watchdog>,
 }
 
 pub(crate) struct Control {
@@ -110,13 +109,13 @@ impl Control {
                 traps_exits: trap,
                 must_finish: false,
                 is_stop_requested: false,
-                names: None,
+                outages: None,
                 signals: VecDeque::new(),
                 unread: BTreeMap::new(),
                 start,
                 receiver: None,
                 task: None,
-                watchdog: None,
+                watchdogs: Vec::new(),
             }),
             may_have_signal: AtomicBool::new(false),
             interrupted: Arc::new(AtomicBool::new(false)),
@@ -145,15 +144,15 @@ impl Control {
     }
 
     /// Returns the reason if the process must exit, and registers `waker` for changes. A kill
-    /// takes precedence over any other exit reason. Sets `watchdog` if it is `None`.
+    /// takes precedence over any other exit reason. Adds the new watchdogs to `watchdogs`.
     pub(super) fn pending_exit(
         &self,
         waker: &Waker,
-        watchdog: &mut Option<Watchdog>,
+        watchdogs: &mut Vec<Watchdog>,
     ) -> Option<ExitReason> {
         let mut state = self.state.lock();
-        if watchdog.is_none() {
-            *watchdog = state.watchdog.take();
+        if !state.watchdogs.is_empty() {
+            watchdogs.append(&mut state.watchdogs);
         }
         register_waker(&mut state.task, waker);
         if state.is_killed {
@@ -163,10 +162,10 @@ impl Control {
         }
     }
 
-    /// Sets the watchdog, unless the process has one. Returns the task to wake.
-    pub(super) fn set_watchdog(&self, watchdog: Watchdog) -> Option<Waker> {
+    /// Adds a watchdog. Returns the task to wake.
+    pub(super) fn add_watchdog(&self, watchdog: Watchdog) -> Option<Waker> {
         let mut state = self.state.lock();
-        state.watchdog.get_or_insert(watchdog);
+        state.watchdogs.push(watchdog);
         state.task.take()
     }
 
@@ -286,15 +285,16 @@ impl Control {
         self.state.lock().is_stop_requested = true;
     }
 
-    pub(super) fn with_names(&self, change: impl FnOnce(&mut Option<Box<Names>>)) {
-        change(&mut self.state.lock().names);
+    pub(super) fn with_outages(&self, change: impl FnOnce(&mut Option<Box<Outages>>)) {
+        change(&mut self.state.lock().outages);
     }
 
-    /// Returns the reason that replaces `reason`, if the exit is due to a name.
-    pub(super) fn name_exit(&self, reason: &ExitReason) -> Option<ExitReason> {
+    /// Returns the reason that replaces `reason`, if the exit is due to an outage.
+    pub(super) fn outage_exit(&self, reason: &ExitReason) -> Option<ExitReason> {
         let mut state = self.state.lock();
-        let names = state.names.take().filter(|_| !state.is_stop_requested)?;
-        names.exit_reason(reason)
+        let outages = state.outages.take().filter(|_| !state.is_stop_requested);
+        let outages = outages.map_or_else(Outages::default, |outages| *outages);
+        outages.exit_reason(reason)
     }
 
     pub(super) fn must_finish(&self) -> bool {

@@ -14,7 +14,7 @@
 //! | `table.rs` | the parents, links and monitors of all processes |
 //! | `control.rs` | the exit request and signal queue of one process |
 //! | `stop.rs` | the state of a node's stop, and what it has lost |
-//! | `names.rs` | the exit reason of a process that has lost a name |
+//! | `outages.rs` | the exit reason of a process that has lost a name or a lock |
 //! | `reply.rs` | a oneshot channel |
 //! | `current.rs`, `panic_location.rs` | the process being polled on this thread, and the location of its panic |
 
@@ -22,8 +22,8 @@ mod context;
 mod control;
 mod current;
 mod mailbox;
-mod names;
 mod node;
+mod outages;
 pub(crate) mod panic_location;
 pub(crate) mod reply;
 mod signal;
@@ -44,6 +44,7 @@ pub use mailbox::{
 pub(crate) use mailbox::{QueueStatus, Unhandled, Waiting};
 pub(crate) use node::ExitHook;
 pub use node::{Node, SpawnError};
+pub(crate) use outages::Held;
 pub use signal::{MonitorRef, Signal};
 pub(crate) use stop::{Completion, Extent, Loss, StopExtension, StopHook};
 pub(crate) use table::{Descendant, Link};

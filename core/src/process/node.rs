@@ -13,7 +13,7 @@ use std::time::Duration;
 use tracing::Instrument as _;
 
 use super::context::{Context, ProcessSpec};
-use super::control::{Control, Start};
+use super::control::{Control, Start, Watchdog};
 use super::current::current;
 use super::reply::{ReplyReceiver, ReplySender, reply};
 use super::signal::MonitorRef;
@@ -524,8 +524,8 @@ impl<R: Runtime> Node<R> {
             self.erased().lose(Concern::Process(process), Loss::PROCESS);
         }
         // This follows the account of losses, because such a process has completed its cleanup.
-        let name_exit = control.name_exit(reason);
-        let reason = name_exit.as_ref().unwrap_or(reason);
+        let outage_exit = control.outage_exit(reason);
+        let reason = outage_exit.as_ref().unwrap_or(reason);
         // Run the hooks before the exit is observable, and without the table lock, which a
         // hook's owner may acquire while holding its own lock.
         self.call_exit_hooks(process);
@@ -612,6 +612,18 @@ impl Drop for Unwatch {
 impl Node {
     pub(super) fn set_stopped(&self) {
         self.0.stopped.store(true, Ordering::Release);
+    }
+
+    /// Makes the task of a process poll `watchdog` before its body, which cannot prevent that. It is
+    /// dropped at once if the process has exited.
+    pub(crate) fn add_watchdog(&self, process: ProcessId, watchdog: Watchdog) {
+        let control = self
+            .table()
+            .entry(process)
+            .map(|entry| entry.control.clone());
+        if let Some(task) = control.and_then(|control| control.add_watchdog(watchdog)) {
+            task.wake();
+        }
     }
 
     /// Inserts a process into the table. Returns its context and whether it is a system

@@ -318,12 +318,8 @@ impl Node {
         let node = self.clone();
         let watchdog = Box::pin(async move {
             node.enforce(root, limit, pending::<()>()).await;
-            pending().await
         });
-        let control = self.table().entry(root).map(|entry| entry.control.clone());
-        if let Some(task) = control.and_then(|control| control.set_watchdog(watchdog)) {
-            task.wake();
-        }
+        self.add_watchdog(root, watchdog);
         self.exit(root, &ExitReason::SHUTDOWN);
     }
 

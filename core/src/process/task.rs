@@ -42,7 +42,7 @@ pub(super) struct ProcessTask {
     process: ProcessId,
     control: Arc<Control>,
     stage: Stage,
-    watchdog: Option<Watchdog>,
+    watchdogs: Vec<Watchdog>,
     /// The source location of the panic, if known.
     location: Option<Box<str>>,
 }
@@ -54,7 +54,7 @@ impl ProcessTask {
             process,
             control,
             stage: Stage::Running(body),
-            watchdog: None,
+            watchdogs: Vec::new(),
             location: None,
         }
     }
@@ -121,19 +121,18 @@ impl ProcessTask {
 /// Polls a body, unless an exit signal has terminated its process.
 fn poll_body(
     body: &mut Body,
-    watchdog: &mut Option<Watchdog>,
+    watchdogs: &mut Vec<Watchdog>,
     node: &Node,
     process: ProcessId,
     control: &Control,
     context: &mut Context<'_>,
 ) -> Poll<BodyEnd> {
-    let mut exit = control.pending_exit(context.waker(), watchdog);
-    if exit.is_none()
-        && let Some(future) = watchdog
-    {
-        let Poll::Pending = future.as_mut().poll(context);
-        // The watchdog may have killed the process, whose body must not be polled again.
-        exit = control.pending_exit(context.waker(), watchdog);
+    let mut exit = control.pending_exit(context.waker(), watchdogs);
+    if exit.is_none() && !watchdogs.is_empty() {
+        watchdogs.retain_mut(|watchdog| watchdog.as_mut().poll(context).is_pending());
+        // A watchdog may have killed the process, whose body must not be polled again. One that was
+        // added meanwhile has woken this task, and gets its first poll then.
+        exit = control.pending_exit(context.waker(), watchdogs);
     }
     if let Some(reason) = exit {
         return Poll::Ready(BodyEnd::Terminated(reason));
@@ -175,7 +174,7 @@ impl Future for ProcessTask {
             Stage::Running(body) => {
                 let polled = poll_body(
                     body,
-                    &mut this.watchdog,
+                    &mut this.watchdogs,
                     &this.node,
                     this.process,
                     &this.control,

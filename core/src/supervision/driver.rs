@@ -289,6 +289,10 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
                 }
             }
             Effect::Exit(reason, error) => {
+                if let Some(StartError::ChildFailed { reason, .. }) = &error {
+                    let node = self.context.node();
+                    node.record_failed_start(self.context.id(), reason);
+                }
                 if let (Some(slot), Some(error)) = (&self.error, error) {
                     *slot.lock() = Some(error);
                 }

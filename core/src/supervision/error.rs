@@ -296,10 +296,12 @@ impl ChildFailed {
         }
     }
 
-    /// Returns `true` if the child has lost a name, or cannot register one for now.
-    pub(super) fn is_name_outage(&self) -> bool {
-        matches!(self, Self::Ended { reason, .. } if reason.is_name_outage())
-            || matches!(self, Self::Start { reason, .. } if reason.is_name_outage_at_start())
+    /// Returns `true` if the child has lost a name or a lock, or cannot register a name for now.
+    pub(super) fn is_outage(&self) -> bool {
+        match self {
+            Self::Ended { reason, .. } | Self::Start { reason, .. } => reason.outage().is_some(),
+            Self::Stop { .. } | Self::StopTimedOut { .. } => false,
+        }
     }
 
     /// Returns `true` if the failure is reported even when the child is restarted. The

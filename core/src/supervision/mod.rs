@@ -60,17 +60,24 @@
 //! the cause of the failure, and does not count it. A cancelled request detects no outage, so use
 //! [`Store::within`](crate::store::Store::within) to set a shorter timeout.
 //!
-//! ## When a child loses its name
+//! ## When a child loses its name or lock
 //!
-//! A process that loses a registered name receives the exit signal `Shutdown` with a detail, and a
-//! warning names the process and the name. The exit of a child is then an error, so a transient
-//! child or an actor restarts too. The last cause of the error is one of these:
+//! A process that loses a registered name or a [lock](crate::coordination::LockGuard#lost-locks)
+//! receives the exit signal `Shutdown` with a detail, and a warning names the process and its loss.
+//! The exit of a child is then an error, so a transient child or an actor restarts too. The last
+//! cause of the error is one of these:
 //!
 //! - `the process has lost its name`: the signal has terminated the child, or the child has trapped
 //!   it and returned. A child that has registered the name again, or is also requested to stop,
 //!   keeps its own exit reason.
 //! - `the name is unavailable for now`: the child has returned the error of a registration, which
 //!   failed because the registry is unavailable or the holder is not a live process of this node.
+//! - `the process has lost its lock`: as for a lost name, or the child has returned the error of a
+//!   lost lock or leadership, unless the program had ended the session.
+//!
+//! The supervisor recognizes these errors by their type, also behind `?`, `Box<dyn Error>`, `anyhow`
+//! and the error of a call to a local actor. One that was converted to text, or received from
+//! another node, counts as usual.
 //!
 //! A static or dynamic supervisor with the default limit does not count these restarts. It delays
 //! them by 100 ms, doubling up to 5 s, or by the child's backoff if that is longer. The child
@@ -78,7 +85,7 @@
 //! the strategy restarts with it stay stopped during the delay.
 //!
 //! Panics, other errors and conflicts between two processes of one node count as usual. If you set
-//! a limit, the restarts for a lost name count too. However, a dynamic supervisor or a boot treats
+//! a limit, the restarts for these causes count too. However, a dynamic supervisor or a boot treats
 //! a limit that equals the default as not set. Cluster children follow the backoff of their type,
 //! and temporary children are not restarted.
 //!

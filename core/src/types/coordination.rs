@@ -21,6 +21,14 @@ use super::Revision;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct FencingToken(pub Revision);
 
+impl FencingToken {
+    /// Returns the token as a number, to send to the protected resource.
+    #[must_use]
+    pub const fn get(self) -> u64 {
+        self.0.0
+    }
+}
+
 impl fmt::Display for FencingToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "token {}", self.0.0)
@@ -92,6 +100,8 @@ pub enum LossCause {
     /// leadership.
     Removed,
 }
+
+impl std::error::Error for LossCause {}
 
 impl fmt::Display for LossCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

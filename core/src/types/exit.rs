@@ -2,9 +2,11 @@
 
 use std::error::Error;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 
 use serde::{Deserialize, Serialize};
 
+use super::outage::Outage;
 use crate::label::Label;
 
 /// The reason a process exited. The variants and their semantics follow Erlang/OTP.
@@ -48,6 +50,7 @@ impl ExitReason {
         Self::Error(ErrorCause {
             message: message.into(),
             causes: Vec::new(),
+            outage: None,
         })
     }
 
@@ -59,9 +62,29 @@ impl ExitReason {
             Self::Error(_) | Self::Panic(_) | Self::Killed | Self::NoProcess => true,
         }
     }
+
+    /// Returns the cause outside the process, if the exit has one.
+    pub(crate) fn outage(&self) -> Option<Outage> {
+        let Self::Error(error) = self else {
+            return None;
+        };
+        error.outage.filter(|outage| *outage != Outage::Refusal)
+    }
+
+    /// Returns `true` if the exit follows the signal for a lost name, lock or leadership.
+    pub(crate) fn is_holder_loss(&self) -> bool {
+        matches!(self.outage(), Some(Outage::NameLost | Outage::LockLost))
+    }
 }
 
-impl Error for ExitReason {}
+impl Error for ExitReason {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        let Self::Error(error) = self else {
+            return None;
+        };
+        Some(error.outage.as_ref()?)
+    }
+}
 
 impl fmt::Display for ExitReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -78,12 +101,16 @@ impl fmt::Display for ExitReason {
 }
 
 /// An error and its causes, stored as text so that they can be serialized.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Eq, Serialize, Deserialize)]
 pub struct ErrorCause {
     /// The error message.
     pub message: Label,
     /// The causes, nearest first. At most [`ErrorCause::DEPTH_MAX`].
     pub causes: Vec<Label>,
+    /// The typed cause, which only the supervisors of this node use. It is neither sent nor stored,
+    /// and takes no part in comparisons, so that a reason equals its decoded copy.
+    #[serde(skip)]
+    pub(crate) outage: Option<Outage>,
 }
 
 impl ErrorCause {
@@ -94,17 +121,46 @@ impl ErrorCause {
     #[must_use]
     pub fn new(error: &(dyn Error + 'static)) -> Self {
         let mut causes = Vec::new();
+        let mut outage = Outage::of(error);
         let mut next = error.source();
         while let Some(cause) = next
             && causes.len() < Self::DEPTH_MAX
         {
+            outage = outage.or_else(|| Outage::of(cause));
+            // An outage ends its chain, and its text is added when the exit is published.
+            if cause.is::<Outage>() {
+                break;
+            }
             causes.push(cause.to_string().into());
             next = cause.source();
         }
         Self {
             message: error.to_string().into(),
             causes,
+            outage,
         }
+    }
+}
+
+impl PartialEq for ErrorCause {
+    fn eq(&self, other: &Self) -> bool {
+        self.message == other.message && self.causes == other.causes
+    }
+}
+
+impl Hash for ErrorCause {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.message.hash(state);
+        self.causes.hash(state);
+    }
+}
+
+impl fmt::Debug for ErrorCause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ErrorCause")
+            .field("message", &self.message)
+            .field("causes", &self.causes)
+            .finish()
     }
 }
 

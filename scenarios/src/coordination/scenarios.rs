@@ -13,7 +13,8 @@ use steadfast_sim::{Plan, Scenario, ScenarioBuilder};
 use crate::common::{fault_profiles, generate_latency};
 use crate::coordination::calls::Preset;
 use crate::coordination::workload::{
-    COUNTERS, CounterImpl, FINAL_TIMEOUT, Primitive, builder, counters_available, use_counters,
+    COUNTERS, CounterImpl, FINAL_TIMEOUT, Primitive, builder, counters_available,
+    is_lock_available, use_counters, visit_critical_section,
 };
 
 /// Builds the `locks` scenario.
@@ -39,6 +40,25 @@ pub(crate) fn fencing() -> Arc<dyn Scenario> {
          tokens",
         Preset::FENCED,
     )
+}
+
+/// Builds the `lock_loss` scenario.
+pub(crate) fn lock_loss() -> Arc<dyn Scenario> {
+    builder(
+        "lock_loss",
+        "holders on three nodes ignore the loss of their lock or leadership; each is stopped \
+         before the next one enters",
+        fault_profiles::replicas_without_pauses,
+        visit_critical_section,
+        is_lock_available,
+    )
+    // No plan is short: a holder must outlast its session.
+    .plan(|plan| {
+        generate_latency(plan);
+        plan.episodes = fault_profiles::replicas_without_pauses(plan);
+    })
+    .single_threaded()
+    .build()
 }
 
 /// Builds the `elections` scenario.

@@ -1,20 +1,20 @@
 //! Processes that hold a lock or a leadership when it is lost, with default settings.
 
 use std::future::pending;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures_util::future::join3;
+use futures_util::future::{join, join3};
 use steadfast::actor::{self, Actor, ActorContext, ActorResult};
 use steadfast::coordination::{
-    Election, Leadership, LockGuard, MultiLock, Mutex, ReadWriteLock, Semaphore, Session,
-    WriteGuard,
+    Election, Leadership, LockGuard, LossCause, MultiLock, Mutex, ReadWriteLock, ReleaseError,
+    Semaphore, Session, SessionEnd, WriteGuard,
 };
-use steadfast::process::{ExitReason, ProcessId};
+use steadfast::process::{ExitReason, ProcessId, ProcessSpec};
 use steadfast::runtime::NodeId;
 use steadfast::supervision::{ChildSpec, Restart, Strategy, SupervisorSpec};
-use steadfast::{Context, System};
+use steadfast::{Context, System, SystemError};
 use steadfast_sim::{Test, TestError, World};
 
 use super::actors::is_reported;
@@ -342,4 +342,110 @@ fn exit_signal_for_a_lost_lock_does_not_count_towards_the_restart_limit() {
         assert!(section.entries.load(Relaxed) > 5);
         Ok(())
     });
+}
+
+#[test]
+fn guard_is_adopted_by_the_process_that_receives_it() {
+    with_session(|world, system, session| async move {
+        let receiver = Arc::new(OnceLock::new());
+        let (mutex, slot) = (Arc::new(Mutex::new(&session, NAME)), receiver.clone());
+        let sender = start(&system, "sender", move |context: Context| {
+            let (mutex, slot) = (mutex.clone(), slot.clone());
+            async move {
+                let mut lock = mutex.lock(LONG).await?;
+                let spec = ProcessSpec::new("receiver");
+                let process = context.node().start(spec, |_| async move {
+                    lock.adopt()?;
+                    pending::<ActorResult>().await
+                })?;
+                slot.get_or_init(|| process);
+                pending().await
+            }
+        })
+        .await?;
+        world.sleep(SECOND).await;
+        system.store()?.revoke(session.id()).await?;
+        world.sleep(SECOND * 2).await;
+        let receiver = *receiver.get().ok_or("the receiver has not started")?;
+        assert!(system.node().is_alive(sender) && !system.node().is_alive(receiver));
+        Ok(())
+    });
+}
+
+#[test]
+fn work_of_a_plain_task_is_cancelled_before_the_next_grant() {
+    let test = cluster(3).partition("n1", SECOND * 10..SECOND * 60);
+    test.run(|world| async move {
+        let (first, second) = (world.system(NodeId(1)).await, world.system(NodeId(2)).await);
+        let lock = first.lock("mutex", LONG).await?;
+        let election = Election::new(lock.session(), "leader");
+        let leadership = election.campaign("", LONG).await?;
+        let [locked, led] = [(); 2].map(|()| Arc::new(Section::default()));
+        start_holder(&second, "mutex", &locked).await?;
+        start_holder(&second, "leader", &led).await?;
+        assert_eq!(lock.while_held(async { 7 }).await, Ok(7));
+        let results = join(
+            lock.while_held(locked.occupy()),
+            leadership.while_leading(led.occupy()),
+        )
+        .await;
+        let cause = LossCause::Session(SessionEnd::Lapsed);
+        let lost = Err(ReleaseError::Lost { cause });
+        assert_eq!(results, (lost.clone(), lost.clone()));
+        assert_eq!(lock.while_held(locked.occupy()).await, lost);
+        world.sleep_until(SECOND * 50).await;
+        locked.assert_one_successor("the mutex");
+        led.assert_one_successor("the election");
+        Ok(())
+    });
+}
+
+/// Returns the error of work whose lock is revoked.
+async fn lose_lock(system: &System) -> Result<(), SystemError> {
+    let lock = system.lock(NAME, LONG).await?;
+    let store = system.store()?;
+    let work = async {
+        store.revoke(lock.session().id()).await.unwrap();
+        pending::<()>().await;
+    };
+    Ok(lock.while_held(work).await?)
+}
+
+struct Loser;
+
+impl Actor for Loser {
+    type Message = ();
+    type Reply = ();
+
+    async fn handle(&mut self, (): (), context: &mut ActorContext<Self>) -> ActorResult {
+        Ok(lose_lock(&context.system()?).await?)
+    }
+}
+
+#[test]
+fn error_of_a_lost_lock_is_exempt_from_the_restart_limit_until_it_becomes_text() {
+    for wrapper in ["box", "anyhow", "exit reason", "actor", "text"] {
+        cluster(1).run(move |world| async move {
+            let system = world.system(NodeId(1)).await;
+            let loser = system.spawn(|| Loser).await?;
+            let worker = ChildSpec::worker("loser", move |context: Context| {
+                let loser = loser.clone();
+                async move {
+                    if wrapper == "actor" {
+                        return Ok(loser.call(()).await?);
+                    }
+                    let error = lose_lock(&context.system()?).await.unwrap_err();
+                    ActorResult::<()>::Err(match wrapper {
+                        "box" => error.into(),
+                        "anyhow" => anyhow::Error::new(error).context("archiving").into(),
+                        "exit reason" => ExitReason::from(error).into(),
+                        _ => ExitReason::from(error).to_string().into(),
+                    })
+                }
+            });
+            let is_exempt = outlasts(&world, &system, worker).await?;
+            assert_eq!(is_exempt, wrapper != "text", "{wrapper}");
+            Ok(())
+        });
+    }
 }

@@ -97,9 +97,9 @@ impl Exit {
     /// Returns `true` if the store lacks a change that was meant to be stored. The changes of a
     /// handler that has failed are not, but those of one that was killed may have been acknowledged.
     fn has_unsaved_change(&self) -> bool {
-        // A lost name interrupts a handler, as a kill does.
+        // A lost name or lock interrupts a handler, as a kill does.
         let has_failed = matches!(self.reason, ExitReason::Error(_) | ExitReason::Panic(_))
-            && !self.reason.is_name_loss();
+            && !self.reason.is_holder_loss();
         let is_discarded = has_failed
             && matches!(
                 self.status.stage,
@@ -149,7 +149,7 @@ impl Exit {
                 (Termination::Stopped(Some(state)), None)
             }
             Some(Ending::Returned(Err(problem))) if is_stopped => lost(problem),
-            Some(Ending::Returned(_)) if reason.is_name_loss() => failed(reason),
+            Some(Ending::Returned(_)) if reason.is_holder_loss() => failed(reason),
             Some(Ending::Returned(_)) if kind.is_singleton => {
                 failed("a singleton must not return".into())
             }

@@ -20,11 +20,12 @@ pub enum ElectionError {
         election: Label,
     },
     /// The session is not, or is no longer, the leader. No effect; campaign again.
-    #[error("the session is not the leader of {election}{}", why(.cause.as_ref()))]
+    #[error("the session is not the leader of {election}")]
     NotLeader {
         /// The election.
         election: Label,
         /// The cause, if the leadership was lost.
+        #[source]
         cause: Option<LossCause>,
     },
     /// The session is already a candidate. No effect; retry after that campaign has
@@ -89,10 +90,6 @@ pub enum ElectionError {
         /// The store error.
         source: ReadError,
     },
-}
-
-fn why(cause: Option<&LossCause>) -> String {
-    cause.map_or_else(String::new, |cause| format!(": {cause}"))
 }
 
 impl ElectionError {

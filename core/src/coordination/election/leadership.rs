@@ -7,7 +7,7 @@ use super::error::ElectionError;
 use super::leader::LeaderRecord;
 use crate::coordination::permits::PermitRequest;
 use crate::coordination::queue::{Grant, ReleaseError, UpdateOutcome};
-use crate::coordination::session::{HoldEnd, Session};
+use crate::coordination::session::{HoldEnd, Session, Usage};
 use crate::event::{CoordinationEvent, ElectionEvent};
 use crate::label::Label;
 use crate::runtime::audit::Callee;
@@ -18,16 +18,17 @@ use crate::types::{FencingToken, LossCause};
 /// A guard for the leadership of an election. Cheap to clone; dropping the last clone
 /// resigns in the background.
 ///
-/// Leadership is lost if the session ends, even while this guard exists.
-/// [`lost`](Self::lost) and [`is_leading`](Self::is_leading) report the loss at least the
-/// session's [delay](crate::coordination::SessionOptions::delay) before the next leader is
-/// elected, provided that clock drift between leader and store is small and the session is
-/// not [revoked in the store](Session#lost-sessions). A leader that is paused or does not
-/// check will not notice, so pass the [`term`](Self::term) as a fencing token to every
-/// resource it writes to.
+/// Leadership is lost if the session ends, even while this guard exists. A process that keeps the
+/// guard is then stopped before the next leader is elected, exactly as for a
+/// [lost lock](crate::coordination::LockGuard#lost-locks). Each clone is a guard of its own, and
+/// [`transact`](Self::transact) and [`proclaim`](Self::proclaim) also count as checks for the loss.
+///
+/// A leader that is paused cannot be stopped in time, so pass the [`term`](Self::term) as a fencing
+/// token to every resource it writes to.
 #[derive(Clone)]
 #[must_use = "a leader leads as long as its leadership exists"]
 pub struct Leadership<R: Runtime = AnyRuntime> {
+    usage: Usage,
     state: Arc<LeadershipState>,
     // Dropped last: it may be the last handle that keeps the session open.
     session: Session<R>,
@@ -35,14 +36,18 @@ pub struct Leadership<R: Runtime = AnyRuntime> {
 
 impl<R: Runtime> Leadership<R> {
     pub(super) fn new(state: Arc<LeadershipState>, session: &Session<R>) -> Self {
-        let session = session.clone();
-        Self { state, session }
+        Self {
+            usage: state.grant.usage(),
+            state,
+            session: session.clone(),
+        }
     }
 
     /// Returns the term, which is higher than that of every earlier leader of this
     /// election.
     #[must_use]
     pub fn term(&self) -> FencingToken {
+        self.usage.record();
         self.state.grant.token()
     }
 
@@ -56,6 +61,7 @@ impl<R: Runtime> Leadership<R> {
     /// the store's responses, and the results of local candidates.
     #[must_use]
     pub fn is_leading(&self) -> bool {
+        self.usage.record_check();
         self.state.grant.is_held()
     }
 
@@ -66,13 +72,41 @@ impl<R: Runtime> Leadership<R> {
     ///
     /// This method is cancel safe.
     pub async fn lost(&self) -> LossCause {
+        self.usage.record_check();
         self.state.grant.lost().await
+    }
+
+    /// Runs `work`, and cancels it as soon as the leadership is lost or resigned. It is never polled
+    /// after that. The session remains the leader when `work` completes.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ReleaseError::Lost`] or [`ReleaseError::NotHeld`] if the session was not the leader
+    /// until `work` had completed. The calling process then gets no exit signal for this guard.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future drops `work`, and keeps the leadership.
+    pub async fn while_leading<F: Future>(&self, work: F) -> Result<F::Output, ReleaseError> {
+        self.state.grant.while_held(&self.usage, work).await
+    }
+
+    /// Makes the calling process the only holder of this guard. Other clones keep their holders. See
+    /// [`LockGuard::adopt`](crate::coordination::LockGuard::adopt).
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ReleaseError`] if the session is no longer the leader.
+    pub fn adopt(&mut self) -> Result<(), ReleaseError> {
+        self.usage.adopt();
+        self.state.grant.check()
     }
 
     /// Returns the record that [`Election::resume`](super::Election::resume) needs to
     /// resume the leadership after a restart.
     #[must_use]
     pub fn record(&self) -> Option<LeaderRecord> {
+        self.usage.record();
         self.state.record()
     }
 
@@ -87,6 +121,7 @@ impl<R: Runtime> Leadership<R> {
     ///
     /// If the future is dropped, the value may or may not change.
     pub async fn proclaim(&self, value: impl Into<Value>) -> Result<(), ElectionError> {
+        self.usage.record_check();
         self.state.proclaim(value.into()).await
     }
 
@@ -105,6 +140,7 @@ impl<R: Runtime> Leadership<R> {
         &self,
         operations: impl IntoIterator<Item = Operation>,
     ) -> Result<Transacted, ElectionError> {
+        self.usage.record_check();
         self.state.transact(operations.into_iter().collect()).await
     }
 
@@ -121,6 +157,7 @@ impl<R: Runtime> Leadership<R> {
     ///
     /// Dropping the future resigns in the background.
     pub async fn resign(&self) -> Result<(), ReleaseError> {
+        self.usage.release();
         self.state.grant.release().await
     }
 }
@@ -129,8 +166,8 @@ impl<R: Runtime> fmt::Debug for Leadership<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Leadership")
             .field("election", &self.state.election)
-            .field("term", &self.term())
-            .field("leading", &self.is_leading())
+            .field("term", &self.state.grant.token())
+            .field("leading", &self.state.grant.is_held())
             .finish_non_exhaustive()
     }
 }

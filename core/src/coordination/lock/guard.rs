@@ -5,7 +5,7 @@ use std::fmt;
 use super::acquire::{Wait, acquire};
 use super::error::LockError;
 use crate::coordination::queue::{Grant, ReleaseError};
-use crate::coordination::session::Session;
+use crate::coordination::session::{Session, Usage};
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, Runtime};
 use crate::types::{FencingToken, LockKind, LossCause};
@@ -13,15 +13,35 @@ use crate::types::{FencingToken, LockKind, LossCause};
 /// A guard for a lock of any kind. Dropping it releases the lock in the background, so the
 /// next waiter may wait slightly longer than after [`release`](Self::release).
 ///
-/// A lock is lost if its session ends, even while the guard exists. [`lost`](Self::lost)
-/// and [`is_held`](Self::is_held) report the loss at least the session's
-/// [delay](crate::coordination::SessionOptions::delay) before the next holder acquires the lock, provided
-/// that clock drift between holder and store is small and the session is not [revoked in
-/// the store](Session#lost-sessions). Time during which the machine is suspended
-/// [counts](crate::runtime::Clock::now). A holder that is paused or does not check will not
-/// notice, so pass the [`token`](Self::token) to the protected resource.
+/// # Lost locks
+///
+/// A lock is lost if its session ends, even while the guard exists. The next holder acquires it only
+/// after the session's [delay](crate::coordination::SessionOptions::delay), 1 s by default. Within
+/// that time, each process that still holds the guard is stopped:
+///
+/// | Time after the loss | Event |
+/// |---|---|
+/// | none | [`lost`](Self::lost) and [`is_held`](Self::is_held) report the loss, and [`while_held`](Self::while_held) cancels its work. If none of them was ever called, the process receives the exit signal `Shutdown`. |
+/// | half of the delay | Otherwise, it receives that signal now. |
+/// | three quarters of the delay | A process that traps exits, such as a local actor, is killed. |
+///
+/// Dropping or releasing the guard cancels the remaining steps. A warning reports each step, and the
+/// supervisor [restarts the process](crate::supervision#when-a-child-loses-its-name-or-lock). If the
+/// session is closed or revoked, or the lock's key is deleted, at most 1 s of the delay applies.
+///
+/// The holders of a guard are the process that has acquired it and every process of the same node
+/// that has called one of its methods. After moving a guard to another process, call
+/// [`adopt`](Self::adopt) there. A task that is not a process, such as `main` or one of
+/// `tokio::spawn`, cannot receive a signal, and must use [`while_held`](Self::while_held).
+///
+/// All of this assumes that the session is not [revoked in the store](Session#lost-sessions), and
+/// that the rest of the delay covers the drift between the clocks of the holder and the store. With
+/// the defaults, the three steps tolerate 9%, 4% and 2%. Time during which the machine is suspended
+/// [counts](crate::runtime::Clock::now). A holder that is paused or blocks its thread cannot be
+/// stopped in time, so pass the [`token`](Self::token) to the protected resource.
 #[must_use = "a lock is held as long as its guard exists"]
 pub struct LockGuard<R: Runtime = AnyRuntime> {
+    usage: Usage,
     grant: Grant,
     // Dropped last: it may be the last handle that keeps the session open.
     session: Session<R>,
@@ -36,11 +56,15 @@ impl<R: Runtime> LockGuard<R> {
         wait: Wait,
     ) -> Result<Self, LockError> {
         let grant = acquire(session.state(), recipe, names, kind, wait).await?;
-        let session = session.clone();
-        Ok(Self { grant, session })
+        Ok(Self {
+            usage: grant.usage(),
+            grant,
+            session: session.clone(),
+        })
     }
 
-    pub(super) const fn grant(&self) -> &Grant {
+    pub(super) fn grant(&self) -> &Grant {
+        self.usage.record();
         &self.grant
     }
 
@@ -48,7 +72,7 @@ impl<R: Runtime> LockGuard<R> {
     /// lock.
     #[must_use]
     pub fn token(&self) -> FencingToken {
-        self.grant.token()
+        self.grant().token()
     }
 
     /// Returns the session that holds the lock.
@@ -61,6 +85,7 @@ impl<R: Runtime> LockGuard<R> {
     /// responses, and grants to other local sessions.
     #[must_use]
     pub fn is_held(&self) -> bool {
+        self.usage.record_check();
         self.grant.is_held()
     }
 
@@ -71,7 +96,56 @@ impl<R: Runtime> LockGuard<R> {
     ///
     /// This method is cancel safe.
     pub async fn lost(&self) -> LossCause {
+        self.usage.record_check();
         self.grant.lost().await
+    }
+
+    /// Runs `work`, and cancels it as soon as the lock is lost or released. It is never polled after
+    /// that. The lock remains held when `work` completes.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ReleaseError::Lost`] or [`ReleaseError::NotHeld`] if the lock was not held until
+    /// `work` had completed. The calling process then gets no exit signal for this guard.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future drops `work`, and leaves the lock held.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// use steadfast::{System, SystemError};
+    ///
+    /// #[tokio::main]
+    /// async fn main() -> Result<(), SystemError> {
+    ///     let system = System::builder().store().start().await?;
+    ///
+    ///     let lock = system.lock("archive", Duration::from_secs(60)).await?;
+    ///     lock.while_held(async {
+    ///         println!("archiving with token {}", lock.token().get());
+    ///     })
+    ///     .await?;
+    ///     lock.release().await?;
+    ///
+    ///     system.stop().await
+    /// }
+    /// ```
+    pub async fn while_held<F: Future>(&self, work: F) -> Result<F::Output, ReleaseError> {
+        self.grant.while_held(&self.usage, work).await
+    }
+
+    /// Makes the calling process the only holder of this guard, so that the process that has passed
+    /// it on gets no [exit signal](Self#lost-locks) for it. Outside a process, none remains.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ReleaseError::Lost`] or [`ReleaseError::NotHeld`] if the lock is no longer held.
+    pub fn adopt(&mut self) -> Result<(), ReleaseError> {
+        self.usage.adopt();
+        self.grant.check()
     }
 
     /// Waits until revocation of the lock is requested. The request is advisory.
@@ -80,7 +154,7 @@ impl<R: Runtime> LockGuard<R> {
     ///
     /// This method is cancel safe.
     pub async fn revocation_requested(&self) {
-        self.grant.revocation_requested().await;
+        self.grant().revocation_requested().await;
     }
 
     /// Releases the lock and waits for the store's acknowledgement, up to its operation
@@ -96,6 +170,7 @@ impl<R: Runtime> LockGuard<R> {
     ///
     /// Dropping the future releases the lock in the background.
     pub async fn release(&self) -> Result<(), ReleaseError> {
+        self.usage.release();
         self.grant.release().await
     }
 }
@@ -103,8 +178,8 @@ impl<R: Runtime> LockGuard<R> {
 impl<R: Runtime> fmt::Debug for LockGuard<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("LockGuard")
-            .field("token", &self.token())
-            .field("held", &self.is_held())
+            .field("token", &self.grant.token())
+            .field("held", &self.grant.is_held())
             .finish_non_exhaustive()
     }
 }

@@ -154,6 +154,15 @@ impl<R: Runtime> WriteGuard<R> {
         self.0.grant().downgrade().await?;
         Ok(self.0)
     }
+
+    /// Makes the calling process the only holder of this guard. See [`LockGuard::adopt`].
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ReleaseError`] if the lock is no longer held.
+    pub fn adopt(&mut self) -> Result<(), ReleaseError> {
+        self.0.adopt()
+    }
 }
 
 impl<R: Runtime> Deref for WriteGuard<R> {

@@ -48,9 +48,10 @@ pub enum ReleaseError {
     NotHeld,
     /// It had been lost and may have another holder. Work done since the loss was not
     /// protected. A retry returns the same error.
-    #[error("lost before it was released: {cause}")]
+    #[error("lost before it was released")]
     Lost {
         /// The cause of the loss.
+        #[source]
         cause: LossCause,
     },
     /// The session ended before the store acknowledged the release. Others can acquire it

@@ -1,6 +1,7 @@
 //! A granted request: held until it is released or lost.
 
-use std::pin::Pin;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
@@ -11,7 +12,9 @@ use crate::coordination::keyspace::EntryKeys;
 use crate::coordination::permits::PermitRequest;
 use crate::coordination::resource::Resource;
 use crate::coordination::retry::IdempotentRetry;
-use crate::coordination::session::{Hold, HoldEnd, SessionState, Slot, WithdrawOnDrop, Withdrawal};
+use crate::coordination::session::{
+    Hold, HoldEnd, SessionState, Slot, Usage, WithdrawOnDrop, Withdrawal,
+};
 use crate::runtime::{BoxFuture, Clock as _, Observer as _, Timestamp, timeout};
 use crate::store::{
     Change, Compare, Entry, Key, KeyRange, Operand, Operation, Read, Relation, Revision,
@@ -56,6 +59,11 @@ impl Grant {
 
     pub(crate) const fn session(&self) -> &Arc<SessionState> {
         &self.session
+    }
+
+    /// Returns the record of the processes that use a new guard.
+    pub(crate) fn usage(&self) -> Usage {
+        Usage::new(&self.session.client().node, &self.hold.holders)
     }
 
     pub(crate) fn entries(&self) -> &[EntryKeys] {
@@ -105,15 +113,54 @@ impl Grant {
     /// Waits until the hold is lost. Never completes if it is released.
     pub(crate) fn lost(&self) -> BoxFuture<'_, LossCause> {
         Box::pin(async {
-            let removed = async {
-                self.removed().await;
-                self.mark_lost()
-            };
-            match first(self.hold.ended.wait(), removed).await {
+            match self.wait_for_end().await {
                 HoldEnd::Lost(cause) => cause,
                 HoldEnd::Released => std::future::pending().await,
             }
         })
+    }
+
+    /// Waits until the hold is released or lost.
+    fn wait_for_end(&self) -> BoxFuture<'_, HoldEnd> {
+        let removed = async {
+            self.removed().await;
+            self.mark_lost()
+        };
+        Box::pin(first(self.hold.ended.wait(), removed))
+    }
+
+    /// Returns an error if the hold has ended.
+    pub(crate) fn check(&self) -> Result<(), ReleaseError> {
+        self.ended().map_or(Ok(()), |end| Err(end.into()))
+    }
+
+    /// Polls `work` for as long as the hold lasts, on behalf of a guard.
+    pub(crate) async fn while_held<F: Future>(
+        &self,
+        usage: &Usage,
+        work: F,
+    ) -> Result<F::Output, ReleaseError> {
+        usage.record_check();
+        let result = {
+            let mut work = pin!(work);
+            let mut ended = self.wait_for_end();
+            poll_fn(|task| {
+                // This reads the clock: after a pause, the session's timer may not have fired yet.
+                if self.is_held()
+                    && let Poll::Ready(output) = work.as_mut().poll(task)
+                {
+                    // The pause may also have begun during the poll.
+                    return Poll::Ready(self.check().map(|()| output));
+                }
+                ended.as_mut().poll(task).map(|end| Err(end.into()))
+            })
+            .await
+        };
+        if result.is_err() {
+            // The work has been dropped, so the caller has left the critical section.
+            usage.leave();
+        }
+        result
     }
 
     /// Waits until an entry is deleted or moves to another session.
@@ -386,7 +433,7 @@ impl Drop for Grant {
 /// Waits for the first future to complete. Never completes if there are none.
 async fn any<F: Future<Output = ()>>(all: Vec<F>) {
     let mut all: Vec<Pin<Box<F>>> = all.into_iter().map(Box::pin).collect();
-    std::future::poll_fn(|context| {
+    poll_fn(|context| {
         let done = all
             .iter_mut()
             .any(|one| one.as_mut().poll(context).is_ready());

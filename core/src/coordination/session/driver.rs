@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use super::coordinator_state::CoordinatorState;
 use super::error::SessionError;
+use super::expulsion::grace_period;
 use super::handle::{Session, SessionOptions};
+use super::hold::Hold;
 use super::state::{CloseRequest, SessionState};
 use crate::event::{CoordinationEvent, SessionEvent};
 use crate::process::{Context, ExitReason, Signal};
@@ -17,7 +19,7 @@ use crate::store::{
     KeepAlive, LeaseError, Operation, Reserve, TransactError, Transaction, Unknown, Value,
 };
 use crate::sync::{Either, Mutex, either, first};
-use crate::types::SessionEnd;
+use crate::types::{LossCause, SessionEnd};
 
 /// The slot in which the process stores the opened session or the error.
 pub(crate) type OpenResult = Arc<Mutex<Option<Result<Session, SessionError>>>>;
@@ -61,9 +63,10 @@ pub(crate) async fn run_session(
     let ended = renew(&context, &session, keep_alive).await;
     let stopping = || Evidence::Work(WorkEvidence::Stopping(context.id()));
     context.runtime().attest(stopping);
-    // The holders are notified before the lease is revoked, which grants the next waiter.
-    session.end(ended.end);
+    // The holders are stopped before the lease is revoked, which grants the next waiter.
+    let holds = session.end_with_holds(ended.end);
     if ended.end == SessionEnd::Closed {
+        await_holders(&session, &holds).await;
         let removed = revoke(&context, &session, &ended).await;
         session.removed.set(removed);
     }
@@ -111,7 +114,7 @@ async fn open(
     let session = SessionState::new(
         coordinator.clone(),
         lease,
-        delay,
+        options,
         (key.into(), owner),
         revision,
     );
@@ -193,6 +196,18 @@ async fn renew(
             deadline,
         };
     }
+}
+
+/// Waits until no process holds a guard of `holds`, which the close of the session has lost.
+async fn await_holders(session: &SessionState, holds: &[Arc<Hold>]) {
+    let released = async {
+        for hold in holds.iter().filter(|hold| session.stops_holders_of(hold)) {
+            hold.holders.released().await;
+        }
+    };
+    // Even a kill cannot stop a process that blocks its thread.
+    let grace = grace_period(session.delay(), LossCause::Session(SessionEnd::Closed));
+    first(released, async { session.runtime().sleep(grace).await }).await;
 }
 
 /// The longest time for which a stopping session tries to revoke its lease. Without a quorum every

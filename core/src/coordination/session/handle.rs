@@ -28,9 +28,9 @@ impl Drop for CloseOnDrop {
 /// leaderships and barriers are held under a session. Cheap to clone.
 ///
 /// Locks provide mutual exclusion between sessions, not between tasks that share one. When
-/// a session ends, everything held under it is lost; holders are notified before the next
-/// waiter is granted. The session is closed when its last handle, including guards, is
-/// dropped.
+/// a session ends, everything held under it is lost; holders are notified or
+/// [stopped](crate::coordination::LockGuard#lost-locks) before the next waiter is granted. The
+/// session is closed when its last handle, including guards, is dropped.
 ///
 /// # Lost sessions
 ///
@@ -47,7 +47,8 @@ impl Drop for CloseOnDrop {
 /// [`FencingToken`](crate::coordination::FencingToken) distinguishes them.
 ///
 /// Deleting the key of a single lock, leadership or barrier revokes only that one. On
-/// another node, only the guard's `lost` method detects this.
+/// another node, this is detected only by the guard's `lost` and `while_held` methods, and by its
+/// requests to the store.
 ///
 /// # Examples
 ///
@@ -144,6 +145,10 @@ impl<R: Runtime> Session<R> {
     /// store's acknowledgement, at most until the lease expires. Further calls wait for the
     /// same acknowledgement.
     ///
+    /// The calling process gives up its locks and leaderships, and gets no exit signal. Other
+    /// processes that hold one are [stopped](crate::coordination::LockGuard#lost-locks) before the
+    /// next waiter is granted, which can take up to 1 s.
+    ///
     /// # Errors
     ///
     /// Returns [`CloseError`] if the store does not acknowledge in time. The session has
@@ -157,9 +162,10 @@ impl<R: Runtime> Session<R> {
     }
 
     /// Ends the session without revoking its lease. Everything held under it is lost, but
-    /// remains unavailable to others until the lease expires.
+    /// remains unavailable to others until the lease expires. As with [`close`](Self::close), only
+    /// other processes get an exit signal.
     pub fn orphan(&self) {
-        self.state().close_request.set(CloseRequest::Orphan);
+        self.state().request_end(CloseRequest::Orphan);
     }
 }
 
@@ -191,6 +197,8 @@ pub struct SessionOptions {
     pub ttl: Duration,
     /// The additional time for which the store keeps the lease. At most `ttl`.
     pub delay: Duration,
+    /// See [`allow_lost_holders`](Self::allow_lost_holders).
+    pub(crate) allows_lost_holders: bool,
     /// Whether the session is the library's own. It can be opened in a full store and beyond the
     /// limit on sessions, and has separate permits for its requests.
     pub(crate) uses_reserve: bool,
@@ -201,6 +209,7 @@ impl Default for SessionOptions {
         Self {
             ttl: Duration::from_secs(10),
             delay: Duration::from_secs(1),
+            allows_lost_holders: false,
             uses_reserve: false,
         }
     }
@@ -214,6 +223,7 @@ impl SessionOptions {
         Self {
             ttl,
             delay,
+            allows_lost_holders: false,
             uses_reserve: false,
         }
     }
@@ -223,6 +233,15 @@ impl SessionOptions {
     #[must_use]
     pub const fn delay(mut self, delay: Duration) -> Self {
         self.delay = delay;
+        self
+    }
+
+    /// Lets processes keep running after they have lost a lock or leadership of this session,
+    /// without an [exit signal](crate::coordination::LockGuard#lost-locks). **Two processes can then
+    /// be in a critical section**, so every protected resource must check fencing tokens.
+    #[must_use]
+    pub const fn allow_lost_holders(mut self) -> Self {
+        self.allows_lost_holders = true;
         self
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tracing::Span;
 
 use super::claims::Claim;
+use super::holders::Holders;
 use crate::coordination::resource::Resource;
 use crate::runtime::Timestamp;
 use crate::store::LeaseId;
@@ -31,6 +32,7 @@ pub(crate) struct Hold {
     since: Timestamp,
     span: Mutex<Span>,
     pub(crate) ended: Latch<HoldEnd>,
+    pub(crate) holders: Arc<Holders>,
 }
 
 impl Hold {
@@ -49,6 +51,7 @@ impl Hold {
             since,
             span: Mutex::new(Span::none()),
             ended: Latch::default(),
+            holders: Arc::default(),
         }
     }
 

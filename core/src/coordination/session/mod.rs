@@ -7,6 +7,7 @@
 //! | `driver.rs` | the process that opens, renews and closes a session |
 //! | `state.rs` | the state of one session: termination, holds, fencing of delayed requests |
 //! | `hold.rs` | a lock, leadership or barrier held under a session |
+//! | `holders.rs`, `expulsion.rs` | the processes that hold one, and their exit when it is lost |
 //! | `claims.rs` | the names that a session holds or waits for |
 //! | `coordinator_state.rs` | the state shared by the sessions of a coordinator |
 //! | `held_entries.rs` | the queue entries that those sessions hold |
@@ -16,9 +17,11 @@ mod claims;
 mod coordinator_state;
 mod driver;
 mod error;
+mod expulsion;
 mod handle;
 mod held_entries;
 mod hold;
+mod holders;
 mod state;
 mod withdrawal;
 
@@ -26,8 +29,11 @@ pub(super) use claims::{AlreadyClaimed, Claim};
 pub(super) use coordinator_state::{CoordinatorState, Sessions};
 pub(super) use driver::{OpenResult, run_session};
 pub use error::{CloseError, SessionError};
+#[cfg(all(unix, feature = "control"))]
+pub(crate) use expulsion::GRACE_MAX;
 pub use handle::{Session, SessionOptions};
 pub(super) use held_entries::HeldEntries;
 pub(super) use hold::{Hold, HoldEnd};
+pub(super) use holders::Usage;
 pub(super) use state::SessionState;
 pub(super) use withdrawal::{Slot, WithdrawOnDrop, Withdrawal, Withdrawals, run_withdrawals};

@@ -10,13 +10,17 @@ use std::time::Duration;
 use super::claims::Claims;
 use super::coordinator_state::CoordinatorState;
 use super::error::CloseError;
+use super::expulsion::expel_holders;
+use super::handle::SessionOptions;
 use super::hold::{Hold, HoldEnd};
 use super::withdrawal::Withdrawals;
 use crate::coordination::client::StoreClient;
 use crate::coordination::keyspace::Keyspace;
+use crate::coordination::resource::Resource;
 use crate::coordination::retry::Backoff;
 use crate::event::{CoordinationEvent, SessionEvent};
 use crate::label::Label;
+use crate::process::Held;
 use crate::runtime::audit::{CoordinationEvidence, Evidence, Namespace};
 use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Timestamp};
 use crate::store::{
@@ -45,6 +49,7 @@ pub(crate) struct SessionState {
     store_id: Option<u128>,
     lease: LeaseHandle,
     delay: Duration,
+    allows_lost_holders: bool,
     /// The key whose revision every request of the session compares. Rewriting it makes all
     /// earlier requests fail.
     fence: Key,
@@ -64,7 +69,7 @@ impl SessionState {
     pub(super) fn new(
         coordinator: Arc<CoordinatorState>,
         lease: LeaseHandle,
-        delay: Duration,
+        options: SessionOptions,
         (fence, owner): (Key, Value),
         fence_revision: Revision,
     ) -> Self {
@@ -72,7 +77,8 @@ impl SessionState {
             store_id: coordinator.client.coordination_store.audited_id(),
             coordinator,
             lease,
-            delay,
+            delay: options.delay,
+            allows_lost_holders: options.allows_lost_holders,
             fence,
             owner,
             fence_revision: AtomicU64::new(fence_revision.0),
@@ -189,10 +195,22 @@ impl SessionState {
     /// Ends the session and waits for the store's acknowledgement.
     pub(super) fn close(&self) -> BoxFuture<'_, Result<(), CloseError>> {
         Box::pin(async {
-            self.close_request.set(CloseRequest::Close);
+            self.request_end(CloseRequest::Close);
             let removed = self.removed.wait().await;
             removed.map_err(CloseError::Unconfirmed)
         })
+    }
+
+    /// Requests the end of the session, by which the calling process gives up all that it holds
+    /// under it.
+    pub(super) fn request_end(&self, request: CloseRequest) {
+        if let Some(caller) = self.client().node.current_process() {
+            let holds = Vec::from_iter(self.holds.lock().values().cloned());
+            for hold in holds {
+                hold.holders.remove(caller);
+            }
+        }
+        self.close_request.set(request);
     }
 
     /// Records that the lease no longer exists in the store. Returns the reason why the
@@ -205,10 +223,15 @@ impl SessionState {
     /// Ends the session, unless it has already ended. Its holds are reported as lost before
     /// any task is notified.
     pub(crate) fn end(&self, end: SessionEnd) {
+        self.end_with_holds(end);
+    }
+
+    /// Like [`end`](Self::end), and returns the holds that are lost by this call.
+    pub(super) fn end_with_holds(&self, end: SessionEnd) -> Vec<Arc<Hold>> {
         let holds = {
             let mut holds = self.holds.lock();
             if self.ended.get().is_some() {
-                return;
+                return Vec::new();
             }
             // No hold can be added from here on: `hold` checks under the same lock.
             let held = std::mem::take(&mut *holds);
@@ -217,9 +240,25 @@ impl SessionState {
             held
         };
         let cause = LossCause::Session(end);
-        for hold in holds.into_values() {
-            hold.end(HoldEnd::Lost(cause));
+        for hold in holds.values() {
+            self.notify_holders(hold, HoldEnd::Lost(cause));
         }
+        holds.into_values().collect()
+    }
+
+    /// Publishes the end of a hold. After a loss, the processes that keep its guard are stopped.
+    fn notify_holders(&self, hold: &Hold, end: HoldEnd) {
+        if let HoldEnd::Lost(cause) = end
+            && self.stops_holders_of(hold)
+        {
+            expel_holders(&self.client().node, hold, cause, self.delay);
+        }
+        hold.end(end);
+    }
+
+    /// Returns `true` if the holders of `hold` must not outlast it.
+    pub(super) fn stops_holders_of(&self, hold: &Hold) -> bool {
+        !self.allows_lost_holders && !matches!(*hold.resource(), Resource::Barrier(_))
     }
 
     fn emit_end(&self, held: &BTreeMap<u64, Arc<Hold>>, end: SessionEnd) {
@@ -245,6 +284,13 @@ impl SessionState {
         // A grant that arrives after the deadline is void, because the next waiter may already hold
         // it.
         self.check()?;
+        let node = &self.client().node;
+        if let Some(process) = node.current_process()
+            && self.stops_holders_of(&hold)
+        {
+            hold.holders.add_acquirer(process);
+            node.record_gain(process, &Held::Lock(hold.resource().name()));
+        }
         let mut holds = self.holds.lock();
         if let Some(end) = self.ended.get() {
             return Err(end);
@@ -275,7 +321,7 @@ impl SessionState {
             HoldEnd::Lost(cause) => resource.lost(session, token, held, cause),
         });
         drop(holds);
-        hold.end(end);
+        self.notify_holders(hold, end);
         Ok(())
     }
 

@@ -1,20 +1,22 @@
 //! The closed set of errors shared by the facade and all backends.
 
+use std::error::Error;
 use std::time::Duration;
 
 use super::key::{Key, Keys};
 use super::metadata::Metadata;
 use crate::label::Label;
 use crate::process::{ProcessId, impl_into_exit_reason};
+use crate::types::Outage;
 
 /// An error from a registry operation.
 ///
 /// All backends return only these errors, which the conformance suite verifies. The operation had
 /// no effect, unless it [may have happened](Self::may_have_happened).
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, strum_macros::Display)]
 pub enum RegistryError {
     /// Another process holds the name. Retryable once the name is released.
-    #[error("{key} is held by {holder}")]
+    #[strum(to_string = "{key} is held by {holder}")]
     AlreadyRegistered {
         /// The name.
         key: Key,
@@ -22,13 +24,13 @@ pub enum RegistryError {
         holder: ProcessId,
     },
     /// The name is not registered. Retryable once it is.
-    #[error("{key} is not registered")]
+    #[strum(to_string = "{key} is not registered")]
     NotRegistered {
         /// The name.
         key: Key,
     },
     /// The process is not a member of the group. Retryable once it has joined.
-    #[error("{process} is not a member of {key}")]
+    #[strum(to_string = "{process} is not a member of {key}")]
     NotJoined {
         /// The group.
         key: Key,
@@ -36,20 +38,20 @@ pub enum RegistryError {
         process: ProcessId,
     },
     /// The process has exited or is exiting. Not retryable.
-    #[error("{process} has exited or is exiting")]
+    #[strum(to_string = "{process} has exited or is exiting")]
     NoProcess {
         /// The process.
         process: ProcessId,
     },
     /// The process is on another node. Only that node can register it or access its handle,
     /// so retry there.
-    #[error("{process} is not on this node")]
+    #[strum(to_string = "{process} is not on this node")]
     NotLocal {
         /// The process.
         process: ProcessId,
     },
     /// In owner-only mode, the caller is not the holder. Not retryable.
-    #[error("{key} belongs to {holder}, not to {asked_by}")]
+    #[strum(to_string = "{key} belongs to {holder}, not to {asked_by}")]
     NotOwner {
         /// The name.
         key: Key,
@@ -60,7 +62,7 @@ pub enum RegistryError {
     },
     /// The metadata or the holder differs from what the caller expected. Read the entry
     /// again before retrying.
-    #[error("{key} has changed: its metadata is {actual}")]
+    #[strum(to_string = "{key} has changed: its metadata is {actual}")]
     Changed {
         /// The name.
         key: Key,
@@ -68,13 +70,13 @@ pub enum RegistryError {
         actual: Metadata,
     },
     /// The scope does not exist. Retryable once it is opened.
-    #[error("there is no scope {scope:?}")]
+    #[strum(to_string = "there is no scope {scope:?}")]
     UnknownScope {
         /// The scope.
         scope: Label,
     },
     /// The scope already exists with the other key kind. Not retryable.
-    #[error("scope {scope:?} exists with {keys} keys")]
+    #[strum(to_string = "scope {scope:?} exists with {keys} keys")]
     ScopeExists {
         /// The scope.
         scope: Label,
@@ -82,7 +84,7 @@ pub enum RegistryError {
         keys: Keys,
     },
     /// The scope or the name violates a constraint of [`Key`]. Not retryable.
-    #[error("invalid key {text:?}: {why}")]
+    #[strum(to_string = "invalid key {text:?}: {why}")]
     InvalidKey {
         /// The invalid scope or name, truncated.
         text: Label,
@@ -90,19 +92,19 @@ pub enum RegistryError {
         why: Label,
     },
     /// The metadata exceeds a limit of [`Metadata`]. Not retryable.
-    #[error("invalid metadata: {why}")]
+    #[strum(to_string = "invalid metadata: {why}")]
     InvalidMetadata {
         /// The violated limit.
         why: Label,
     },
     /// The query is invalid. Not retryable.
-    #[error("invalid query: {why}")]
+    #[strum(to_string = "invalid query: {why}")]
     InvalidQuery {
         /// The reason.
         why: Label,
     },
     /// The registration has no handle of the requested type. Not retryable.
-    #[error("{key} has no handle of type {wanted}")]
+    #[strum(to_string = "{key} has no handle of type {wanted}")]
     NoHandle {
         /// The name.
         key: Key,
@@ -110,7 +112,7 @@ pub enum RegistryError {
         wanted: Label,
     },
     /// The operation is not supported for this scope or backend. Not retryable.
-    #[error("{operation} is not supported: {why}")]
+    #[strum(to_string = "{operation} is not supported: {why}")]
     Unsupported {
         /// The requested operation.
         operation: Label,
@@ -118,7 +120,7 @@ pub enum RegistryError {
         why: Label,
     },
     /// The update function panicked. Retryable if the cause was transient.
-    #[error("the update of {key} panicked: {text}")]
+    #[strum(to_string = "the update of {key} panicked: {text}")]
     UpdatePanicked {
         /// The name.
         key: Key,
@@ -126,7 +128,7 @@ pub enum RegistryError {
         text: Label,
     },
     /// A limit was reached. Retryable once capacity is available.
-    #[error("{what} has reached its limit of {limit}")]
+    #[strum(to_string = "{what} has reached its limit of {limit}")]
     LimitReached {
         /// The exhausted resource.
         what: Label,
@@ -135,18 +137,30 @@ pub enum RegistryError {
     },
     /// The backend is temporarily unavailable, for example because it has no quorum. A retry
     /// may succeed.
-    #[error("the registry is unavailable: {why}")]
+    #[strum(to_string = "the registry is unavailable: {why}")]
     Unavailable {
         /// The reason.
         why: Label,
     },
     /// The operation timed out, or its session ended before the store responded. The change
     /// [may have happened](Self::may_have_happened).
-    #[error("registry operation timed out after {limit:?}")]
+    #[strum(to_string = "registry operation timed out after {limit:?}")]
     DeadlineExceeded {
         /// The timeout that elapsed.
         limit: Duration,
     },
+}
+
+impl Error for RegistryError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        let is_refusal = matches!(
+            self,
+            Self::AlreadyRegistered { .. }
+                | Self::Unavailable { .. }
+                | Self::DeadlineExceeded { .. }
+        );
+        is_refusal.then_some(&Outage::Refusal)
+    }
 }
 
 impl_into_exit_reason!(RegistryError);

@@ -9,7 +9,7 @@ use super::supervisors::{self, SupervisionTree};
 use crate::event::{Event, RegistryEvent};
 use crate::failure::Severity;
 use crate::label::Label;
-use crate::process::{ExitReason, Node, ProcessId, impl_into_exit_reason};
+use crate::process::{ExitReason, Held, Node, ProcessId, impl_into_exit_reason};
 use crate::registry::backend::{
     BackendParts, BackendSpec, DefaultStore, Host, Inherited, MissingStore, SharedHost,
 };
@@ -19,6 +19,7 @@ use crate::registry::watch::Hub;
 use crate::runtime::audit::Concern;
 use crate::runtime::{BoxFuture, Identity, Incarnation, NodeId, Observer};
 use crate::supervision::{StartChildError, StartError, Supervisor};
+use crate::types::Outage;
 
 /// An error from starting a registry. Nothing is left running.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -182,7 +183,7 @@ impl NodeHost {
     /// Records the names that local processes lose and regain, which decide their exit reasons.
     fn track_losses(&self, change: &RegistryChange) {
         let entry = change.entry();
-        let name = || (self.registry.clone(), entry.key.clone());
+        let name = || Held::Name(self.registry.clone(), entry.key.clone());
         if let RegistryChange::Unregistered {
             cause: Cause::Conflict { .. } | Cause::NodeGone,
             ..
@@ -190,12 +191,12 @@ impl NodeHost {
             && self.is_local(entry.process)
         {
             self.has_losses.store(true, Ordering::Release);
-            self.node.record_name_loss(entry.process, name());
+            self.node.record_loss(entry.process, name());
         } else if let RegistryChange::Registered(_) = change
             && self.has_losses.load(Ordering::Acquire)
             && self.is_local(entry.process)
         {
-            self.node.record_name_gain(entry.process, &name());
+            self.node.record_gain(entry.process, &name());
         }
     }
 }
@@ -249,7 +250,7 @@ impl Host for NodeHost {
         else {
             return self.node.exit(process, reason);
         };
-        self.node.exit_for_name(process, detail);
+        self.node.exit_for_loss(process, Outage::NameLost, detail);
         let detail = detail.clone();
         self.node
             .failure(NameLost {

@@ -79,7 +79,7 @@ pub(super) fn register_all<'a>(
     recording_refusal(&shared.node, progress)
 }
 
-/// Records an error that a restart of this node would not repair.
+/// Records whether an error is one that a restart of this node would not repair.
 fn recording_refusal<'a, T: 'a, E: AsRef<RegistryError> + 'a>(
     node: &'a Node,
     progress: Progress<'a, Result<T, E>>,
@@ -87,14 +87,12 @@ fn recording_refusal<'a, T: 'a, E: AsRef<RegistryError> + 'a>(
     let record = move |error: &E| {
         let error: &RegistryError = error.as_ref();
         // Two live processes of one node that compete for a name are a bug in the program.
-        if matches!(error, RegistryError::AlreadyRegistered { holder, .. } if !node.is_alive(*holder))
+        let is_external = matches!(error, RegistryError::AlreadyRegistered { holder, .. } if !node.is_alive(*holder))
             || matches!(
                 error,
                 RegistryError::Unavailable { .. } | RegistryError::DeadlineExceeded { .. }
-            )
-        {
-            node.record_name_refusal(error.to_string());
-        }
+            );
+        node.record_name_refusal(is_external);
     };
     match progress {
         Progress::Done(result) => Progress::Done(result.inspect_err(record)),

@@ -375,9 +375,9 @@ impl<F: Clone> ChildLifecycle<F> {
         let shared = self.window.check(limit, env.now);
         // A name can be taken for days. If those restarts filled the window, a single crash of a
         // sibling would exceed the limit.
-        let lacks_name = failure.is_name_outage();
+        let is_outage = failure.is_outage();
         let is_exempt =
-            self.tolerates_outages && (lacks_name || !shared.allowed && (env.has_outage)());
+            self.tolerates_outages && (is_outage || !shared.allowed && (env.has_outage)());
         if !shared.allowed && !is_exempt {
             let RestartLimit { intensity, period } = limit;
             let number = shared.in_window;
@@ -401,7 +401,7 @@ impl<F: Clone> ChildLifecycle<F> {
         }
         child.restarts += 1;
         let delay = restart_delay(child, backoff, uptime, env);
-        let (delay, in_window) = if is_exempt && lacks_name {
+        let (delay, in_window) = if is_exempt && is_outage {
             if uptime >= NAME_BACKOFF.reset_after {
                 child.name_attempts = 0;
             }

@@ -173,6 +173,8 @@ impl Client {
         }
         let shift = self.rng.one_of(&[Duration::ZERO, self.ttl / 10]);
         let options = SessionOptions::ttl(self.ttl - shift).delay(self.ttl / 10 + shift);
+        // The calls check that the store and the resources refuse a holder that has lost its grant.
+        let options = options.allow_lost_holders();
         let coordinator = self.coordinator.clone();
         let session = loop {
             let requested_at = self.runtime.now();

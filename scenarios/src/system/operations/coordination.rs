@@ -4,7 +4,7 @@ use futures_util::future::{join4, try_join};
 use steadfast::System;
 use steadfast::coordination::{
     Barrier, BarrierGuard, DoubleBarrier, DoubleBarrierGuard, Election, Leadership, LockGuard,
-    Mutex, Session,
+    Mutex, Session, SessionOptions,
 };
 use steadfast::process::ProcessSpec;
 use steadfast::status::{ElectionStatus, LockStatus, QueuePlace, Status};
@@ -61,7 +61,8 @@ fn unshared(caller: &mut Caller) -> Result<Client, TestError> {
 
 /// Revokes the lease of a session that is in use. Only the store's fences can stop it at once.
 pub(super) async fn revoke_session(caller: &mut Caller) -> Outcome {
-    let session = System::session(&caller.system).await?;
+    let options = SessionOptions::ttl(caller.system.config().session_ttl).allow_lost_holders();
+    let session = caller.system.coordinator()?.session(options).await?;
     let name = caller.own_name();
     let election = Election::new(&session, &*name);
     let leadership = election.campaign("", caller.limit).await?;
@@ -103,7 +104,7 @@ pub(super) async fn barrier(caller: &mut Caller) -> Outcome {
 pub(super) async fn system_lock(caller: &mut Caller) -> Outcome {
     let name = caller.rng.one_of(&NAMES);
     let guard = System::lock(&caller.system, name, caller.limit).await?;
-    caller.linger().await;
+    LockGuard::while_held(&guard, caller.linger()).await?;
     match caller.rng.between(0, 2) {
         0 => guard.release().await?,
         1 => guard.session().close().await?,
@@ -199,7 +200,7 @@ pub(super) async fn overview(caller: &mut Caller) -> Outcome {
         other => Err(describe(other)),
     };
     let release = async {
-        await_status(caller, is_held).await?;
+        Leadership::while_leading(&leadership, await_status(caller, is_held)).await??;
         Ok::<_, TestError>(first.close().await?)
     };
     let waiter = Mutex::new(&second, &*name);

@@ -24,7 +24,8 @@ use crate::trace::{Record, TraceEvent};
 /// A restart that has left the window is forgotten, even if the period is extended later. A
 /// restart counts as lost one second, on the node's clock, after it is due and no child is
 /// starting or stopping. A supervisor that is killed, or whose node crashes, is exempt.
-/// A restart for a lost or unavailable name may go uncounted if it is delayed by at least 100 ms.
+/// A restart for a lost or unavailable name, or a lost lock, may go uncounted if it is delayed by at
+/// least 100 ms.
 /// Memory is bounded by the restarts in one period and the number of children.
 pub struct RestartBudget {
     counts: RestartCounts,

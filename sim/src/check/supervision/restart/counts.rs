@@ -31,7 +31,7 @@ struct Window {
     intensity: u32,
     period: Duration,
     restarts: VecDeque<Restarted>,
-    /// The children whose latest exit was due to a lost or unavailable name.
+    /// The children whose latest exit was due to a lost or unavailable name, or a lost lock.
     nameless: BTreeSet<Label>,
     /// The time at which the intensity was exceeded.
     exceeded: Option<u64>,
@@ -168,11 +168,12 @@ impl RestartCounts {
     }
 }
 
-/// Returns `true` if an error ends with one of the documented causes for a name.
+/// Returns `true` if an error ends with one of the documented causes for a name or a lock.
 fn is_due_to_name(reason: &ExitReason, is_start: bool) -> bool {
     let causes = [
         ": the process has lost its name",
         ": the name is unavailable for now",
+        ": the process has lost its lock",
     ];
     // A supervisor passes on the failed start of its child in a `Shutdown`.
     let is_failure = matches!(reason, ExitReason::Error(_))
