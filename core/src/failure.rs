@@ -27,6 +27,9 @@ pub(crate) trait FailureBook: Send + Sync {
     /// Emits an incident. `log_state` indicates whether it has already been logged.
     fn report(&self, incident: Event, log_state: LogState);
 
+    /// Returns `true` if a peer has left gracefully, or if this node is stopping, as its peers may be.
+    fn is_absence_planned(&self, peer: NodeId) -> bool;
+
     /// Emits evidence if the runtime is audited.
     fn attest(&self, evidence: FailureEvidence);
 
@@ -201,6 +204,20 @@ impl<E> Failure<E> {
             Some(peer) => LogState::Unreachable(peer),
             None => LogState::New,
         });
+    }
+
+    /// Like [`report`](Self::report), for the send of a protocol that repeats its messages. A peer that
+    /// is unreachable because of a planned stop is no incident.
+    pub(crate) fn report_unless_planned(mut self, severity: Severity) {
+        let is_planned = self.unsettled.as_ref().is_some_and(|unsettled| {
+            let peer = unsettled.peer;
+            peer.is_some_and(|peer| unsettled.sink.is_absence_planned(peer))
+        });
+        if is_planned {
+            self.settle(Settlement::Returned);
+        } else {
+            self.report(severity);
+        }
     }
 
     /// Like [`report`](Self::report), for a failure that an earlier event has already

@@ -7,6 +7,7 @@
 //! | `describe_incident` | `steadfast-sim` | reports describe an incident as the log does |
 //! | `enqueue` | `steadfast-sim` | delivers a message without calling a waker under its lock |
 //! | `with_marker` | `steadfast-sim` | detects task handles that are dropped |
+//! | `stop_in_time` | `steadfast-sim`, `steadfast-scenarios` | tells a stop that times out from one that loses work |
 //! | `replay`, `replayed`, `values_of`, `with_reply` | `steadfast-sim` | runs an actor's handler as a sequential model |
 //! | `system` | `steadfast-sim`, `steadfast-scenarios` | runs, inspects and stops systems on simulated nodes |
 //! | `machine` | `steadfast-scenarios` | tests the store's state machine directly |
@@ -22,8 +23,10 @@
 use std::ops::Range;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::task::Waker;
+use std::time::Duration;
 
-use crate::runtime::{InboxSender, Message, Offer, TaskHandle};
+use crate::process::Node;
+use crate::runtime::{InboxSender, Message, Offer, Runtime, TaskHandle};
 
 #[cfg(not(steadfast_minimal))]
 pub use crate::actor::model::{replay, replayed, with_reply};
@@ -52,6 +55,10 @@ pub fn with_marker(
     marker: impl Send + Sync + RefUnwindSafe + UnwindSafe + 'static,
 ) -> TaskHandle {
     handle.marked(marker)
+}
+
+pub fn stop_in_time<R: Runtime>(node: &Node<R>, limit: Duration) -> impl Future<Output = bool> {
+    node.stop_in_time(limit)
 }
 
 const SEEDS_VARIABLE: &str = "STEADFAST_ALL_SEEDS";

@@ -86,7 +86,7 @@ impl Started {
     }
 
     async fn stop(self) {
-        self.node.stop(LIMIT).await;
+        assert!(self.node.stop(LIMIT).await);
         self.node.runtime().close().await;
     }
 }

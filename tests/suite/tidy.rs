@@ -229,6 +229,8 @@ const SUPERVISOR_LAYERS: &[&str] = &[
     "last_voter",
     "mode",
     "slot",
+    "lost_hosts",
+    "removals",
     "alarms",
     "listing",
     "view",

@@ -133,6 +133,18 @@ impl<M: Message> ClusterAddress<M> {
         }
     }
 
+    /// Names the suspension of the cluster, if that is why a cluster child has rejected a message.
+    fn explain_suspension(&self, error: RemoteError) -> RemoteError {
+        match (&error, &self.name.cluster.0.directory) {
+            (RemoteError::NotDelivered(cause), Some(directory))
+                if directory.is_suspended_child(self.key(), cause) =>
+            {
+                RemoteError::NotDelivered(Rejection::Suspended)
+            }
+            _ => error,
+        }
+    }
+
     fn is_loading_here(&self) -> bool {
         let holder = Holder::Child(self.runtime().node());
         let envelope = Envelope::new(&*self.name, holder, Mode::Locate, (M::NAME, M::VERSION));
@@ -178,7 +190,8 @@ impl<M: Message> ClusterAddress<M> {
     ///
     /// If the future is dropped, the message may or may not be delivered.
     pub async fn send(&self, limit: Duration, message: M) -> Result<(), RemoteError> {
-        self.send_to(None, limit, message).await
+        let sent = self.send_to(None, limit, message).await;
+        sent.map_err(|error| self.explain_suspension(error))
     }
 
     /// Like [`send`](Self::send), to `member` or else to the holder of the name. The receiver's mailbox
@@ -236,6 +249,7 @@ impl<M: Message> ClusterAddress<M> {
     ) -> Result<T, RemoteError> {
         self.call_as(None, None, limit, message, wire::decode_any)
             .await
+            .map_err(|error| self.explain_suspension(error))
     }
 
     /// Like [`call`](Self::call) and [`send_to`](Self::send_to). Another node also receives `caller`,

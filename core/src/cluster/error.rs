@@ -115,17 +115,27 @@ pub enum Rejection {
     #[error("the actor is overloaded, and could not have replied within the timeout")]
     Overloaded,
     /// No running node has this actor type.
-    #[error("no running node has the actor type {0:?}: add it to a builder with `.actors()`")]
+    #[error(
+        "no running node has the actor type {0:?}: start a node that has it, or add it to a builder \
+         with `.actors()`"
+    )]
     NoHost(Label),
     /// The store did not assign the actor to a node until the timeout.
     #[error(
         "the actor {0} has not been assigned to a node: the store is slow, full or without a \
-         quorum, or the actor's start is delayed after a lost node"
+         quorum, the nodes are stopping, or the actor's start is delayed after a lost node"
     )]
     NotAssigned(Key),
     /// The actor's state cannot be loaded or decoded, or its `start` hook fails. Contains the cause.
     #[error("the actor {0} cannot start: {1}")]
     CannotStart(Key, Label),
+    /// No node runs actors or children, because a planned stop has ended the store's quorum.
+    // Only the sender's node creates this. Release 0.1.7 cannot decode it.
+    #[error(
+        "the cluster is suspended, because so many voters have stopped that the store has no \
+         quorum: start them again"
+    )]
+    Suspended,
 }
 
 /// The reason why the outcome of a request is unknown.
@@ -245,6 +255,13 @@ pub enum ChildError {
          or raise `quota_bytes`"
     )]
     StoreFull(Key),
+    /// The child was stopped, restarted or moved, but it failed, was killed or lost its node before
+    /// its handover was complete. A retry does not restore its work.
+    #[error(
+        "the request has taken effect, but {0} has lost changes or messages: see the incidents of \
+         its node"
+    )]
+    WorkLost(Key),
 }
 
 impl_into_exit_reason!(RemoteError, ChildError);

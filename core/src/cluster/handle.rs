@@ -19,8 +19,7 @@ use super::messaging::{
 };
 use super::monitor::Monitor;
 use super::supervisor::{
-    self, ChildType, ClusterChild, Directory, HostSettings, Requests, Restarted, SharedVoter,
-    StateReport,
+    self, ChildType, ClusterChild, Directory, HostSettings, Requests, SharedVoter, StateReport,
 };
 use super::wire;
 use crate::coordination::Coordinator;
@@ -363,7 +362,9 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// See [`ChildError`].
+    /// Returns [`ChildError::WorkLost`] if the child has stopped, but has lost a change or an accepted
+    /// message, or has not finished its `stop` hook. Only an incident shows such a loss if the child's
+    /// node runs release 0.1.7 or earlier, or if the store compacts it before this node has read it.
     ///
     /// # Cancel safety
     ///
@@ -407,6 +408,9 @@ impl Cluster {
     /// the store rejects an actor's state before its mailbox closes. If only the remaining messages
     /// or the `stop` hook make the state too large, the handover waits for room instead.
     ///
+    /// Returns [`ChildError::WorkLost`] if the child has restarted, but its previous instance has lost
+    /// work.
+    ///
     /// # Cancel safety
     ///
     /// If the future is dropped, the child may or may not be restarted.
@@ -417,16 +421,16 @@ impl Cluster {
         limit: Duration,
     ) -> Result<(), ChildError> {
         let key = Key::new(child_type, name);
-        self.restart(&key, None, limit).await.map(drop)
+        self.restart(&key, None, limit).await
     }
 
-    /// Restarts or moves a child, and returns whether its instance has lost work.
+    /// Restarts a child, or moves it to `node`.
     pub(crate) async fn restart(
         &self,
         key: &Key,
         node: Option<NodeId>,
         limit: Duration,
-    ) -> Result<Restarted, ChildError> {
+    ) -> Result<(), ChildError> {
         self.request(limit, |requests| requests.restart_child(key, node))
             .await
     }
@@ -456,7 +460,7 @@ impl Cluster {
         limit: Duration,
     ) -> Result<(), ChildError> {
         let key = Key::new(child_type, name);
-        self.restart(&key, Some(node), limit).await.map(drop)
+        self.restart(&key, Some(node), limit).await
     }
 
     /// Makes a node hand over its children and actors, and returns once each has started elsewhere.

@@ -98,7 +98,7 @@ pub(crate) use supervisor::{
 };
 pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild, StateReport};
 #[cfg(all(unix, feature = "control"))]
-pub(crate) use supervisor::{Hold, Restarted, RetireError};
+pub(crate) use supervisor::{Hold, RetireError};
 #[cfg(feature = "raft")]
 pub(crate) use supervisor::{Quorum, Voter, depart_early};
 #[cfg(fuzzing)]

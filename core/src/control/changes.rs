@@ -8,7 +8,7 @@ use super::handler::{Handler, root};
 use super::protocol::{Change, Outcome, Response, quoted};
 use super::server::Connection;
 use crate::actor::{Edit, Replacement};
-use crate::cluster::{ChildError, ChildLocation, Restarted, StateReport};
+use crate::cluster::{ChildError, ChildLocation, StateReport};
 use crate::coordination::{GRACE_MAX, Overview};
 use crate::label::Label;
 use crate::runtime::Clock as _;
@@ -462,13 +462,8 @@ impl Handler<'_> {
             None => format!("restarted {child}"),
         };
         let key = ChildKey::new(child_type, name);
-        match cluster.restart(&key, node, self.remaining()).await? {
-            Restarted::Cleanly => Ok(Outcome::new(done)),
-            Restarted::WithLoss => Err(FailureKind::Failed.because(format!(
-                "{done}, but its previous instance has lost changes or messages: see the incidents \
-                 of its node"
-            ))),
-        }
+        cluster.restart(&key, node, self.remaining()).await?;
+        Ok(Outcome::new(done))
     }
 
     async fn stop_effects(&self, child_type: &Label, name: &Label) -> Result<Vec<String>, Failure> {

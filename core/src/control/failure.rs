@@ -134,6 +134,7 @@ impl From<ChildError> for Failure {
             | ChildError::NoOtherNode(_)
             | ChildError::HandoverFailed(_)
             | ChildError::StoreFull(_)
+            | ChildError::WorkLost(_)
             | ChildError::CannotStart { .. }
             | ChildError::States(_)
             | ChildError::ListUnsupported

@@ -230,7 +230,7 @@ mod tests {
             assert_eq!(waiter.node, Some(node.runtime().node()));
             assert_eq!(owner(Some(second.id())).process, None);
             drop((held, read, leadership));
-            node.stop(LIMIT).await;
+            assert!(node.stop(LIMIT).await);
         });
     }
 }

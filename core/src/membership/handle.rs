@@ -46,7 +46,7 @@ use crate::types::Member;
 ///     assert!(membership.is_up(NodeId(1)));
 ///     assert!(membership.peers().is_empty());
 ///
-///     node.stop(Duration::from_secs(5)).await;
+///     assert!(node.stop(Duration::from_secs(5)).await);
 ///     Ok(())
 /// }
 /// ```

@@ -84,7 +84,7 @@ fn handle_send_failure(
     };
     hub.count(|counts| counts.refused += 1);
     if hub.with_reports(|reports| reports.record_send_failure(to, now)) {
-        failure.report(severity);
+        failure.report_unless_planned(severity);
     } else {
         failure.into_error();
     }

@@ -68,7 +68,7 @@ struct Shared {
 ///     let process = node.start(spec, |_context| std::future::pending::<()>())?;
 ///     assert!(node.is_alive(process));
 ///
-///     node.stop(Duration::from_secs(5)).await;
+///     assert!(node.stop(Duration::from_secs(5)).await);
 ///     assert!(!node.is_alive(process));
 ///     Ok(())
 /// }
@@ -224,7 +224,10 @@ impl<R: Runtime> Node<R> {
         }
     }
 
-    /// Stops all processes, and returns `true` if no top-level process had to be killed.
+    /// Stops all processes, and returns `true` if that has lost nothing.
+    ///
+    /// It returns `false` if a top-level process had to be killed, a process failed or was killed
+    /// in its cleanup, or an accepted message or an actor's state was lost.
     ///
     /// New top-level processes are rejected. The existing ones are shut down one at a time,
     /// newest first, and each is killed if it takes longer than `limit`. A node with a
@@ -234,7 +237,14 @@ impl<R: Runtime> Node<R> {
     ///
     /// If the future is dropped, the node keeps rejecting new top-level processes and the
     /// remaining ones keep running. Call this method again to resume the shutdown.
+    #[must_use = "`false` means that the stop has lost work"]
     pub async fn stop(&self, limit: Duration) -> bool {
+        let (completion, loss) = self.erased().stop_extent(Extent::Node, limit).await;
+        completion != Completion::TimedOut && loss == Loss::NONE
+    }
+
+    /// Like [`stop`](Self::stop), but returns only whether no top-level process had to be killed.
+    pub(crate) async fn stop_in_time(&self, limit: Duration) -> bool {
         let (completion, _) = self.erased().stop_extent(Extent::Node, limit).await;
         completion != Completion::TimedOut
     }
@@ -566,11 +576,12 @@ impl<R: Runtime> Node<R> {
             let sent = watcher.send(reason.clone());
             is_observed |= sent.is_ok();
         }
-        if !is_observed
-            && let ExitReason::Panic(text) = reason
-            && let Some(path) = effects.path
-        {
-            self.runtime().unseen_panic(process, &path, text);
+        if let Some(path) = effects.path.filter(|_| !is_observed) {
+            if let ExitReason::Panic(text) = reason {
+                self.runtime().unseen_panic(process, &path, text);
+            } else if let ExitReason::Error(_) = reason {
+                Reporter::print_unseen_error(&self.0.runtime, &path, reason);
+            }
         }
         for stop in effects.stop_waiters {
             drop(stop.send(reason.clone()));
@@ -717,6 +728,10 @@ impl FailureBook for Node {
             LogState::Logged => {}
         }
         runtime.observe(&incident);
+    }
+
+    fn is_absence_planned(&self, peer: NodeId) -> bool {
+        self.0.stop.limit().is_some() || self.0.reporter.has_left(peer)
     }
 
     fn attest(&self, evidence: FailureEvidence) {

@@ -173,12 +173,6 @@ impl Stop {
         self.state.lock().stage.limit()
     }
 
-    /// Returns `true` if the stop has begun, on a node that has a system.
-    pub(crate) fn is_stopping_system(&self) -> bool {
-        let state = self.state.lock();
-        state.hook.is_some() && state.stage.limit().is_some()
-    }
-
     /// Returns `true` once the supervision trees are stopping, so that they restart no process.
     pub(crate) fn is_final(&self) -> bool {
         self.state.lock().progress.is_final

@@ -58,6 +58,7 @@ trait DynRuntime: Send + Sync {
     fn observe(&self, event: &Event);
     fn is_observed(&self) -> bool;
     fn unseen_panic(&self, process: ProcessId, path: &str, text: &str);
+    fn prints_incidents(&self) -> bool;
     fn fault_point(&self, name: &'static str) -> bool;
     fn sometimes(&self, name: &'static str, condition: bool);
     fn is_audited(&self) -> bool;
@@ -122,6 +123,10 @@ impl<R: Runtime> DynRuntime for R {
 
     fn unseen_panic(&self, process: ProcessId, path: &str, text: &str) {
         Observer::unseen_panic(self, process, path, text);
+    }
+
+    fn prints_incidents(&self) -> bool {
+        Observer::prints_incidents(self)
     }
 
     fn fault_point(&self, name: &'static str) -> bool {
@@ -248,6 +253,10 @@ impl Observer for AnyRuntime {
 
     fn unseen_panic(&self, process: ProcessId, path: &str, text: &str) {
         self.0.unseen_panic(process, path, text);
+    }
+
+    fn prints_incidents(&self) -> bool {
+        self.0.prints_incidents()
     }
 
     fn fault_point(&self, name: &'static str) -> bool {

@@ -518,6 +518,8 @@ pub enum Concern {
     OtherOutbox,
     /// The messages that the reporting node has queued for a cluster child.
     Outbox(Key),
+    /// The host of cluster children that had this lease.
+    Host(LeaseId),
 }
 
 /// Evidence about the receivers of failures.

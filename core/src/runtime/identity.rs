@@ -36,6 +36,12 @@ pub trait Observer {
     /// event](crate::event::ProcessEvent::Exited) has already been emitted.
     fn unseen_panic(&self, _process: ProcessId, _path: &str, _text: &str) {}
 
+    /// Returns `true` if incidents that no `tracing` subscriber takes are written to standard error.
+    /// The simulator returns `false`.
+    fn prints_incidents(&self) -> bool {
+        true
+    }
+
     /// Returns `true` if the caller should take a rare path, which must be correct at any time:
     /// return an error that the operation may return, or use a smaller batch.
     ///

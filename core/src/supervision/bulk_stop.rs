@@ -141,7 +141,7 @@ mod tests {
                 }
             });
             node.exited(caller.unwrap()).await;
-            node.stop(LIMIT).await;
+            assert!(node.stop(LIMIT).await);
             assert_eq!(outcome(&node), (0, vec![Severity::Warning]));
         });
     }

@@ -47,7 +47,7 @@ use crate::types::{AutoShutdown, Strategy};
 ///     supervisor.terminate_child("web").await?;
 ///     supervisor.restart_child("web").await?;
 ///
-///     node.stop(Duration::from_secs(5)).await;
+///     assert!(node.stop(Duration::from_secs(5)).await);
 ///     Ok(())
 /// }
 /// ```
@@ -243,7 +243,7 @@ impl Drop for StopOnDrop<'_> {
 ///     connections.start_child(ChildSpec::worker("alice", serve)).await?;
 ///     assert_eq!(connections.which_children().await?.len(), 1);
 ///
-///     node.stop(Duration::from_secs(5)).await;
+///     assert!(node.stop(Duration::from_secs(5)).await);
 ///     Ok(())
 /// }
 /// ```

@@ -329,7 +329,9 @@ fn store(source: Source, event: &StoreEvent) {
         S::Led { store, term } => info "store.led" (%store, term);
         S::Stored { store, entries } => trace "store.stored"
             (%store, entries = entries.len(), index = entries.last().map(|entry| entry.at.index));
-        S::Truncated { store, since } => warn "store.truncated" (%store, since);
+        S::Truncated { store, since } => info "store.truncated"
+            (%store, since, what = "the leader's log replaces entries that were never committed, \
+                                    so no acknowledged write is affected");
         S::Installed { store, last: LogPosition { term, leader, index } } => info "store.installed"
             (%store, term, %leader, index);
         S::Applied { store, since, last: LogPosition { term, leader, index } } => trace "store.applied"

@@ -21,7 +21,12 @@
 //! events above cover what operators need, so its output is suppressed unless the
 //! subscriber enables the target `openraft` at `debug`.
 //!
-//! Without a subscriber, an event costs one comparison.
+//! # Without a subscriber
+//!
+//! An incident is written to standard error, as one line, unless a subscriber enables the target
+//! `steadfast` at its level: `warn` or `error`. So are an error in a reply without a caller, and the
+//! error of a process that is neither supervised nor awaited. Other events then cost a few
+//! comparisons. A simulation writes nothing.
 //!
 //! # Process failures
 //!
@@ -56,15 +61,16 @@
 //! caller's trace.
 
 // `reporter` is the entry point of a node. It logs through `events` and `emit`, deduplicates
-// outages with `peers`, and feeds `incidents`, `metrics` and `actors`. `system` logs the node's
-// lifecycle, `spans` creates spans, and `engine_log` filters the output of openraft. `table`
-// lists the events.
+// outages with `peers`, and feeds `incidents`, `metrics` and `actors`. `fallback` writes what no
+// subscriber takes. `system` logs the node's lifecycle, `spans` creates spans, and `engine_log`
+// filters the output of openraft. `table` lists the events.
 
 mod actors;
 mod emit;
 #[cfg(feature = "raft")]
 mod engine_log;
 mod events;
+mod fallback;
 pub(crate) mod incidents;
 #[cfg(feature = "http")]
 mod metrics;

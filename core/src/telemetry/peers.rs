@@ -117,6 +117,12 @@ impl Peers {
         self.known.lock().clear();
     }
 
+    pub(super) fn has_left(&self, node: NodeId) -> bool {
+        let known = self.known.lock();
+        let presence = known.get(&node).map(|peer| peer.presence);
+        matches!(presence, Some(Presence::Left(_)))
+    }
+
     /// Records an incident about an unreachable peer. If it should be logged, returns the
     /// number of incidents suppressed before it.
     pub(super) fn unreachable(&self, node: NodeId, now: Timestamp) -> Option<u64> {

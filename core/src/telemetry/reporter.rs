@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use super::actors::ActorMetrics;
 use super::emit::{Source, emit, milliseconds};
-use super::events;
 use super::incidents::{Incident, Incidents, describe};
 #[cfg(feature = "http")]
 use super::metrics::Metrics;
 use super::peers::{EndedOutage, PeerView, Peers};
 use super::spans::Tracer;
+use super::{events, fallback};
 use crate::event::{Event, FailureEvent, MembershipEvent, ProcessEvent};
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId, Timestamp};
@@ -113,12 +113,23 @@ impl Reporter {
 
     /// Logs and records an event.
     pub(crate) fn log(&self, runtime: &AnyRuntime, event: &Event) {
+        self.record(runtime, event);
         if let Event::Membership(event) = event {
             self.membership(runtime, event);
         } else {
             events::log_event(runtime.node(), runtime.incarnation(), event);
         }
-        self.retain(runtime, event);
+    }
+
+    /// Shows the error of a process whose exit no other code receives, even without a subscriber.
+    pub(crate) fn print_unseen_error(runtime: &AnyRuntime, path: &Label, reason: &ExitReason) {
+        let what = format_args!("`{path}` ended: {reason}");
+        fallback::print(runtime, Severity::Warning, what);
+    }
+
+    /// Returns `true` if a peer has left the cluster gracefully, and has not returned.
+    pub(crate) fn has_left(&self, peer: NodeId) -> bool {
+        self.peers.has_left(peer)
     }
 
     /// Logs a process exit. `location` is the source location of the panic, if known.
@@ -142,13 +153,10 @@ impl Reporter {
 
     /// Logs that a peer is unreachable, unless that would be a repeat.
     pub(crate) fn log_unreachable(&self, runtime: &AnyRuntime, incident: &Event, peer: NodeId) {
-        if self.retained.get().is_none() && !super::is_enabled() {
-            return;
-        }
         let Some(suppressed) = self.peers.unreachable(peer, runtime.now()) else {
             return;
         };
-        self.retain(runtime, incident);
+        self.record(runtime, incident);
         let Event::Failure(FailureEvent::Incident { failure, what, .. }) = incident else {
             return;
         };
@@ -230,11 +238,15 @@ impl Reporter {
         events::membership(Source::of(runtime), event, ended);
     }
 
-    fn retain(&self, runtime: &AnyRuntime, event: &Event) {
+    /// Passes an event to its consumers other than `tracing`.
+    fn record(&self, runtime: &AnyRuntime, event: &Event) {
+        let incident = describe(event);
+        if let Some((severity, _, what)) = &incident {
+            fallback::print(runtime, *severity, what);
+        }
         let Some(retained) = self.retained.get() else {
             return;
         };
-        let incident = describe(event);
         #[cfg(feature = "http")]
         if let Some(metrics) = retained.metrics.get() {
             metrics.count(event);

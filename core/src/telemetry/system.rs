@@ -5,8 +5,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::emit::{Source, emit, milliseconds};
+use super::fallback;
 use crate::label::Label;
 use crate::runtime::AnyRuntime;
+use crate::types::Severity;
 
 /// The configuration that a node started with.
 pub(crate) struct Start<'a> {
@@ -53,6 +55,8 @@ pub(crate) fn store_usage_unknown(runtime: &AnyRuntime, error: &str) {
 
 /// Logs that an actor has replied with an error to a message without a caller.
 pub(crate) fn reply_dropped(runtime: &AnyRuntime, path: &str, error: &str, count: u64) {
+    let what = format_args!("`{path}` replied with an error that has no caller: {error}");
+    fallback::print(runtime, Severity::Warning, what);
     let source = Source::of(runtime);
     emit!(source warn "actor.error_dropped" path, error, count);
 }

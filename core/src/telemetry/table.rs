@@ -101,7 +101,7 @@ macro_rules! event_table {
             "store.led" "info" "store term";
             "store.follows" "info" "store leader term";
             "store.stored" "trace" "store entries index";
-            "store.truncated" "warn" "store since";
+            "store.truncated" "info" "store since what";
             "store.installed" "info" "store term leader index";
             "store.receiving" "info" "store bytes total_bytes";
             "store.step_down_failed" "info" "store error";

@@ -314,6 +314,10 @@ impl Observer for TestRuntime {
     fn observe(&self, event: &Event) {
         self.shared.lock().events.push(event.clone());
     }
+
+    fn prints_incidents(&self) -> bool {
+        false
+    }
 }
 
 impl Spawner for TestRuntime {

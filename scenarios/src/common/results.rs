@@ -163,6 +163,7 @@ expected! {
             | ChildError::Read(_)
             | ChildError::Write(_)
             | ChildError::TimedOut(_)
+            | ChildError::WorkLost(_)
     );
     CloseError => |error| matches!(error, CloseError::Unconfirmed(_));
     LeaseError => |error| !matches!(error, LeaseError::Invalid(_) | LeaseError::Exists { .. });

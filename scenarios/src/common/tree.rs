@@ -112,7 +112,10 @@ pub(crate) async fn await_children(
 /// Stops a running node with the timeout `limit`, and waits for at most `within`.
 pub(crate) async fn stop_node(world: &World, id: NodeId, limit: Duration, within: Duration) {
     if let Some(node) = world.node(id)
-        && world.within(within, node.stop(limit)).await == Some(true)
+        && world
+            .within(within, steadfast::__private::stop_in_time(&node, limit))
+            .await
+            == Some(true)
     {
         let left = node.process_count();
         let detail = || format!("{id} has stopped, but has {left} processes");

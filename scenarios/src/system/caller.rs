@@ -12,6 +12,7 @@ use steadfast::{Context, Label, System};
 use steadfast_sim::{TestError, World};
 
 use super::actors::Wallet;
+use super::calm::LOSES_NOTHING;
 use super::cancellation::Cancellation;
 use super::ledger::{SharedLedger, ledger, simulator};
 use super::notes::{Note, Program, Scope, Topic};
@@ -211,7 +212,9 @@ impl Caller {
         let lacks_database = child_type == Wallet::NAME
             && self.settings.deployment == Deployment::AddsDatabase
             && !self.ledger.lock().is_upgraded(node);
-        match Cluster::move_child(cluster, child_type, name, node, self.limit).await {
+        let moved = Cluster::move_child(cluster, child_type, name, node, self.limit).await;
+        self.check_loss(&moved);
+        match moved {
             // Once a wallet's state is in the database, only the second release can run it.
             Err(ChildError::CannotStart { .. })
                 if lacks_database && !self.ledger.lock().upgraded.is_empty() =>
@@ -219,6 +222,14 @@ impl Caller {
                 Ok(())
             }
             result => result,
+        }
+    }
+
+    /// Checks the result of a request that ends a healthy child. A planned stop can explain other
+    /// errors, but no loss.
+    pub(super) fn check_loss(&self, result: &Result<(), ChildError>) {
+        if let Err(error @ ChildError::WorkLost(_)) = result {
+            self.complain(Scope::Calm, LOSES_NOTHING, error.to_string());
         }
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use steadfast::Context;
-use steadfast::cluster::{Child, ChildLocation, ChildType};
+use steadfast::cluster::{Child, ChildError, ChildLocation, ChildType};
 use steadfast::registry::RegistryKey;
 use steadfast::runtime::{Clock as _, timeout};
 use steadfast_sim::TestError;
@@ -91,7 +91,11 @@ pub(super) async fn check(caller: &Caller, retries: bool) -> Result<(), TestErro
             let detail = format!("it is retried within {time:?}");
             caller.complain(Scope::Calm, STAYS_GIVEN_UP, detail);
         }
-        cluster.stop_child(child_type, &*name, caller.limit).await?;
+        match cluster.stop_child(child_type, &*name, caller.limit).await {
+            // A retry may be running, and fails again.
+            Ok(()) | Err(ChildError::WorkLost(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
         // The next retry would hide a restart that has no effect.
         child_type = DORMANT;
         count = give_up(caller, child_type).await?;

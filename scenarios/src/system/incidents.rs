@@ -12,7 +12,9 @@ use steadfast::process::ProcessId;
 
 use super::calm::NO_ERROR;
 use super::disturbances::Cause;
+use super::hosts::Hosts;
 use super::losses::{LOSS_IS_REPORTED, Losses, Report, is_actor};
+use super::mailboxes::Mailboxes;
 use super::misbehaviour::{CHILDREN, name_of};
 use super::notes::Note;
 use super::oracle::Case;
@@ -33,6 +35,8 @@ struct Incident {
 pub(super) struct Incidents {
     /// The subjects of the next incident.
     pub(super) concerns: Vec<Concern>,
+    pub(super) hosts: Hosts,
+    pub(super) mailboxes: Mailboxes,
     /// The senders and receivers of lost casts that have a cause, but no incident yet.
     expired_casts: BTreeSet<(Member, Concern)>,
     /// The nodes that owe such an incident, and the receivers. It must name one of them.
@@ -76,6 +80,7 @@ impl Incidents {
     }
 
     pub(super) fn note(&mut self, note: &Note, case: &mut Case<'_>) {
+        self.mailboxes.note(note);
         if let Note::Stopped { member, .. } = note
             && self.silent.remove(member).is_some()
         {
@@ -141,9 +146,32 @@ impl Incidents {
         let Some(incident) = self.pending.take() else {
             return;
         };
+        if let [Concern::Host(lease)] = incident.concerns[..] {
+            if !self.hosts.may_be_lost(lease, case) {
+                let detail = format!("{}; no fault has ended that lease", incident.what);
+                case.violated(INCIDENT_EXPLAINED, detail, None);
+            }
+            return;
+        }
+        if let [Concern::Process(process)] = incident.concerns[..]
+            && self.mailboxes.explains(process, case)
+        {
+            return;
+        }
+        self.check_cause(&incident, by, losses, case);
+    }
+
+    /// Checks an incident that has no rule of its own.
+    fn check_cause(
+        &mut self,
+        incident: &Incident,
+        by: Option<ProcessId>,
+        losses: &Losses,
+        case: &mut Case<'_>,
+    ) {
         let Incident {
             on, concerns, what, ..
-        } = &incident;
+        } = incident;
         let is_warning = incident.severity == Severity::Warning;
         // The warning has no subject, and is the first of its incarnation.
         let is_of_identity = is_warning && concerns.is_empty();

@@ -21,6 +21,7 @@
 //! | `calm.rs`, `settle.rs` | the kinds of plan and their planned stops; the wait for a settled state |
 //! | `oracle.rs` | the checker that matches errors with their causes |
 //! | `losses.rs`, `stops.rs`, `drains.rs`, `incidents.rs` | its rules for accepted work, the results of stops and drains, and incidents |
+//! | `hosts.rs`, `mailboxes.rs` | its rules for lost hosts, and for the messages that workers drop |
 //! | `disturbances.rs`, `misbehaviour.rs` | those causes: faults and programs |
 //! | `views.rs` | the checker of the nodes' views of the store |
 //! | `model/` | the separate scenario `system_model` |
@@ -44,11 +45,13 @@ mod driver;
 mod failover;
 mod give_up;
 mod history;
+mod hosts;
 mod incidents;
 mod inspection;
 mod ledger;
 #[expect(clippy::wildcard_enum_match_arm, reason = "it needs few kinds of note")]
 mod losses;
+mod mailboxes;
 mod messages;
 mod misbehaviour;
 pub(crate) mod model;

@@ -143,7 +143,10 @@ pub(super) async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), 
         let is_in_time = run(&node, &plan, builder, &main).await;
         // Only a stop ends the processes that a failed start has left running, such as etcd.
         let limit = main.signal.wait().await;
-        main.exit.set(Node::stop(&node, limit).await && is_in_time);
+        // A stop also fails for the losses that `run` has returned, which are no timeout.
+        let is_clean = Node::stop(&node, limit).await;
+        let is_node_in_time = is_clean || steadfast::__private::stop_in_time(&node, limit).await;
+        main.exit.set(is_node_in_time && is_in_time);
     });
     Handles::<Arc<TaskHandle>>::publish(&runtime, Arc::new(task));
     Ok(())

@@ -234,6 +234,12 @@ pub(super) enum Note {
     Handles(MessageId),
     /// The sender's node has dropped its copy of a message, so its outbox cannot send it again.
     Released(MessageId),
+    /// A worker is about to drop a mailbox with messages. They are no loss if its policy drops some.
+    Abandons {
+        process: ProcessId,
+        messages: usize,
+        is_loss: bool,
+    },
     /// The registry of an incarnation is configured to fail over.
     MayFailOver(Member),
     /// An incarnation has bootstrapped its store without a system, so it lacks the file `identity`.

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use steadfast::__private::audit::{Evidence, ExtendedEvidence, FailureEvidence};
+use steadfast::__private::audit::{Concern, Evidence, ExtendedEvidence, FailureEvidence};
 use steadfast::event::{CoordinationEvent, Event, ProcessEvent, SessionEvent};
 use steadfast::membership::Member;
 use steadfast::process::ProcessId;
@@ -176,7 +176,9 @@ impl Rules {
         } else if let Event::Process(ProcessEvent::Exited { process, reason }) = event {
             self.losses.exited(*process, reason, case);
             self.stops.exited(*process, reason);
+            self.incidents.mailboxes.exited(*process, case);
         } else if let Event::Coordination(CoordinationEvent::Session(event)) = event {
+            self.incidents.hosts.observe(on, event, case);
             if let SessionEvent::Opened { session, .. } = event {
                 revocations.sessions.insert(*session, on);
             } else if let SessionEvent::Ended { session, .. } = event {
@@ -219,7 +221,9 @@ impl Oracle {
         if let TraceEvent::Node(NodeEvent::Started { incarnation }) = *event {
             self.members.insert(node, Member { node, incarnation });
         } else if let TraceEvent::Node(NodeEvent::Crashed { incarnation, .. }) = *event {
-            self.rules.losses.crashed(Member { node, incarnation });
+            let member = Member { node, incarnation };
+            self.rules.losses.crashed(member);
+            self.rules.incidents.hosts.crashed(member);
         } else if let TraceEvent::Node(NodeEvent::Resumed) = event {
             self.rules.stops.resumed(node);
         } else if let (TraceEvent::Core(event), Some(&on)) = (event, self.members.get(&node)) {
@@ -283,6 +287,11 @@ impl Checker for Oracle {
         {
             let report = Report::new(*by, subject, *states, *messages);
             rules.stops.report(&report);
+            if let Concern::Process(process) = subject
+                && (rules.incidents.mailboxes).lost(*process, *messages, &mut case)
+            {
+                return;
+            }
             if rules.losses.report(&report, &mut case) {
                 rules.incidents.cast_expired(*by, report.subject.clone());
             }

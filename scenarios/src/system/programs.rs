@@ -14,6 +14,7 @@ use steadfast_sim::TestError;
 use super::caller::AMPLE;
 use super::history::{NO_STALE_INSTANCE, STATE_INTACT};
 use super::ledger::{Account, ledger, member, simulator};
+use super::mailboxes::NotedMailbox;
 use super::messages::{Stamp, Ticket, check_order};
 use super::notes::{Expected, Note, Program, Scope, Topic};
 use crate::common::panics::PanicOnDrop;
@@ -387,8 +388,8 @@ pub(super) fn echo_name(node: NodeId) -> String {
 
 /// The service of a node, which has a name and is a member of [`SERVICES`].
 pub(super) async fn echo(context: Context) -> Result<(), TestError> {
-    let (address, mut requests) = context.mailbox::<Request>(4, FullPolicy::Wait);
-    let (group, _pings) = context.mailbox::<Ping>(1, FullPolicy::DropOldest);
+    let (address, mut requests) = NotedMailbox::<Request>::open(&context, 4, FullPolicy::Wait);
+    let (group, _pings) = NotedMailbox::<Ping>::open(&context, 1, FullPolicy::DropOldest);
     let name = echo_name(context.runtime().node());
     let registry = context.system()?.registry()?.clone();
     let pause = Duration::from_millis(200);
@@ -405,7 +406,7 @@ pub(super) async fn echo(context: Context) -> Result<(), TestError> {
     let runtime = simulator(&context);
     ledger(&context).lock().ready.insert(member(runtime));
     runtime.fact(Note::Recovered(runtime.node()));
-    while let Next::Message(request) = Context::next(&context, &mut requests).await {
+    while let Next::Message(request) = Context::next(&context, &mut requests.mailbox).await {
         match request {
             Request::Deposit(reply) => reply.answer(0),
             Request::Stamped(Ticket { id, .. }, stamp, _) => {

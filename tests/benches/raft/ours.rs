@@ -104,7 +104,7 @@ impl Cluster {
     pub(crate) async fn kill(&self, member: usize) {
         let node = &self.members[member].node;
         node.runtime().close().await;
-        node.stop(Duration::ZERO).await;
+        let _is_clean = node.stop(Duration::ZERO).await;
     }
 
     /// Stops all members.

@@ -43,8 +43,15 @@ const FLUSH_LIMIT: Duration = Duration::from_secs(3);
 enum CloseReason {
     #[error("no acknowledgement within {:?}", link::TIMEOUT)]
     TimedOut,
-    #[error("the node has restarted or has closed the link")]
-    Superseded,
+    #[error("the node has restarted")]
+    Restarted,
+    /// The same incarnation has opened another link.
+    #[error(
+        "the node gave up the link, as it does if a pause or the network delays an acknowledgement \
+         by {:?}",
+        link::TIMEOUT
+    )]
+    Replaced,
     #[error("the node violated the protocol")]
     Malformed,
     #[error(transparent)]
@@ -227,8 +234,14 @@ impl Driver {
         let (node, Some(packet)) = (message.from, Packet::parse(&message.payload)) else {
             return;
         };
-        if self.with_peer(node, |peer, _| peer.link.is_superseded_by(&packet)) == Some(true) {
-            self.close(node, CloseReason::Superseded);
+        let superseded = self.with_peer(node, |peer, _| {
+            let incarnation = peer.link.established();
+            incarnation.filter(|_| peer.link.is_superseded_by(&packet))
+        });
+        match superseded.flatten() {
+            Some(known) if known == packet.incarnation() => self.close(node, CloseReason::Replaced),
+            Some(_) => self.close(node, CloseReason::Restarted),
+            None => {}
         }
         if self.stopping.is_some() && !self.streams.contains_key(&node) {
             return;
@@ -437,7 +450,7 @@ impl Driver {
         };
         self.hub.transport.attest(closed);
         let runtime = self.hub.runtime();
-        let is_superseded = matches!(reason, CloseReason::Superseded);
+        let is_superseded = matches!(reason, CloseReason::Restarted | CloseReason::Replaced);
         runtime.sometimes("steadfast.cluster.link_is_superseded", is_superseded);
         if let CloseReason::Goodbye(last_seen) = reason {
             let is_busy = peer.unsettled() > 0;

@@ -64,6 +64,11 @@ impl<'a> Packet<'a> {
         let (header, data) = postcard::take_from_bytes(bytes.strip_prefix(&[VERSION])?).ok()?;
         (data.len() <= SEGMENT_LEN_MAX).then_some(Self { header, data })
     }
+
+    /// Returns the incarnation of its sender.
+    pub(crate) const fn incarnation(&self) -> Incarnation {
+        self.header.from.0
+    }
 }
 
 struct Segment {

@@ -9,6 +9,7 @@ use super::closing::Limits;
 use super::exit::Problem;
 use super::listing::{ChildLocation, ClusterChild};
 use super::record::{self, Record};
+use super::removals::Ticket;
 use super::view::{PendingChanges, REQUESTS_MAX, View};
 use crate::cluster::error::Rejection;
 use crate::coordination::Coordinator;
@@ -78,6 +79,18 @@ impl Drop for Hosting<'_> {
             view.changed = None;
             view.closing.set_host(false);
         });
+    }
+}
+
+/// A guard during which the view keeps the deletions of a child's record.
+pub(super) struct AwaitedRemoval<'a> {
+    directory: &'a Directory,
+    pub(super) ticket: Ticket,
+}
+
+impl Drop for AwaitedRemoval<'_> {
+    fn drop(&mut self) {
+        self.directory.view.lock().removals.close(&self.ticket);
     }
 }
 
@@ -186,6 +199,13 @@ impl Directory {
         Hosting(self)
     }
 
+    pub(super) fn await_removal(&self, child: &Key) -> AwaitedRemoval<'_> {
+        AwaitedRemoval {
+            directory: self,
+            ticket: self.view.lock().removals.open(child),
+        }
+    }
+
     /// Records that this node's application has started.
     pub(crate) fn set_started(&self) {
         self.change(|view| view.has_started = true);
@@ -257,7 +277,14 @@ impl Directory {
 
     /// See [`View::explain`].
     pub(crate) fn explain(&self, key: &Key, cause: Rejection) -> Rejection {
-        self.view.lock().explain(key, cause)
+        let has_type = self.type_names.contains(&key.scope);
+        self.view.lock().explain(key, cause, has_type)
+    }
+
+    /// Returns `true` if a name is that of a child, which a suspension has made reject a message.
+    pub(crate) fn is_suspended_child(&self, key: &Key, cause: &Rejection) -> bool {
+        let view = self.view.lock();
+        view.records.get(key).is_some() && view.is_due_to_suspension(cause)
     }
 
     pub(crate) fn list(&self) -> Vec<ClusterChild> {

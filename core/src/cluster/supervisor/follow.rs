@@ -1,10 +1,13 @@
 //! The process that keeps a node's view up to date.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 
 use super::alarms::Alarms;
 use super::directory::{Directory, PAGE, RETRY_DELAY};
+use super::lost_hosts::LostHost;
+use super::placement::Hosts;
 use super::record::{self, Phase, StoredRecord};
 use super::suspension::{self, SharedVoter};
 use super::view::View;
@@ -96,6 +99,50 @@ fn update(
     }
 }
 
+/// Returns the hosts whose keys these changes delete, if the view still has children on them.
+fn lost_with(view: &View, changes: &[Change]) -> Vec<LostHost> {
+    let ended = changes.iter().filter_map(|change| match change {
+        Change::Deleted { key, .. } => record::parse_host_key(key),
+        Change::Put { .. } => None,
+    });
+    let ended = Vec::from_iter(ended);
+    if ended.is_empty() {
+        return Vec::new();
+    }
+    let has_ended = |owner| ended.contains(&owner);
+    let children = view.records.watched.iter();
+    let children = children.filter(|(_, stored)| stored.record.owner.is_some_and(has_ended));
+    LostHost::of(children, |lease| Some(view.hosts.record(lease)?.node))
+}
+
+/// Returns the hosts whose end the watch has missed, given the records and hosts before a load.
+///
+/// It omits the types that this node lacks. Those may never run again, so that each start of each
+/// node would report them.
+fn lost_before_load(
+    directory: &Directory,
+    view: &View,
+    (records, hosts): (&BTreeMap<Key, StoredRecord>, &Hosts),
+) -> Vec<LostHost> {
+    let children = view.records.watched.iter().filter(|(key, stored)| {
+        let Some(owner) = stored.record.owner else {
+            return false;
+        };
+        let was_owned = |before: &StoredRecord| before.record.owner == Some(owner);
+        let is_reported = || !hosts.is_alive(owner) && records.get(*key).is_some_and(was_owned);
+        !view.hosts.is_alive(owner) && directory.type_names.contains(&key.scope) && !is_reported()
+    });
+    LostHost::of(children, |lease| Some(hosts.record(lease)?.node))
+}
+
+fn report_lost(directory: &Directory, hosts: Vec<LostHost>) {
+    for host in hosts {
+        let concern = Concern::Host(host.lease);
+        let failure = directory.node().failure(host);
+        failure.about([concern]).report(Severity::Warning);
+    }
+}
+
 /// Reads all of the supervisor's keys at one revision.
 async fn read_all(directory: &Directory) -> Result<(Vec<Entry>, Revision), ReadError> {
     let (store, all) = (directory.store(), KeyRange::prefix(record::ROOT));
@@ -119,11 +166,12 @@ async fn read_all(directory: &Directory) -> Result<(Vec<Entry>, Revision), ReadE
 async fn load(directory: &Directory) -> Result<Revision, ReadError> {
     let runtime = directory.runtime();
     let (entries, revision) = read_all(directory).await?;
+    let mut lost = Vec::new();
     update(directory, Source::Load, |view| {
         let before = std::mem::take(&mut view.records.watched);
         runtime.sometimes("steadfast.cluster.view_is_reloaded", !before.is_empty());
         view.records.mail_len = 0;
-        view.hosts = Arc::default();
+        let hosts_before = std::mem::take(&mut view.hosts);
         view.is_suspended = false;
         view.alarms = Alarms::default();
         view.mails.clear();
@@ -138,9 +186,11 @@ async fn load(directory: &Directory) -> Result<Revision, ReadError> {
         let put = entries
             .iter()
             .filter_map(|entry| view.apply(&entry.key, Some(entry)));
-        put.filter(|(key, child)| before.get(key) != Some(child))
-            .collect()
+        let put = Vec::from_iter(put.filter(|(key, child)| before.get(key) != Some(child)));
+        lost = lost_before_load(directory, view, (&before, &hosts_before));
+        put
     });
+    report_lost(directory, lost);
     Ok(revision)
 }
 
@@ -169,7 +219,9 @@ async fn watch(
     loop {
         let changes = first(watch.next(), detect_recovery(directory)).await?;
         *next = Some(Revision(changes.revision.0 + 1));
+        let mut lost = Vec::new();
         update(directory, Source::Watch, |view| {
+            lost = lost_with(view, &changes.changes);
             view.records.advance(changes.revision);
             let put = changes.changes.iter().filter_map(|change| match change {
                 Change::Put { entry, .. } => view.apply(&entry.key, Some(entry)),
@@ -177,6 +229,7 @@ async fn watch(
             });
             put.collect()
         });
+        report_lost(directory, lost);
     }
 }
 

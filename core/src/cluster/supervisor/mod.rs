@@ -17,6 +17,7 @@
 //! | `handover.rs`, `rounds.rs`, `moves.rs`, `contacts.rs` | the timeline of one handover, the order and pace of many, and the links to other hosts |
 //! | `closing.rs`, `last_voter.rs` | the state machines of the handovers before a node stops, and before the store loses its quorum |
 //! | `mode.rs`, `slot/` | the state machines of a host, and of one child on it |
+//! | `lost_hosts.rs`, `removals.rs` | the losses that the end of a lease, and the deletion of a record, show |
 //! | `alarms.rs`, `listing.rs`, `view.rs` | the times of actors' reminders, the public description of a child, and a node's knowledge of the store |
 //! | | |
 //! | `senders.rs` | the policy for the blocked messages of children |
@@ -50,6 +51,7 @@ mod host;
 mod instances;
 mod last_voter;
 mod listing;
+mod lost_hosts;
 mod mail;
 mod mode;
 mod moves;
@@ -58,6 +60,7 @@ mod plan;
 mod record;
 mod records;
 mod refresh;
+mod removals;
 #[cfg(all(unix, feature = "control"))]
 mod repair;
 mod requests;
@@ -88,7 +91,6 @@ pub(crate) use mail::Mail;
 pub(crate) use record::{HostRecord, Record};
 #[cfg(all(unix, feature = "control"))]
 pub(crate) use repair::{Hold, RetireError};
-pub(crate) use requests::Restarted;
 pub(super) use requests::{Requests, initial_state};
 pub(super) use senders::Senders;
 pub use states::StateReport;

@@ -49,14 +49,6 @@ pub(crate) fn initial_state<S: Serialize + 'static>(
     }
 }
 
-/// The result of a restart or a move.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Restarted {
-    Cleanly,
-    /// The instance that it has ended has lost work.
-    WithLoss,
-}
-
 /// The operations of one caller. It must enforce the timeout.
 pub(crate) struct Requests<'a> {
     pub(super) directory: &'a Directory,
@@ -174,7 +166,35 @@ impl<'a> Requests<'a> {
         child_type: Option<&ChildType>,
         key: &Key,
     ) -> Result<(), ChildError> {
+        let directory = self.directory;
+        let removal = directory.await_removal(key);
+        // A view that is loaded after the deletion would not show it.
+        self.load_view().await;
+        let Some(running) = self.remove(child_type, key).await? else {
+            return Ok(());
+        };
+        let is_removed = |view: &View| {
+            let watched = view.records.watched.get(key);
+            view.watched_at() >= running.modified
+                && watched.is_none_or(|stored| stored.created != running.created)
+        };
+        directory.until(is_removed).await;
+        let view = directory.view.lock();
+        if view.removals.has_lost(&removal.ticket, &running) {
+            return Err(ChildError::WorkLost(key.clone()));
+        }
+        Ok(())
+    }
+
+    /// Returns once the store no longer has a child. If a live host had that, returns the first record
+    /// that showed it.
+    async fn remove(
+        &self,
+        child_type: Option<&ChildType>,
+        key: &Key,
+    ) -> Result<Option<StoredRecord>, ChildError> {
         let limit = self.store.limit();
+        let mut running = None;
         let mut deadline = Deadline::new(self.directory.runtime(), limit);
         // A child that is started under the same name after the deletion must not be stopped too.
         let mut created = None;
@@ -187,6 +207,9 @@ impl<'a> Requests<'a> {
                 Some(lease) => self.store.get(record::host_key(lease)).await?.is_some(),
                 None => false,
             };
+            if is_owned && running.is_none() {
+                running = Some(stored.clone());
+            }
             // The timeout of an earlier caller holds while it waits, unless it is too long for this one.
             let waited = self.directory.runtime().now().since(began_at);
             let is_due = |recorded| is_more_urgent(limit, recorded) || waited >= recorded;
@@ -211,7 +234,9 @@ impl<'a> Requests<'a> {
                 if deleted != Ok(None) {
                     self.directory.report_mail(key, found);
                 }
-                deleted?;
+                if deleted?.is_some() && found.extension.mail.is_some() {
+                    return Err(ChildError::WorkLost(key.clone()));
+                }
             } else if must_ask || stored.record.phase != Phase::Stopping {
                 let mut record = stored.record.clone();
                 record.phase = Phase::Stopping;
@@ -221,7 +246,7 @@ impl<'a> Requests<'a> {
                 return Err(ChildError::TimedOut(limit));
             }
         }
-        Ok(())
+        Ok(running)
     }
 
     pub(crate) async fn find_child(self, key: &Key) -> Result<Option<ClusterChild>, ChildError> {
@@ -254,7 +279,8 @@ impl<'a> Requests<'a> {
         self,
         key: &Key,
         node: Option<NodeId>,
-    ) -> Result<Restarted, ChildError> {
+    ) -> Result<(), ChildError> {
+        let removal = self.directory.await_removal(key);
         if let Some(node) = node {
             self.await_host(node).await;
         }
@@ -263,7 +289,10 @@ impl<'a> Requests<'a> {
             // Reviving the record would cancel another caller's stop.
             let stored = stored.filter(|stored| stored.record.phase != Phase::Stopping);
             let stored = stored.ok_or_else(|| ChildError::NotFound(key.clone()))?;
-            let hosts = self.directory.view.lock().hosts.clone();
+            let (hosts, is_behind) = {
+                let view = self.directory.view.lock();
+                (view.hosts.clone(), view.watched_at() < stored.modified)
+            };
             let owner = stored.record.owner.and_then(|owner| hosts.record(owner));
             let mut record = revived(&stored);
             if let Some(node) = node {
@@ -280,8 +309,17 @@ impl<'a> Requests<'a> {
             record.set_timeout(self.store.limit());
             if let Some(revision) = self.replace(key, &stored, Some(&record)).await? {
                 let target = node.and_then(|node| Some((node, hosts.lease_of(node)?)));
-                break (stored, revision, target, owner.is_some());
+                // Hosts that are older than the record may lack its owner.
+                let had_owner = owner.is_some() || is_behind && stored.record.owner.is_some();
+                break (stored, revision, target, had_owner);
             }
+        };
+        let result = |has_lost: bool| {
+            // The work of a host that was lost before the request is no loss of the request.
+            if has_lost && had_owner {
+                return Err(ChildError::WorkLost(key.clone()));
+            }
+            Ok(())
         };
         let outcome = || {
             let view = self.directory.view.lock();
@@ -291,7 +329,7 @@ impl<'a> Requests<'a> {
                 // A view from before the request may lack the record, or show an earlier restart.
                 _ if view.watched_at() < revision => return None,
                 // An actor has been passivated, or a caller has stopped the child.
-                None => return Some(Ok(Restarted::Cleanly)),
+                None => return Some(result(view.removals.has_lost(&removal.ticket, &before))),
                 Some(stored) if stored.start() == before.start() => {
                     // See `Record::without_recall`.
                     let record = &stored.record;
@@ -307,11 +345,7 @@ impl<'a> Requests<'a> {
                 return Some(Err(error));
             }
             let has_lost = has_lost_since(&stored.record, &before.record, &view.hosts);
-            Some(Ok(if has_lost && had_owner {
-                Restarted::WithLoss
-            } else {
-                Restarted::Cleanly
-            }))
+            Some(result(has_lost))
         };
         self.directory.changed.wait_for(outcome).await
     }

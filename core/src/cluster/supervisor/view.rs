@@ -11,6 +11,7 @@ use super::mail::Mail;
 use super::placement::{Hosts, StoredHost};
 use super::record::{self, HostRecord, Phase, Record, StoredRecord};
 use super::records::Records;
+use super::removals::Removals;
 use super::slot::MailPlace;
 use crate::cluster::error::Rejection;
 use crate::label::Label;
@@ -106,6 +107,7 @@ pub(super) struct View {
     /// The children that senders have looked up since then, and whose records are yet to be fetched.
     pub(super) to_fetch: BTreeSet<Key>,
     pub(super) activations: Activations,
+    pub(super) removals: Removals,
     /// `None` while this node is not a host.
     pub(super) changed: Option<PendingChanges>,
     /// The latest lease of this node's host.
@@ -285,11 +287,21 @@ impl View {
         (is_refused || record.restarts > 0).then(|| problem.clone())
     }
 
+    /// Returns `true` if a child's rejection is a consequence of the cluster's suspension.
+    pub(super) const fn is_due_to_suspension(&self, cause: &Rejection) -> bool {
+        self.is_suspended && matches!(cause, Rejection::NotFound(_) | Rejection::NoReceiver)
+    }
+
     /// Returns the reason why an actor has no instance, if `cause` is a consequence of that.
-    pub(super) fn explain(&self, key: &Key, cause: Rejection) -> Rejection {
+    /// `has_type` is `true` if this node can run the actor.
+    pub(super) fn explain(&self, key: &Key, cause: Rejection, has_type: bool) -> Rejection {
+        if self.is_due_to_suspension(&cause) {
+            return Rejection::Suspended;
+        }
         let stored = self.records.get(key);
         let problem = stored.and_then(|stored| self.problem(key, &stored.record));
-        let has_no_host = self.records.revision.is_some()
+        let has_no_host = !has_type
+            && self.records.revision.is_some()
             && self.newest_hosts().1.candidates(&key.scope, &[]).is_empty();
         match (cause, problem) {
             (Rejection::NotFound(_), _) if has_no_host => Rejection::NoHost(key.scope.clone()),
@@ -310,6 +322,9 @@ impl View {
         if let Some(key) = record::parse_child_key(key) {
             let stored = entry.map(StoredRecord::read);
             self.review(&key);
+            if let (None, Some(last)) = (&stored, self.records.watched.get(&key)) {
+                self.removals.record(&key, last, &self.hosts);
+            }
             self.records.apply(&key, stored.clone());
             self.settle_if_created(&key);
             match &stored {

@@ -6,6 +6,7 @@ use super::address::Address;
 use super::error::LendError;
 use super::queue::{FullPolicy, Queue};
 use super::receiver::Mailbox;
+use super::recipient::Recipient;
 use crate::process::Context;
 use crate::runtime::Runtime;
 
@@ -18,7 +19,9 @@ use crate::runtime::Runtime;
 ///
 /// Dropping the durable mailbox closes it. Sends are rejected, a process that still borrows
 /// it can drain the queue, and any remaining messages are passed to the
-/// [`on_undelivered`](Self::on_undelivered) hook.
+/// [`on_undelivered`](Self::on_undelivered) hook. Without a hook, they are reported for the
+/// last borrower, like those of a [`Context::mailbox`]. So are the messages that it leaves
+/// when the node stops.
 ///
 /// ```
 /// use steadfast::process::{DurableMailbox, FullPolicy};
@@ -76,14 +79,10 @@ impl<M> DurableMailbox<M> {
     pub fn lend<R: Runtime>(&self, context: &Context<R>) -> Result<Mailbox<M>, LendError> {
         let queue = &self.address.0;
         queue.lend(Some(context.discard_callback()))?;
-        let mut mailbox = Mailbox::new(queue.clone());
         if !queue.has_hook() {
-            // Until the trees stop, the next instance receives the messages.
-            let report =
-                context.unhandled_callback(|stop| stop.is_stopping_system() && stop.is_final());
-            mailbox.on_unhandled.0 = Some(report);
+            queue.set_recipient(Recipient::of(context));
         }
-        Ok(mailbox)
+        Ok(Mailbox::new(queue.clone()))
     }
 }
 

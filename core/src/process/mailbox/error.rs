@@ -117,8 +117,8 @@ impl From<LendError> for ExitReason {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Unhandled {
     #[error(
-        "`{0}` stopped without handling {1} messages that it had accepted: trap exits, and empty the \
-         mailbox after `close`"
+        "`{0}` stopped without handling {1} messages that it had accepted: keep them across a \
+         restart in a `DurableMailbox`, and for a stop, trap exits and empty the mailbox after `close`"
     )]
     Worker(Label, usize),
     #[error("the actor {0} exited without handling {1} messages that it had accepted")]

@@ -19,6 +19,7 @@
 //! | `call.rs` | request-response calls |
 //! | `next.rs` | prioritized receiving of signals and messages |
 //! | `durable.rs` | a queue that outlives its receiver |
+//! | `recipient.rs` | the report of unhandled messages |
 //! | `error.rs` | errors |
 
 mod address;
@@ -28,6 +29,7 @@ mod error;
 mod next;
 mod queue;
 mod receiver;
+mod recipient;
 
 #[cfg(test)]
 mod process_tests;

@@ -3,15 +3,12 @@
 use std::task::Poll;
 
 use super::address::Address;
-use super::error::Unhandled;
 use super::queue::{DiscardCallback, FullPolicy};
-use super::receiver::{Mailbox, UnhandledCallback};
+use super::receiver::Mailbox;
+use super::recipient::Recipient;
 use crate::event::{Event, ProcessEvent};
-use crate::failure::Severity;
-use crate::process::stop::Stop;
 use crate::process::{Context, Signal};
 use crate::runtime::Runtime;
-use crate::runtime::audit::Concern;
 
 /// The next input of a process.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,15 +26,17 @@ impl<R: Runtime> Context<R> {
     /// first address. Discards are emitted as
     /// [`MessageDiscarded`](ProcessEvent::MessageDiscarded) events.
     ///
+    /// If the mailbox is dropped with messages, as when its process fails, an incident reports their
+    /// number. During a stop of the node, they also fail that stop, unless `policy` is one that drops
+    /// messages.
+    ///
     /// # Panics
     ///
     /// Panics if `capacity` is zero.
-    ///
-    /// If it is dropped with messages while its system stops, those are reported as an incident.
     #[must_use]
     pub fn mailbox<M>(&self, capacity: usize, policy: FullPolicy) -> (Address<M>, Mailbox<M>) {
-        let (address, mut mailbox) = self.unreported_mailbox(capacity, policy);
-        mailbox.on_unhandled.0 = Some(self.unhandled_callback(Stop::is_stopping_system));
+        let (address, mailbox) = self.unreported_mailbox(capacity, policy);
+        address.0.set_recipient(Recipient::of(self));
         (address, mailbox)
     }
 
@@ -83,19 +82,6 @@ impl<R: Runtime> Context<R> {
                 process,
                 discarded,
             }));
-        })
-    }
-
-    /// Returns a callback that reports messages if the node's stop then meets `condition`.
-    pub(super) fn unhandled_callback(&self, condition: fn(&Stop) -> bool) -> UnhandledCallback {
-        let (node, process, path) = (self.node().erased(), self.id(), self.path().clone());
-        Box::new(move |count| {
-            if condition(node.stopping()) {
-                let failure = node.failure(Unhandled::Worker(path, count));
-                failure
-                    .about([Concern::Process(process)])
-                    .report(Severity::Warning);
-            }
         })
     }
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 use super::error::{DeliveryError, LendError};
+use super::recipient::Recipient;
 use crate::sync::{Mutex, register_waker};
 
 /// The behavior of a send when the mailbox is full.
@@ -130,13 +131,23 @@ struct State<M> {
     /// The value of `discarded` at the last call of `on_discard`.
     reported: u64,
     on_discard: Option<DiscardCallback>,
+    /// The process for which undelivered messages are reported, unless a hook receives them.
+    recipient: Option<Box<Recipient>>,
     ownership: Ownership<M>,
+}
+
+/// The messages that a recipient will never receive.
+struct Abandoned {
+    recipient: Box<Recipient>,
+    count: usize,
+    policy: FullPolicy,
 }
 
 /// Work deferred until the lock is released.
 struct Deferred<M> {
     messages: Vec<M>,
     hook: Option<UndeliveredHook<M>>,
+    abandoned: Option<Abandoned>,
     wakers: Vec<Waker>,
 }
 
@@ -144,10 +155,18 @@ impl<M> Deferred<M> {
     const NONE: Self = Self {
         messages: Vec::new(),
         hook: None,
+        abandoned: None,
         wakers: Vec::new(),
     };
 
     fn run(self) {
+        if let Some(abandoned) = self.abandoned.filter(|abandoned| abandoned.count > 0) {
+            let may_drop = matches!(
+                abandoned.policy,
+                FullPolicy::DropOldest | FullPolicy::DropNewest
+            );
+            abandoned.recipient.report(abandoned.count, may_drop);
+        }
         for waker in self.wakers {
             waker.wake();
         }
@@ -306,10 +325,25 @@ impl<M> State<M> {
         wakers
     }
 
+    const fn has_hook(&self) -> bool {
+        matches!(self.ownership, Ownership::Durable { hook: Some(_), .. })
+    }
+
+    /// Takes the recipient, so that no message is reported twice.
+    fn abandon(&mut self) -> Option<Abandoned> {
+        let has_hook = self.has_hook();
+        Some(Abandoned {
+            recipient: self.recipient.take_if(|_| !has_hook)?,
+            count: self.messages.len(),
+            policy: self.policy,
+        })
+    }
+
     /// Closes the queue and drains the undelivered messages.
     fn finish(&mut self) -> Deferred<M> {
         self.dropped += self.messages.len();
         Deferred {
+            abandoned: self.abandon(),
             wakers: self.close(),
             messages: self.messages.drain(..).collect(),
             hook: match &mut self.ownership {
@@ -372,6 +406,7 @@ impl<M> Queue<M> {
             discarded: 0,
             reported: 0,
             on_discard,
+            recipient: None,
             ownership,
         })))
     }
@@ -635,10 +670,12 @@ impl<M> Queue<M> {
     }
 
     pub(super) fn has_hook(&self) -> bool {
-        matches!(
-            self.0.lock().ownership,
-            Ownership::Durable { hook: Some(_), .. }
-        )
+        self.0.lock().has_hook()
+    }
+
+    pub(super) fn set_recipient(&self, recipient: Box<Recipient>) {
+        // It is dropped outside the lock, because its node may own an address of this queue.
+        let _replaced = self.0.lock().recipient.replace(recipient);
     }
 
     /// Lends the queue to a receiver.
@@ -653,12 +690,10 @@ impl<M> Queue<M> {
         Ok(())
     }
 
-    /// Called when the receiver is dropped. `report` receives the number of messages that it
-    /// leaves, counted under the lock that closes the queue.
-    pub(super) fn release(&self, report: Option<impl FnOnce(usize)>) {
-        let (queued, deferred, _receiver, _on_discard) = {
+    /// Called when the receiver is dropped.
+    pub(super) fn release(&self) {
+        let (deferred, _receiver, _on_discard) = {
             let mut state = self.0.lock();
-            let queued = state.messages.len();
             let receiver = state.receiver.take();
             // The callback reports for this receiver's process. Later discards are reported when
             // the queue is lent again.
@@ -666,15 +701,17 @@ impl<M> Queue<M> {
             let deferred = match &mut state.ownership {
                 Ownership::Durable { loan, .. } if *loan != Loan::Orphaned => {
                     *loan = Loan::Available;
-                    Deferred::NONE
+                    // The durable mailbox may outlive the stop, whose result needs the loss.
+                    let is_last = state.recipient.as_deref().is_some_and(Recipient::is_last);
+                    Deferred {
+                        abandoned: if is_last { state.abandon() } else { None },
+                        ..Deferred::NONE
+                    }
                 }
                 Ownership::Durable { .. } | Ownership::Receiver => state.finish(),
             };
-            (queued, deferred, receiver, on_discard)
+            (deferred, receiver, on_discard)
         };
-        if let Some(report) = report.filter(|_| queued > 0) {
-            report(queued);
-        }
         deferred.run();
     }
 

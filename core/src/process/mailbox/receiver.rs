@@ -1,13 +1,10 @@
 //! The receiving half of a mailbox.
 
 use std::fmt;
-use std::panic::AssertUnwindSafe;
 use std::task::{Context, Poll};
 
 use super::address::Address;
 use super::queue::{DiscardCallback, FullPolicy, Queue};
-
-pub(super) type UnhandledCallback = Box<dyn FnOnce(usize) + Send + Sync>;
 
 /// Receives the messages of one mailbox.
 ///
@@ -40,15 +37,13 @@ pub(super) type UnhandledCallback = Box<dyn FnOnce(usize) + Send + Sync>;
 ///     let worker = node.start(ProcessSpec::new("worker"), worker)?;
 ///     assert_eq!(node.exited(worker).await, ExitReason::Normal);
 ///
-///     node.stop(Duration::from_secs(5)).await;
+///     assert!(node.stop(Duration::from_secs(5)).await);
 ///     Ok(())
 /// }
 /// ```
 pub struct Mailbox<M> {
     queue: Queue<M>,
     burst: u32,
-    /// Receives the number of messages that are dropped with the mailbox, if there are any.
-    pub(super) on_unhandled: AssertUnwindSafe<Option<UnhandledCallback>>,
 }
 
 /// Creates a mailbox that holds up to `capacity` messages, and its first address.
@@ -79,11 +74,7 @@ impl<M> Mailbox<M> {
     }
 
     pub(super) const fn new(queue: Queue<M>) -> Self {
-        Self {
-            queue,
-            burst: 0,
-            on_unhandled: AssertUnwindSafe(None),
-        }
+        Self { queue, burst: 0 }
     }
 
     /// Waits for the next message. Returns `None` once the queue is empty and the mailbox
@@ -182,7 +173,7 @@ impl<M> Mailbox<M> {
 
 impl<M> Drop for Mailbox<M> {
     fn drop(&mut self) {
-        self.queue.release(self.on_unhandled.0.take());
+        self.queue.release();
     }
 }
 

@@ -364,7 +364,7 @@ impl Driver {
         let last = self.send_failures.get(&peer);
         if last.is_none_or(|last| now.since(*last) >= pause) {
             self.send_failures.insert(peer, now);
-            failure.report(severity);
+            failure.report_unless_planned(severity);
         } else {
             failure.into_error();
         }

@@ -76,7 +76,7 @@ fn run_on(seeds: u64, body: impl AsyncFn(Fixture), kind: impl Fn(u64) -> Kind) {
             let fixture = Fixture::new(node, kind(seed)).await;
             let node = fixture.node.clone();
             body(fixture).await;
-            node.stop(LIMIT).await;
+            assert!(node.stop(LIMIT).await);
             node.runtime().events()
         });
         testing::assert_all_settled(events);

@@ -42,7 +42,7 @@ use crate::supervision::{AutoShutdown, ChildKind, ChildSpec, Strategy};
 ///     })?;
 ///     assert_eq!(node.exited(caller).await, ExitReason::Normal);
 ///
-///     node.stop(Duration::from_secs(5)).await;
+///     assert!(node.stop(Duration::from_secs(5)).await);
 ///     Ok(())
 /// }
 /// ```

@@ -66,7 +66,7 @@ impl TestNode {
     /// Stops the node without notifying its peers, as a crash does.
     async fn crash(self) {
         self.node.runtime().close().await;
-        self.node.stop(STOP).await;
+        assert!(self.node.stop(STOP).await);
     }
 }
 

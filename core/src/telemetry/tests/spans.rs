@@ -89,7 +89,7 @@ fn processes_requests_and_locks_have_spans_for_their_lifetime() {
             assert!(has(false, "hold: hold archive") && !has(true, "hold: hold archive"));
             held.release().await.unwrap();
             assert!(has(true, "hold: hold archive"));
-            node.stop(LIMIT).await;
+            assert!(node.stop(LIMIT).await);
         });
     });
 }

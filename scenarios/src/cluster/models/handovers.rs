@@ -336,12 +336,18 @@ impl Client {
         caller: NodeId,
     ) -> Checked {
         let (cluster, key) = (self.cluster(caller)?, &self.key);
+        let has_lost = case.loses_state()
+            || case.drops_backlog()
+            || matches!(case.trouble, Trouble::HookFails | Trouble::HookHangs);
+        let check = |result: Result<(), ChildError>| {
+            let lost = has_lost.then(|| ChildError::WorkLost(Key::new(TYPE, key)));
+            expect_eq!("the result of a request", result.err(), lost)
+        };
         match case.request {
-            Request::Restart => cluster.restart_child(TYPE, key, TIMEOUT).await?,
-            Request::Move => cluster.move_child(TYPE, key, target, TIMEOUT).await?,
-            Request::Passivate => cluster.stop_child(TYPE, key, TIMEOUT).await?,
+            Request::Restart => check(cluster.restart_child(TYPE, key, TIMEOUT).await)?,
+            Request::Move => check(cluster.move_child(TYPE, key, target, TIMEOUT).await)?,
+            Request::Passivate => check(cluster.stop_child(TYPE, key, TIMEOUT).await)?,
             Request::Drain => {
-                let has_lost = case.loses_state() || case.trouble == Trouble::HookFails;
                 let lost = has_lost.then(|| ChildError::HandoverFailed(Key::new(TYPE, key)));
                 // A loss also fails each later drain.
                 for _ in 0..2 {

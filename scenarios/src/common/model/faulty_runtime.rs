@@ -85,6 +85,10 @@ impl Observer for FaultyRuntime {
         self.inner.observe(event);
     }
 
+    fn prints_incidents(&self) -> bool {
+        self.inner.prints_incidents()
+    }
+
     fn unseen_panic(&self, process: ProcessId, path: &str, text: &str) {
         self.inner.unseen_panic(process, path, text);
     }

@@ -289,7 +289,9 @@ pub(super) async fn short_lived_child(caller: &mut Caller) -> Outcome {
     let cluster = caller.system.cluster()?;
     let monitor = cluster.monitor(process);
     address.call(limit, Request::Deposit).await?;
-    Cluster::stop_child(cluster, ACCOUNTS, &*name, limit).await?;
+    let stopped = Cluster::stop_child(cluster, ACCOUNTS, &*name, limit).await;
+    caller.check_loss(&stopped);
+    stopped?;
     let found = cluster.find_child(ACCOUNTS, &*name, limit).await?;
     // The write that created it may arrive once more.
     if let Some(child) = found {
@@ -317,7 +319,11 @@ pub(super) async fn restart(caller: &mut Caller) -> Outcome {
     let earlier = account.filter(|_| child_type == ACCOUNTS);
     let restarted = match node {
         Some(node) => caller.move_child(cluster, (child_type, &name), node).await,
-        None => Cluster::restart_child(cluster, child_type, &*name, limit).await,
+        None => {
+            let restarted = Cluster::restart_child(cluster, child_type, &*name, limit).await;
+            caller.check_loss(&restarted);
+            restarted
+        }
     };
     if let (Ok(()), Some(earlier)) = (&restarted, earlier) {
         let address: Address = cluster.address(ACCOUNTS, name);

@@ -21,6 +21,7 @@ use crate::registry::workload::exerciser::{Exerciser, HOLDER, differences, optio
 use crate::system::caller::{CHANGE_IN_EFFECT, Caller, ERROR_EXPLAINED};
 use crate::system::driver::POLL_INTERVAL;
 use crate::system::ledger::{member, member_of, simulator};
+use crate::system::mailboxes::NotedMailbox;
 use crate::system::notes::{Note, Program, Scope};
 use crate::system::programs::{LookUp, NAMES};
 
@@ -237,9 +238,9 @@ pub(super) async fn via(caller: &mut Caller) -> Outcome {
     let registry = registry(caller)?;
     let name = caller.own_name();
     let limit = caller.limit;
-    let (address, mut mailbox) = caller
-        .context
-        .mailbox::<Option<Reply<()>>>(1, FullPolicy::Wait);
+    let (address, mut noted) =
+        NotedMailbox::<Option<Reply<()>>>::open(&caller.context, 1, FullPolicy::Wait);
+    let mailbox = &mut noted.mailbox;
     let registration = Registration::new(NAMES, &*name, caller.context.id());
     registry.register(registration.address(&address)).await?;
     let via = registry.via::<Option<Reply<()>>>(NAMES, name);

@@ -42,7 +42,7 @@ pub(super) async fn stop_processes(
     let system = shared.lock().node(instance.node).program.system.clone();
     // If the test has stopped the system itself, it has received the result.
     let Some(system) = system.filter(|system| system.end().is_none()) else {
-        return processes.stop(limit).await;
+        return steadfast::__private::stop_in_time(processes, limit).await;
     };
     let since = shared.now().saturating_sub(AFTERMATH);
     let SystemStop { is_in_time, result } = system.stop(limit).await;

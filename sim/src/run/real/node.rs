@@ -248,7 +248,8 @@ impl LiveNode {
             shared.lock().record(now, node, TraceEvent::Node(event));
         };
         record(NodeEvent::Stopping { incarnation });
-        let orderly = self.with_heartbeats(self.world.processes.stop(limit)).await;
+        let stop = steadfast::__private::stop_in_time(&self.world.processes, limit);
+        let orderly = self.with_heartbeats(stop).await;
         record(NodeEvent::Stopped {
             incarnation,
             orderly,

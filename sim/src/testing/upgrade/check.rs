@@ -221,7 +221,11 @@ impl Survey<'_> {
             |key: &RegistryKey| cluster.restart_child(key.scope.clone(), key.name.clone(), limit);
         let restarts = Vec::from_iter(self.given_up.keys().map(restart));
         for restarted in join_all(restarts).await {
-            if !matches!(restarted, Err(ChildError::NotFound(_))) {
+            // A retry of the child may have failed meanwhile. The next step observes its successor.
+            if !matches!(
+                restarted,
+                Err(ChildError::NotFound(_) | ChildError::WorkLost(_))
+            ) {
                 restarted
                     .map_err(|error| format!("cannot restart a child that is given up: {error}"))?;
             }

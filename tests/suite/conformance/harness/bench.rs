@@ -183,7 +183,7 @@ impl Bench {
     /// Stops the node gracefully and returns the full trace.
     pub(crate) async fn finish(&self) -> Vec<Record> {
         let stopping = self.mark();
-        let is_graceful = self.node.stop(self.wait_limit).await;
+        let is_graceful = steadfast::__private::stop_in_time(&self.node, self.wait_limit).await;
         let journal = &self.journal;
         assert!(is_graceful, "the node did not stop gracefully\n{journal}");
         assert_eq!(self.node.process_count(), 0, "\n{}", self.journal);

@@ -69,7 +69,7 @@ pub(crate) fn on_tokio_with_a_peer(case: &Case<(Bench, Peer)>) {
         let crash = Box::pin(async move {
             remote.close().await;
             // Its processes die without notifying the other node.
-            lost.stop(Duration::ZERO).await;
+            let _is_clean = lost.stop(Duration::ZERO).await;
         });
         case((bench.clone(), Peer { node, crash })).await;
         bench.finish().await

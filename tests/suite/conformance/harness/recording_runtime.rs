@@ -36,6 +36,10 @@ impl<R: Runtime> Observer for RecordingRuntime<R> {
         self.runtime.observe(event);
     }
 
+    fn prints_incidents(&self) -> bool {
+        false
+    }
+
     fn is_audited(&self) -> bool {
         self.runtime.is_audited()
     }

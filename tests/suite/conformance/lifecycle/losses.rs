@@ -4,11 +4,11 @@ use std::future::pending;
 
 use futures_util::future::join_all;
 use steadfast::actor::{ActorResult, ClusterActor as _};
-use steadfast::cluster::{Child, ChildType};
+use steadfast::cluster::{Child, ChildError, ChildType};
 use steadfast::process::{DurableMailbox, ExitReason, FullPolicy, ProcessSpec};
 use steadfast::runtime::NodeId;
 use steadfast::supervision::{ChildSpec, Restart};
-use steadfast::{Context, System, SystemBuilder, SystemError};
+use steadfast::{Context, System};
 use steadfast_sim::{World, fault};
 
 use super::{Counter, Job, bare_node, counter_on, counters, counters_once, nodes, only_host};
@@ -143,7 +143,7 @@ fn request_that_kills_an_actor_or_a_child_takes_effect_and_fails() {
                     "restart" => cluster.restart_child(kind, name, LIMIT).await,
                     _ => cluster.move_child(kind, name, NodeId(2), LIMIT).await,
                 };
-                assert_contains(result.unwrap_err(), "has lost changes or messages");
+                assert_matches!(result, Err(ChildError::WorkLost(child)) if child.scope == kind);
                 let found = cluster.find_child(kind, name, LIMIT).await?;
                 assert_eq!(found.is_none(), name == "stop");
                 // The loss does not fail a later request.
@@ -165,7 +165,7 @@ fn stop_child_fails_if_the_host_crashes_during_the_handover() {
             fault::crash("n2");
         };
         let (stopped, ()) = tokio::join!(biased; stop, crash);
-        assert_contains(stopped.unwrap_err(), "has lost changes or messages");
+        assert_matches!(stopped, Err(ChildError::WorkLost(_)));
         Ok(())
     });
 }
@@ -217,25 +217,10 @@ async fn hoarder(context: Context, policy: FullPolicy) {
     pending::<()>().await;
 }
 
-fn with_hoarder(builder: SystemBuilder, policy: FullPolicy) -> SystemBuilder {
-    builder.worker("hoarder", move |context| hoarder(context, policy))
-}
-
-#[test]
-fn stop_that_drops_the_messages_of_a_worker_fails() {
-    let test = nodes("hoarder", 1).system(|builder| with_hoarder(builder, FullPolicy::Wait));
-    test.run_first(async |world, system| {
-        let stopped = system.stop().await;
-        assert_matches!(stopped, Err(SystemError::StateLost { messages: 2, .. }));
-        let report = "hoarder` stopped without handling 2 messages";
-        assert_eq!(count_incidents(&world, report), 1);
-        Ok(())
-    });
-}
-
 #[test]
 fn stop_succeeds_if_the_policy_of_the_mailbox_drops_messages() {
-    let test = nodes("sampler", 1).system(|builder| with_hoarder(builder, FullPolicy::DropOldest));
+    let sampler = |context| hoarder(context, FullPolicy::DropOldest);
+    let test = nodes("sampler", 1).system(move |builder| builder.worker("sampler", sampler));
     test.run_first(async |world, system| {
         system.stop().await?;
         assert!(is_reported(&world, "without handling 2 messages"));

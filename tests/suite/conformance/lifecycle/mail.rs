@@ -86,7 +86,11 @@ fn stop_child_reports_the_stored_sends_of_a_given_up_actor() {
         counter.send(Job::Bytes(vec![0; 50_000])).await?;
         await_give_up(&world, &all[0]).await;
         let cluster = all[0].cluster()?;
-        cluster.stop_child(Counter::NAME, "a", LIMIT).await?;
+        let stopped = cluster.stop_child(Counter::NAME, "a", LIMIT).await;
+        assert!(matches!(
+            stopped,
+            Err(steadfast::cluster::ChildError::WorkLost(_))
+        ));
         assert!(is_reported(&world, "has lost 3 accepted messages"));
         assert_eq!(all[0].store()?.get(BACKLOG).await?, None);
         Ok(())

@@ -194,7 +194,8 @@ fn messages_that_a_stop_drops_with_the_mailbox_of_a_worker_are_reported() {
         })
     });
     test.run(async |world| {
-        world.system(NodeId(1)).await.stop().await.unwrap();
+        let stopped = world.system(NodeId(1)).await.stop().await;
+        assert_matches!(stopped, Err(SystemError::StateLost { messages: 3, .. }));
         assert!(is_reported(&world, "without handling 1 message"));
         let report = "agent` stopped without handling 2 messages";
         assert!(is_reported(&world, report));

@@ -246,7 +246,8 @@ fn later_stop_child_does_not_prolong_the_timeout_of_an_earlier_one() {
                 cluster.stop_child(SLEEPERS, &name, SECOND * later).await
             };
             let (first, _) = join(first, second).await;
-            assert_eq!(first, Ok(()), "a later timeout of {later} s");
+            let is_killed = matches!(first, Err(ChildError::WorkLost(_)));
+            assert!(is_killed, "{first:?} with a later timeout of {later} s");
         }
         Ok(())
     });
@@ -338,7 +339,8 @@ fn restart_child_restarts_a_child_without_restarts_that_fails_in_its_handover() 
         cluster.start_child(QUITTERS, "a", LIMIT, 0_u8).await?;
         let child = cluster.address::<()>(QUITTERS, "a");
         let before = child.process(LIMIT).await?;
-        cluster.restart_child(QUITTERS, "a", LIMIT).await?;
+        let restarted = cluster.restart_child(QUITTERS, "a", LIMIT).await;
+        assert_matches!(restarted, Err(ChildError::WorkLost(_)));
         assert_ne!(child.process(LIMIT).await?, before);
         Ok(())
     });

@@ -65,7 +65,7 @@ impl TestNode {
     async fn finish(self) {
         assert_eq!(self.reported("has ended"), Vec::<String>::new());
         assert!(self.reported("").len() <= 4, "{:#?}", self.reported(""));
-        self.node.stop(LIMIT).await;
+        assert!(self.node.stop(LIMIT).await);
         self.node.runtime().close().await;
     }
 

@@ -100,7 +100,7 @@ impl Slot {
             Step::Put(record) => return self.write(Some(record), env, fx),
             Step::Delete => {
                 fx.push(Effect::NotExpected);
-                return self.write(None, env, fx);
+                return self.write(self.record_of_loss(env), env, fx);
             }
             Step::Claim(claimed) => self.claim(claimed, env, stored, &candidates, fx),
             // A write in doubt could still release the child, and let another host start a second
@@ -140,6 +140,23 @@ impl Slot {
             return self.write(Some(record.clone()), env, fx);
         }
         next_at
+    }
+
+    /// Returns the record that must precede a deletion, because the deletion itself cannot show a loss
+    /// to the caller that waits for it.
+    fn record_of_loss(&self, env: &Env<'_>) -> Option<Record> {
+        let record = &env.owned()?.record;
+        let inherited = self.inherited.as_ref();
+        let has_lost = self.lost.is_some()
+            || inherited.is_some_and(|inherited| inherited.has_sends)
+            || self.waiting_mail(env).is_some();
+        let lost_start = Some(record.starts);
+        if !has_lost || !record.is_requested() || record.extension.lost_start >= lost_start {
+            return None;
+        }
+        let mut record = record.clone();
+        record.extension.lost_start = lost_start;
+        Some(record)
     }
 
     /// Writes the first record of a singleton, or of an actor that is wanted.

@@ -88,7 +88,7 @@ fn run_on(
                 top,
             };
             body(fixture).await;
-            node.stop(LIMIT).await;
+            assert!(node.stop(LIMIT).await);
             node.runtime().events()
         });
         testing::assert_all_settled(events);

@@ -44,7 +44,7 @@ fn on_threads<F: Future<Output = ()>>(body: impl Fn(Fixture) -> F) {
             registry.open_scope("g", Keys::Duplicate).await.unwrap();
             let fixture = Fixture { node, registry };
             body(fixture.clone()).await;
-            fixture.node.stop(Duration::from_secs(10)).await;
+            assert!(fixture.node.stop(Duration::from_secs(10)).await);
             assert_eq!(fixture.registry.audit(), Vec::<Label>::new());
             let entries = fixture.registry.stats().entries();
             assert_eq!(entries, 0, "all holders have exited");

@@ -120,7 +120,7 @@ async fn directory_is_exclusive_until_its_node_stops() {
     let path = path.to_str().unwrap();
     assert!(rejected.to_string().contains(path), "{rejected}");
 
-    first.stop(Duration::from_secs(10)).await;
+    assert!(first.stop(Duration::from_secs(10)).await);
     // No other runtime has opened it yet.
     first.runtime().append(&log, b"first").await.unwrap();
     let second = build().unwrap();

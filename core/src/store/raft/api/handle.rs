@@ -46,7 +46,7 @@ use crate::supervision::{Backoff, ChildSpec};
 ///     let status = raft.status().ok_or("the store is not running")?;
 ///     assert_eq!(status.leader, Some(NodeId(1)));
 ///
-///     node.stop(Duration::from_secs(5)).await;
+///     assert!(node.stop(Duration::from_secs(5)).await);
 ///     Ok(())
 /// }
 /// ```

@@ -337,7 +337,7 @@ impl Peer {
         let is_new = || self.peers.reported.lock().insert(self.target, term) != Some(term);
         match severity {
             Some(severity) if is_new() => {
-                failure.report(severity);
+                failure.report_unless_planned(severity);
             }
             Some(_) | None => drop(failure.into_error()),
         }

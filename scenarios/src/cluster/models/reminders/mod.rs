@@ -451,11 +451,11 @@ fn first_due(value: &[u8]) -> Option<u64> {
 
 /// Accepts the errors of an operator's request that a fault or a failing handler causes.
 fn tolerate(result: Result<(), ChildError>) -> Checked {
-    use ChildError::{HandoverFailed, NoOtherNode, Read, Write};
+    use ChildError::{HandoverFailed, NoOtherNode, Read, WorkLost, Write};
     expect_matches!(
         "an operator's request",
         result,
-        Ok(()) | Err(Read(_) | Write(_) | HandoverFailed(_) | NoOtherNode(_))
+        Ok(()) | Err(Read(_) | Write(_) | HandoverFailed(_) | NoOtherNode(_) | WorkLost(_))
     )
 }
 

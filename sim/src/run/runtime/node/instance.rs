@@ -297,6 +297,10 @@ impl Observer for SimRuntime {
         self.record(TraceEvent::Core(event.clone()));
     }
 
+    fn prints_incidents(&self) -> bool {
+        false
+    }
+
     fn unseen_panic(&self, process: ProcessId, path: &str, text: &str) {
         if self.0.is_alive() {
             let description =
