@@ -4,7 +4,8 @@
 //! import also has an `Actor`, import the one that you mean by name.
 
 pub use crate::actor::{
-    Actor, ActorContext, ActorError, ActorRef, ActorResult, ActorType, ClusterActor, ReplyTo,
+    Actor, ActorContext, ActorError, ActorRef, ActorResult, ActorType, ClusterActor, Durability,
+    ReadOutcome, ReplyTo,
 };
 pub use crate::coordination::{Election, LockGuard, Session};
 pub use crate::process::{Address, Context, ExitReason, FullPolicy, Mailbox, Node, ProcessId};

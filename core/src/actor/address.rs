@@ -18,12 +18,14 @@ use super::evidence::{attest_fact, fact_of, request_failed};
 use super::reply::{AnyResponse, AnyValue, Asked, NoResult, ReplyTo, downcast};
 use super::watch::Watch;
 use crate::cluster::{Caller, Interruption, ReceiverError, Rejection, RemoteError, Timer};
+use crate::process::gate::{self, Receiver};
 use crate::process::{Address, Node, ProcessId, Reply};
 use crate::runtime::audit::{ActorFact, Owner};
 use crate::runtime::{BoxFuture, Clock as _, Timestamp};
 use crate::sync::{Latch, Mutex};
 use crate::telemetry::CallOutcome;
 use crate::telemetry::spans::{self, CallTrace};
+use crate::types::Key;
 
 /// A `ClusterAddress` without the bounds that it needs.
 pub(super) trait Remote<A: Actor>: Send + Sync {
@@ -43,6 +45,8 @@ pub(super) trait Remote<A: Actor>: Send + Sync {
     ) -> Sending<'_, AnyResponse>;
 
     fn send(&self, limit: Duration, envelope: Envelope<A>) -> Sending<'_, ()>;
+
+    fn name(&self) -> &Key;
 
     fn now(&self) -> Timestamp;
 
@@ -266,8 +270,8 @@ impl<A: Actor> ActorRef<A> {
     /// # Errors
     ///
     /// Returns [`NotDelivered`](RemoteError::NotDelivered) if the actor will never handle the
-    /// message, so that a retry is safe. After any other error it may have handled it, and may have
-    /// stored a checkpoint.
+    /// message, so that a retry is safe, and [`Refused`](RemoteError::Refused) if its change is too
+    /// large to store. After any other error the actor may have handled it, and stored its change.
     ///
     /// # Cancel safety
     ///
@@ -301,6 +305,7 @@ impl<A: Actor> ActorRef<A> {
         exchange: impl Exchange<A, T>,
         message: A::Message,
     ) -> Result<T, ActorError> {
+        gate::before_call(|| self.receiver()).await;
         let target = self.target();
         let metrics = target.node.and_then(|node| {
             let metrics = node.reporter().actor_metrics(target.actor_type)?;
@@ -324,7 +329,7 @@ impl<A: Actor> ActorRef<A> {
                 Err(RemoteError::NotDelivered(Rejection::Overloaded)) => CallOutcome::Overloaded,
                 Err(RemoteError::NotDelivered(_)) => CallOutcome::NotDelivered,
                 Err(RemoteError::Unknown(_)) => CallOutcome::Unknown,
-                Err(RemoteError::Failed(_)) => CallOutcome::Failed,
+                Err(RemoteError::Failed(_) | RemoteError::Refused(_)) => CallOutcome::Failed,
             };
             metrics.count_call(outcome, runtime.now().since(started_at));
         }
@@ -386,6 +391,7 @@ impl<A: Actor> ActorRef<A> {
                     problem.into(),
                 )))
             }
+            NoResult::Refused(problem) => self.failure(RemoteError::Refused(problem)),
             NoResult::Unhandled => rejected(Rejection::NoReceiver),
             NoResult::Overloaded => rejected(Rejection::Overloaded),
         })
@@ -393,6 +399,10 @@ impl<A: Actor> ActorRef<A> {
 
     /// Sends a message, and waits only until it is accepted. An accepted message is handled or
     /// reported as an incident, unless a node crashes.
+    ///
+    /// In a handler or hook of a cluster actor, this returns at once, and the message
+    /// [waits for that actor's state to be stored](super::ClusterActor#the-output-gate). The timeout
+    /// starts then, and an error is reported as an incident. Use a call if the handler needs it.
     ///
     /// While the receiver moves, an actor's message can be accepted by that actor's own node. To keep
     /// the order, the sender does not leave that node until the receiver has the message. It waits for
@@ -418,23 +428,47 @@ impl<A: Actor> ActorRef<A> {
     ///
     /// See [`call`](Self::call).
     pub async fn stop(&self) -> Result<(), ActorError> {
-        let Route::Local(_, local) = &self.route else {
-            return self.deliver(Envelope::Stop).await;
-        };
-        local.stop_requests.fetch_add(1, Ordering::Relaxed);
-        let mut pending = PendingStop(Some(local));
-        self.deliver(Envelope::Stop).await?;
-        pending.0.take();
-        Ok(())
+        self.deliver(Envelope::Stop).await
     }
 
+    /// Delivers a message that has no reply, or leaves that to the gate of the calling actor.
     async fn deliver(&self, envelope: Envelope<A>) -> Result<(), ActorError> {
+        // A sender can still notice that a local actor has stopped.
+        let is_closed = || matches!(&self.route, Route::Local(address, _) if address.is_closed());
+        let Some(gate) = gate::current().filter(|_| !is_closed()) else {
+            return self.deliver_now(envelope).await;
+        };
+        let to = self.clone();
+        let delivery = Box::pin(async move {
+            to.deliver_now(envelope).await.map_err(|error| {
+                let target = to.target();
+                format!("a send to {}/{}: {error}", target.actor_type, target.key).into()
+            })
+        });
+        let held = gate.hold_send(self.receiver(), delivery);
+        held.map_err(|_| RemoteError::NotDelivered(Rejection::Full))
+    }
+
+    fn receiver(&self) -> Receiver {
+        match &self.route {
+            Route::Remote(remote) => Receiver::Name(remote.name().clone()),
+            Route::Local(_, local) => Receiver::Local(Arc::as_ptr(local).addr()),
+        }
+    }
+
+    async fn deliver_now(&self, envelope: Envelope<A>) -> Result<(), ActorError> {
         let sent = match &self.route {
             Route::Remote(remote) => remote.send(self.limit, envelope).await,
             Route::Local(address, local) => {
-                LazyTimer::new(local, self.limit)
-                    .send(address, envelope)
-                    .await
+                let is_stop = matches!(envelope, Envelope::Stop);
+                let mut pending = PendingStop(is_stop.then_some(&**local));
+                if is_stop {
+                    local.stop_requests.fetch_add(1, Ordering::Relaxed);
+                }
+                let mut timer = LazyTimer::new(local, self.limit);
+                let sent = timer.send(address, envelope).await;
+                pending.0.take_if(|_| sent.is_ok());
+                sent
             }
         };
         sent.map_err(|error| self.failure(error))

@@ -33,7 +33,7 @@ pub enum Resumed {
     New,
     /// The previous instance stored its final state when it moved or was passivated.
     Handover,
-    /// The previous instance failed, was killed or lost its node. Changes after its last checkpoint
+    /// The previous instance failed, was killed or lost its node. Changes that it had not stored
     /// are lost. An instance that fails to start does not count.
     Checkpoint,
 }
@@ -194,10 +194,15 @@ impl<A: Actor> ActorContext<A> {
             .map_or(Resumed::New, |identity| identity.resumed)
     }
 
-    /// Stores the state when the handler or hook returns, before the reply is sent and before the
-    /// next message is handled. If that is not possible within 10 seconds, the actor fails. An
-    /// unchanged state costs a read instead of a write. To store the state in the middle of a
-    /// handler, use [`checkpoint_now`](Self::checkpoint_now).
+    /// Stores the state when the handler or hook returns, and handles no further message until then.
+    /// If that is not possible within 10 seconds, the actor fails. An unchanged state costs a read
+    /// instead of a write. To store the state in the middle of a handler, use
+    /// [`checkpoint_now`](Self::checkpoint_now).
+    ///
+    /// A cluster actor [stores each change before its reply](super::ClusterActor#the-output-gate)
+    /// without this, and faster. Use it if the next handler has effects outside this library, if a
+    /// read must not come from a stale instance, or if the type
+    /// [may lose changes](super::Durability::MayLoseChanges).
     ///
     /// A local actor has no stored state, so this has no effect on it.
     ///
@@ -310,8 +315,8 @@ impl<A: Actor> ActorContext<A> {
 
     /// Replies to an [`ask`](ActorRef::ask), of this message or of an earlier one.
     ///
-    /// The reply is sent when the handler or hook returns `Ok`, after its
-    /// [checkpoint](Self::checkpoint). If either fails, the caller gets an error instead. The reply is
+    /// The reply is sent when the handler or hook returns `Ok`, once its
+    /// changes are stored. If either fails, the caller gets an error instead. The reply is
     /// dropped if the caller has stopped waiting.
     pub fn reply<T: Send + 'static>(&mut self, to: ReplyTo<T>, value: T) {
         let by = self.has_storage().then(|| self.id());

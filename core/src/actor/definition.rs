@@ -105,6 +105,51 @@ pub trait Actor: Sized + Send + 'static {
         context: &mut ActorContext<Self>,
     ) -> impl Future<Output = ActorResult<Self::Reply>> + Send;
 
+    /// Handles a message that only reads the state, or passes it on to [`handle`](Self::handle).
+    ///
+    /// After `handle`, a cluster actor encodes its state to find out whether that has changed. After
+    /// this method, it does not. A change through a `Mutex` or another shared reference is therefore
+    /// stored only with a later one. The reply still waits for the changes of earlier messages.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use steadfast::actor::{Actor, ActorContext, ActorResult, ReadOutcome};
+    ///
+    /// enum Request {
+    ///     Deposit(u64),
+    ///     Balance,
+    /// }
+    ///
+    /// struct Account(u64);
+    ///
+    /// impl Actor for Account {
+    ///     type Message = Request;
+    ///     type Reply = u64;
+    ///
+    ///     fn handle_read(&self, request: Request, _: &mut ActorContext<Self>) -> ReadOutcome<Self> {
+    ///         match request {
+    ///             Request::Balance => ReadOutcome::Reply(self.0),
+    ///             other => ReadOutcome::Pass(other),
+    ///         }
+    ///     }
+    ///
+    ///     async fn handle(&mut self, request: Request, _: &mut ActorContext<Self>) -> ActorResult<u64> {
+    ///         if let Request::Deposit(amount) = request {
+    ///             self.0 += amount;
+    ///         }
+    ///         Ok(self.0)
+    ///     }
+    /// }
+    /// ```
+    fn handle_read(
+        &self,
+        message: Self::Message,
+        _context: &mut ActorContext<Self>,
+    ) -> ReadOutcome<Self> {
+        ReadOutcome::Pass(message)
+    }
+
     /// Runs before the first message of each instance. Messages wait for it.
     ///
     /// # Failed starts of a cluster actor
@@ -143,7 +188,8 @@ pub trait Actor: Sized + Send + 'static {
     ///   `V1(…)` to `V2(…)` does. A node cannot distinguish that from `Paid(…)` becoming
     ///   `Refunded(…)`, so it warns once for each type.
     ///
-    /// Call [`checkpoint`](ActorContext::checkpoint) for a change that must be stored.
+    /// Call [`checkpoint`](ActorContext::checkpoint) for a change that must be stored. The changes of
+    /// a hook that sends a message are stored before it leaves, unless the type may lose changes.
     fn start(
         &mut self,
         _context: &mut ActorContext<Self>,
@@ -171,11 +217,39 @@ pub trait Actor: Sized + Send + 'static {
     }
 }
 
+/// The result of [`Actor::handle_read`].
+pub enum ReadOutcome<A: Actor> {
+    /// The message is handled, with this reply.
+    Reply(A::Reply),
+    /// The message may change the state, so [`Actor::handle`] gets it.
+    Pass(A::Message),
+}
+
+impl<A: Actor> fmt::Debug for ReadOutcome<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Reply(_) => "Reply(..)",
+            Self::Pass(_) => "Pass(..)",
+        })
+    }
+}
+
+/// The time at which a cluster actor stores its changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Durability {
+    /// Each change is stored before a reply or a send can show it. This is the default.
+    BeforeReply,
+    /// The state is stored only at a [checkpoint](ActorContext::checkpoint), a move or a passivation.
+    /// Replies and sends leave at once, so a crash or a failure loses acknowledged changes. A state
+    /// that is too large fails the checkpoint and the actor. This suits a cache.
+    MayLoseChanges,
+}
+
 /// An actor of which the cluster has one for each key.
 ///
 /// Its first message activates it on some node, with its stored state or else the default one. It
-/// is passivated when it is idle. The state is stored then, whenever the actor moves, and at each
-/// [checkpoint](ActorContext::checkpoint).
+/// is passivated when it is idle. Each change of its state is stored before the reply.
 ///
 /// Messages and replies are encoded like a [`Message`](crate::cluster::Message), by default by
 /// position. A state has at most 128 KiB, and is stored with the names of its fields and variants,
@@ -185,6 +259,48 @@ pub trait Actor: Sized + Send + 'static {
 /// Its node is chosen by consistent hashing. An inactive actor has no process and no entry in the
 /// nodes' view of the cluster, only its stored state. With Raft, every node replicates all states,
 /// even a learner that runs no actors.
+///
+/// # The output gate
+///
+/// When a handler returns `Ok` with a changed state, the actor starts a write, and continues with its
+/// next messages. One write then covers all their changes. A message that changes nothing writes
+/// nothing. Outputs wait for these writes:
+///
+/// | operation in a handler or hook | leaves once the store has |
+/// |---|---|
+/// | A reply, also a deferred one, or one to a message that only reads | the state at the end of this handler |
+/// | `send`, `cast`, `dispatch` or `stop`, through an [`ActorRef`](super::ActorRef) or a [`ClusterAddress`](crate::cluster::ClusterAddress) | the state at the end of this handler, or at its next [`checkpoint_now`](ActorContext::checkpoint_now) |
+/// | `call`, `ask`, a task on a node, a write to the store or the registry, or an awaited send to a process's [`Address`] | the state at the *start* of this handler |
+/// | `try_send`, the start of a child process, or I/O outside this library | nothing: it does not wait |
+///
+/// A handler borrows the state, so the library cannot store its changes while it waits for a result.
+/// If an operation of the last two rows shows a change, call `checkpoint_now` before it.
+///
+/// - A send returns `Ok` at once, unless its local receiver has stopped or the handler already holds
+///   65,536. If it is dropped or fails later, that is reported as an incident.
+/// - A handler that waits for an effect of its own send must call `checkpoint_now` in between.
+/// - Messages to one receiver keep their order. A call therefore releases the handler's earlier sends
+///   to the same receiver, which then leave under the rule of the call.
+/// - A reply also waits until the earlier sends are accepted, so that its caller can rely on them.
+/// - The timeout of an operation starts when it leaves.
+/// - The actor takes no input while 1,024 outputs or changes are waiting.
+/// - Timers and messages to itself belong to the instance, and do not wait. A reminder, a deletion
+///   and a [`checkpoint`](ActorContext::checkpoint) are stored before the next message is handled.
+/// - If a handler fails, its changes and sends are discarded. Those of the earlier handlers are still
+///   stored and sent before the actor restarts.
+/// - If a write fails or takes more than 10 seconds, the actor fails, even in the middle of a handler.
+///   No output that waits for the write leaves, and the callers get
+///   [`Failed`](crate::cluster::RemoteError::Failed). The write may still have taken effect.
+/// - A reply that needs no write does not confirm that its instance is still the only one. A
+///   `checkpoint` does.
+///
+/// # A change that is too large
+///
+/// If a handler makes the state or the reminders exceed their limit, its caller gets
+/// [`Refused`](crate::cluster::RemoteError::Refused), and an incident is reported. The actor undoes
+/// the change by restarting from the state before it, or from the handler's last `checkpoint_now`.
+/// It keeps its mailbox, and the restart does not count towards its limit. As in any restart, its
+/// timers and deferred replies end.
 ///
 /// # The format of a state
 ///
@@ -241,10 +357,9 @@ pub trait Actor: Sized + Send + 'static {
 ///     async fn handle(
 ///         &mut self,
 ///         amount: u64,
-///         context: &mut ActorContext<Self>,
+///         _: &mut ActorContext<Self>,
 ///     ) -> ActorResult<u64> {
 ///         self.balance += amount;
-///         context.checkpoint();
 ///         Ok(self.balance)
 ///     }
 /// }
@@ -289,6 +404,12 @@ pub trait ClusterActor:
     /// - Any conversion that serde accepts although it loses data, such as a list to a set, or a
     ///   number to an `f32` or an enum.
     const STATE_VERSION: u32 = 1;
+
+    /// Returns the time at which its changes are stored. Defaults to [`Durability::BeforeReply`].
+    #[must_use]
+    fn durability() -> Durability {
+        Durability::BeforeReply
+    }
 
     /// Converts a state that was stored with another [`STATE_VERSION`](Self::STATE_VERSION), which
     /// after a rollback is a higher one. It may run several times for one state.

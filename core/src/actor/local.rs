@@ -12,6 +12,7 @@ use super::context::{ActorContext, Process};
 use super::definition::Actor;
 use super::envelope::{Envelope, reject};
 use super::evidence::Step;
+use super::request::dispatch;
 use super::runner::{Keeper, Runner};
 use crate::cluster::Origin;
 use crate::failure::Severity;
@@ -249,7 +250,8 @@ async fn serve<A: Actor>(
             .part(step)
             .attest(&runner.context);
         let result = {
-            let mut handler = pin!(actor.handle(request.message, &mut runner.context));
+            let (context, is_read) = (&mut runner.context, &mut false);
+            let mut handler = pin!(dispatch(actor, request.message, context, is_read));
             poll_fn(|task| request.reply.poll_handler(handler.as_mut(), task)).await
         };
         request.reply.respond(&mut runner.context, result)?;

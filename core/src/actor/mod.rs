@@ -33,7 +33,9 @@
 //! | call a supervised actor from other nodes | [`ActorContext::publish`], [`System::actor_named`](crate::System::actor_named) |
 //! | handle the exit of another process | [`ActorContext::watch`] |
 //! | address actors by key across a cluster | [`ClusterActor`], [`SystemBuilder::actors`](crate::SystemBuilder::actors), [`System::actor`](crate::System::actor) |
-//! | keep a change through a crash | [`ActorContext::checkpoint`], [`ActorContext::checkpoint_now`] |
+//! | store a change before a call or an external effect | [`ActorContext::checkpoint_now`] |
+//! | read a state without encoding it | [`Actor::handle_read`] |
+//! | reply without storing, as a cache does | [`ClusterActor::durability`] |
 //! | keep a timer through a crash | [`ActorContext::remind`] |
 //! | change the type of a state | [`ClusterActor::migrate_state`], [`Cluster::convert_states`](crate::cluster::Cluster::convert_states) |
 //! | keep states in your own database | [`CheckpointStore`] |
@@ -61,7 +63,7 @@
 //! | `format/`, `saving.rs`, `reminding.rs`, `idleness.rs` | the stored format of a state, checkpoints, the firing of reminders, and the time of a passivation |
 //! | `request.rs`, `inheritance.rs`, `runner.rs` | the inputs of an instance, on one node or in a cluster |
 //! | `local.rs`, `spawned.rs` | an actor as the child of a supervisor, and the stop of spawned actors |
-//! | `instance/` | an actor as a cluster child that a message starts |
+//! | `instance/` | an actor as a cluster child that a message starts, and the driver of its output gate |
 //! | `survey.rs`, `repair.rs` | the check and conversion of all states of a type, and an operator's access to one |
 //! | `settings.rs`, `model.rs` | the settings of a type, and an actor as its own sequential model |
 
@@ -104,7 +106,7 @@ pub use crate::released::actor::*;
 pub use address::ActorRef;
 pub use checkpoint::{Checkpoint, CheckpointStore};
 pub use context::{ActorContext, Resumed};
-pub use definition::{Actor, ClusterActor, MailboxLimit};
+pub use definition::{Actor, ClusterActor, Durability, MailboxLimit, ReadOutcome};
 pub use error::{ActorError, ActorResult};
 #[cfg(fuzzing)]
 pub(crate) use format::{convert, edit::accept};

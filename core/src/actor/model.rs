@@ -7,6 +7,7 @@ use super::context::{ActorContext, Identity, Resumed, Save};
 use super::definition::ClusterActor;
 use super::format;
 use super::reply::{ReplyTo, downcast};
+use super::request::dispatch;
 use crate::label::Label;
 use crate::process::Reply;
 use crate::store::Revision;
@@ -37,7 +38,8 @@ pub fn replay<A: ClusterActor>(
     };
     let mut context = ActorContext::new(None, Some(identity));
     let mut task = task::Context::from_waker(Waker::noop());
-    let Poll::Ready(reply) = pin!(actor.handle(message, &mut context)).poll(&mut task) else {
+    let polled = pin!(dispatch(&mut actor, message, &mut context, &mut false)).poll(&mut task);
+    let Poll::Ready(reply) = polled else {
         panic!("an actor that waits cannot be its own model: use `Clients` instead");
     };
     context.send_replies();

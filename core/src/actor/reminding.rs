@@ -198,7 +198,7 @@ impl<A: ClusterActor> ActorContext<A> {
             Some(_) if self.runtime().now() < reminds_from => {
                 reminds_from.since(self.runtime().now())
             }
-            Some(_) if self.storage().slot.directory().takes_reminders() => return Poll::Ready(()),
+            Some(_) if self.storage().directory.takes_reminders() => return Poll::Ready(()),
             Some(_) => HELD_INTERVAL,
         };
         let runtime = self.runtime();

@@ -151,6 +151,10 @@ impl<A: Reachable, M: Message + From<Envelope<A>> + Into<Envelope<A>>> Remote<A>
         Box::pin(self.address.send_to(self.process, limit, envelope))
     }
 
+    fn name(&self) -> &Key {
+        self.address.key()
+    }
+
     fn now(&self) -> Timestamp {
         self.address.runtime().now()
     }

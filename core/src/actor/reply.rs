@@ -39,6 +39,8 @@ pub(super) enum NoResult {
     Ignored,
     /// The `ReplyTo` was passed from or to a cluster actor.
     Forwarded,
+    /// The change is too large to store. Release 0.1.7 cannot decode this, and returns `InvalidResult`.
+    Refused(Label),
 }
 
 impl NoResult {
@@ -246,6 +248,23 @@ impl<'de> Deserialize<'de> for Asked {
     }
 }
 
+/// The typed replies of a handler that has succeeded.
+#[derive(Default)]
+pub(super) struct Ready(Vec<(Arc<Call>, AnyValue)>);
+
+impl Ready {
+    pub(super) const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Sends the replies, or else the failure.
+    pub(super) fn send(self, failure: Option<&NoResult>) {
+        for (call, value) in self.0 {
+            call.respond(failure.cloned().map_or(Ok(value), Err));
+        }
+    }
+}
+
 /// The typed replies that an instance owes.
 #[derive(Default)]
 pub(super) struct Replies {
@@ -285,6 +304,10 @@ impl Replies {
         steps.collect()
     }
 
+    pub(super) fn take_ready(&mut self) -> Ready {
+        Ready(std::mem::take(&mut self.ready))
+    }
+
     pub(super) fn send_ready(&mut self) {
         for (call, value) in self.ready.drain(..) {
             call.respond(Ok(value));
@@ -302,7 +325,9 @@ impl Replies {
     }
 
     pub(super) fn has_waiting_caller(&self) -> bool {
-        self.deferred.iter().any(is_awaited)
+        // A reply that waits in the gate leaves before the instance exits.
+        let mut calls = self.deferred.iter().filter_map(Weak::upgrade);
+        calls.any(|call| call.is_awaited() && !call.has_value.load(Ordering::Relaxed))
     }
 
     /// Fails all calls, because the instance is about to exit.

@@ -8,11 +8,12 @@ use std::task::{self, Poll};
 use tracing::Span;
 
 use super::context::ActorContext;
-use super::definition::Actor;
+use super::definition::{Actor, ReadOutcome};
 use super::envelope::Response;
 use super::error::ActorResult;
-use super::reply::{Asked, NoResult};
+use super::reply::{Asked, NoResult, Ready};
 use crate::cluster::{Origin, truncated};
+use crate::label::Label;
 use crate::process::{Context, ExitReason, Reply};
 use crate::runtime::audit::{ActorEvidence, Evidence, error_in};
 use crate::runtime::panic_text;
@@ -117,11 +118,43 @@ impl<A: Actor> Responder<A> {
             }
         };
         context.send_replies();
-        match self.reply {
-            Some(Channel::Call(reply)) => {
-                reply.answer(Ok(value));
-                return Ok(());
-            }
+        if let Some((reply, value)) = Self::route(self.reply, context, value) {
+            reply.answer(Ok(value));
+        }
+        Ok(())
+    }
+
+    /// Fails the call because its change is too large to store.
+    pub(super) fn refuse(&mut self, problem: Label) {
+        if let Some(reply) = self.reply.take() {
+            reply.fail(NoResult::Refused(problem));
+        }
+    }
+
+    /// Returns the replies of a handler that has succeeded, if it has any.
+    pub(super) fn postpone(
+        self,
+        context: &mut ActorContext<A>,
+        value: A::Reply,
+    ) -> Option<Postponed<A>> {
+        let typed = context.replies.as_mut().map(|replies| replies.take_ready());
+        let typed = typed.unwrap_or_default();
+        let result = Self::route(self.reply, context, value);
+        (result.is_some() || !typed.is_empty()).then_some(Postponed {
+            typed,
+            result,
+            _span: self.span,
+        })
+    }
+
+    /// Returns the result of a handler with the channel of its caller, if that takes it.
+    fn route(
+        channel: Option<Channel<A>>,
+        context: &mut ActorContext<A>,
+        value: A::Reply,
+    ) -> Option<(Reply<Response<A>>, A::Reply)> {
+        match channel {
+            Some(Channel::Call(reply)) => return Some((reply, value)),
             Some(Channel::Ask(asked)) if asked.is_ignored() => asked.fail(NoResult::Ignored),
             Some(Channel::Ask(asked)) if asked.is_awaited() => {
                 context.replies.get_or_insert_default().defer(&asked);
@@ -131,8 +164,46 @@ impl<A: Actor> Responder<A> {
         if let Some(error) = error_in(&value) {
             report_dropped_error(context, type_name::<A>(), error);
         }
-        Ok(())
+        None
     }
+}
+
+/// The replies of a handler whose changes are not yet stored.
+pub(super) struct Postponed<A: Actor> {
+    typed: Ready,
+    result: Option<(Reply<Response<A>>, A::Reply)>,
+    /// The span of the call lasts until its reply.
+    _span: Option<Box<Span>>,
+}
+
+impl<A: Actor> Postponed<A> {
+    /// Sends them, or fails their calls with the reason why the changes may not be stored.
+    pub(super) fn send(self, stored: Result<(), &Label>) {
+        let failure = stored
+            .err()
+            .map(|problem| NoResult::failed(&ExitReason::failed(problem.clone())));
+        self.typed.send(failure.as_ref());
+        if let Some((reply, value)) = self.result {
+            reply.answer(failure.map_or(Ok(value), Err));
+        }
+    }
+}
+
+/// Runs the handler of a message. Sets `is_read` if that cannot have changed the actor.
+pub(super) async fn dispatch<A: Actor>(
+    actor: &mut A,
+    message: A::Message,
+    context: &mut ActorContext<A>,
+    is_read: &mut bool,
+) -> ActorResult<A::Reply> {
+    let message = match actor.handle_read(message, context) {
+        ReadOutcome::Reply(reply) => {
+            *is_read = true;
+            return Ok(reply);
+        }
+        ReadOutcome::Pass(message) => message,
+    };
+    actor.handle(message, context).await
 }
 
 /// Reports an `Err` in a reply that has no caller.

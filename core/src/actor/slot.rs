@@ -152,15 +152,21 @@ impl Slot {
         }
     }
 
-    pub(super) fn directory(&self) -> &Directory {
+    pub(super) const fn directory(&self) -> &Arc<Directory> {
         &self.directory
+    }
+
+    /// Returns the size limit of a value in the store, unless the type has a database.
+    pub(super) fn value_len_max(&self) -> Option<usize> {
+        let limits = self.directory.store().limits();
+        (self.saver.database.is_none()).then_some(limits.value_len_max)
     }
 
     pub(super) fn actor(&self) -> Key {
         Key::new(&self.saver.actor_type, &self.key)
     }
 
-    pub(super) fn deployment(&self) -> Deployment {
+    fn deployment(&self) -> Deployment {
         Deployment::of(&self.directory, &self.saver.actor_type)
     }
 

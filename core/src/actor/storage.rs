@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use super::reminders::{Place, Reminders};
 use super::slot::{Slot, SlotError, Urgency};
-use crate::cluster::Activity;
 use crate::cluster::encoding::{Draft, Layout};
+use crate::cluster::{Activity, Directory};
+use crate::process::gate::Gate;
 use crate::runtime::Timestamp;
 use crate::store::Value;
+use crate::types::Key;
 
 /// Returns whether an instance without a stored state would start with these [values](Draft::values).
 pub(super) type IsDefault = Box<dyn Fn(u64) -> bool + Send + Sync>;
@@ -23,14 +25,32 @@ pub(super) enum Absence {
     Deleted,
 }
 
+/// A slot that a write of the gate can use while a handler borrows the context.
+#[derive(Clone)]
+pub(super) struct SharedSlot(Arc<async_lock::Mutex<Slot>>);
+
+impl SharedSlot {
+    /// Lends the slot to one operation. Any other than the gate's own must first flush the gate.
+    pub(super) fn lend(&self) -> async_lock::MutexGuardArc<Slot> {
+        let slot = self.0.try_lock_arc();
+        slot.unwrap_or_else(|| unreachable!("the writes of an instance never overlap"))
+    }
+}
+
 pub(super) struct Storage {
-    pub(super) slot: Slot,
+    pub(super) slot: SharedSlot,
+    pub(super) directory: Arc<Directory>,
+    pub(super) actor: Key,
+    /// `None` if the type may lose changes.
+    pub(super) gate: Option<Arc<Gate>>,
+    /// The size limit of a value in the store, unless the type has a database.
+    pub(super) value_len_max: Option<usize>,
     /// The reminders that the next save stores.
     pub(super) reminders: Reminders,
     pub(super) place: Place,
     /// The time before which no reminder fires.
     pub(super) reminds_from: Timestamp,
-    /// The fingerprint of a state that need not be stored, if one is known.
+    /// The fingerprint of a state that need not be stored, or that the gate will store, if one is known.
     pub(super) saved: Option<u128>,
     /// The fingerprint of a state in a newer layout, which is not stored before the first message,
     /// so that an earlier release can still load the actor.
@@ -53,9 +73,14 @@ impl Storage {
         absence: Absence,
         is_default: IsDefault,
         activity: Arc<Activity>,
+        gate: Option<Arc<Gate>>,
     ) -> Self {
         Self {
-            slot,
+            directory: slot.directory().clone(),
+            actor: slot.actor(),
+            gate,
+            value_len_max: slot.value_len_max(),
+            slot: SharedSlot(Arc::new(async_lock::Mutex::new(slot))),
             reminders: Reminders::default(),
             place: Place::default(),
             reminds_from: Timestamp::ZERO,
@@ -100,7 +125,7 @@ impl Storage {
         // An attempt that fails or is cancelled may still take effect.
         self.saved = None;
         self.converted = None;
-        self.slot.save(value, urgency).await?;
+        self.slot.lend().save(value, urgency).await?;
         self.saved = fingerprint;
         Ok(())
     }

@@ -19,6 +19,7 @@ use super::messaging::{
 };
 use super::wire;
 use crate::label::Label;
+use crate::process::gate::{self, Receiver};
 use crate::process::{DeliveryError, Node, ProcessId, Reply};
 use crate::registry::RegistryError;
 use crate::runtime::{AnyRuntime, Identity as _};
@@ -32,6 +33,9 @@ use crate::types::Key;
 ///
 /// Delivery is at most once. The messages of a process arrive in the order in which its operations
 /// were first polled, even if they are concurrent or the receiver moves.
+///
+/// In a handler of a cluster actor, a `send` or `cast` returns at once, and its message
+/// [waits for the actor's state to be stored](crate::actor::ClusterActor#the-output-gate).
 ///
 /// To call an actor, use its `ActorRef` instead. For an example of this type, see
 /// the [module](crate::cluster).
@@ -205,8 +209,7 @@ impl<M: Message> ClusterAddress<M> {
     where
         M: From<I> + Into<I>,
     {
-        let deadline = self.deadline(limit);
-        self.post(&deadline, member, Mode::Send, message).await
+        self.post(limit, member, Mode::Send, message).await
     }
 
     /// Sends a message without waiting for another node to confirm it. Waits only while the
@@ -229,8 +232,7 @@ impl<M: Message> ClusterAddress<M> {
     ///
     /// If the future is dropped, the message may or may not be delivered.
     pub async fn cast(&self, limit: Duration, message: M) -> Result<(), RemoteError> {
-        let deadline = self.deadline(limit);
-        self.post(&deadline, None, Mode::Cast, message).await
+        self.post(limit, None, Mode::Cast, message).await
     }
 
     /// Sends the message that `message` builds from a [`Reply`], and waits for the reply.
@@ -247,6 +249,7 @@ impl<M: Message> ClusterAddress<M> {
         limit: Duration,
         message: impl FnOnce(Reply<T>) -> M,
     ) -> Result<T, RemoteError> {
+        gate::before_call(|| Receiver::Name(self.key().clone())).await;
         self.call_as(None, None, limit, message, wire::decode_any)
             .await
             .map_err(|error| self.explain_suspension(error))
@@ -358,10 +361,10 @@ impl<M: Message> ClusterAddress<M> {
         Deadline::new(self.runtime(), limit)
     }
 
-    /// Delivers a message that has no reply.
+    /// Delivers a message that has no reply, or leaves that to the gate of the calling actor.
     async fn post<I: Send + 'static>(
         &self,
-        deadline: &Deadline<'_>,
+        limit: Duration,
         member: Option<ProcessId>,
         mode: Mode,
         message: I,
@@ -369,6 +372,29 @@ impl<M: Message> ClusterAddress<M> {
     where
         M: From<I> + Into<I>,
     {
+        let Some(gate) = gate::current() else {
+            return self.post_now(limit, member, mode, message).await;
+        };
+        let address = self.clone();
+        let delivery = Box::pin(async move {
+            let posted = address.post_now(limit, member, mode, message).await;
+            posted.map_err(|error| format!("a send to {}: {error}", address.key()).into())
+        });
+        let held = gate.hold_send(Receiver::Name(self.key().clone()), delivery);
+        held.map_err(|_| RemoteError::NotDelivered(Rejection::Full))
+    }
+
+    async fn post_now<I: Send + 'static>(
+        &self,
+        limit: Duration,
+        member: Option<ProcessId>,
+        mode: Mode,
+        message: I,
+    ) -> Result<(), RemoteError>
+    where
+        M: From<I> + Into<I>,
+    {
+        let deadline = &self.deadline(limit);
         let delivery = self.deliver(deadline, member, mode, Some(message), None);
         match delivery.await? {
             Delivered::Queued | Delivered::Local(_) => Ok(()),

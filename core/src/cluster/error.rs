@@ -35,6 +35,10 @@ pub enum RemoteError {
     /// The request was delivered, but the receiver did not produce a result.
     #[strum(to_string = "the receiver failed: {0}")]
     Failed(ReceiverError),
+    /// A cluster actor has discarded the change that the message made, because it is too large to
+    /// store. Do not retry: the same message fails again until the state has shrunk.
+    #[error("the actor has refused the message, and keeps its previous state: {0}")]
+    Refused(Label),
 }
 
 impl Error for RemoteError {

@@ -283,6 +283,7 @@ impl Cluster {
         limit: Duration,
         mut task: T,
     ) -> Result<T::Output, RemoteError> {
+        crate::process::gate::stored().await;
         let hub = &self.0.hub;
         let mut deadline = Deadline::new(hub.runtime(), limit);
         loop {

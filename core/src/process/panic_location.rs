@@ -33,6 +33,19 @@ pub(super) fn take(text: &str) -> Option<Box<str>> {
     (last == text).then(|| location.into())
 }
 
+/// The location of a caught panic that is resumed later, possibly on another thread.
+pub(crate) struct Suspended(Option<(String, String)>);
+
+pub(crate) fn suspend() -> Suspended {
+    Suspended(LAST.take())
+}
+
+impl Suspended {
+    pub(crate) fn resume(self) {
+        LAST.set(self.0);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

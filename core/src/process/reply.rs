@@ -2,7 +2,7 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 
 use crate::failure::Unread;
 use crate::sync::{Mutex, register_waker};
@@ -10,6 +10,8 @@ use crate::sync::{Mutex, register_waker};
 enum State<T> {
     Waiting(Option<Waker>),
     Sent(Unread<T>),
+    /// The value arrives when the other channel receives one, and is dropped if that closes.
+    Held(Unread<T>, ReplyReceiver<()>),
     Closed,
 }
 
@@ -18,7 +20,7 @@ impl<T> State<T> {
     fn close(&mut self) -> Option<T> {
         match std::mem::replace(self, Self::Closed) {
             Self::Sent(value) => Some(value.read()),
-            Self::Waiting(_) | Self::Closed => None,
+            Self::Waiting(_) | Self::Held(..) | Self::Closed => None,
         }
     }
 }
@@ -49,6 +51,24 @@ impl<T> ReplySender<T> {
         self.send_unread(Unread::new(value)).map_err(Unread::read)
     }
 
+    /// Like [`send`](Self::send), but the receiver gets the value only if and when `release` gets one.
+    pub(super) fn send_held(mut self, value: T, release: ReplyReceiver<()>) -> Result<(), T> {
+        let Some(shared) = self.0.take() else {
+            return Err(value);
+        };
+        let mut state = shared.lock();
+        let State::Waiting(waker) = &mut *state else {
+            return Err(value);
+        };
+        let waker = waker.take();
+        *state = State::Held(Unread::new(value), release);
+        drop(state);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
+        Ok(())
+    }
+
     /// Like [`send`](Self::send), for a value that may carry a failure.
     pub(crate) fn send_unread(mut self, value: Unread<T>) -> Result<(), Unread<T>> {
         match self.0.take() {
@@ -67,8 +87,8 @@ fn complete<T>(shared: &Shared<T>, value: Option<Unread<T>>) -> Result<(), Unrea
                 *state = value.map_or(State::Closed, State::Sent);
                 waker
             }
-            (State::Sent(_) | State::Closed, Some(value)) => return Err(value),
-            (State::Sent(_) | State::Closed, None) => None,
+            (State::Sent(_) | State::Held(..) | State::Closed, Some(value)) => return Err(value),
+            (State::Sent(_) | State::Held(..) | State::Closed, None) => None,
         }
     };
     if let Some(waker) = waker {
@@ -91,7 +111,7 @@ impl<T> ReplyReceiver<T> {
     pub(crate) fn try_take(&mut self) -> Option<T> {
         let mut state = self.0.lock();
         match &*state {
-            State::Waiting(_) => None,
+            State::Waiting(_) | State::Held(..) => None,
             State::Sent(_) | State::Closed => state.close(),
         }
     }
@@ -113,6 +133,15 @@ impl<T> Future for ReplyReceiver<T> {
             State::Waiting(waker) => {
                 register_waker(waker, context.waker());
                 Poll::Pending
+            }
+            State::Held(_, release) => {
+                let is_released = ready!(Pin::new(release).poll(context)).is_some();
+                let held = std::mem::replace(&mut *state, State::Closed);
+                drop(state);
+                let State::Held(value, _) = held else {
+                    unreachable!("the state has been locked");
+                };
+                Poll::Ready(is_released.then(|| value.read()))
             }
             State::Sent(_) | State::Closed => Poll::Ready(state.close()),
         }

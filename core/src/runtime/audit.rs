@@ -254,6 +254,15 @@ pub enum ActorFact {
         /// The call that is about to be acknowledged, if there is one.
         call: Option<Acknowledged>,
     },
+    /// The output gate has acknowledged a call, whose `State` fact therefore had none.
+    Acknowledges {
+        /// The instance.
+        instance: ProcessId,
+        /// Those of the state that the call has left.
+        digests: (u64, u128),
+        /// The durability of that state.
+        call: Acknowledged,
+    },
     /// It has handled a message.
     Handled,
     /// A call has failed, because its handler returned an error or panicked. Contains the reason.
@@ -520,6 +529,8 @@ pub enum Concern {
     Outbox(Key),
     /// The host of cluster children that had this lease.
     Host(LeaseId),
+    /// The messages that an instance of a cluster actor has sent through its output gate.
+    SendsOf(ProcessId),
 }
 
 /// Evidence about the receivers of failures.

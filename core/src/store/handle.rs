@@ -409,6 +409,7 @@ impl Store {
     /// or the outcome is unknown.
     pub async fn transact(&self, transaction: Transaction) -> Result<Transacted, TransactError> {
         check::transaction(self.limits(), &transaction)?;
+        crate::process::gate::stored().await;
         self.attest_deletions(&transaction);
         let call = Call::transact(&*self.engine, &transaction);
         let result = if transaction.may_need_pages(self.limits()) {
@@ -559,6 +560,7 @@ impl Store {
     /// Returns [`LeaseError`] if the lease does not exist, the store is unavailable, or the
     /// outcome is unknown.
     pub async fn revoke(&self, lease: LeaseId) -> Result<Revoked, LeaseError> {
+        crate::process::gate::stored().await;
         if let Some((runtime, _)) = self.engine.audited() {
             runtime.audit(&Evidence::Coordination(CoordinationEvidence::Revoking(
                 lease,

@@ -6,7 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use steadfast::Context;
 use steadfast::actor::{
-    Actor, ActorContext, ActorError, ActorRef, ActorResult, ClusterActor, MailboxLimit, ReplyTo,
+    Actor, ActorContext, ActorError, ActorRef, ActorResult, ClusterActor, Durability, MailboxLimit,
+    ReplyTo,
 };
 use steadfast::cluster::Message;
 use steadfast::process::{ProcessId, ProcessSpec};
@@ -21,7 +22,7 @@ use super::messages::{
 use super::notes::{MessageId, Note, Program, Route, Scope, Topic};
 use super::programs::{NAMES, ONCE_AND_IN_ORDER, behave};
 use super::scripts::{Clerk, HEALTHY_LEN_MAX, Script, Step, padding};
-use super::settings::is_second_release;
+use super::settings::{has_gate, is_second_release};
 use crate::common::{Handles, invariants};
 
 invariants! {
@@ -153,6 +154,8 @@ pub(super) enum Order {
     Await(ReplyTo<Balances>),
     /// Publishes its key, and stops when this process exits. Replies with its own process.
     Publish(ProcessId, ReplyTo<Result<ProcessId, String>>),
+    /// A tip from the wallet with this key, which shows the balances that it had then.
+    Paid(String, Balances),
 }
 
 impl Message for Order {
@@ -236,6 +239,14 @@ impl Actor for Wallet {
 
 impl ClusterActor for Wallet {
     const NAME: &str = "wallets";
+
+    fn durability() -> Durability {
+        if has_gate() {
+            Durability::BeforeReply
+        } else {
+            Durability::MayLoseChanges
+        }
+    }
 }
 
 fn complain(context: &Context, invariant: &str, detail: &str) {
@@ -333,7 +344,15 @@ impl Wallet {
             Order::Deposit => self.run(&[Step::Deposit], context).await?,
             Order::Tip => self.state.balances.total += 1,
             Order::Stamped(stamp, _) => check_order(context, stamp),
+            Order::Pay(key) if has_gate() && context.token().is_some() => {
+                let own = context.key().to_owned();
+                self.pay_through_gate(context, own, &key).await?;
+            }
             Order::Pay(key) => Self::pay(context, &key).await?,
+            Order::Paid(from, balances) => {
+                history::show(context, &from, balances);
+                self.state.balances.total += 1;
+            }
             Order::Forward(key) => {
                 let other = context.system()?.actor::<Self>(&key)?;
                 simulator(context).fact(Note::CallsOthers(context.id()));
@@ -459,6 +478,17 @@ impl Wallet {
         // Discarded: `send` has checked the result.
         drop(Self::send(context, &other, (key, Route::FromChild), Order::Tip).await);
         Ok(())
+    }
+
+    /// Changes the state, and shows the change in a send.
+    async fn pay_through_gate(&mut self, context: &Context, own: String, key: &str) -> ActorResult {
+        // A reply waits for the earlier sends, so they must form no cycle with the calls.
+        let key = key.max(&own);
+        let other = context.system()?.actor::<Self>(key)?;
+        simulator(context).fact(Note::CallsOthers(context.id()));
+        self.state.balances.total += 1;
+        let order = Order::Paid(own.clone(), self.state.balances);
+        Ok(Self::send(context, &other, (key, Route::Held), order).await?)
     }
 
     fn schedule(

@@ -80,6 +80,8 @@ pub(super) struct History {
     pub(super) process: Option<ProcessId>,
     /// The number of deposits that a caller knows to have a checkpoint.
     pub(super) acknowledged: u64,
+    /// The highest total that a reply or a send has shown, if the wallets have the output gate.
+    shown: u64,
     /// The state that its latest instance has now.
     last: State,
     /// The earlier states that the store may have instead, from the last one that was certainly
@@ -144,7 +146,7 @@ impl History {
         let is_complete = *state == self.last && !self.awaits_stop;
         if self.is_deleted(state) {
             None
-        } else if saved < self.acknowledged && self.repair == Repair::None {
+        } else if (saved < self.acknowledged || total < self.shown) && self.repair == Repair::None {
             Some(CHECKPOINT_DURABLE)
         } else if self.age(state).is_none() {
             let is_older = total < self.earlier.first().unwrap_or(&self.last).balances.total;
@@ -180,10 +182,11 @@ impl History {
             }
             None => format!("the store cannot have that state, because {previous} had {last:?}"),
         };
-        format!(
-            "starts from {origin} with {state:?} ({} acknowledged): {difference}",
-            self.acknowledged
-        )
+        let mut known = format!("{} acknowledged", self.acknowledged);
+        if self.shown > 0 {
+            known = format!("{known}, a total of {} shown", self.shown);
+        }
+        format!("starts from {origin} with {state:?} ({known}): {difference}")
     }
 
     /// Returns the history with which the next instance starts.
@@ -221,6 +224,23 @@ pub(super) fn acknowledge(context: &Context, key: &str, balances: Balances) {
 pub(super) fn confirm(context: &Context, key: &str, balances: Balances) {
     if let Some(known) = ledger(context).lock().wallets.get_mut(key) {
         known.store(balances);
+    }
+}
+
+/// Records that an output of the gate has shown these balances, which no later instance may lack.
+pub(super) fn show(context: &Context, key: &str, balances: Balances) {
+    let ledger = ledger(context);
+    let current = {
+        let mut ledger = ledger.lock();
+        let known = ledger.wallets.entry(key.to_owned()).or_default();
+        known.shown = known.shown.max(balances.total);
+        known.last.balances.total
+    };
+    if current < balances.total {
+        let shown = balances.total;
+        let detail = format!("an output has shown a total of {shown}, but it now has {current}");
+        let topic = Topic::Child(Wallet::key(key));
+        simulator(context).fact(Scope::Always.complaint(CHECKPOINT_DURABLE, &topic, detail));
     }
 }
 

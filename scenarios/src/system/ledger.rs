@@ -36,6 +36,8 @@ pub(super) struct Ledger {
     pub(super) short_lived: BTreeSet<String>,
     /// The cluster actors, by key.
     pub(super) wallets: BTreeMap<String, History>,
+    /// Whether those have the default durability.
+    pub(super) has_gate: bool,
     /// The latest instance of each local actor that has a key.
     pub(super) local_wallets: BTreeMap<String, ProcessId>,
     /// The node that the operator has removed.

@@ -94,6 +94,8 @@ struct Instance {
     has_dropped: bool,
     /// Whether such a report is of its mailbox, and not of an expired cast.
     has_dropped_mail: bool,
+    /// Whether a loss of the sends that have passed its output gate is reported.
+    has_lost_sends: bool,
     /// The node of the previous instance of its name.
     came_from: Option<NodeId>,
     /// The nodes before whose current drains it had a successor, with no report since.
@@ -432,6 +434,10 @@ impl Losses {
 
     /// Matches a report with a loss and its cause. Returns whether it is that of an expired cast.
     pub(super) fn report(&mut self, report: &Report, case: &mut Case<'_>) -> bool {
+        if let Concern::SendsOf(sender) = report.subject {
+            self.report_sends(report, sender, case);
+            return false;
+        }
         let (name, process) = self.subject_of(report, case);
         let instance = process.and_then(|process| self.instances.get(&process));
         let misbehaves = case.programs.includes_concern(report.by, &report.subject);
@@ -483,6 +489,16 @@ impl Losses {
         is_cast && !misbehaves
     }
 
+    /// Matches a report of the sends of an output gate with their sender and a cause. Their
+    /// acknowledgements may be missing, so that they are in doubt although they were handled.
+    fn report_sends(&mut self, report: &Report, sender: ProcessId, case: &mut Case<'_>) {
+        let name = (self.name(sender)).unwrap_or_else(|| sender.to_string().into());
+        let is_real = self.calls_others(sender);
+        let has_cause = may_lose(report.by, &name, true, Cause::Restart, case);
+        complain(report, &name, (is_real, has_cause), case);
+        self.update(sender, |instance| instance.has_lost_sends = true);
+    }
+
     /// Returns whether a reported cast is missing, and whether it has a reason to be.
     fn check_cast(&self, report: &Report, name: &Label, case: &Case<'_>) -> (bool, bool) {
         let exposure = case.disturbances.current();
@@ -516,7 +532,11 @@ impl Losses {
             }
         }
         for (id, message) in &self.messages {
-            if !message.is_accepted {
+            // A gate discards the sends of a change that is not stored.
+            let is_discarded = message.route == Route::Held
+                && (self.instances.get(&message.from))
+                    .is_some_and(|sender| sender.has_lost_sends || sender.is_interrupted());
+            if !message.is_accepted || is_discarded {
                 continue;
             }
             case.count(MESSAGE_RULE, !message.is_on_crashed_node);

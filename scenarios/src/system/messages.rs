@@ -94,7 +94,7 @@ pub(super) fn announce(context: &Context, to: RegistryKey, route: Route) -> Tick
         to,
         route,
     });
-    let may_be_queued = matches!(route, Route::Cast | Route::FromChild);
+    let may_be_queued = matches!(route, Route::Cast | Route::FromChild | Route::Held);
     let sender = may_be_queued.then(|| simulator(context).clone());
     Ticket { id, sender }
 }

@@ -59,7 +59,7 @@ impl Misbehaviour {
     /// Returns whether the subject of a node's report misbehaves.
     pub(super) fn includes_concern(&self, on: Member, concern: &Concern) -> bool {
         match concern {
-            Concern::Process(process) => self.includes(*process),
+            Concern::Process(process) | Concern::SendsOf(process) => self.includes(*process),
             Concern::Child(child) => self.includes_child(&name_of(child)),
             Concern::Unstarted(path) => {
                 let attempt = self

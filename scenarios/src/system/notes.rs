@@ -115,6 +115,8 @@ pub(super) enum Route {
     /// The mailbox or the outbox has accepted it: a cluster child's send is queued while its
     /// receiver moves.
     FromChild,
+    /// The output gate of a cluster actor holds it, and then passes it on like `FromChild`.
+    Held,
     /// The receiver is on the sender's node.
     Local,
 }

@@ -59,6 +59,12 @@ pub(super) fn is_second_release() -> bool {
     })
 }
 
+/// Returns whether the wallets store each change before they show it.
+pub(super) fn has_gate() -> bool {
+    SimRuntime::current()
+        .is_some_and(|runtime| runtime.shared_state::<Mutex<Ledger>>().lock().has_gate)
+}
+
 /// Returns a registry in which the services of all nodes are visible and never exceed a limit.
 fn registry(
     plan: &Plan,
@@ -210,6 +216,8 @@ impl Settings {
             Variation::FailOver => nodes == 1,
             Variation::Placement | Variation::Unpolled => nodes > 1,
             Variation::Restarts => true,
+            // Only the final saves of unstored changes can use up the reserve of a small quota.
+            Variation::OutputGate => !self.has_small_quota(),
             Variation::GiveUp => self.kind != Kind::Calm,
             // An operator would have to remove the files of a bootstrap that a crash interrupts.
             Variation::Bootstrap => {
@@ -258,6 +266,7 @@ impl Settings {
             runtime.fact(Note::MayFailOver(member));
         }
         let ledger = runtime.shared_state::<Mutex<Ledger>>();
+        ledger.lock().has_gate = Variation::OutputGate.of(plan).is_some();
         if is_upgraded {
             ledger.lock().upgraded.insert(member);
         } else {

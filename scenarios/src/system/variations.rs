@@ -37,10 +37,12 @@ pub(super) enum Variation {
     RaftCalls,
     /// Calls of the store stay unpolled during the last round.
     Unpolled,
+    /// The wallets have the default durability. In other plans, they may lose changes.
+    OutputGate,
 }
 
 impl Variation {
-    pub(super) const ALL: [Self; 12] = [
+    pub(super) const ALL: [Self; 13] = [
         Self::EtcdPrefix,
         Self::Voters,
         Self::Join,
@@ -53,6 +55,7 @@ impl Variation {
         Self::DrainNames,
         Self::RaftCalls,
         Self::Unpolled,
+        Self::OutputGate,
     ];
 
     /// Returns its name, and its share of the plans to which it applies.
@@ -70,6 +73,7 @@ impl Variation {
             Self::DrainNames => ("drain_names", 0.3),
             Self::RaftCalls => ("raft_calls", 0.5),
             Self::Unpolled => ("unpolled", 0.3),
+            Self::OutputGate => ("output_gate", 0.7),
         }
     }
 

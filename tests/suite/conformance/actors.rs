@@ -8,8 +8,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use steadfast::actor::{
-    Actor, ActorContext, ActorError, ActorRef, ActorResult, ActorType, ClusterActor, MailboxLimit,
-    child_spec,
+    Actor, ActorContext, ActorError, ActorRef, ActorResult, ActorType, ClusterActor, Durability,
+    MailboxLimit, child_spec,
 };
 use steadfast::cluster::{ChildLocation, Cluster, Interruption, ReceiverError, Rejection};
 use steadfast::runtime::NodeId;
@@ -102,6 +102,10 @@ impl Actor for Account {
 
 impl ClusterActor for Account {
     const NAME: &str = "accounts";
+
+    fn durability() -> Durability {
+        Durability::MayLoseChanges
+    }
 }
 
 pub(super) fn hooks(world: &World) -> Vec<String> {
@@ -398,6 +402,10 @@ impl Actor for Queue {
 
 impl ClusterActor for Queue {
     const NAME: &str = "queue";
+
+    fn durability() -> Durability {
+        Durability::MayLoseChanges
+    }
 }
 
 /// The queue grows, so a pop reveals the order of concurrent pushes only after many more of them.
@@ -446,6 +454,10 @@ impl Actor for Buffer {
 
 impl ClusterActor for Buffer {
     const NAME: &str = "buffers";
+
+    fn durability() -> Durability {
+        Durability::MayLoseChanges
+    }
 }
 
 #[test]

@@ -168,6 +168,17 @@ pub(super) fn encode_with<A: ClusterActor>(
     encode_draft(actor, &draft, len, reminders, readers)
 }
 
+/// Returns `true` if only its size keeps [`encode_draft`] from encoding a state.
+pub(super) fn is_too_large<A: ClusterActor>(
+    actor: &A,
+    draft: &Draft,
+    len: Option<usize>,
+    readers: Readers,
+) -> bool {
+    len.is_some_and(|len| len > STATE_LEN_MAX)
+        || (draft.encode(actor, A::is_equivalent, readers, usize::MAX)).is_ok()
+}
+
 /// Like [`encode`]. `actor` must be unchanged since its draft. `len` is the result of
 /// [`Draft::len_above`] for a threshold of at most [`STATE_LEN_MAX`].
 pub(super) fn encode_draft<A: ClusterActor>(

@@ -3,6 +3,8 @@
 //! The actor's record as a cluster child exists only while it is active, and holds no state. The
 //! instance stores its state before it exits, so the next one can only start after that.
 
+mod changes;
+mod output;
 mod saves;
 
 use std::any::type_name;
@@ -10,12 +12,14 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::task::{self, Poll};
+use std::task::{self, Poll, ready};
 use std::time::Duration;
 
+use self::changes::ReplyEvidence;
+use self::output::{Driver, gated};
 use super::address::ActorRef;
-use super::context::{ActorContext, Identity, Process, Resumed};
-use super::definition::ClusterActor;
+use super::context::{ActorContext, Identity, Process, Resumed, Save};
+use super::definition::{ClusterActor, Durability};
 use super::envelope::Envelope;
 use super::error::{ActorResult, boxed};
 use super::evidence::{Step, attest_fact, check_encoding};
@@ -25,18 +29,21 @@ use super::inheritance::inherit;
 use super::intake::Intake;
 use super::reminders::{Place, Reminders, Retries};
 use super::reminding::Successors;
-use super::request::Request;
+use super::request::{Request, dispatch};
 use super::runner::{Keeper, Runner};
 use super::saver::Saver;
 use super::slot::{Slot, SlotError, Urgency};
 use super::storage::{Absence, Storage};
 use crate::cluster::encoding::{Shape, digests_of, values_of};
-use crate::cluster::{Activity, Body, Ending, Origin, Report, StartArgs, Timer, truncated};
+use crate::cluster::{
+    Activity, Body, Deployment, Ending, Origin, Report, StartArgs, Timer, truncated,
+};
 use crate::failure::Severity;
 use crate::label::Label;
+use crate::process::gate::Gate;
 use crate::process::{Address, Context, ExitReason, FullPolicy};
 use crate::runtime::audit::{Acknowledged, ActorFact, StepPart};
-use crate::runtime::{Clock as _, Observer as _, timeout};
+use crate::runtime::{Clock as _, Observer as _, Timestamp, timeout};
 use crate::store::Value;
 
 /// The time after which an actor that is still starting accepts messages, because it may be waiting
@@ -122,6 +129,10 @@ pub(super) fn start<A: ClusterActor>(
         args.token,
         args.fence,
     );
+    let gate = match A::durability() {
+        Durability::BeforeReply => Some(Gate::new(context.node().clone())),
+        Durability::MayLoseChanges => None,
+    };
     let process = Process {
         context,
         address: ActorRef::in_cluster(&args.cluster, args.name.clone()),
@@ -131,7 +142,7 @@ pub(super) fn start<A: ClusterActor>(
         let shared = shared.clone();
         Box::new(move |state| shared.is_default(state))
     };
-    let storage = Storage::new(slot, absence, is_default, args.activity.clone());
+    let storage = Storage::new(slot, absence, is_default, args.activity.clone(), gate);
     let identity = Identity {
         key: args.name,
         token: args.token,
@@ -155,7 +166,7 @@ pub(super) fn start<A: ClusterActor>(
     let body = async move {
         match loading.await? {
             Ok(mut instance) => {
-                let result = instance.run().await;
+                let result = instance.run_with_gate().await;
                 instance.runner.context.end_replies(&result);
                 result.map(|()| Ending::Returned(Ok(Vec::new().into())))
             }
@@ -177,7 +188,7 @@ async fn load_reminders<A: ClusterActor>(
     value: Option<Value>,
     failed: &Successors<Retries>,
 ) -> Result<(), SlotError> {
-    let slot = &mut context.storage().slot;
+    let mut slot = context.storage().slot.lend();
     slot.correct_alarm().await?;
     let (mut reminders, state) = Reminders::split(value.as_deref().unwrap_or_default());
     reminders.retries = failed.take(&slot.actor().name);
@@ -203,6 +214,12 @@ struct Instance<A: ClusterActor> {
     shared: Arc<Shared<A>>,
     actor: A,
     runner: Runner<A>,
+    gate: Option<Arc<Gate>>,
+    /// Whether the state is still the one from the start or from a deletion, which need not be stored
+    /// before an output can show it.
+    has_initial_state: bool,
+    /// The last time at which it yielded for the sake of the gate.
+    yielded_at: Timestamp,
     is_ready_to_move: bool,
     /// Whether the last input was a reminder. They take turns with messages, so that neither starves.
     was_reminded: bool,
@@ -221,7 +238,8 @@ impl<A: ClusterActor> Instance<A> {
         let name = format!("{}/{}", A::NAME, runner.context.key());
         runner.watch(name.into()).await;
         let storage = runner.context.storage();
-        let value = match storage.slot.load().await {
+        let loaded = storage.slot.lend().load().await;
+        let value = match loaded {
             Ok(value) => value,
             Err(error @ SlotError::External) => {
                 attest(&runner.context, ActorFact::Unreadable);
@@ -242,7 +260,7 @@ impl<A: ClusterActor> Instance<A> {
         };
         storage.layout = layout;
         if layout == Some(Layout::Legacy)
-            && !storage.slot.deployment().has_old_host
+            && !Deployment::of(&storage.directory, &storage.actor.scope).has_old_host
             && !shared.has_reported_legacy.swap(true, Ordering::Relaxed)
         {
             let node = runner.context.node();
@@ -253,9 +271,12 @@ impl<A: ClusterActor> Instance<A> {
         let loaded = load_reminders(&mut runner.context, value, &shared.failed).await;
         loaded.map_err(|error| ExitReason::error(&error))?;
         let storage = runner.context.storage();
-        let place = shared.places.take(&storage.slot.actor().name);
+        let place = shared.places.take(&storage.actor.name);
         storage.place = place.within(runner.mailbox.len());
         Ok(Ok(Box::new(Self {
+            gate: storage.gate.clone(),
+            has_initial_state: true,
+            yielded_at: Timestamp::ZERO,
             shared,
             actor,
             runner,
@@ -295,7 +316,8 @@ impl<A: ClusterActor> Instance<A> {
         let runtime = self.runner.context.runtime().clone();
         self.activity.report(Report::Starts(runtime.now()));
         {
-            let mut hook = pin!(self.actor.start(&mut self.runner.context));
+            let hook = pin!(self.actor.start(&mut self.runner.context));
+            let mut hook = gated(self.gate.as_ref(), hook);
             if let Ok(result) = timeout(&runtime, HOLD_MAX, &mut hook).await {
                 result?;
             } else {
@@ -321,6 +343,7 @@ impl<A: ClusterActor> Instance<A> {
         // The requested save precedes the replies, so that no caller sees a state that a crash
         // undoes.
         self.save_as_requested().await?;
+        self.end_start()?;
         self.storage().reminders.succeed();
         self.runner.context.send_replies();
         self.activity.report(Report::Started);
@@ -328,6 +351,16 @@ impl<A: ClusterActor> Instance<A> {
         self.attest_state(false, false);
         self.runner.mailbox.hold(false);
         Ok(())
+    }
+
+    async fn run_with_gate(&mut self) -> Result<(), ExitReason> {
+        let mut driver = (self.gate.clone())
+            .map(|gate| Driver::new(gate, self.activity.clone(), &self.runner.context));
+        let body = pin!(self.run());
+        match &mut driver {
+            Some(driver) => driver.run(body).await,
+            None => body.await,
+        }
     }
 
     async fn run(&mut self) -> Result<(), ExitReason> {
@@ -385,6 +418,7 @@ impl<A: ClusterActor> Instance<A> {
     }
 
     fn poll_input(&mut self, task: &mut task::Context<'_>) -> Poll<Result<Input<A>, ExitReason>> {
+        ready!(self.poll_gate(task))?;
         let may_move = self.activity.may_decline();
         if !may_move || self.runner.context.has_deferred_reply() {
             self.is_ready_to_move = false;
@@ -393,7 +427,7 @@ impl<A: ClusterActor> Instance<A> {
             return Poll::Ready(Ok(Input::PrepareMove));
         }
         let storage = self.storage();
-        let now = || storage.slot.directory().runtime().unix_time();
+        let now = || storage.directory.runtime().unix_time();
         storage.place.review(&storage.reminders, now);
         if !std::mem::take(&mut self.was_reminded)
             && let Some(name) = self.take_reminder(task)?
@@ -435,7 +469,7 @@ impl<A: ClusterActor> Instance<A> {
 
     async fn handle_reminder(&mut self, name: Label) -> Result<(), ExitReason> {
         // Otherwise a failure would count the earlier handlers that have changed nothing as a loss.
-        if !self.activity.is_saved() && self.is_stored() {
+        if self.gate.is_none() && !self.activity.is_saved() && self.is_stored() {
             self.activity.report(Report::Saved);
         }
         let Some(message) = self.runner.context.fire_reminder(&name) else {
@@ -469,6 +503,11 @@ impl<A: ClusterActor> Instance<A> {
     }
 
     async fn handle(&mut self, mut request: Request<A>) -> Result<(), ExitReason> {
+        let is_initial = self.gate.is_some() && std::mem::take(&mut self.has_initial_state);
+        if is_initial {
+            // The handler may repair a state that cannot be stored. Otherwise it fails below.
+            drop(self.stage_initial_state());
+        }
         self.storage().converted = None;
         self.storage().has_caller = request.reply.has_caller();
         self.storage().awaited = 0;
@@ -476,31 +515,41 @@ impl<A: ClusterActor> Instance<A> {
         if self.runner.context.runtime().is_audited() {
             self.attest_message(&request.message);
         }
+        let mut is_read = false;
         let mut result = {
-            let context = &mut self.runner.context;
-            let mut handler = pin!(self.actor.handle(request.message, context));
+            let (actor, context) = (&mut self.actor, &mut self.runner.context);
+            let handler = pin!(dispatch(actor, request.message, context, &mut is_read));
+            let mut handler = pin!(gated(self.gate.as_ref(), handler));
             poll_fn(|task| request.reply.poll_handler(handler.as_mut(), task)).await
         };
+        let must_stage = self.gate.is_some()
+            && (is_initial || !is_read)
+            && self.runner.context.save == Save::Nothing;
         if result.is_ok() {
             self.storage().reminders.consume();
             let mut save = pin!(self.save_as_requested());
             let saved = poll_fn(|task| request.reply.poll_handler(save.as_mut(), task)).await;
             result = saved.and(result);
         }
+        if result.is_ok() && must_stage {
+            result = self.stage_if_changed().and(result);
+        }
+        self.refuse_if_too_large(&result, &mut request.reply, request.origin);
+        let mut evidence = ReplyEvidence::default();
         if result.is_ok() {
             self.storage().reminders.succeed();
             self.activity.report(Report::Handled);
             attest(&self.runner.context, ActorFact::Handled);
-            self.attest_state(request.reply.has_caller(), false);
+            evidence.fact = self.attest_state(request.reply.has_caller(), false);
         }
         // One save has shown that the store works, and another could delay the move indefinitely.
         self.is_ready_to_move = self.is_ready_to_move && self.can_be_stored();
         if let Ok(reply) = &result
             && self.runner.context.runtime().is_audited()
         {
-            self.attest_replies(request.reply.takes_result().then_some(reply));
+            evidence.steps = self.inspect_replies(request.reply.takes_result().then_some(reply));
         }
-        request.reply.respond(&mut self.runner.context, result)
+        self.respond(request.reply, result, evidence)
     }
 
     fn attest_message(&self, message: &A::Message) {
@@ -515,7 +564,8 @@ impl<A: ClusterActor> Instance<A> {
             .attest(context);
     }
 
-    fn attest_state(&mut self, has_caller: bool, is_new: bool) {
+    /// Returns the fact to attest with the reply, if that passes the gate.
+    fn attest_state(&mut self, has_caller: bool, is_new: bool) -> Option<ActorFact> {
         if self.runner.context.runtime().audits_states()
             && let Some(digests) = digests_of(&self.actor)
         {
@@ -528,14 +578,22 @@ impl<A: ClusterActor> Instance<A> {
                     Acknowledged::Altered
                 }
             });
+            let instance = self.runner.context.id();
             let fact = ActorFact::State {
-                instance: self.runner.context.id(),
+                instance,
                 // `Default` may contain a time or a random number.
                 digests: if is_new { (0, 0) } else { digests },
-                call,
+                call: call.filter(|_| self.gate.is_none()),
             };
             attest(&self.runner.context, fact);
+            let call = call.filter(|_| self.gate.is_some())?;
+            return Some(ActorFact::Acknowledges {
+                instance,
+                digests,
+                call,
+            });
         }
+        None
     }
 
     /// Returns the hash of the state as it would be after a checkpoint and a restart.
@@ -544,8 +602,8 @@ impl<A: ClusterActor> Instance<A> {
         values_of(&format::decode::<A>(&encoded).ok()?.0)
     }
 
-    /// Attests the typed replies of a handler, and its result if that is a reply too.
-    fn attest_replies(&mut self, result: Option<&A::Reply>) {
+    /// Checks and describes the typed replies of a handler, and its result if that is a reply too.
+    fn inspect_replies(&mut self, result: Option<&A::Reply>) -> Vec<Step> {
         let context = &self.runner.context;
         let typed = context
             .replies
@@ -556,12 +614,11 @@ impl<A: ClusterActor> Instance<A> {
             check_encoding::<A, Envelope<A>, _>(context.runtime(), reply, 0);
             steps.push(self.step().value(StepPart::Replies, reply));
         }
-        for mut step in steps {
-            if step.is_wanted() && !self.is_stored() {
-                step = step.part(StepPart::Unsaved);
-            }
-            step.attest(&self.runner.context);
+        steps.retain(Step::is_wanted);
+        if !steps.is_empty() && !self.is_stored() {
+            steps = Vec::from_iter(steps.into_iter().map(|step| step.part(StepPart::Unsaved)));
         }
+        steps
     }
 
     fn step(&self) -> Step {
@@ -577,14 +634,14 @@ impl<A: ClusterActor> Drop for Instance<A> {
         let backlog = self.runner.backlog();
         let storage = self.runner.context.storage();
         if let Some(place) = storage.place.pass_on(&backlog) {
-            self.shared.places.insert(storage.slot.actor().name, place);
+            self.shared.places.insert(storage.actor.name.clone(), place);
         }
-        let now = || storage.slot.directory().runtime().unix_time();
+        let now = || storage.directory.runtime().unix_time();
         if storage.reminders.fail(now) {
             let retries = std::mem::take(&mut storage.reminders.retries);
             self.shared
                 .failed
-                .insert(storage.slot.actor().name, retries);
+                .insert(storage.actor.name.clone(), retries);
             if std::thread::panicking() {
                 attest(
                     &self.runner.context,

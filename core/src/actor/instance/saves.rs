@@ -1,5 +1,6 @@
 //! The occasions on which an instance stores its state: checkpoints, moves, passivation and its end.
 
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use super::super::format::{self, Draft, Readers};
 use super::super::saving::Write;
 use super::super::slot::{SlotError, Urgency};
 use super::Instance;
+use super::output::gated;
 use crate::cluster::Report;
 use crate::cluster::encoding::Shape;
 use crate::failure::Severity;
@@ -41,6 +43,7 @@ impl<A: ClusterActor> Instance<A> {
     pub(super) fn prepare_default(&mut self) {
         self.shared.prepare(&mut self.actor);
         self.storage().saved = self.fingerprint();
+        self.has_initial_state = true;
     }
 
     pub(super) fn fingerprint(&mut self) -> Option<u128> {
@@ -72,8 +75,9 @@ impl<A: ClusterActor> Instance<A> {
         let is_saved = !self.runner.context.has_deferred_reply()
             && self.save_if_changed(Urgency::Optional).await.is_ok();
         let runtime = self.runner.context.runtime().clone();
+        let slot = self.storage().slot.clone();
         self.is_ready_to_move = is_saved
-            && timeout(&runtime, PROBE_LIMIT, self.storage().slot.is_available()).await == Ok(true);
+            && timeout(&runtime, PROBE_LIMIT, slot.lend().is_available()).await == Ok(true);
         if !self.is_ready_to_move && self.activity.decline() {
             self.runner.context.own_mailbox().hand_over_when_idle(false);
         }
@@ -132,6 +136,7 @@ impl<A: ClusterActor> Instance<A> {
     }
 
     async fn save_if_changed(&mut self, urgency: Urgency) -> ActorResult {
+        self.runner.context.flush().await?;
         let draft = format::draft(&self.actor);
         let storage = self.storage();
         if !storage.is_stored(draft.as_ref().ok().map(|draft| storage.fingerprint(draft))) {
@@ -189,10 +194,14 @@ impl<A: ClusterActor> Instance<A> {
         if self.activity.is_saved() || self.can_be_stored() {
             self.save_for_handover().await?;
         }
+        self.runner.context.flush().await?;
         self.activity.report(Report::Stops);
         self.storage().awaited = 0;
         self.storage().has_caller = false;
-        self.actor.stop(&mut self.runner.context).await?;
+        {
+            let hook = pin!(self.actor.stop(&mut self.runner.context));
+            gated(self.gate.as_ref(), hook).await?;
+        }
         // The hook may have changed the state, so a failure of the next save must count as a loss.
         self.activity.report(Report::Changed);
         match self.runner.context.save {

@@ -33,12 +33,16 @@ pub(crate) enum Report {
     Handles(Origin),
     /// That handler has succeeded, together with its checkpoint.
     Handled,
+    /// The change of that handler is too large to store, so the instance exits to undo it.
+    Refused,
     /// It begins its `stop` hook.
     Stops,
     /// Its state may differ from the stored one.
     Changed,
     /// The store has its state.
     Saved,
+    /// The store has the state with which its current handler began.
+    EarlierSaved,
     /// It waits only for a save, until the next `SaveEnded`.
     Saves,
     SaveEnded,
@@ -72,6 +76,8 @@ pub(super) struct Status {
     pub(super) has_served: bool,
     /// Whether it has begun to handle one.
     pub(super) has_taken: bool,
+    /// Whether it exits to undo a change, which never causes it to be given up.
+    pub(super) has_refused: bool,
 }
 
 impl Status {
@@ -83,6 +89,7 @@ impl Status {
         steps: 0,
         has_served: false,
         has_taken: false,
+        has_refused: false,
     };
 
     /// Returns `true` if it has accepted work that the store lacks. Its next start repeats whatever an
@@ -111,12 +118,18 @@ impl Status {
                 self.has_served = self.has_taken;
                 self.stage = Stage::Idle;
             }
+            Report::Refused => self.has_refused = true,
             Report::Stops => {
                 self.stage = Stage::Stopping;
                 self.steps += 1;
             }
             Report::Changed => self.is_saved = false,
             Report::Saved => self.is_saved = true,
+            Report::EarlierSaved => {
+                if let Stage::Handling { was_saved, .. } = &mut self.stage {
+                    *was_saved = true;
+                }
+            }
             Report::Saves => {
                 self.is_saving = true;
                 self.steps += 1;

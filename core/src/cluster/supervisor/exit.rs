@@ -84,9 +84,10 @@ impl Exit {
         let handles =
             |other| matches!(self.status.stage, Stage::Handling { origin, .. } if origin == other);
         Run {
-            has_served: self.status.has_served,
+            has_served: self.status.has_served || self.status.has_refused,
             has_taken: self.status.has_taken,
-            is_repeat: handles(Origin::Repeat),
+            // A refusal counts as little as a repeated failure.
+            is_repeat: handles(Origin::Repeat) || self.status.has_refused,
             is_reminder: handles(Origin::Reminder),
             is_awaited: self.remains.is_awaited,
             has_run: self.status.stage != Stage::Starting,

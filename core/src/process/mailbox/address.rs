@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::error::DeliveryError;
 use super::queue::{Admission, Queue, QueueStatus};
+use crate::process::gate;
 use crate::runtime::{Clock, timeout};
 
 /// Sends messages to one mailbox. Cheap to clone.
@@ -40,6 +41,7 @@ impl<M> Address<M> {
     /// If the future is dropped while waiting for capacity, the message is dropped and not
     /// delivered.
     pub async fn send(&self, message: M) -> Result<(), DeliveryError<M>> {
+        gate::stored().await;
         match self.start_send(message)? {
             Some(waiting) => waiting.await,
             None => Ok(()),
@@ -61,6 +63,7 @@ impl<M> Address<M> {
         limit: Duration,
         message: M,
     ) -> Result<(), DeliveryError<M>> {
+        gate::stored().await;
         let Some(mut waiting) = self.start_send(message)? else {
             return Ok(());
         };

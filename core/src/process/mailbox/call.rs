@@ -7,6 +7,7 @@ use tracing::Instrument as _;
 
 use super::address::Address;
 use super::error::CallError;
+use crate::process::gate;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
 use crate::runtime::{Clock, timeout};
 use crate::telemetry::spans;
@@ -31,6 +32,8 @@ impl<T> Reply<T> {
     }
 
     /// Sends the reply. If the caller has stopped waiting, the reply is dropped.
+    ///
+    /// A reply from the handler of a cluster actor arrives once that handler's changes are stored.
     pub fn answer(self, value: T) {
         drop(self.try_answer(value));
     }
@@ -41,7 +44,10 @@ impl<T> Reply<T> {
     ///
     /// Returns the reply if the caller has stopped waiting.
     pub fn try_answer(self, value: T) -> Result<(), T> {
-        self.0.send(value)
+        match gate::current() {
+            None => self.0.send(value),
+            Some(gate) => self.0.send_held(value, gate.hold_reply()),
+        }
     }
 }
 
@@ -88,6 +94,7 @@ impl<M> Address<M> {
         C: Clock,
     {
         let call = async {
+            gate::stored().await;
             let deadline = clock.now() + limit;
             let (sender, receiver) = reply();
             let message = message(Reply(sender));

@@ -20,7 +20,7 @@ use super::wait;
 use super::writes::{self, RegisterAllError};
 use crate::event::{HealthStatus, RegistryEvent};
 use crate::label::Label;
-use crate::process::{Address, Node, ProcessId};
+use crate::process::{Address, Node, ProcessId, gate};
 use crate::registry::backend::{
     Backend, BackendHealth, BackendParts, BackendSpec, BackendStats, DefaultStore, SharedHost,
 };
@@ -406,6 +406,7 @@ impl<R: Runtime> Registry<R> {
     /// Returns the errors of [`Backend::register`], `InvalidKey`, `InvalidMetadata` or
     /// `DeadlineExceeded`.
     pub async fn register(&self, request: Registration) -> Result<Registered, RegistryError> {
+        gate::stored().await;
         let registered = successor::register(&self.shared, &self.config, request, self.limit);
         registered.finished().await
     }
@@ -422,6 +423,7 @@ impl<R: Runtime> Registry<R> {
         &self,
         requests: Vec<Registration>,
     ) -> Result<Vec<Registered>, RegisterAllError> {
+        gate::stored().await;
         let registered = successor::register_all(&self.shared, &self.config, requests, self.limit);
         registered.finished().await
     }
@@ -433,6 +435,7 @@ impl<R: Runtime> Registry<R> {
     ///
     /// Returns the errors of [`Backend::unregister`], `InvalidKey` or `DeadlineExceeded`.
     pub async fn unregister(&self, removal: Removal) -> Result<RegistryEntry, RegistryError> {
+        gate::stored().await;
         self.shared.unregister(removal, self.limit).finished().await
     }
 
@@ -450,6 +453,7 @@ impl<R: Runtime> Registry<R> {
         owner: ProcessId,
     ) -> Result<Vec<RegistryEntry>, RegistryError> {
         let scope = Label::from(scope);
+        gate::stored().await;
         let removed = self
             .shared
             .unregister_matching(scope, query, owner, self.limit);
@@ -463,6 +467,7 @@ impl<R: Runtime> Registry<R> {
     ///
     /// Returns the errors of [`Backend::update`], `InvalidKey` or `DeadlineExceeded`.
     pub async fn update(&self, update: Update) -> Result<Updated, RegistryError> {
+        gate::stored().await;
         self.shared.update(update, self.limit).finished().await
     }
 
@@ -480,6 +485,7 @@ impl<R: Runtime> Registry<R> {
     ) -> Result<Option<Value>, RegistryError> {
         let field = field.into();
         let value = value.into();
+        gate::stored().await;
         let put = self.shared.put_meta(field, value, self.limit);
         put.finished().await
     }
@@ -490,6 +496,7 @@ impl<R: Runtime> Registry<R> {
     ///
     /// Returns `Unavailable` or `DeadlineExceeded`.
     pub async fn delete_meta(&self, field: &str) -> Result<Option<Value>, RegistryError> {
+        gate::stored().await;
         self.shared.delete_meta(field, self.limit).finished().await
     }
 

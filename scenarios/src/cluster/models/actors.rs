@@ -12,7 +12,9 @@ use steadfast::store::{KeyRange, Limits, Revision, Store};
 use steadfast::supervision::{Strategy, SupervisorSpec};
 use steadfast_sim::{Scenario, World};
 
-use super::puppet::{MESSAGES_MAX, Model, Puppet, STEPS_MAX, Script, Stage, Step, TIMER_MS};
+use super::puppet::{
+    MESSAGES_MAX, MayLoseChanges, Model, Puppet, STEPS_MAX, Script, Stage, Step, TIMER_MS,
+};
 use crate::common::model::{
     Checked, Fault, FaultyStore, Host, Polled, Workload, builder, expect_emitted, expect_eq,
     expect_matches, ms, promptly,
@@ -127,6 +129,12 @@ impl Client {
         self.set_hooks(&[start], &[stop]);
     }
 
+    /// Returns the steps that store a change before the reply.
+    fn stored(&self, change: Step) -> Script {
+        let checkpoint = self.model.may_lose_changes.then_some(Step::Checkpoint);
+        std::iter::once(change).chain(checkpoint).collect()
+    }
+
     async fn call(&mut self, script: Script) -> Checked {
         self.world.note(format!("call {script:?}"));
         let expected = self.model.handle(&script);
@@ -170,8 +178,12 @@ impl Client {
         self.call(vec![]).await?;
         let faults = [Fault::Outage, Fault::LostAnswer, Fault::LateRequest];
         self.store.fail_next(rng.one_of(&faults));
-        let save = rng.one_of(&[Step::Checkpoint, Step::Delete]);
-        self.call(vec![Step::Push(1), save]).await?;
+        let script = if rng.chance(0.5) {
+            self.stored(Step::Push(1))
+        } else {
+            vec![Step::Push(1), Step::Delete]
+        };
+        self.call(script).await?;
         if rng.chance(0.5) {
             // The first attempt must not undo a later deletion.
             self.call(vec![Step::Delete]).await?;
@@ -185,7 +197,7 @@ impl Client {
         self.call(vec![]).await?;
         self.store.fail_always(Fault::LateRequest);
         self.model.handle(&[Step::Fail]);
-        let script = vec![Step::Push(NEVER_STORED), Step::Checkpoint];
+        let script = self.stored(Step::Push(NEVER_STORED));
         let reply = self.running.address.call(script).await;
         expect_matches!(
             "a checkpoint that times out",
@@ -359,6 +371,12 @@ impl Client {
             }
         }
         match rng.between(0, 2) {
+            _ if !self.model.may_lose_changes => {
+                self.model.handle(&[Step::Fail]);
+                let call = self.running.address.call(vec![Step::Push(1)]);
+                let reply = promptly(&self.world, "a rejected change", ms(10), call).await?;
+                expect_matches!("a rejected change", reply, Err(ActorError::Failed(_)))?;
+            }
             0 => {
                 self.model.handle(&[Step::Fail]);
                 let call = self.running.address.call(vec![Step::Checkpoint]);
@@ -413,6 +431,7 @@ async fn run(world: World, context: Context) -> Checked {
     let store = FaultyStore::with_limits(&world, context.node(), limits)?;
     let mut model = Model::default();
     model.is_local = Rng::new(world.plan().seed, "actor").chance(0.3);
+    model.may_lose_changes = MayLoseChanges::draw(&world);
     if model.is_local {
         model.activate();
     }

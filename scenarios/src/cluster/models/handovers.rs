@@ -15,7 +15,7 @@ use steadfast::store::{LocalOptions, LocalStore, Store};
 use steadfast_sim::{Scenario, World};
 
 use super::outbox;
-use super::puppet::{Entry, Padding, Puppet, Stage, Step};
+use super::puppet::{Entry, MayLoseChanges, Padding, Puppet, Stage, Step};
 use crate::common::model::{
     Checked, Host, LONG, NODES, Workload, builder, expect_emitted, expect_eq, expect_matches, ms,
     promptly,
@@ -79,12 +79,14 @@ struct Case {
     trouble: Trouble,
     /// Whether the state has changed since its checkpoint.
     is_unsaved: bool,
+    /// Whether only a handover stores such a change.
+    may_lose_changes: bool,
     /// Whether a message waits behind the first.
     has_backlog: bool,
 }
 
 impl Case {
-    fn generate(rng: &mut Rng) -> Self {
+    fn generate(rng: &mut Rng, may_lose_changes: bool) -> Self {
         use Request::{Drain, Move, Passivate, Restart, StopNode};
         use Trouble::{HandlerFails, HandlerHangs, HookFails, HookHangs, Slow};
         let request = rng.one_of(&[Restart, Move, Passivate, Drain, Drain, StopNode, StopNode]);
@@ -102,6 +104,7 @@ impl Case {
             // A drain would wait for five minutes.
             trouble: rng.one_of(&troubles[..if request == Drain { 4 } else { 6 }]),
             is_unsaved: rng.chance(0.5),
+            may_lose_changes,
             has_backlog: rng.chance(0.6),
         }
     }
@@ -136,7 +139,7 @@ impl Case {
 
     const fn loses_state(&self) -> bool {
         match self.trouble {
-            Trouble::HandlerFails(_) => self.is_unsaved,
+            Trouble::HandlerFails(_) => self.is_unsaved && self.may_lose_changes,
             Trouble::HandlerHangs => true,
             Trouble::Slow(_) | Trouble::HookFails | Trouble::HookHangs => false,
         }
@@ -145,10 +148,9 @@ impl Case {
     /// Returns the start of the instance that follows the handover.
     fn next_start(&self) -> Entry {
         let mut state = vec![1];
-        if !self.ends_handler() {
-            state.extend(self.is_unsaved.then_some(2));
-            state.push(3);
-        }
+        let is_lost = self.ends_handler() && self.may_lose_changes;
+        state.extend((self.is_unsaved && !is_lost).then_some(2));
+        state.extend((!self.ends_handler()).then_some(3));
         state.extend((self.has_backlog && !self.drops_backlog()).then_some(4));
         let is_complete = matches!(self.trouble, Trouble::Slow(_)) || self.is_flushed();
         if is_complete {
@@ -176,6 +178,7 @@ struct Client {
     nodes: BTreeMap<NodeId, (System, Arc<Mutex<Stage>>)>,
     /// The key of the current actor.
     key: String,
+    may_lose_changes: bool,
 }
 
 impl Client {
@@ -241,7 +244,7 @@ impl Client {
     }
 
     async fn hand_over(&mut self, rng: &mut Rng) -> Checked {
-        let case = Case::generate(rng);
+        let case = Case::generate(rng, self.may_lose_changes);
         self.world.note(format!("{case:?}"));
         let [source, target, other] = self.activate(rng).await?;
         let address = self.address(rng.one_of(&NODES))?;
@@ -497,6 +500,7 @@ async fn run(world: World, context: Context) -> Checked {
         store: LocalStore::start(context.node(), "store", LocalOptions::default())?,
         nodes: BTreeMap::new(),
         key: String::new(),
+        may_lose_changes: MayLoseChanges::draw(&world),
     };
     for id in NODES {
         client.start_node(id).await?;

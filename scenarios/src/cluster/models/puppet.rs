@@ -2,14 +2,18 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::{Deserialize, Serialize};
-use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor, MailboxLimit, Resumed};
+use steadfast::actor::{
+    Actor, ActorContext, ActorResult, ClusterActor, Durability, MailboxLimit, Resumed,
+};
 use steadfast::process::ProcessSpec;
 use steadfast::runtime::timeout;
+use steadfast_sim::{SimRuntime, World};
 
 use crate::common::model::ms;
-use crate::common::{Cancel, Mutex, poll_at_most};
+use crate::common::{Cancel, Mutex, Rng, poll_at_most};
 
 pub(super) const MESSAGES_MAX: usize = 3;
 /// The limit on the steps in a mailbox.
@@ -176,12 +180,36 @@ impl Actor for Puppet {
 
 impl ClusterActor for Puppet {
     const NAME: &str = "puppets";
+
+    fn durability() -> Durability {
+        let choice = SimRuntime::current().map(|runtime| runtime.shared_state::<MayLoseChanges>());
+        if choice.is_some_and(|choice| choice.0.load(Ordering::Relaxed)) {
+            Durability::MayLoseChanges
+        } else {
+            Durability::BeforeReply
+        }
+    }
+}
+
+/// Whether the puppets of a run store their states only at checkpoints and handovers.
+#[derive(Default)]
+pub(super) struct MayLoseChanges(AtomicBool);
+
+impl MayLoseChanges {
+    /// Makes and returns the choice of a run.
+    pub(super) fn draw(world: &World) -> bool {
+        let choice = Rng::new(world.plan().seed, "durability").chance(0.4);
+        let shared = world.shared_state::<Self>();
+        shared.0.store(choice, Ordering::Relaxed);
+        choice
+    }
 }
 
 /// The behavior that the manual specifies for a [`Puppet`].
 #[derive(Default)]
 pub(super) struct Model {
     pub(super) is_local: bool,
+    pub(super) may_lose_changes: bool,
     pub(super) stage: Stage,
     pub(super) is_active: bool,
     /// Whether the stored state has been written or deleted.
@@ -223,6 +251,8 @@ impl Model {
     pub(super) fn handle(&mut self, script: &[Step]) -> Option<State> {
         self.has_started &= self.is_active;
         self.activate();
+        // This stores the changes of the `start` hook.
+        self.pass_gate();
         self.stage.journal.push(Entry::Handle(self.state.clone()));
         let own = script.iter().filter(|step| **step == Step::SendSelf);
         let Some(reply) = self.follow(script) else {
@@ -230,6 +260,7 @@ impl Model {
             self.fail();
             return None;
         };
+        self.pass_gate();
         for _ in own {
             self.handle(&FOLLOW_UP);
         }
@@ -276,6 +307,12 @@ impl Model {
             || !(self.stays_deleted && self.stored.is_none() && self.state.is_empty())
         {
             self.store(Some(self.state.clone()));
+        }
+    }
+
+    fn pass_gate(&mut self) {
+        if !self.may_lose_changes {
+            self.store_if_changed();
         }
     }
 

@@ -92,6 +92,9 @@ async fn checked_call(caller: &Caller, key: &str, order: Order) -> Result<Balanc
         caller.complain(scope, CHECKPOINT_DURABLE, detail);
     }
     history::acknowledge(&caller.context, key, state);
+    if caller.ledger.lock().has_gate {
+        history::show(&caller.context, key, state);
+    }
     if has_checkpoint {
         history::confirm(&caller.context, key, state);
     }

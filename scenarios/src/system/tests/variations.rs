@@ -17,7 +17,9 @@ fn plans_have_each_variation() {
             .iter()
             .filter(|plan| variation.of(plan).is_some())
             .count();
-        assert!((3..100).contains(&count), "{count} of variation {index}");
+        let is_default = matches!(variation, Variation::OutputGate);
+        let expected = if is_default { 100..180 } else { 3..100 };
+        assert!(expected.contains(&count), "{count} of variation {index}");
     }
 }
 

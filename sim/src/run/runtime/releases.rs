@@ -201,6 +201,7 @@ impl ReleaseLog {
             | ActorFact::UnreadableReminder(_)
             | ActorFact::Message { .. }
             | ActorFact::State { .. }
+            | ActorFact::Acknowledges { .. }
             | ActorFact::RequestFailed => {}
             _ => {}
         }

@@ -87,6 +87,13 @@ impl Checker for ActorChecker {
         } = *fact
         {
             self.losses.observe(time, key, instance, digests, call);
+        } else if let ActorFact::Acknowledges {
+            instance,
+            digests,
+            call,
+        } = *fact
+        {
+            self.losses.acknowledge(key, instance, digests, call);
         }
     }
 

@@ -12,9 +12,9 @@ use steadfast::process::ProcessId;
 /// The reachability assertion that is evaluated, and fails, at a loss that may be intended.
 pub(in crate::testing) const KEEPS_CHANGES: &str = "steadfast.actor.keeps_changes";
 
-pub(super) const REMEDY: &str = "call `context.checkpoint()` in each handler that changes the state, \
-    and deserialize every field that is serialized, or mark the fields that may be lost with \
-    `#[serde(skip)]`";
+pub(super) const REMEDY: &str = "deserialize every field that is serialized, or mark the fields that may \
+    be lost with `#[serde(skip)]`; with `Durability::MayLoseChanges`, also call \
+    `context.checkpoint()` after each change that must survive";
 
 pub(in crate::testing) fn loss_warning() -> String {
     format!(
@@ -29,6 +29,8 @@ type Digests = (u64, u128);
 struct States {
     /// Their digests in order, without repetitions.
     digests: Vec<Digests>,
+    /// The number of those from before its first message, once its `start` hook has run.
+    initial: Option<usize>,
     /// The index of the last one that a call has produced, and its durability at the reply.
     acknowledged: Option<(usize, Acknowledged)>,
     /// The states of its predecessor, one of which its `start` hook has yet to restore.
@@ -81,6 +83,7 @@ impl Losses {
             }
             let states = States {
                 digests: vec![digests],
+                initial: None,
                 acknowledged: None,
                 expected: previous.and_then(States::altered),
             };
@@ -90,7 +93,9 @@ impl Losses {
         {
             self.first.get_or_insert_with(|| (key.clone(), time));
         }
-        if states.digests.last() == Some(&digests) {
+        let is_changed = states.digests.last() != Some(&digests);
+        (states.initial).get_or_insert(states.digests.len() + usize::from(is_changed));
+        if !is_changed {
             return;
         }
         if let Some(call) = call {
@@ -98,5 +103,26 @@ impl Losses {
             self.has_checkpoints |= call != Acknowledged::Unsaved;
         }
         states.digests.push(digests);
+    }
+
+    /// Records a reply that has left the output gate, possibly after later handlers.
+    pub(super) fn acknowledge(
+        &mut self,
+        key: &Label,
+        instance: ProcessId,
+        digests: Digests,
+        call: Acknowledged,
+    ) {
+        let mut instances = self.instances.get_mut(key).into_iter().flatten();
+        let Some((_, states)) = instances.rfind(|(id, _)| *id == instance) else {
+            return;
+        };
+        // Replies leave in order. A later handler may have returned to the same state.
+        let from = states.acknowledged.map_or(0, |(index, _)| index);
+        let index = (from..states.digests.len()).find(|index| states.digests[*index] == digests);
+        if let Some(index) = index.filter(|index| Some(*index) >= states.initial) {
+            states.acknowledged = Some((index, call));
+            self.has_checkpoints = true;
+        }
     }
 }

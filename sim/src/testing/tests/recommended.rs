@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
-use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor};
+use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor, Durability};
 use steadfast::process::Context;
 
 use super::{SECOND, assert_contains, assert_fails, idle, quick, stderr_of};
@@ -167,6 +167,10 @@ impl<const SAVED: u64, const OPEN: bool> Actor for Log<SAVED, OPEN> {
 
 impl<const SAVED: u64, const OPEN: bool> ClusterActor for Log<SAVED, OPEN> {
     const NAME: &str = "log";
+
+    fn durability() -> Durability {
+        Durability::MayLoseChanges
+    }
 }
 
 fn run_log<A: ClusterActor<Message = u64, Reply = usize>>(name: &'static str) {
@@ -251,6 +255,10 @@ impl<const KIND: u8> Actor for Queue<KIND> {
 
 impl<const KIND: u8> ClusterActor for Queue<KIND> {
     const NAME: &str = "queue";
+
+    fn durability() -> Durability {
+        Durability::MayLoseChanges
+    }
 }
 
 #[test]

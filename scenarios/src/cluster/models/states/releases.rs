@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use steadfast::actor::{
-    Actor, ActorContext, ActorError, ActorResult, ActorType, ClusterActor, StoredState,
+    Actor, ActorContext, ActorError, ActorResult, ActorType, ClusterActor, Durability, StoredState,
 };
 use steadfast::cluster::Encoding;
 use steadfast::{System, SystemBuilder};
@@ -124,6 +124,10 @@ impl<F: Fields, const VERSION: u32> ClusterActor for Ledger<F, VERSION> {
         *ledger.fields.sample() =
             extended.or_else(|_| stored.decode().map(|Plain { sample }| sample))?;
         Ok(ledger)
+    }
+
+    fn durability() -> Durability {
+        Durability::MayLoseChanges
     }
 }
 
