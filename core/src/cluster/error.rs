@@ -37,7 +37,7 @@ pub enum RemoteError {
     Failed(ReceiverError),
     /// A cluster actor has discarded the change that the message made, because it is too large to
     /// store. Do not retry: the same message fails again until the state has shrunk.
-    #[error("the actor has refused the message, and keeps its previous state: {0}")]
+    #[strum(to_string = "the actor has refused the message, and keeps its previous state: {0}")]
     Refused(Label),
 }
 

@@ -1,6 +1,5 @@
 //! Tests of mailboxes of running processes.
 
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::{DeliveryError, DurableMailbox, FullPolicy, LendError, mailbox};
@@ -83,13 +82,17 @@ fn durable_mailbox_is_lent_to_one_process_at_a_time() {
 
 #[test]
 fn dropped_mailbox_accepts_no_message_after_it_has_counted_the_unhandled_ones() {
-    let (address, mut mailbox) = mailbox(2, FullPolicy::Reject);
-    address.try_send(1).unwrap();
-    let seen = Arc::new(Mutex::new(None));
-    let report = seen.clone();
-    mailbox.on_unhandled.0 = Some(Box::new(move |count| {
-        *report.lock().unwrap() = Some((count, address.try_send(2).is_ok()));
-    }));
-    drop(mailbox);
-    assert_eq!(*seen.lock().unwrap(), Some((1, false)));
+    on_node(|node| async move {
+        let started = node.start(ProcessSpec::new("reader"), async |context| {
+            let (address, mailbox) = context.mailbox(2, FullPolicy::Reject);
+            address.try_send(1).unwrap();
+            drop(mailbox);
+            assert!(address.try_send(2).is_err());
+        });
+        assert_eq!(node.exited(started.unwrap()).await, ExitReason::Normal);
+        let [(_, incident)] = &testing::incidents(&node)[..] else {
+            panic!("the message is reported once");
+        };
+        testing::assert_contains(incident, "without handling 1 messages");
+    });
 }
