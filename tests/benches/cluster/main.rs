@@ -8,7 +8,7 @@
 //! | `children COUNT` | a rolling restart and a `SIGKILL` of three nodes with children |
 //! | `actors COUNT` | memory, latency, checkpoints, a rolling restart and a join, with actors |
 //! | `actor-rates COUNT` | of that, only the actors created and moved per second |
-//! | `checkpoints BASELINE` | checkpoints per second, against another build of this program |
+//! | `checkpoints BASELINE` | stored changes and reads per second, against another build of this program |
 //! | `overload` | the replies of an actor at 1, 3 and 10 times its capacity |
 //! | `flood SECONDS` | memory and elections while a receiver does not read its mailbox |
 
@@ -104,11 +104,8 @@ impl Nodes {
             config.start = StartMode::Join;
         }
         let builder = System::from_config(config).id(id).peers((1..).zip(peers));
-<<<<<<< HEAD
-        let builder = builder.names("names").replicated_names().messaging();
-=======
-        let builder = builder.without_tls().names("names").messaging();
->>>>>>> 2201b635 (system: require credentials on a node with peers)
+        let builder = builder.without_tls().messaging();
+        let builder = builder.names("names").replicated_names();
         match &self.data {
             Some(data) => builder.data(data.join(id.to_string())),
             None => builder,
