@@ -256,7 +256,7 @@ fn sole_voter_completes_the_growth_of_its_cluster_before_it_stops() {
         world.sleep(ms(1_000)).await;
         let stop = async {
             soon(&world, "the change begins", || raft.status()?.changing_to).await?;
-            world.node(FIRST).ok_or("it is down")?.stop(LIMIT).await;
+            assert!(world.node(FIRST).ok_or("it is down")?.stop(LIMIT).await);
             Ok::<(), TestError>(())
         };
         let change = world.within(ms(100), raft.change_voters(ids(&[2, 4, 5]), LIMIT));

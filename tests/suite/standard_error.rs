@@ -2,6 +2,8 @@
 //!
 //! Each test starts this executable again, and reads the output of that process.
 
+#![expect(clippy::unwrap_used, reason = "the helpers of tests fail by panicking")]
+
 use std::process::{Command, Stdio};
 use std::time::Duration;
 

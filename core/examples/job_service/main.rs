@@ -46,9 +46,8 @@ impl Actor for Tally {
     type Message = u64;
     type Reply = u64;
 
-    async fn handle(&mut self, jobs: u64, context: &mut ActorContext<Self>) -> ActorResult<u64> {
+    async fn handle(&mut self, jobs: u64, _: &mut ActorContext<Self>) -> ActorResult<u64> {
         self.0 += jobs;
-        context.checkpoint();
         Ok(self.0)
     }
 }

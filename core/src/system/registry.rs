@@ -105,14 +105,7 @@ impl Components {
             EngineKind::Etcd | EngineKind::Other => true,
         });
         if is_default && shared.is_none() {
-            return Err(SystemError::Config {
-                field: "registry",
-                problem:
-                    "needs a `store` that the nodes share, so that a name has one holder: add \
-                          one with `.store()`, or select the backend `replicated`, under which a \
-                          name can have two holders in a partition, with `.replicated_names()`"
-                        .into(),
-            });
+            return Err(needs_a_choice());
         }
         let default_store = match &self.coordinator {
             _ if has_peers && shared.is_none() => DefaultStore::Missing,
@@ -136,13 +129,7 @@ impl Components {
                 .map_err(failed)?,
             None => settings.backend.clone(),
         };
-        let (configured, chosen) = (settings.backend.kind(), backend.kind());
-        if configured != chosen && is_default {
-            node.failure(InheritedReplicated).report(Severity::Warning);
-        } else if configured != chosen {
-            node.failure(Overridden { configured, chosen })
-                .report(Severity::Warning);
-        }
+        report_override(node, settings.backend.kind(), backend.kind(), is_default);
         let backend = settings.backend_spec_for(&backend);
         let created = registry::create(
             node.clone(),
@@ -183,6 +170,27 @@ impl Components {
             }
             found.chain(configured.iter().copied()).collect()
         }
+    }
+}
+
+/// Warns if the cluster has chosen another backend than this node's configuration.
+fn report_override(node: &Node, configured: &'static str, chosen: &'static str, is_default: bool) {
+    if configured != chosen && is_default {
+        node.failure(InheritedReplicated).report(Severity::Warning);
+    } else if configured != chosen {
+        node.failure(Overridden { configured, chosen })
+            .report(Severity::Warning);
+    }
+}
+
+/// Returns the error for a cluster that has neither a store nor an explicit backend.
+fn needs_a_choice() -> SystemError {
+    SystemError::Config {
+        field: "registry",
+        problem: "needs a `store` that the nodes share, so that a name has one holder: add one \
+                  with `.store()`, or select the backend `replicated`, under which a name can have \
+                  two holders in a partition, with `.replicated_names()`"
+            .into(),
     }
 }
 

@@ -361,12 +361,7 @@ impl Wallet {
             }
             Order::Remind(delay) => self.remind(context, delay)?,
             Order::Cancelled => complain(context, CANCELLED_NEVER_FIRES, "it has fired"),
-            Order::Promise(time) => {
-                self.state.balances.deposit();
-                self.checkpoint_now(context).await?;
-                history::acknowledge(context, context.key(), self.state.balances);
-                context.sleep(time).await;
-            }
+            Order::Promise(time) => self.promise(context, time).await?,
             Order::Revert {
                 limit,
                 has_checkpoint,
@@ -401,6 +396,15 @@ impl Wallet {
                 panic!("injected panic of the wallet");
             }
         }
+        Ok(())
+    }
+
+    /// Acknowledges a stored deposit in the middle of a handler, which then continues for `time`.
+    async fn promise(&mut self, context: &mut ActorContext<Self>, time: Duration) -> ActorResult {
+        self.state.balances.deposit();
+        self.checkpoint_now(context).await?;
+        history::acknowledge(context, context.key(), self.state.balances);
+        context.sleep(time).await;
         Ok(())
     }
 

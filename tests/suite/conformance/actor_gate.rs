@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize, Serializer};
-use steadfast::System;
 use steadfast::actor::{
     Actor, ActorContext, ActorError, ActorRef, ActorResult, ActorType, ClusterActor, ReadOutcome,
     ReplyTo,
 };
 use steadfast::process::Reply;
 use steadfast::runtime::{Clock as _, NodeId};
+use steadfast::{System, SystemBuilder};
 use steadfast_scenarios::__private::{Connection, Database};
 use steadfast_sim::fault::Target;
 use steadfast_sim::{SimRuntime, Test, TestError, World};
@@ -143,7 +143,7 @@ fn saves(world: &World) -> u64 {
 
 #[test]
 fn acknowledged_change_survives_a_crash_without_a_checkpoint() {
-    let test = one_run("gate_crash", 40).system(|builder| builder.actors::<Meter>());
+    let test = one_run("gate_crash", 40).system(SystemBuilder::actors::<Meter>);
     let test = test.fault_on_note(CRASH, Target::Node(NodeId(3)), SECOND * 20);
     test.run_first(async |world, system| {
         let meter = system.actor::<Meter>("a")?;
@@ -342,7 +342,7 @@ fn send_that_fails_after_it_has_returned_is_reported() {
         const NAME: &str = "senders";
     }
 
-    let test = one_run("gate_lost_send", 20).system(|builder| builder.actors::<Sender>());
+    let test = one_run("gate_lost_send", 20).system(SystemBuilder::actors::<Sender>);
     test.run_first(async |world, system| {
         system.actor::<Sender>("a")?.call(()).await?;
         assert!(is_reported(&world, "may have lost 1 messages that it sent"));
@@ -387,7 +387,7 @@ fn default_state_that_differs_each_time_is_stored_before_a_read_shows_it() {
         const NAME: &str = "created";
     }
 
-    let test = one_run("gate_default", 20).system(|builder| builder.actors::<Created>());
+    let test = one_run("gate_default", 20).system(SystemBuilder::actors::<Created>);
     test.run_first(async |_, system| {
         let actor = system.actor::<Created>("a")?;
         let shown = actor.call(false).await?;

@@ -14,7 +14,7 @@ use steadfast::coordination::{
 use steadfast::process::{ExitReason, ProcessId, ProcessSpec};
 use steadfast::runtime::NodeId;
 use steadfast::supervision::{ChildSpec, Restart, Strategy, SupervisorSpec};
-use steadfast::{Context, System, SystemError};
+use steadfast::{Context, System, SystemBuilder, SystemError};
 use steadfast_sim::{Test, TestError, World};
 
 use super::actors::is_reported;
@@ -30,7 +30,7 @@ fn cluster(nodes: u32) -> Test {
         .duration(SECOND * 200)
         .end_early()
         .faults(|_| Vec::new())
-        .system(|builder| builder.store())
+        .system(SystemBuilder::store)
 }
 
 /// A critical section, which counts its entries and its overlaps.

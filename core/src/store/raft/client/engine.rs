@@ -309,19 +309,15 @@ impl RaftEngine {
             if remaining.is_zero() {
                 break;
             }
-            self.wait_to_retry(replica, remaining.min(self.options.heartbeat))
-                .await;
+            self.wait_to_retry(replica, remaining).await;
         }
+        let (node, leader) = (self.runtime.node(), hint.map(NodeId));
         Err(if unknown {
             RequestFailure::Unknown(Unknown::TimedOut { limit })
         } else if busy {
             Unavailable::TimedOut { limit }.into()
         } else {
-            Unavailable::NotLeader {
-                node: self.runtime.node(),
-                leader: hint.map(NodeId),
-            }
-            .into()
+            Unavailable::NotLeader { node, leader }.into()
         })
     }
 
@@ -332,7 +328,8 @@ impl RaftEngine {
     }
 
     /// Waits before the next attempt, returning early if the leader changes.
-    async fn wait_to_retry(&self, replica: Arc<Replica>, limit: Duration) {
+    async fn wait_to_retry(&self, replica: Arc<Replica>, remaining: Duration) {
+        let limit = remaining.min(self.options.heartbeat);
         let mut metrics = replica.raft.server_metrics();
         let before = metrics.borrow_and_update().current_leader;
         // A handle of openraft must not outlive its run.

@@ -294,7 +294,7 @@ mod tests {
     fn waiting_voter_names_the_obstacle() {
         let problem = |statuses: &[Option<PeerStatus>]| match decision(statuses, false, true) {
             Decision::Wait(problem) => problem,
-            other => panic!("{other:?}"),
+            other @ (Decision::Bootstrap | Decision::Join(_)) => panic!("{other:?}"),
         };
         let empty = Some(PeerStatus::Empty(nodes(3)));
         let silent = FoundingProblem::Silent {

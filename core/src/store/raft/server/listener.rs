@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::access::{self, Refusal};
 use crate::failure::Severity;
@@ -130,13 +131,7 @@ async fn respond(
     if own.is_suspect && metadata.is_none() {
         return None;
     }
-    let limit = if matches!(request, rpc::Request::Piece(_)) {
-        replica.timeouts.election * PIECE_ELECTIONS_MAX
-    } else if matches!(request, rpc::Request::Vote(..)) {
-        replica.timeouts.vote()
-    } else {
-        replica.timeouts.election * ELECTIONS_MAX
-    };
+    let limit = time_to_respond(replica, &request);
     let is_read = is_read(&request);
     let response = match refusal(replica, from, theirs, &request) {
         Some(refuse) => {
@@ -168,6 +163,16 @@ async fn respond(
         encode(&response)
     };
     Some((bytes, own))
+}
+
+fn time_to_respond(replica: &Replica, request: &rpc::Request) -> Duration {
+    if matches!(request, rpc::Request::Piece(_)) {
+        replica.timeouts.election * PIECE_ELECTIONS_MAX
+    } else if matches!(request, rpc::Request::Vote(..)) {
+        replica.timeouts.vote()
+    } else {
+        replica.timeouts.election * ELECTIONS_MAX
+    }
 }
 
 /// Returns the way to refuse a request that needs a membership which its sender lacks. The requests
