@@ -17,7 +17,7 @@ jobs:
     runs-on: ubuntu-latest
     # The script installs the servers and the browser from Debian's packages.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # Docker's default seccomp profile rejects `personality(ADDR_NO_RANDOMIZE)`, which process
       # hosts need to replay a run. Without `--init`, process 1 does not reap orphans.
       # The tests of real sockets write to `/proc/sys` in a network namespace of their own.
@@ -44,7 +44,7 @@ jobs:
   packages:
     runs-on: ubuntu-latest
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --security-opt seccomp=unconfined --init
     timeout-minutes: 90
     steps:

@@ -13,7 +13,7 @@ jobs:
   test:
     runs-on: ubuntu-latest
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --security-opt seccomp=unconfined --init
     timeout-minutes: 120
     env:
@@ -29,7 +29,7 @@ jobs:
   ecosystem:
     runs-on: ubuntu-latest
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --security-opt seccomp=unconfined --init
     timeout-minutes: 120
     steps:

@@ -28,7 +28,7 @@ jobs:
   # `merge` accepts only the journals of one executable, and only that one replays the capsules exactly.
   build:
     runs-on: ubuntu-latest
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 60
     outputs:
       # A shard that starts after midnight, or is repeated, must use the same seeds.
@@ -53,7 +53,7 @@ jobs:
         shard: [1, 2, 3, 4]
     runs-on: ubuntu-latest
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --security-opt seccomp=unconfined --init
     timeout-minutes: 90
     env:

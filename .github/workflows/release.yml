@@ -16,8 +16,8 @@ jobs:
       matrix:
         # An executable built on the runner itself would need the runner's newer glibc.
         include:
-          - { runner: ubuntu-24.04, container: "rust:1.95-bookworm" }
-          - { runner: ubuntu-24.04-arm, container: "rust:1.95-bookworm" }
+          - { runner: ubuntu-24.04, container: "rust:1.100-bookworm" }
+          - { runner: ubuntu-24.04-arm, container: "rust:1.100-bookworm" }
           - { runner: macos-15 }
     runs-on: ${{ matrix.runner }}
     container: ${{ matrix.container }}

@@ -75,22 +75,62 @@ pub(super) fn is_denied(function: &str, access: Option<Access<'_>>) -> bool {
     is_denied
 }
 
-wrap!(open(path: Text, flags: c_int, mode: mode_t) -> c_int, -1, opened(path, flags));
-wrap!(open64(path: Text, flags: c_int, mode: mode_t) -> c_int, -1, opened(path, flags));
-wrap!(openat(at: c_int, path: Text, flags: c_int, mode: mode_t) -> c_int, -1, opened(path, flags));
-wrap!(opendir(path: Text) -> *mut c_void, null_mut(), path_of(path).map(Access::Read));
-define!(statx(at: c_int, path: Text, flags: c_int, mask: c_uint, status: *mut libc::statx) -> c_int, -1, |real| {
-    #[cfg(steadfast)]
-    if let Some(simulated) = super::libc_libraries::take_status() {
-        status.write(simulated);
-        return 0;
+wrap!(
+    open(path: Text, flags: c_int, mode: mode_t) -> c_int,
+    -1,
+    opened(path, flags)
+);
+wrap!(
+    open64(path: Text, flags: c_int, mode: mode_t) -> c_int,
+    -1,
+    opened(path, flags)
+);
+wrap!(
+    openat(at: c_int, path: Text, flags: c_int, mode: mode_t) -> c_int,
+    -1,
+    opened(path, flags)
+);
+wrap!(
+    opendir(path: Text) -> *mut c_void,
+    null_mut(),
+    path_of(path).map(Access::Read)
+);
+define!(
+    statx(at: c_int, path: Text, flags: c_int, mask: c_uint, status: *mut libc::statx) -> c_int,
+    -1,
+    |real| {
+        #[cfg(steadfast)]
+        if let Some(simulated) = super::libc_libraries::take_status() {
+            status.write(simulated);
+            return 0;
+        }
+        if is_denied("statx", path_of(path).map(Access::Read)) {
+            -1
+        } else {
+            real()
+        }
     }
-    if is_denied("statx", path_of(path).map(Access::Read)) { -1 } else { real() }
-});
-wrap!(mkdir(path: Text, mode: mode_t) -> c_int, -1, path_of(path).map(Access::Write));
-wrap!(rmdir(path: Text) -> c_int, -1, path_of(path).map(Access::Write));
-wrap!(unlink(path: Text) -> c_int, -1, path_of(path).map(Access::Write));
-wrap!(rename(from: Text, to: Text) -> c_int, -1, path_of(to).map(Access::Write));
+);
+wrap!(
+    mkdir(path: Text, mode: mode_t) -> c_int,
+    -1,
+    path_of(path).map(Access::Write)
+);
+wrap!(
+    rmdir(path: Text) -> c_int,
+    -1,
+    path_of(path).map(Access::Write)
+);
+wrap!(
+    unlink(path: Text) -> c_int,
+    -1,
+    path_of(path).map(Access::Write)
+);
+wrap!(
+    rename(from: Text, to: Text) -> c_int,
+    -1,
+    path_of(to).map(Access::Write)
+);
 
 /// Returns the C library's definition of a function, or null if it has none. `name` ends in
 /// a null byte.

@@ -60,20 +60,46 @@ pub(super) fn take_status() -> Option<libc::statx> {
 }
 
 // TLS libraries and `getrandom` 0.2 bypass the C library's `getrandom`, which madsim has seeded.
-define!(syscall(
-    number: c_long, first: usize, second: usize, third: usize, fourth: usize, fifth: usize, sixth: usize
-) -> c_long, -1, |real| {
-    if number == libc::SYS_getrandom && TimeHandle::try_current().is_some() {
-        return libc::getrandom(first as Pointer, second, 0) as c_long;
+define!(
+    syscall(
+        number: c_long,
+        first: usize,
+        second: usize,
+        third: usize,
+        fourth: usize,
+        fifth: usize,
+        sixth: usize,
+    ) -> c_long,
+    -1,
+    |real| {
+        if number == libc::SYS_getrandom && TimeHandle::try_current().is_some() {
+            return libc::getrandom(first as Pointer, second, 0) as c_long;
+        }
+        real()
     }
-    real()
-});
+);
 
 // The C library opens these files through internal calls, which no wrapper sees.
-wrap!(fopen(path: Text, mode: Text) -> Pointer, null_mut(), stream(path, mode));
-wrap!(fopen64(path: Text, mode: Text) -> Pointer, null_mut(), stream(path, mode));
-wrap!(getpwuid_r(id: u32, entry: Pointer, buffer: Pointer, len: usize, found: Pointer) -> c_int, libc::EPERM, users());
-wrap!(getpwnam_r(name: Text, entry: Pointer, buffer: Pointer, len: usize, found: Pointer) -> c_int, libc::EPERM, users());
+wrap!(
+    fopen(path: Text, mode: Text) -> Pointer,
+    null_mut(),
+    stream(path, mode)
+);
+wrap!(
+    fopen64(path: Text, mode: Text) -> Pointer,
+    null_mut(),
+    stream(path, mode)
+);
+wrap!(
+    getpwuid_r(id: u32, entry: Pointer, buffer: Pointer, len: usize, found: Pointer) -> c_int,
+    libc::EPERM,
+    users()
+);
+wrap!(
+    getpwnam_r(name: Text, entry: Pointer, buffer: Pointer, len: usize, found: Pointer) -> c_int,
+    libc::EPERM,
+    users()
+);
 
 /// # Safety
 ///
@@ -89,39 +115,102 @@ fn users() -> Option<Access<'static>> {
     Some(Read(Path::new("/etc/passwd")))
 }
 
-wrap!(openat64(at: c_int, path: Text, flags: c_int, mode: mode_t) -> c_int, -1, opened(path, flags));
-wrap!(access(path: Text, mode: c_int) -> c_int, -1, path_of(path).map(Read));
-wrap!(readlink(path: Text, buffer: Pointer, len: usize) -> isize, -1, path_of(path).map(Read));
-wrap!(statvfs(path: Text, status: Pointer) -> c_int, -1, path_of(path).map(Read));
+wrap!(
+    openat64(at: c_int, path: Text, flags: c_int, mode: mode_t) -> c_int,
+    -1,
+    opened(path, flags)
+);
+wrap!(
+    access(path: Text, mode: c_int) -> c_int,
+    -1,
+    path_of(path).map(Read)
+);
+wrap!(
+    readlink(path: Text, buffer: Pointer, len: usize) -> isize,
+    -1,
+    path_of(path).map(Read)
+);
+wrap!(
+    statvfs(path: Text, status: Pointer) -> c_int,
+    -1,
+    path_of(path).map(Read)
+);
 wrap!(chdir(path: Text) -> c_int, -1, path_of(path).map(Read));
-wrap!(chown(path: Text, user: u32, group: u32) -> c_int, -1, path_of(path).map(Write));
+wrap!(
+    chown(path: Text, user: u32, group: u32) -> c_int,
+    -1,
+    path_of(path).map(Write)
+);
 wrap!(mkstemp(path: Text) -> c_int, -1, path_of(path).map(Write));
-wrap!(truncate(path: Text, len: i64) -> c_int, -1, path_of(path).map(Write));
-wrap!(chmod(path: Text, mode: mode_t) -> c_int, -1, path_of(path).map(Write));
-wrap!(symlink(from: Text, to: Text) -> c_int, -1, path_of(to).map(Write));
-wrap!(linkat(at: c_int, from: Text, to_at: c_int, to: Text, flags: c_int) -> c_int, -1, path_of(to).map(Write));
-wrap!(unlinkat(at: c_int, path: Text, flags: c_int) -> c_int, -1, path_of(path).map(Write));
+wrap!(
+    truncate(path: Text, len: i64) -> c_int,
+    -1,
+    path_of(path).map(Write)
+);
+wrap!(
+    chmod(path: Text, mode: mode_t) -> c_int,
+    -1,
+    path_of(path).map(Write)
+);
+wrap!(
+    symlink(from: Text, to: Text) -> c_int,
+    -1,
+    path_of(to).map(Write)
+);
+wrap!(
+    linkat(at: c_int, from: Text, to_at: c_int, to: Text, flags: c_int) -> c_int,
+    -1,
+    path_of(to).map(Write)
+);
+wrap!(
+    unlinkat(at: c_int, path: Text, flags: c_int) -> c_int,
+    -1,
+    path_of(path).map(Write)
+);
 
 unsafe extern "C" {
     fn canonicalize_file_name(path: Text) -> Pointer;
 }
 
-define!(realpath(path: Text, buffer: Pointer) -> Pointer, null_mut(), |real| {
-    if is_denied("realpath", path_of(path).map(Read)) {
-        return null_mut();
+define!(
+    realpath(path: Text, buffer: Pointer) -> Pointer,
+    null_mut(),
+    |real| {
+        if is_denied("realpath", path_of(path).map(Read)) {
+            return null_mut();
+        }
+        // `dlsym` can return an old version of the function, which needs a buffer.
+        if buffer.is_null() {
+            canonicalize_file_name(path)
+        } else {
+            real()
+        }
     }
-    // `dlsym` can return an old version of the function, which needs a buffer.
-    if buffer.is_null() { canonicalize_file_name(path) } else { real() }
-});
+);
 
-wrap!(gethostbyname(name: Text) -> Pointer, null_mut(), Some(Network));
+wrap!(
+    gethostbyname(name: Text) -> Pointer,
+    null_mut(),
+    Some(Network)
+);
 wrap!(getifaddrs(found: Pointer) -> c_int, -1, Some(Network));
 
 wrap!(
-    posix_spawnp(id: Pointer, path: Text, actions: Pointer, attributes: Pointer, arguments: Pointer, variables: Pointer) -> c_int,
+    posix_spawnp(
+        id: Pointer,
+        path: Text,
+        actions: Pointer,
+        attributes: Pointer,
+        arguments: Pointer,
+        variables: Pointer,
+    ) -> c_int,
     libc::EPERM,
     path_of(path).map(Program)
 );
-wrap!(system(command: Text) -> c_int, -1, path_of(command).map(Program));
+wrap!(
+    system(command: Text) -> c_int,
+    -1,
+    path_of(command).map(Program)
+);
 // The standard library starts a program this way if the command has settings such as its own `PATH`.
 wrap!(fork() -> libc::pid_t, -1, Some(Program(Path::new("/proc/self/exe"))));

@@ -192,9 +192,11 @@ fn events(socket: &Socket) -> i16 {
         | flag(readiness.has_error, libc::POLLERR)
 }
 
-define!(socket(family: c_int, kind: c_int, protocol: c_int) -> c_int, -1, |real| {
-    create(family, kind, real)
-});
+define!(
+    socket(family: c_int, kind: c_int, protocol: c_int) -> c_int,
+    -1,
+    |real| { create(family, kind, real) }
+);
 
 define!(close(fd: c_int) -> c_int, -1, |real| {
     if fd < descriptors::FIRST {
@@ -208,41 +210,63 @@ define!(dup(fd: c_int) -> c_int, -1, |real| {
     serve(fd, real, |socket| control(socket, libc::F_DUPFD, 0))
 });
 
-define!(fcntl(fd: c_int, command: c_int, argument: usize) -> c_int, -1, |real| {
-    // The standard library aborts if this fails for a socket that outlives the thread of its run.
-    if fd >= descriptors::FIRST && command == libc::F_GETFD {
-        return libc::FD_CLOEXEC;
-    }
-    serve(fd, real, |socket| control(socket, command, argument as c_int))
-});
-
-define!(ioctl(fd: c_int, request: c_ulong, value: *mut c_int) -> c_int, -1, |real| {
-    serve(fd, real, |socket| {
-        match request {
-            libc::FIONBIO => socket.is_blocking.store(*value == 0, Relaxed),
-            libc::FIONREAD => *value = socket.readiness().available as c_int,
-            _ => return Err(Errno::ENOTTY.into()),
+define!(
+    fcntl(fd: c_int, command: c_int, argument: usize) -> c_int,
+    -1,
+    |real| {
+        // The standard library aborts if this fails for a socket that outlives the thread of its run.
+        if fd >= descriptors::FIRST && command == libc::F_GETFD {
+            return libc::FD_CLOEXEC;
         }
-        Ok(0)
-    })
-});
-
-define!(bind(fd: c_int, to: *const sockaddr, len: socklen_t) -> c_int, -1, |real| {
-    if fd < descriptors::FIRST && is_denied("bind", network(to)) {
-        return -1;
+        serve(fd, real, |socket| {
+            control(socket, command, argument as c_int)
+        })
     }
-    let address = read_address(to, len);
-    with_twin(fd, |twin| twin.has_unseen_port = address.as_ref().is_ok_and(|to| to.port() == 0));
-    serve(fd, real, |socket| socket.bind(address?).map(|()| 0))
-});
+);
 
-define!(connect(fd: c_int, to: *const sockaddr, len: socklen_t) -> c_int, -1, |real| {
-    if fd < descriptors::FIRST && is_denied("connect", network(to)) {
-        return -1;
+define!(
+    ioctl(fd: c_int, request: c_ulong, value: *mut c_int) -> c_int,
+    -1,
+    |real| {
+        serve(fd, real, |socket| {
+            match request {
+                libc::FIONBIO => socket.is_blocking.store(*value == 0, Relaxed),
+                libc::FIONREAD => *value = socket.readiness().available as c_int,
+                _ => return Err(Errno::ENOTTY.into()),
+            }
+            Ok(0)
+        })
     }
-    with_twin(fd, |twin| twin.has_connected = true);
-    serve(fd, real, |socket| start_connecting(socket, read_address(to, len)?))
-});
+);
+
+define!(
+    bind(fd: c_int, to: *const sockaddr, len: socklen_t) -> c_int,
+    -1,
+    |real| {
+        if fd < descriptors::FIRST && is_denied("bind", network(to)) {
+            return -1;
+        }
+        let address = read_address(to, len);
+        with_twin(fd, |twin| {
+            twin.has_unseen_port = address.as_ref().is_ok_and(|to| to.port() == 0)
+        });
+        serve(fd, real, |socket| socket.bind(address?).map(|()| 0))
+    }
+);
+
+define!(
+    connect(fd: c_int, to: *const sockaddr, len: socklen_t) -> c_int,
+    -1,
+    |real| {
+        if fd < descriptors::FIRST && is_denied("connect", network(to)) {
+            return -1;
+        }
+        with_twin(fd, |twin| twin.has_connected = true);
+        serve(fd, real, |socket| {
+            start_connecting(socket, read_address(to, len)?)
+        })
+    }
+);
 
 define!(listen(fd: c_int, backlog: c_int) -> c_int, -1, |real| {
     // The default of `somaxconn`, which a negative number also selects.
@@ -251,32 +275,40 @@ define!(listen(fd: c_int, backlog: c_int) -> c_int, -1, |real| {
     serve(fd, real, |socket| socket.listen(backlog).map(|()| 0))
 });
 
-define!(accept4(fd: c_int, peer: *mut sockaddr, len: *mut socklen_t, flags: c_int) -> c_int, -1, |real| {
-    serve(fd, real, |listener| {
-        let (socket, address) = at_once(listener, 0, |context| listener.poll_accept(context))?;
-        write_address(address, peer, len);
-        Ok(open(socket, flags))
-    })
-});
+define!(
+    accept4(fd: c_int, peer: *mut sockaddr, len: *mut socklen_t, flags: c_int) -> c_int,
+    -1,
+    |real| {
+        serve(fd, real, |listener| {
+            let (socket, address) = at_once(listener, 0, |context| listener.poll_accept(context))?;
+            write_address(address, peer, len);
+            Ok(open(socket, flags))
+        })
+    }
+);
 
 // The kernel reports the descriptors as invalid, which `connect_timeout` would take for a success.
-define!(poll(all: *mut libc::pollfd, len: libc::nfds_t, timeout: c_int) -> c_int, -1, |real| {
-    let mut ready = real();
-    if ready <= 0 {
-        return ready;
-    }
-    for polled in std::slice::from_raw_parts_mut(all, len as usize) {
-        if let Some(socket) = descriptors::find(polled.fd) {
-            polled.revents = events(&socket) & (polled.events | libc::POLLERR | libc::POLLHUP);
-            ready -= c_int::from(polled.revents == 0);
+define!(
+    poll(all: *mut libc::pollfd, len: libc::nfds_t, timeout: c_int) -> c_int,
+    -1,
+    |real| {
+        let mut ready = real();
+        if ready <= 0 {
+            return ready;
         }
+        for polled in std::slice::from_raw_parts_mut(all, len as usize) {
+            if let Some(socket) = descriptors::find(polled.fd) {
+                polled.revents = events(&socket) & (polled.events | libc::POLLERR | libc::POLLHUP);
+                ready -= c_int::from(polled.revents == 0);
+            }
+        }
+        if ready == 0 && timeout != 0 {
+            would_block().set();
+            return -1;
+        }
+        ready
     }
-    if ready == 0 && timeout != 0 {
-        would_block().set();
-        return -1;
-    }
-    ready
-});
+);
 
 define!(shutdown(fd: c_int, how: c_int) -> c_int, -1, |real| {
     serve(fd, real, |socket| {
@@ -290,17 +322,25 @@ define!(shutdown(fd: c_int, how: c_int) -> c_int, -1, |real| {
     })
 });
 
-define!(getsockname(fd: c_int, address: *mut sockaddr, len: *mut socklen_t) -> c_int, -1, |real| {
-    with_twin(fd, |twin| twin.has_unseen_port = false);
-    serve(fd, real, |socket| {
-        write_address(socket.local_addr()?, address, len);
-        Ok(0)
-    })
-});
+define!(
+    getsockname(fd: c_int, address: *mut sockaddr, len: *mut socklen_t) -> c_int,
+    -1,
+    |real| {
+        with_twin(fd, |twin| twin.has_unseen_port = false);
+        serve(fd, real, |socket| {
+            write_address(socket.local_addr()?, address, len);
+            Ok(0)
+        })
+    }
+);
 
-define!(getpeername(fd: c_int, address: *mut sockaddr, len: *mut socklen_t) -> c_int, -1, |real| {
-    serve(fd, real, |socket| {
-        write_address(socket.peer_addr()?, address, len);
-        Ok(0)
-    })
-});
+define!(
+    getpeername(fd: c_int, address: *mut sockaddr, len: *mut socklen_t) -> c_int,
+    -1,
+    |real| {
+        serve(fd, real, |socket| {
+            write_address(socket.peer_addr()?, address, len);
+            Ok(0)
+        })
+    }
+);

@@ -153,29 +153,37 @@ fn get(socket: &Socket, level: c_int, name: c_int) -> io::Result<Vec<u8>> {
     Ok(number.to_ne_bytes().to_vec())
 }
 
-define!(setsockopt(
-    fd: c_int, level: c_int, name: c_int, value: *const u8, len: socklen_t
-) -> c_int, -1, |real| {
-    let set = |socket: &Socket| set(socket, level, name, array(value, len as usize));
-    // The program gets the result of its real socket.
-    with_twin(fd, |twin| drop(set(&twin.socket)));
-    serve(fd, real, |socket| set(socket).map(|()| 0))
-});
+define!(
+    setsockopt(fd: c_int, level: c_int, name: c_int, value: *const u8, len: socklen_t) -> c_int,
+    -1,
+    |real| {
+        let set = |socket: &Socket| set(socket, level, name, array(value, len as usize));
+        // The program gets the result of its real socket.
+        with_twin(fd, |twin| drop(set(&twin.socket)));
+        serve(fd, real, |socket| set(socket).map(|()| 0))
+    }
+);
 
-define!(getsockopt(
-    fd: c_int, level: c_int, name: c_int, buffer: *mut u8, len: *mut socklen_t
-) -> c_int, -1, |real| {
-    let get = |socket: &Socket| {
-        let value = get(socket, level, name)?;
-        *len = (*len).min(value.len() as socklen_t);
-        buffer.copy_from(value.as_ptr(), *len as usize);
-        Ok(0)
-    };
-    // A socket that may yet be converted must not show the defaults of the machine.
-    let mut is_served = false;
-    with_twin(fd, |twin| {
-        let applies = !twin.has_connected && numeric(&twin.socket, level, name).is_ok();
-        is_served = applies && get(&twin.socket).is_ok();
-    });
-    if is_served { 0 } else { serve(fd, real, |socket| get(socket)) }
-});
+define!(
+    getsockopt(fd: c_int, level: c_int, name: c_int, buffer: *mut u8, len: *mut socklen_t) -> c_int,
+    -1,
+    |real| {
+        let get = |socket: &Socket| {
+            let value = get(socket, level, name)?;
+            *len = (*len).min(value.len() as socklen_t);
+            buffer.copy_from(value.as_ptr(), *len as usize);
+            Ok(0)
+        };
+        // A socket that may yet be converted must not show the defaults of the machine.
+        let mut is_served = false;
+        with_twin(fd, |twin| {
+            let applies = !twin.has_connected && numeric(&twin.socket, level, name).is_ok();
+            is_served = applies && get(&twin.socket).is_ok();
+        });
+        if is_served {
+            0
+        } else {
+            serve(fd, real, |socket| get(socket))
+        }
+    }
+);

@@ -116,28 +116,54 @@ unsafe fn transmit(
 
 const PEER: (*const sockaddr, socklen_t) = (std::ptr::null(), 0);
 
-define!(read(fd: c_int, buffer: *mut c_void, len: usize) -> isize, -1, |real| {
-    serve(fd, real, |socket| Ok(receive(socket, &one(buffer, len), 0)?.len))
-});
+define!(
+    read(fd: c_int, buffer: *mut c_void, len: usize) -> isize,
+    -1,
+    |real| {
+        serve(fd, real, |socket| {
+            Ok(receive(socket, &one(buffer, len), 0)?.len)
+        })
+    }
+);
 
-define!(readv(fd: c_int, buffers: *const iovec, count: c_int) -> isize, -1, |real| {
-    serve(fd, real, |socket| Ok(receive(socket, array(buffers, count as usize), 0)?.len))
-});
+define!(
+    readv(fd: c_int, buffers: *const iovec, count: c_int) -> isize,
+    -1,
+    |real| {
+        serve(fd, real, |socket| {
+            Ok(receive(socket, array(buffers, count as usize), 0)?.len)
+        })
+    }
+);
 
-define!(recv(fd: c_int, buffer: *mut c_void, len: usize, flags: c_int) -> isize, -1, |real| {
-    serve(fd, real, |socket| Ok(receive(socket, &one(buffer, len), flags)?.len))
-});
+define!(
+    recv(fd: c_int, buffer: *mut c_void, len: usize, flags: c_int) -> isize,
+    -1,
+    |real| {
+        serve(fd, real, |socket| {
+            Ok(receive(socket, &one(buffer, len), flags)?.len)
+        })
+    }
+);
 
-define!(recvfrom(
-    fd: c_int, buffer: *mut c_void, len: usize, flags: c_int,
-    from: *mut sockaddr, from_len: *mut socklen_t
-) -> isize, -1, |real| {
-    serve(fd, real, |socket| {
-        let received = receive(socket, &one(buffer, len), flags)?;
-        received.write_sender(from, from_len);
-        Ok(received.len)
-    })
-});
+define!(
+    recvfrom(
+        fd: c_int,
+        buffer: *mut c_void,
+        len: usize,
+        flags: c_int,
+        from: *mut sockaddr,
+        from_len: *mut socklen_t,
+    ) -> isize,
+    -1,
+    |real| {
+        serve(fd, real, |socket| {
+            let received = receive(socket, &one(buffer, len), flags)?;
+            received.write_sender(from, from_len);
+            Ok(received.len)
+        })
+    }
+);
 
 unsafe fn receive_message(
     socket: &Socket,
@@ -159,54 +185,107 @@ unsafe fn receive_message(
     Ok(received.len)
 }
 
-define!(recvmsg(fd: c_int, message: *mut msghdr, flags: c_int) -> isize, -1, |real| {
-    serve(fd, real, |socket| receive_message(socket, &mut *message, flags))
-});
+define!(
+    recvmsg(fd: c_int, message: *mut msghdr, flags: c_int) -> isize,
+    -1,
+    |real| {
+        serve(fd, real, |socket| {
+            receive_message(socket, &mut *message, flags)
+        })
+    }
+);
 
 // It receives one message, as Linux does if the next one has yet to arrive.
-define!(recvmmsg(
-    fd: c_int, messages: *mut libc::mmsghdr, len: u32, flags: c_int, timeout: *mut c_void
-) -> c_int, -1, |real| {
-    serve(fd, real, |socket| {
-        let Some(first) = messages.as_mut().filter(|_| len > 0) else {
-            return Ok(0);
-        };
-        first.msg_len = receive_message(socket, &mut first.msg_hdr, flags)? as u32;
-        Ok(1)
-    })
-});
-
-define!(write(fd: c_int, buffer: *const c_void, len: usize) -> isize, -1, |real| {
-    serve(fd, real, |socket| transmit(socket, &one(buffer, len), 0, PEER))
-});
-
-define!(writev(fd: c_int, buffers: *const iovec, count: c_int) -> isize, -1, |real| {
-    serve(fd, real, |socket| transmit(socket, array(buffers, count as usize), 0, PEER))
-});
-
-define!(send(fd: c_int, buffer: *const c_void, len: usize, flags: c_int) -> isize, -1, |real| {
-    serve(fd, real, |socket| transmit(socket, &one(buffer, len), flags, PEER))
-});
-
-define!(sendto(
-    fd: c_int, buffer: *const c_void, len: usize, flags: c_int,
-    to: *const sockaddr, to_len: socklen_t
-) -> isize, -1, |real| {
-    // A datagram needs neither `bind` nor `connect`, which report other real sockets.
-    if fd < descriptors::FIRST && is_denied("sendto", network(to)) {
-        return -1;
+define!(
+    recvmmsg(
+        fd: c_int,
+        messages: *mut libc::mmsghdr,
+        len: u32,
+        flags: c_int,
+        timeout: *mut c_void,
+    ) -> c_int,
+    -1,
+    |real| {
+        serve(fd, real, |socket| {
+            let Some(first) = messages.as_mut().filter(|_| len > 0) else {
+                return Ok(0);
+            };
+            first.msg_len = receive_message(socket, &mut first.msg_hdr, flags)? as u32;
+            Ok(1)
+        })
     }
-    serve(fd, real, |socket| transmit(socket, &one(buffer, len), flags, (to, to_len)))
-});
+);
 
-define!(sendmsg(fd: c_int, message: *const msghdr, flags: c_int) -> isize, -1, |real| {
-    let to = message.as_ref().and_then(|message| network(message.msg_name.cast()));
-    if fd < descriptors::FIRST && is_denied("sendmsg", to) {
-        return -1;
+define!(
+    write(fd: c_int, buffer: *const c_void, len: usize) -> isize,
+    -1,
+    |real| {
+        serve(fd, real, |socket| {
+            transmit(socket, &one(buffer, len), 0, PEER)
+        })
     }
-    serve(fd, real, |socket| {
-        let message = &*message;
-        let to = (message.msg_name.cast_const().cast(), message.msg_namelen);
-        transmit(socket, array(message.msg_iov, message.msg_iovlen), flags, to)
-    })
-});
+);
+
+define!(
+    writev(fd: c_int, buffers: *const iovec, count: c_int) -> isize,
+    -1,
+    |real| {
+        serve(fd, real, |socket| {
+            transmit(socket, array(buffers, count as usize), 0, PEER)
+        })
+    }
+);
+
+define!(
+    send(fd: c_int, buffer: *const c_void, len: usize, flags: c_int) -> isize,
+    -1,
+    |real| {
+        serve(fd, real, |socket| {
+            transmit(socket, &one(buffer, len), flags, PEER)
+        })
+    }
+);
+
+define!(
+    sendto(
+        fd: c_int,
+        buffer: *const c_void,
+        len: usize,
+        flags: c_int,
+        to: *const sockaddr,
+        to_len: socklen_t,
+    ) -> isize,
+    -1,
+    |real| {
+        // A datagram needs neither `bind` nor `connect`, which report other real sockets.
+        if fd < descriptors::FIRST && is_denied("sendto", network(to)) {
+            return -1;
+        }
+        serve(fd, real, |socket| {
+            transmit(socket, &one(buffer, len), flags, (to, to_len))
+        })
+    }
+);
+
+define!(
+    sendmsg(fd: c_int, message: *const msghdr, flags: c_int) -> isize,
+    -1,
+    |real| {
+        let to = message
+            .as_ref()
+            .and_then(|message| network(message.msg_name.cast()));
+        if fd < descriptors::FIRST && is_denied("sendmsg", to) {
+            return -1;
+        }
+        serve(fd, real, |socket| {
+            let message = &*message;
+            let to = (message.msg_name.cast_const().cast(), message.msg_namelen);
+            transmit(
+                socket,
+                array(message.msg_iov, message.msg_iovlen),
+                flags,
+                to,
+            )
+        })
+    }
+);
