@@ -9,7 +9,9 @@ use tracing::Level;
 
 use super::error::ActorError;
 use crate::cluster::encoding::{Draft, SHIFTED, is_shifted};
-use crate::cluster::{MESSAGE_LEN_MAX, Message, ReceiverError, Rejection, decode, wire};
+use crate::cluster::{
+    MESSAGE_LEN_MAX, Message, ReceiverError, Rejection, decode, describe_encoding, wire,
+};
 use crate::label::Label;
 use crate::process::Context;
 use crate::runtime::audit::{
@@ -97,7 +99,7 @@ pub(super) fn check_positional<T: Serialize + DeserializeOwned>(
     actor: &'static str,
     value: &T,
 ) {
-    let bytes = postcard::to_stdvec(value);
+    let bytes = postcard::to_vec(value);
     if let Ok(bytes) = &bytes
         && bytes.len() > MESSAGE_LEN_MAX
     {
@@ -115,10 +117,10 @@ pub(super) fn check_positional<T: Serialize + DeserializeOwned>(
         );
     }
     // A skipped variant may be meant only for messages to the actor itself.
-    if bytes != Err(postcard::Error::SerdeSerCustom) {
+    if !matches!(bytes, Err(postcard::SerializerError::Custom(_))) {
         let value = EncodedValue {
             type_name: type_name::<T>(),
-            bytes,
+            bytes: bytes.map_err(|error| describe_encoding(&error)),
             decode: |bytes| decode::<T>(bytes).map(drop),
         };
         runtime.audit(&Evidence::Actor(ActorEvidence::Encoded { actor, value }));

@@ -137,7 +137,7 @@ impl Reminders {
 
     fn encode(&self) -> Option<Vec<u8>> {
         self.pending.first()?;
-        let list = postcard::to_extend(&self.pending, vec![FORMAT_V4]);
+        let list = postcard::serialize_with_flavor(&self.pending, vec![FORMAT_V4]);
         Some(list.unwrap_or_else(|_| unreachable!("a reminder consists of numbers and bytes")))
     }
 

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 
 use super::encoding::{SHIFTED, is_shifted};
 use super::error::Rejection;
+use super::postcard_errors::{describe_decoding, describe_encoding};
 use super::remote_reply;
 use super::stack_guard::StackGuard;
 use crate::label::Label;
@@ -179,7 +180,7 @@ pub(crate) fn catch_errors<T, E: Display>(code: impl FnOnce() -> Result<T, E>) -
 
 /// Encodes a value by position, without checking its length or its reply channels.
 pub(super) fn to_positional(value: &impl Serialize) -> Result<Vec<u8>, Label> {
-    catch_errors(|| postcard::to_stdvec(value))
+    catch_errors(|| postcard::to_vec(value).map_err(|error| describe_encoding(&error)))
 }
 
 /// Encodes by position a value that contains exactly `replies` reply channels.
@@ -223,7 +224,8 @@ pub(super) const fn check_len(len: usize) -> Result<(), Rejection> {
 /// Decodes a value that spans all of `bytes`.
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Label> {
     let mut deserializer = postcard::Deserializer::from_flavor(StackGuard::new(bytes));
-    let value = catch_errors(|| T::deserialize(&mut deserializer));
+    let decode = || T::deserialize(&mut deserializer).map_err(|error| describe_decoding(&error));
+    let value = catch_errors(decode);
     match (value, deserializer.finalize()) {
         (_, Err(_)) => Err(TOO_DEEP.into()),
         (Ok(_), Ok(rest @ [_, ..])) => Err(format!("{} bytes follow the value", rest.len()).into()),

@@ -69,6 +69,7 @@ mod liveness;
 mod message;
 mod messaging;
 mod monitor;
+mod postcard_errors;
 pub(crate) mod remote_reply;
 #[cfg(feature = "raft")]
 mod removal;
@@ -87,6 +88,7 @@ pub(crate) use message::{LEN_MAX as MESSAGE_LEN_MAX, catch_errors, decode, trunc
 pub(crate) use messaging::Caller;
 pub use messaging::Task;
 pub use monitor::{Down, Monitor};
+pub(crate) use postcard_errors::describe_encoding;
 #[cfg(feature = "raft")]
 pub(crate) use removal::remove_node;
 #[cfg(test)]

@@ -3,13 +3,16 @@
 //! postcard has no depth limit, and an overflow aborts the process. A fixed limit would reject
 //! values that a thread can decode, so the limit is the stack itself.
 
-use postcard::de_flavors::{Flavor, Slice};
-use postcard::{Error, Result};
+use postcard::de_flavors::{Flavor, Slice, UnexpectedEnd};
 
 /// The stack that a decoder can use without a check, so that ordinary values never query its size.
 pub(super) const UNCHECKED_LEN: usize = 64 << 10;
 /// The stack that must remain for one more level, and for an error.
 pub(super) const RESERVE_LEN: usize = 64 << 10;
+
+#[derive(Debug, thiserror::Error)]
+#[error("the stack is exhausted")]
+pub(super) struct Exhausted;
 
 /// A slice whose `finalize` fails only if the stack was about to overflow.
 pub(super) struct StackGuard<'a> {
@@ -36,16 +39,17 @@ pub(super) fn stack_address() -> usize {
 
 impl<'a> Flavor<'a> for StackGuard<'a> {
     type Remainder = &'a [u8];
-    type Source = &'a [u8];
+    type PopError = UnexpectedEnd;
+    type FinalizeError = Exhausted;
 
     // Each level of a recursive type reads a tag or a length through this method.
     #[inline]
-    fn pop(&mut self) -> Result<u8> {
+    fn pop(&mut self) -> Result<u8, UnexpectedEnd> {
         if self.start.abs_diff(stack_address()) > UNCHECKED_LEN
             && stacker::remaining_stack().is_some_and(|len| len < RESERVE_LEN)
         {
             self.is_exhausted = true;
-            return Err(Error::SerdeDeCustom);
+            return Err(UnexpectedEnd);
         }
         self.bytes.pop()
     }
@@ -56,15 +60,16 @@ impl<'a> Flavor<'a> for StackGuard<'a> {
     }
 
     #[inline]
-    fn try_take_n(&mut self, len: usize) -> Result<&'a [u8]> {
+    fn try_take_n(&mut self, len: usize) -> Result<&'a [u8], UnexpectedEnd> {
         self.bytes.try_take_n(len)
     }
 
-    fn finalize(self) -> Result<&'a [u8]> {
+    fn finalize(self) -> Result<&'a [u8], Exhausted> {
         if self.is_exhausted {
-            return Err(Error::SerdeDeCustom);
+            return Err(Exhausted);
         }
-        self.bytes.finalize()
+        let Ok(rest) = self.bytes.finalize();
+        Ok(rest)
     }
 }
 

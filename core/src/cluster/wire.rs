@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use super::encoding::{self, Body, Draft, Encoded, Form, Readers, is_as_by_position};
 use super::error::{ReceiverError, Rejection};
 use super::message::{self, Encoding, LEN_MAX, Message, catch_errors};
+use super::postcard_errors::{NOT_SELF_DESCRIBING, REFUSED, UNKNOWN_LENGTH};
 use super::remote_reply::{self, EncodedReply};
 use crate::label::Label;
 
@@ -190,7 +191,7 @@ fn draft(value: &impl Serialize, replies: usize) -> Result<Draft, Rejection> {
 
 fn join(encoded: Result<Encoded<Vec<u8>>, Label>) -> Result<Vec<u8>, Rejection> {
     let Encoded { form, body, bytes } = encoded.map_err(Rejection::Unencodable)?;
-    let header = catch_errors(|| postcard::to_stdvec(&(form, body)));
+    let header = catch_errors(|| postcard::to_vec(&(form, body)));
     Ok([header.map_err(Rejection::Unencodable)?, bytes].concat())
 }
 
@@ -206,10 +207,9 @@ fn explain(cause: Rejection, type_name: &str, format: Format) -> Rejection {
         return cause;
     };
     let is_positional = format != Format::Named;
-    let needs_names = postcard::Error::SerializeSeqLengthUnknown.to_string();
-    Rejection::Unencodable(if is_positional && *problem == needs_names {
+    Rejection::Unencodable(if is_positional && &*problem == UNKNOWN_LENGTH {
         format!("`{type_name}`: {problem}; `flatten` needs {NAMED}").into()
-    } else if is_positional && *problem == postcard::Error::SerdeSerCustom.to_string() {
+    } else if is_positional && &*problem == REFUSED {
         // postcard discards the text of serde's error.
         let remedy = "to send a variant with `skip` or `skip_serializing`, remove that attribute";
         format!("`{type_name}`: {problem}; {remedy}").into()
@@ -288,7 +288,7 @@ pub(super) fn undecodable_reply<M: Message>(problem: &str, format: Format) -> La
 }
 
 fn remedy(problem: &str, format: Format) -> String {
-    let needs_names = problem == postcard::Error::WontImplement.to_string();
+    let needs_names = problem == NOT_SELF_DESCRIBING;
     match format {
         Format::Bare | Format::Positional if needs_names => {
             format!("`serde_json::Value`, `tag` and `untagged` need {NAMED}")
@@ -337,7 +337,7 @@ mod tests {
     fn positional_body_has_the_header_that_named_types_of_earlier_releases_use() {
         let body = encode_message(&MOVE, 0, Format::Positional).unwrap();
         let digest = encoding::Shape::of(&MOVE).unwrap().digest;
-        let expected = postcard::to_extend(&digest, vec![1, 2, 1]).unwrap();
+        let expected = postcard::serialize_with_flavor(&digest, vec![1, 2, 1]).unwrap();
         assert_eq!(body, [expected, vec![1, 1, 2]].concat());
         assert_eq!(Format::of(&body, true), Format::Positional);
         assert_eq!(decode(&body, Format::Named), Ok(MOVE));

@@ -355,7 +355,7 @@ pub enum ActorEvidence {
 #[derive(Debug, Clone)]
 pub struct EncodedValue {
     pub(crate) type_name: &'static str,
-    pub(crate) bytes: postcard::Result<Vec<u8>>,
+    pub(crate) bytes: Result<Vec<u8>, &'static str>,
     pub(crate) decode: fn(&[u8]) -> Result<(), Label>,
 }
 
@@ -371,7 +371,7 @@ impl EncodedValue {
     pub fn into_error(self) -> Option<String> {
         let error = match &self.bytes {
             Ok(bytes) => (self.decode)(bytes).err()?.to_string(),
-            Err(error) => error.to_string(),
+            Err(error) => (*error).to_owned(),
         };
         Some(format!("`{}`: {error}", self.type_name))
     }

@@ -16,7 +16,7 @@ pub(crate) enum FormatError {
 
 /// Encodes a value as file contents.
 pub(crate) fn encode(version: u32, value: &impl Serialize) -> Vec<u8> {
-    let content = postcard::to_allocvec(&(version, value)).expect("the value is serializable");
+    let content = postcard::to_vec(&(version, value)).expect("the value is serializable");
     let mut bytes = xxh3_64(&content).to_le_bytes().to_vec();
     bytes.extend(content);
     bytes

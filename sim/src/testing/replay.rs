@@ -67,7 +67,7 @@ pub fn assert_passes(scenario: &dyn Scenario, plan: &Plan) {
 )]
 fn assert_run_passes(scenario: &dyn Scenario, stored: &StoredRun) {
     let id = TestId::current(Location::caller());
-    let digest = postcard::to_stdvec(&stored.plan).map_or(0, |bytes| xxh3_128(&bytes));
+    let digest = postcard::to_vec(&stored.plan).map_or(0, |bytes| xxh3_128(&bytes));
     let ran = relay_with_digest(digest, |separation| {
         let kept = replay_stored(
             scenario,

@@ -177,7 +177,7 @@ impl Runs {
         let first = self.checks.seeds.map_or(0, |seeds| seeds.range().start);
         // A panic during plan generation is reported by the run itself.
         let plan = plan_of_seed(&*self.test.scenario, first);
-        postcard::to_stdvec(&plan).map_or(0, |bytes| xxh3_128(&bytes))
+        postcard::to_vec(&plan).map_or(0, |bytes| xxh3_128(&bytes))
     }
 
     /// Makes all runs up to the first failure. `traced` is the run of the only seed, if it exists already.

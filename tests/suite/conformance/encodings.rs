@@ -165,7 +165,7 @@ fn undecodable_message_names_its_type_and_the_remedy_in_the_error_and_one_incide
     test.allow_site(std::any::type_name::<Plain>())
         .run(async |world| {
             let actor = route::<Plain>(&world, (1, 2), MOVE).await?;
-            let text = "First`: This is a feature that PostCard will never implement; \
+            let text = "First`: the type needs a self-describing encoding; \
                     `serde_json::Value`, `tag` and `untagged` need `const ENCODING";
             for _ in 0..20 {
                 let error = actor.call(First::Json(json!(1))).await.unwrap_err();

@@ -208,7 +208,7 @@ pub(super) fn encode_draft<A: ClusterActor>(
         state_version: A::STATE_VERSION,
         body,
     };
-    let mut value = catch_errors(|| postcard::to_extend(&header, vec![format]))?;
+    let mut value = catch_errors(|| postcard::serialize_with_flavor(&header, vec![format]))?;
     value.extend(bytes);
     Ok(reminders.join(value.into()))
 }

@@ -60,7 +60,7 @@ fn nonce<T, S: Serializer>(_: &T, output: S) -> Result<S::Ok, S::Error> {
 #[track_caller]
 fn assert_arrives<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T) {
     let bytes = encode_checked(value, 0).unwrap();
-    assert_eq!(bytes, postcard::to_stdvec(value).unwrap());
+    assert_eq!(bytes, postcard::to_vec(value).unwrap());
     assert_eq!(decode(&bytes).as_ref(), Ok(value));
 }
 

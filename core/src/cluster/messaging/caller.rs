@@ -54,7 +54,7 @@ impl Caller {
         let until = |time: Timestamp| time.0.saturating_sub(now.0).div_ceil(1_000);
         let trace = self.trace.as_ref().map(|trace| &*trace.context);
         let encoded: Encoded<'_> = (until(self.deadline), until(self.reply_by), trace);
-        postcard::to_stdvec(&encoded).unwrap_or_default()
+        postcard::to_vec(&encoded).unwrap_or_default()
     }
 
     pub(crate) fn decode(now: Timestamp, bytes: &[u8]) -> Option<Self> {

@@ -132,7 +132,7 @@ impl<'a> Frame<'a> {
         if self.format().has_header() {
             stream.push(MARK);
         }
-        let written = postcard::to_io(self, &mut *stream);
+        let written = postcard::serialize_with_flavor(self, &mut *stream);
         written.unwrap_or_else(|_| unreachable!("a header can be written to a vector"));
         stream.extend_from_slice(body);
         let len = u32::try_from(stream.len() - start - 4).unwrap_or(u32::MAX);

@@ -339,7 +339,7 @@ impl Link {
         };
         let mut packet = Vec::with_capacity(64 + data.len());
         packet.push(VERSION);
-        let written = postcard::to_io(&header, &mut packet);
+        let written = postcard::serialize_with_flavor(&header, &mut packet);
         written.unwrap_or_else(|_| unreachable!("a header can be written to a vector"));
         packet.extend_from_slice(data);
         if !self.is_established {

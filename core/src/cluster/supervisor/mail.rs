@@ -106,7 +106,7 @@ impl Mail {
     /// messages, of a version that no type has. Release 0.1.6 therefore reports them as lost.
     pub(super) fn reference(&self) -> Box<Self> {
         let len = (self.encoded_len() as u32).to_be_bytes();
-        let hash = xxh3_128(&postcard::to_extend(self, Vec::new()).unwrap_or_default());
+        let hash = xxh3_128(&postcard::to_vec(self).unwrap_or_default());
         let mut messages = vec![[REFERENCE_TAG, &len, &hash.to_be_bytes()].concat().into()];
         messages.resize(self.count(), Vec::new().into());
         Box::new(Self {
@@ -151,7 +151,7 @@ mod tests {
         let Packed { mail, is_complete } = Mail::pack(sends.iter(), 40).unwrap();
         assert!(!is_complete);
         assert_eq!(mail.unpack::<Note<7>>(), [note(1), note(0)]);
-        assert!(postcard::to_stdvec(&mail).unwrap().starts_with(&[7, 1, 2]));
+        assert!(postcard::to_vec(&mail).unwrap().starts_with(&[7, 1, 2]));
         // Release 0.1.7 has stored the same messages in this way.
         let mail: Mail = postcard::from_bytes(&[7, 0, 2, 3, 0, 1, 9, 2, 0, 0]).unwrap();
         assert_eq!(mail.unpack::<Note<7>>(), [note(1), note(0)]);
@@ -159,7 +159,7 @@ mod tests {
         let reference = mail.reference();
         assert_eq!((reference.count(), reference.encoded_len()), (2, 11));
         assert_eq!(reference.unpack::<Note<7>>(), []);
-        let bytes = postcard::to_stdvec(&reference).unwrap();
+        let bytes = postcard::to_vec(&reference).unwrap();
         assert_eq!(
             bytes[..19],
             *b"\xff\xff\xff\xff\x0f\0\x02\x1bbacklog\0\0\0\x0b"

@@ -295,9 +295,9 @@ impl HostRecord {
 }
 
 fn encode<E: Serialize + Default + PartialEq>(record: &impl Serialize, extension: &E) -> Value {
-    let mut bytes = postcard::to_extend(record, vec![VERSION]);
+    let mut bytes = postcard::serialize_with_flavor(record, vec![VERSION]);
     if *extension != E::default() {
-        bytes = bytes.and_then(|bytes| postcard::to_extend(extension, bytes));
+        bytes = bytes.and_then(|bytes| postcard::serialize_with_flavor(extension, bytes));
     }
     let bytes = bytes.unwrap_or_else(|_| unreachable!("only readable records are written"));
     bytes.into()

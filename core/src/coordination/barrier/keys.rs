@@ -29,7 +29,7 @@ pub(super) struct Generation {
 impl Generation {
     pub(super) fn encode(&self) -> Value {
         // Only a custom serializer could fail, and these types have none.
-        postcard::to_extend(self, vec![VERSION])
+        postcard::serialize_with_flavor(self, vec![VERSION])
             .unwrap_or_default()
             .into()
     }

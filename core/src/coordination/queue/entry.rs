@@ -21,7 +21,7 @@ pub(crate) fn encode(permits: PermitRequest, payload: &[u8]) -> Value {
     let stored = Stored { permits, payload };
     let start = vec![VERSION];
     // Only a custom serializer could fail, and these types have none.
-    postcard::to_extend(&stored, start)
+    postcard::serialize_with_flavor(&stored, start)
         .unwrap_or_default()
         .into()
 }

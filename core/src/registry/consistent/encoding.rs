@@ -205,7 +205,7 @@ pub(super) fn fingerprint(field: &str, value: &Value) -> u64 {
 
 /// Encodes a value.
 pub(in crate::registry) fn encoded<T: Serialize>(value: &T) -> store::Value {
-    let bytes = postcard::to_allocvec(value);
+    let bytes = postcard::to_vec(value);
     bytes.expect("encoding to memory cannot fail").into()
 }
 

@@ -93,7 +93,7 @@ impl Codec {
     }
 
     pub(super) fn encode(self, packet: &Packet) -> Vec<u8> {
-        let message = postcard::to_extend(packet, vec![0; ENVELOPE_LEN]);
+        let message = postcard::serialize_with_flavor(packet, vec![0; ENVELOPE_LEN]);
         let mut message = message.expect("encoding to memory cannot fail");
         self.0.seal_in_place(&mut message);
         message
@@ -108,8 +108,7 @@ impl Codec {
 
 /// Returns the encoded length of a value, in bytes.
 pub(super) fn len(value: &impl Serialize) -> usize {
-    postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default())
-        .expect("computing the size cannot fail")
+    postcard::serialized_size(value).expect("computing the size cannot fail")
 }
 
 #[cfg(test)]

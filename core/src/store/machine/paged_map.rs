@@ -330,8 +330,8 @@ mod tests {
     use super::*;
 
     fn assert_same(map: &PagedMap<u64, u64>, model: &BTreeMap<u64, u64>) {
-        let encoded = postcard::to_allocvec(map).unwrap();
-        assert_eq!(encoded, postcard::to_allocvec(model).unwrap());
+        let encoded = postcard::to_vec(map).unwrap();
+        assert_eq!(encoded, postcard::to_vec(model).unwrap());
         assert_eq!(postcard::from_bytes(&encoded).as_ref(), Ok(map));
         for (start, end) in [(0, 0), (3, 700), (128, 129), (500, 2_000)] {
             for bounds in [

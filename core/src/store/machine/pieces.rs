@@ -90,7 +90,8 @@ impl Pieces {
     pub(crate) fn next_piece(&mut self) -> (Vec<u8>, bool) {
         let mut piece = Vec::new();
         for item in self.items.by_ref().take(ITEMS_MAX) {
-            piece = postcard::to_io(&item, piece).expect("encoding an item cannot fail");
+            postcard::serialize_with_flavor(&item, &mut piece)
+                .expect("encoding an item cannot fail");
             if piece.len() >= self.piece_len {
                 break;
             }

@@ -55,7 +55,7 @@ pub enum SnapshotError {
 }
 
 pub(super) fn encode(machine: &Machine) -> Vec<u8> {
-    let state = postcard::to_allocvec(machine).expect("encoding the state cannot fail");
+    let state = postcard::to_vec(machine).expect("encoding the state cannot fail");
     let mut bytes = Vec::with_capacity(HEADER_LEN + state.len());
     bytes.extend(MAGIC);
     bytes.extend(VERSION.to_le_bytes());

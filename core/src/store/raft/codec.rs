@@ -9,8 +9,7 @@ const TYPICAL_LEN: usize = 128;
 /// Encodes a value.
 pub(crate) fn encode(message: &impl Serialize) -> Vec<u8> {
     let bytes = Vec::with_capacity(TYPICAL_LEN);
-    // Unlike `to_extend`, this copies whole slices even in a build that is optimized for size.
-    postcard::to_io(message, bytes).expect("encoding a value cannot fail")
+    postcard::serialize_with_flavor(message, bytes).expect("encoding a value cannot fail")
 }
 
 /// Decodes a value. Returns `None` if it is malformed.
@@ -20,5 +19,5 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 
 /// Returns the encoded size of a value, in bytes.
 pub(crate) fn encoded_len(value: &impl Serialize) -> usize {
-    postcard::experimental::serialized_size(value).expect("encoding a value cannot fail")
+    postcard::serialized_size(value).expect("encoding a value cannot fail")
 }

@@ -1,7 +1,8 @@
 //! The binary encoding of records. It is only hashed, never decoded.
 
+use std::convert::Infallible;
+
 use postcard::ser_flavors::Flavor;
-use serde::Serialize;
 use steadfast::runtime::NodeId;
 
 use super::Record;
@@ -38,15 +39,11 @@ impl Encoder {
         const LENGTH: usize = size_of::<u32>();
         let start = bytes.len();
         bytes.extend_from_slice(&[0; LENGTH]);
-        let mut serializer = postcard::Serializer {
-            output: Appending {
-                bytes,
-                last_field: start,
-                omits_locations: self.omits_locations,
-            },
+        let output = Appending {
+            bytes,
+            omits_locations: self.omits_locations,
         };
-        record
-            .serialize(&mut serializer)
+        postcard::serialize_with_flavor(record, output)
             .expect("writing to memory cannot fail, and all event fields have a known length");
         let length = (bytes.len() - start - LENGTH) as u32;
         bytes[start..start + LENGTH].copy_from_slice(&length.to_le_bytes());
@@ -97,38 +94,40 @@ pub(super) fn encode_message(
 
 struct Appending<'a> {
     bytes: &'a mut Vec<u8>,
-    /// The position of the last number or text.
-    last_field: usize,
     omits_locations: bool,
 }
 
 impl Flavor for Appending<'_> {
     type Output = ();
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
         self.bytes.push(byte);
         Ok(())
     }
 
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         if self.omits_locations
             && may_have_location(bytes)
             && let Ok(text) = str::from_utf8(bytes)
         {
             let text = without_locations(text);
             // Postcard has just written the length of the text.
-            self.bytes.truncate(self.last_field);
+            let Ok(prefix_len) = postcard::serialized_size(&bytes.len()) else {
+                unreachable!("a number can be encoded");
+            };
+            self.bytes.truncate(self.bytes.len() - prefix_len);
             self.bytes
                 .extend_from_slice(&(text.len() as u64).to_le_bytes());
             self.bytes.extend_from_slice(text.as_bytes());
         } else {
-            self.last_field = self.bytes.len();
             self.bytes.extend_from_slice(bytes);
         }
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<()> {
+    fn finalize(self) -> Result<(), Infallible> {
         Ok(())
     }
 }

@@ -102,7 +102,7 @@ pub(super) fn start(mut socket: UnixStream) {
         let mut request = [0];
         socket.read_exact(&mut request)?;
         let status = observed.lock().status(request == [Request::Last as u8]);
-        let bytes = postcard::to_stdvec(&status).map_err(io::Error::other)?;
+        let bytes = postcard::to_vec(&status).map_err(io::Error::other)?;
         write_frame(&mut socket, &bytes)
     };
     let builder = thread::Builder::new().stack_size(STACK_BYTES);

@@ -74,7 +74,7 @@ pub(super) enum RpcResult {
 
 /// Encodes a message.
 pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(message).expect("every message has an encoding")
+    postcard::to_vec(message).expect("every message has an encoding")
 }
 
 /// Decodes a message. Returns `None` if the bytes are invalid.

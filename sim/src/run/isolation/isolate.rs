@@ -214,7 +214,7 @@ pub(super) fn encode_response<T: Serialize>(ending: Result<Ending<T>, IsolationE
         }
         Err(error) => Response::Unsent(Unsent::Thread(error.to_string())),
     };
-    match postcard::to_stdvec(&response) {
+    match postcard::to_vec(&response) {
         Ok(bytes) if bytes.len() <= FRAME_MAX => bytes,
         Ok(bytes) => encode_unsent(Unsent::TooLong(bytes.len() as u64)),
         Err(error) => encode_unsent(Unsent::Encoding(error.to_string())),
@@ -222,7 +222,7 @@ pub(super) fn encode_response<T: Serialize>(ending: Result<Ending<T>, IsolationE
 }
 
 fn encode_unsent(unsent: Unsent) -> Vec<u8> {
-    postcard::to_stdvec(&Response::<()>::Unsent(unsent))
+    postcard::to_vec(&Response::<()>::Unsent(unsent))
         .expect("encoding a short string into memory cannot fail")
 }
 

@@ -42,7 +42,7 @@ impl<T: Serialize + DeserializeOwned> SharedList<T> {
 
     /// Appends an entry, and returns its size in bytes.
     pub(crate) fn push(&self, entry: &T) -> io::Result<usize> {
-        let bytes = postcard::to_stdvec(entry).map_err(io::Error::other)?;
+        let bytes = postcard::to_vec(entry).map_err(io::Error::other)?;
         (&self.0).write_all(&bytes)?;
         Ok(bytes.len())
     }

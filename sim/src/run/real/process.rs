@@ -74,7 +74,7 @@ impl Process {
     }
 
     fn send(&mut self, message: &impl serde::Serialize) -> io::Result<()> {
-        let frame = postcard::to_stdvec(message).map_err(io::Error::other)?;
+        let frame = postcard::to_vec(message).map_err(io::Error::other)?;
         write_frame(&mut self.commands, &frame)
     }
 

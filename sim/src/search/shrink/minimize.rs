@@ -127,5 +127,5 @@ pub(super) fn minimize<A: Oracle>(
 
 fn digest(plan: &Plan) -> u128 {
     // Encoding a plan cannot fail in practice.
-    postcard::to_stdvec(plan).map_or(0, |bytes| xxh3_128(&bytes))
+    postcard::to_vec(plan).map_or(0, |bytes| xxh3_128(&bytes))
 }

@@ -1,6 +1,7 @@
 //! A pool of pre-forked workers that process jobs one at a time.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::convert::Infallible;
 use std::io::{self, PipeReader, PipeWriter};
 use std::marker::PhantomData;
 use std::mem;
@@ -10,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use postcard::{DeserializerError, SerializerError, UnexpectedEnd};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -48,9 +50,12 @@ pub enum PoolError {
         /// The cause.
         reason: String,
     },
-    /// A job or result cannot be encoded or decoded.
-    #[error("a message to or from a worker cannot be encoded")]
-    Encoding(#[from] postcard::Error),
+    /// A job cannot be encoded.
+    #[error("a message to a worker cannot be encoded")]
+    Encoding(#[from] SerializerError<Infallible, Infallible>),
+    /// A result cannot be decoded.
+    #[error("a message from a worker cannot be decoded")]
+    Decoding(#[from] DeserializerError<UnexpectedEnd, Infallible>),
 }
 
 /// The result of a job, or the reason why it failed.
@@ -204,7 +209,7 @@ impl<J, T> Drop for Pool<J, T> {
 
 impl Worker {
     fn send_job(&mut self, number: u64, job: &impl Serialize) -> Result<(), PoolError> {
-        let written = write_frame(&mut self.jobs, &postcard::to_stdvec(job)?);
+        let written = write_frame(&mut self.jobs, &postcard::to_vec(job)?);
         self.outstanding.push_back(number);
         match written {
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
@@ -253,7 +258,7 @@ fn serve<J: DeserializeOwned, T: Serialize>(
             Ok(job) => work(job),
             Err(error) => Err(error.to_string()),
         };
-        let Ok(bytes) = postcard::to_stdvec(&result) else {
+        let Ok(bytes) = postcard::to_vec(&result) else {
             return;
         };
         if write_frame(&mut results, &bytes).is_err() {

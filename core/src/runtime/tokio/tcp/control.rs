@@ -55,9 +55,9 @@ impl Control {
     pub(super) fn encode(&self) -> Vec<u8> {
         let encoded = match self {
             Self::Introduction(introduction) => {
-                postcard::to_allocvec(&(INTRODUCTION, (VERSION_MIN, VERSION_MAX), introduction))
+                postcard::to_vec(&(INTRODUCTION, (VERSION_MIN, VERSION_MAX), introduction))
             }
-            Self::Addresses(known) => postcard::to_allocvec(&(ADDRESSES, known)),
+            Self::Addresses(known) => postcard::to_vec(&(ADDRESSES, known)),
         };
         encoded.expect("encoding a note into memory cannot fail")
     }

@@ -235,14 +235,12 @@ pub(crate) enum Tail {
 pub(crate) fn encode(value: &impl Serialize, bytes: &mut Vec<u8>) {
     let header = bytes.len();
     bytes.resize(header + HEADER_LEN, 0);
-    let mut whole =
-        postcard::to_io(value, std::mem::take(bytes)).expect("encoding a record cannot fail");
-    let (before, payload) = whole.split_at_mut(header + HEADER_LEN);
+    postcard::serialize_with_flavor(value, &mut *bytes).expect("encoding a record cannot fail");
+    let (before, payload) = bytes.split_at_mut(header + HEADER_LEN);
     let header = &mut before[header..];
     header[..4].copy_from_slice(&MARKER);
     header[4..8].copy_from_slice(&(payload.len() as u32).to_le_bytes());
     header[8..].copy_from_slice(&xxh3_64(payload).to_le_bytes());
-    *bytes = whole;
 }
 
 /// Returns the length of the record at the start of `bytes`, according to its header.

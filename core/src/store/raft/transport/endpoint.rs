@@ -151,13 +151,12 @@ impl Transport {
     pub(crate) fn wrap(&self, message: &[u8], metadata: Option<Metadata>) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(message.len() + 64);
         bytes.push(MARKER);
-        let bytes = postcard::to_extend(&self.identity.get(), bytes);
+        let bytes = postcard::serialize_with_flavor(&self.identity.get(), bytes);
         let mut bytes = bytes.expect("encoding an affiliation cannot fail");
         bytes.extend(message);
         match metadata {
-            Some(metadata) => {
-                postcard::to_extend(&metadata, bytes).expect("encoding metadata cannot fail")
-            }
+            Some(metadata) => postcard::serialize_with_flavor(&metadata, bytes)
+                .expect("encoding metadata cannot fail"),
             None => bytes,
         }
     }

@@ -63,7 +63,7 @@ fn send(message: &Message) -> Option<bool> {
     let mut buffer = [0; 32];
     let result = match postcard::to_slice(message, &mut buffer) {
         Ok(bytes) => system_call(bytes),
-        Err(_) => system_call(&postcard::to_stdvec(message).ok()?),
+        Err(_) => system_call(&postcard::to_vec(message).ok()?),
     };
     (result >= 0).then_some(result > 0)
 }

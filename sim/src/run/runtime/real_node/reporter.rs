@@ -79,7 +79,7 @@ impl Reporter {
     fn write(&self, report: impl FnOnce(u64) -> Report) {
         let mut output = self.output.lock();
         let report = report(machine_time().saturating_sub(self.start));
-        let written = postcard::to_stdvec(&report)
+        let written = postcard::to_vec(&report)
             .map_err(io::Error::other)
             .and_then(|frame| write_frame(&mut *output, &frame));
         if written.is_err() {

@@ -74,7 +74,7 @@ fn wrong_bytes() -> Vec<(Vec<u8>, &'static str)> {
     };
     let own_id = hello_with(ONE, b"from another n1");
     let versions = (VERSION_MAX + 1, VERSION_MAX + 2);
-    let newer = postcard::to_allocvec(&(1_u8, versions)).unwrap();
+    let newer = postcard::to_vec(&(1_u8, versions)).unwrap();
     let tls = b"\x16\x03\x01\x02\x00".to_vec();
     vec![
         (Vec::new(), "no data was received"),

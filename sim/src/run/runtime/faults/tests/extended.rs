@@ -37,7 +37,7 @@ fn extended_faults_survive_conversion_and_serialization() {
         assert_eq!(plan([episode(fault, node(1), 0, 1)]).validate(), Ok(()));
         let json = serde_json::to_string(&fault).unwrap();
         assert_eq!(serde_json::from_str::<Fault>(&json).unwrap(), fault);
-        let bytes = postcard::to_extend(&fault, Vec::new()).unwrap();
+        let bytes = postcard::to_vec(&fault).unwrap();
         assert_eq!(postcard::from_bytes::<Fault>(&bytes).unwrap(), fault);
     }
 }
