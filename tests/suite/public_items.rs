@@ -529,7 +529,7 @@ fn trait_item(path: &str, item: &TraitItem) -> Option<String> {
 }
 
 fn list_impl(path: &str, item: &ItemImpl, lines: &mut BTreeSet<String>) {
-    if let Some((_, implemented, _)) = &item.trait_ {
+    if let Some((implemented, _)) = &item.trait_ {
         lines.insert(format!("impl {} for {path}", text(implemented)));
         return;
     }

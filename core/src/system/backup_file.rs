@@ -172,7 +172,7 @@ fn remove_leftovers(directory: &Path) {
 }
 
 fn directory_of(path: &Path) -> &Path {
-    let parent = path.parent().filter(|parent| *parent != "");
+    let parent = path.parent().filter(|parent| !parent.is_empty());
     parent.unwrap_or(Path::new("."))
 }
 

@@ -31,8 +31,8 @@ impl Rng {
     pub(crate) fn new(seed: u64, label: &str) -> Self {
         let key = Key::new(seed, "plan").with_text(label);
         let mut bytes = [0_u8; 32];
-        for (index, chunk) in bytes.chunks_exact_mut(8).enumerate() {
-            chunk.copy_from_slice(&key.with(index as u64).bits().to_le_bytes());
+        for (index, chunk) in bytes.as_chunks_mut().0.iter_mut().enumerate() {
+            *chunk = key.with(index as u64).bits().to_le_bytes();
         }
         Self(EntropyStream::from_seed(bytes))
     }

@@ -60,6 +60,10 @@ impl Certificates {
         roots.add(authority)?;
         let certificate = CertificateDer::from_pem_file(certificate)?;
         let key = PrivateKeyDer::from_pem_file(key)?;
+        #[expect(
+            deprecated,
+            reason = "rustls deprecates ring, which the library uses too"
+        )]
         let mut config = ClientConfig::builder()
             .with_root_certificates(roots)
             .with_client_auth_cert(vec![certificate], key)?;

@@ -196,7 +196,7 @@ impl<'a> Visit<'a> for Finder {
 
     /// Skips formatting impls.
     fn visit_item_impl(&mut self, item: &'a ItemImpl) {
-        let is_formatting = item.trait_.as_ref().is_some_and(|(_, path, _)| {
+        let is_formatting = item.trait_.as_ref().is_some_and(|(path, _)| {
             let name = path
                 .segments
                 .last()
@@ -228,8 +228,10 @@ impl<'a> Visit<'a> for Finder {
     }
 
     fn visit_arm(&mut self, item: &'a syn::Arm) {
-        if let Some((_, guard)) = &item.guard {
-            self.condition(guard);
+        if let Pat::Guard(guarded) = &item.pat {
+            self.condition(&guarded.guard);
+            // `visit_pat` skips it.
+            self.visit_expr(&guarded.guard);
         }
         visit::visit_arm(self, item);
     }

@@ -480,8 +480,8 @@ impl Protocol {
 /// Returns an independent generator seeded from `entropy`.
 fn rng(entropy: &mut EntropyStream) -> Rng {
     let mut seed = [0; 32];
-    for word in seed.chunks_exact_mut(8) {
-        word.copy_from_slice(&entropy.next_u64().to_le_bytes());
+    for word in seed.as_chunks_mut().0 {
+        *word = entropy.next_u64().to_le_bytes();
     }
     Rng(EntropyStream::from_seed(seed))
 }

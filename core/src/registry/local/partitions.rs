@@ -138,7 +138,7 @@ impl Local {
         let limit = self.options.entries_max;
         let reserved = self
             .entries
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |entries| {
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |entries| {
                 entries.checked_add(rows).filter(|all| *all <= limit)
             });
         let what = "the number of registrations on this node";

@@ -320,8 +320,8 @@ impl EntropySource {
     pub(super) fn stream(&self) -> EntropyStream {
         let mut root = self.0.lock();
         let mut seed = [0; 32];
-        for chunk in seed.chunks_exact_mut(8) {
-            chunk.copy_from_slice(&root.next_u64().to_le_bytes());
+        for chunk in seed.as_chunks_mut().0 {
+            *chunk = root.next_u64().to_le_bytes();
         }
         EntropyStream::from_seed(seed)
     }

@@ -76,8 +76,8 @@ fn encode(entry: u64) -> [u8; ENTRY_LEN] {
 fn recover(content: &[u8]) -> (u64, usize) {
     let mut last = 0;
     let mut len = 0;
-    for bytes in content.chunks_exact(ENTRY_LEN) {
-        if bytes != encode(last + 1) {
+    for bytes in content.as_chunks::<ENTRY_LEN>().0 {
+        if bytes[..] != encode(last + 1) {
             break;
         }
         last += 1;

@@ -38,7 +38,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// Watches all registers forever, opening a new watch whenever the store terminates one.
 pub(crate) async fn follow(context: Context<SimRuntime>, store: Store) {
     let runtime = context.runtime();
-    for number in 0_u64.. {
+    for number in 0..u64::MAX {
         if let Ok(mut watch) = store.watch(KeyRange::prefix(PREFIX)).await {
             while let Ok(changes) = watch.next().await {
                 for change in changes.changes {
@@ -81,7 +81,7 @@ pub(crate) fn with_single_changes(
 async fn await_changes(context: Context<SimRuntime>, store: Store) {
     let (runtime, id) = (context.runtime(), context.id());
     let unwritten = runtime.shared_state::<Unwritten>();
-    for number in 0_u64.. {
+    for number in 0..u64::MAX {
         if let Ok(mut watch) = store.watch(KeyRange::key(watched_key(id))).await {
             unwritten.0.lock().push_back((id, number));
             // Discarded: an error also tells the client to read again.

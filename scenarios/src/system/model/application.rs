@@ -272,7 +272,7 @@ impl Script {
         if let Some(conduct) = self.conduct(Part::Spawned) {
             let spawned = system.spawn(Spawned::default).await?;
             prepare(&spawned, conduct).await?;
-            stage()?.lock().spawned = Some(spawned).filter(|_| conduct != Conduct::Stuck);
+            stage()?.lock().spawned = (conduct != Conduct::Stuck).then_some(spawned);
         }
         context.ready();
         pending().await

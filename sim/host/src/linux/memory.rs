@@ -88,13 +88,12 @@ impl Memory {
             return Err(Errno::EINVAL);
         }
         let bytes = self.read(address, size_of::<libc::iovec>() * count as usize)?;
-        let buffers = bytes
-            .chunks_exact(size_of::<libc::iovec>())
-            .map(|iovec| RemoteIoVec {
-                base: usize::from_ne_bytes(field(iovec, offset_of!(libc::iovec, iov_base))),
-                len: usize::from_ne_bytes(field(iovec, offset_of!(libc::iovec, iov_len)))
-                    .min(TRANSFER_MAX),
-            });
+        let (iovecs, _) = bytes.as_chunks::<{ size_of::<libc::iovec>() }>();
+        let buffers = iovecs.iter().map(|iovec| RemoteIoVec {
+            base: usize::from_ne_bytes(field(iovec, offset_of!(libc::iovec, iov_base))),
+            len: usize::from_ne_bytes(field(iovec, offset_of!(libc::iovec, iov_len)))
+                .min(TRANSFER_MAX),
+        });
         Ok(Buffers(buffers.collect()))
     }
 

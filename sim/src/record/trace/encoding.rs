@@ -86,8 +86,8 @@ pub(super) fn encode_message(
         hash,
     ];
     let mut encoded = [0; LEN];
-    for (bytes, field) in encoded.chunks_exact_mut(8).zip(fields) {
-        bytes.copy_from_slice(&field.to_be_bytes());
+    for (bytes, field) in encoded.as_chunks_mut().0.iter_mut().zip(fields) {
+        *bytes = field.to_be_bytes();
     }
     bytes.extend_from_slice(&encoded);
 }

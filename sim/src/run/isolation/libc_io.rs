@@ -6,6 +6,10 @@
 
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
 #![expect(unsafe_code, reason = "defines and calls functions of the C library")]
+#![expect(
+    invalid_runtime_symbol_definitions,
+    reason = "`open` names its variadic argument, as `define` explains"
+)]
 
 use std::ffi::{CStr, OsStr, c_char, c_int, c_uint, c_void};
 use std::os::unix::ffi::OsStrExt as _;
@@ -27,7 +31,7 @@ pub(super) type Text = *const c_char;
 /// `open`, `fcntl` and `ioctl` are variadic. On the supported architectures, an integer argument
 /// is passed in the same register either way.
 macro_rules! define {
-    ($name:ident($($argument:ident: $type:ty),*) -> $result:ty, $failure:expr, |$real:ident| $body:expr) => {
+    ($name:ident($($argument:ident: $type:ty),* $(,)?) -> $result:ty, $failure:expr, |$real:ident| $body:expr) => {
         /// # Safety
         ///
         /// The arguments must be valid for the C library's function of this name.

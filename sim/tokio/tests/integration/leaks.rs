@@ -100,7 +100,7 @@ fn rounds_of_a_program_leak_unless_it_keeps_the_handles() {
 fn growth_over_time_leaks_unless_the_tasks_end() {
     let every_minute = async |lifetime| {
         let mut handles = Vec::new();
-        for _ in 0.. {
+        for _ in 0..u32::MAX {
             sleep(60 * SECOND).await;
             handles.push(tokio::spawn(sleep(lifetime)));
         }
@@ -194,7 +194,7 @@ fn replies_to_their_own_health_checks_do_not_make_tasks_used() {
 fn backlog_that_keeps_growing_leaks() {
     let test = host(async || {
         let lock = Arc::new(Mutex::new(()));
-        for _ in 0.. {
+        for _ in 0..u32::MAX {
             let lock = lock.clone().lock_owned();
             tokio::spawn(async move {
                 let _guard = lock.await;

@@ -44,7 +44,7 @@ impl Interceptor for FailingEngine {
     ) -> Pending<'_, Transacted, TransactError> {
         let less = |left: usize| left.checked_sub(1);
         let order = Ordering::SeqCst;
-        match self.left.fetch_update(order, order, less) {
+        match self.left.try_update(order, order, less) {
             Ok(_) => self.inner.transact(transaction, limit),
             Err(_) => Box::pin(ready(Err(Unavailable::NotRunning.into()))),
         }

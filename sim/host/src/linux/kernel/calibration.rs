@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use super::call::Call;
 use super::turn::is_reading_clock;
-use crate::platform::memory::field;
 
 /// The number of readings before each search. Most turns have fewer.
 const DISTANCE: u32 = 8;
@@ -146,9 +145,7 @@ fn sample(call: Call<'_>) -> Vec<u32> {
         return Vec::new();
     };
     let stack = call.memory.read(top, STACK_LEN).unwrap_or_default();
-    let words = stack
-        .chunks_exact(4)
-        .map(|word| u32::from_ne_bytes(field(word, 0)));
+    let words = stack.as_chunks().0.iter().copied().map(u32::from_ne_bytes);
     preserved
         .map(|register| register as u32)
         .into_iter()

@@ -198,7 +198,7 @@ pub(super) async fn poll(
     let mut entries = call.memory.read(address, count as usize * ENTRY)?;
     let check = |context: &mut Context<'_>| {
         let mut ready = 0;
-        for entry in entries.chunks_exact_mut(ENTRY) {
+        for entry in entries.as_chunks_mut::<ENTRY>().0 {
             let descriptor = i32::from_ne_bytes(field(entry, offset_of!(libc::pollfd, fd)));
             let events = u16::from_ne_bytes(field(entry, offset_of!(libc::pollfd, events)));
             let wanted = i32::from(events) | EPOLLERR | EPOLLHUP;

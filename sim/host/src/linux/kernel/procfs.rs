@@ -290,7 +290,7 @@ fn memory_map(process: &Kernel, thread: &Thread) -> Option<String> {
 /// Replaces the IDs in the real kernel's copy of an auxiliary vector.
 fn with_simulated_user(mut vector: Vec<u8>) -> Vec<u8> {
     // Each entry is a word with its type, and a word with its value.
-    for entry in vector.chunks_exact_mut(16) {
+    for entry in vector.as_chunks_mut::<16>().0 {
         if (libc::AT_UID..=libc::AT_EGID).contains(&u64::from_ne_bytes(field(entry, 0))) {
             entry[8..].copy_from_slice(&u64::from(USER).to_ne_bytes());
         }

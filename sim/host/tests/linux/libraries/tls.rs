@@ -1,5 +1,10 @@
 //! rustls with ring, which reads the clock and the system's random numbers.
 
+#![expect(
+    deprecated,
+    reason = "rustls deprecates ring, which the library uses too"
+)]
+
 use std::sync::Arc;
 
 use steadfast_host::Process;

@@ -14,11 +14,7 @@ const SAMPLES: [&str; 3] = [
 
 /// Parses the bytes in every format. An error must name an existing line or the file.
 fn readable<M: Model>(model: &M, bytes: &[u8]) {
-    let lines = bytes
-        .iter()
-        .filter(|byte| [b'\n', b'\r'].contains(byte))
-        .count() as u64
-        + 1;
+    let lines = bytes.iter().filter(|byte| b"\n\r".contains(byte)).count() as u64 + 1;
     for format in Format::ALL.map(Some).into_iter().chain([None]) {
         let limits = HistoryLimits {
             line_bytes: 200,

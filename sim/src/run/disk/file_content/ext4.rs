@@ -67,8 +67,8 @@ impl FileContent {
         if ends.len() > 2 * self.changes.len() {
             ends.retain(|(_, position)| *position >= retired);
         }
-        for index in first..count {
-            if let Some((at, data)) = self.changes[index].change.as_write() {
+        for (index, pending) in self.changes.iter_mut().enumerate().take(count).skip(first) {
+            if let Some((at, data)) = pending.change.as_write() {
                 ends.push((*at + data.len(), retired + index as u64));
             }
         }

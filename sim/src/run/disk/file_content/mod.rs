@@ -587,7 +587,7 @@ fn clip(changes: &mut [Pending], len: usize) {
 /// Returns the number of bytes of `before` that were lost, counted from the first
 /// difference.
 pub(crate) fn lost_bytes(before: &[u8], after: &[u8]) -> u64 {
-    let pages = before.chunks_exact(PAGE).zip(after.chunks_exact(PAGE));
+    let pages = std::iter::zip(before.as_chunks::<PAGE>().0, after.as_chunks::<PAGE>().0);
     let equal = PAGE * pages.take_while(|(old, new)| old == new).count();
     let rest = before[equal..].iter().zip(&after[equal..]);
     (before.len() - equal - rest.take_while(|(old, new)| old == new).count()) as u64

@@ -195,7 +195,7 @@ fn events(socket: &Socket) -> i16 {
 define!(
     socket(family: c_int, kind: c_int, protocol: c_int) -> c_int,
     -1,
-    |real| { create(family, kind, real) }
+    |real| create(family, kind, real)
 );
 
 define!(close(fd: c_int) -> c_int, -1, |real| {
@@ -248,7 +248,7 @@ define!(
         }
         let address = read_address(to, len);
         with_twin(fd, |twin| {
-            twin.has_unseen_port = address.as_ref().is_ok_and(|to| to.port() == 0)
+            twin.has_unseen_port = address.as_ref().is_ok_and(|to| to.port() == 0);
         });
         serve(fd, real, |socket| socket.bind(address?).map(|()| 0))
     }

@@ -386,8 +386,8 @@ impl Entropy for SimRuntime {
             .with(u64::from(instance.incarnation.0))
             .with_text(label);
         let mut seed = [0; 32];
-        for (word, bytes) in seed.chunks_exact_mut(8).enumerate() {
-            bytes.copy_from_slice(&key.with(word as u64).bits().to_le_bytes());
+        for (word, bytes) in seed.as_chunks_mut().0.iter_mut().enumerate() {
+            *bytes = key.with(word as u64).bits().to_le_bytes();
         }
         EntropyStream::from_seed(seed)
     }

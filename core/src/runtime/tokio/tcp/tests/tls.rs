@@ -26,6 +26,7 @@ async fn cluster(authority: &Authority, directory: &Path) -> Exchange {
 }
 
 /// Returns a client configuration that trusts a CA.
+#[expect(deprecated, reason = "the nodes use this provider")]
 fn client(authority: &Authority) -> ConfigBuilder<ClientConfig, WantsClientCert> {
     let mut roots = RootCertStore::empty();
     let authority = CertificateDer::from_pem_slice(authority.certificate.as_bytes());

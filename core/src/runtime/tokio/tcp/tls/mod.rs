@@ -306,6 +306,10 @@ fn load(
     let certificate_file = files.map(|files| files.certificate.as_path());
     let key_file = files.map(|files| files.key.as_path());
     let name = name(node, cluster).map_err(|reason| unusable(certificate_file, reason))?;
+    #[expect(
+        deprecated,
+        reason = "aws-lc-rs adds a post-quantum key exchange, but also minutes of C to each first build"
+    )]
     let provider = Arc::new(ring::default_provider());
     let mut roots = RootCertStore::empty();
     for certificate in certificates(authority_file, &content.authority)? {
