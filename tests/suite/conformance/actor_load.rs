@@ -14,7 +14,9 @@ use tracing_subscriber::layer::{self, Layer, SubscriberExt as _};
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-use super::actors::{count_incidents, is_reported, move_actor};
+use super::actors::{
+    allow_lost_changes, count_incidents, is_reported, move_actor, selected_durability,
+};
 use super::cluster_moves::{LIMIT, TENTH, TestExt as _, one_run, shared, systems, this_node};
 use super::harness::{SECOND, SharedLog, assert_contains, assert_matches};
 
@@ -82,6 +84,10 @@ impl Actor for Clerk {
 
 impl ClusterActor for Clerk {
     const NAME: &str = "clerks";
+
+    fn durability() -> Durability {
+        selected_durability()
+    }
 }
 
 fn clerks(name: &'static str, seconds: u32) -> Test {
@@ -257,7 +263,7 @@ fn queued_messages_survive_a_batch_of_panics_in_order() {
         let results = join_all(last.map(|job| hurried.call(job))).await;
         let panic = ExitReason::Panic("the clerk has panicked".into());
         let failed = Err(ActorError::Failed(ReceiverError::Exited(panic)));
-        assert_eq!(results, [failed, Ok(1)]);
+        assert_eq!(results, [failed, Ok(3)]);
         assert_eq!(handled(&world), [SECOND, PACE, TENTH]);
         assert!(!is_reported(&world, "without handling"));
         Ok(())
@@ -274,6 +280,7 @@ fn slow_restarts(name: &'static str) -> Test {
 #[test]
 fn drain_and_stop_handle_the_messages_behind_bad_ones() {
     slow_restarts("flush").run(async |world| {
+        allow_lost_changes(&world);
         let [.., clerk] = every_route(&world).await?;
         let jobs = [Job::Work(SECOND * 2), Job::Fail, Job::Fail, Job::Work(PACE)];
         let system = world.system(NodeId(1)).await;

@@ -10,7 +10,7 @@ use steadfast_sim::fault::Target;
 use steadfast_sim::{Test, TestError, World};
 
 use super::actor_replies::failure_of;
-use super::actors::{is_reported, move_actor};
+use super::actors::{allow_lost_changes, is_reported, move_actor, selected_durability};
 use super::cluster_moves::{CRASH, LIMIT, TENTH, TestExt as _, on_note, shared, short};
 use super::harness::{SECOND, SharedLog, assert_contains, has_incident};
 
@@ -117,6 +117,10 @@ impl Actor for Bell {
 
 impl ClusterActor for Bell {
     const NAME: &str = "bells";
+
+    fn durability() -> Durability {
+        selected_durability()
+    }
 }
 
 fn in_store() -> ActorType<Bell> {
@@ -226,7 +230,8 @@ fn failures_of_replaced_reminders_do_not_add_up_to_a_long_backoff() {
 
 #[test]
 fn cancellation_of_a_missing_reminder_stores_the_state_except_in_start() {
-    lone_bell("missing").run_first(async |_, system| {
+    lone_bell("missing").run_first(async |world, system| {
+        allow_lost_changes(&world);
         system.actor::<Bell>("tidy")?.call(Request::Read).await?;
         let stored = system.store()?.get("steadfast-actors/bells/tidy").await?;
         assert_eq!(stored, None);
@@ -274,6 +279,7 @@ fn failed_reminder_makes_a_stop_unclean_only_with_a_loss() {
         (|| Request::Add, false, false),
     ] {
         lone_bell("stop").run_first(move |world, system| async move {
+            allow_lost_changes(&world);
             let bell = system.actor::<Bell>("a")?;
             let bad = Request::Set("bad".into(), TENTH * 5, Box::new(Request::Fail(cancels)));
             bell.call(bad).await?;

@@ -214,7 +214,8 @@ fn state_of_a_child_that_could_not_be_loaded_is_not_stored() {
             assert_matches!(start(vec![json!(1)]).await, Err(ChildError::Invalid(_)));
             start(Vec::new()).await?;
             cluster.address("notes", "a").send(SECOND, ()).await?;
-            cluster.restart_child("notes", "a", LIMIT).await?;
+            let restarted = cluster.restart_child("notes", "a", LIMIT).await;
+            assert_matches!(restarted, Err(ChildError::WorkLost(_)));
             cluster.address("notes", "a").send(SECOND, ()).await?;
             assert!(all[0].stop().await.is_err());
             assert!(is_reported(&world, "could not be loaded"));

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use serde::{Deserialize, Serialize};
-use steadfast::actor::{Actor, ActorContext, ActorRef, ActorResult, ClusterActor, child_spec};
+use steadfast::actor::{
+    Actor, ActorContext, ActorRef, ActorResult, ClusterActor, Durability, child_spec,
+};
 use steadfast::cluster::ChildError;
 use steadfast::process::ProcessSpec;
 use steadfast::runtime::NodeId;
@@ -14,7 +16,9 @@ use steadfast::{Context, System, SystemBuilder};
 use steadfast_sim::fault::Target;
 use steadfast_sim::{Test, TestError, World};
 
-use super::actors::{Account, Request, hooks, is_reported, move_actor};
+use super::actors::{
+    Account, Request, allow_lost_changes, hooks, is_reported, move_actor, selected_durability,
+};
 use super::cluster_moves::{CRASH, CUT, LIMIT, TENTH, TestExt as _, shared, short, systems};
 use super::harness::{SECOND, SharedLog, assert_matches};
 
@@ -110,6 +114,10 @@ impl Actor for Worker {
 
 impl ClusterActor for Worker {
     const NAME: &str = "workers";
+
+    fn durability() -> Durability {
+        selected_durability()
+    }
 }
 
 async fn pay_cluster(context: &Context) -> ActorResult {
@@ -330,6 +338,7 @@ fn drain_waits_for_a_slow_handler() {
 fn drain_fails_until_an_undrain_if_a_handler_fails_or_the_node_crashes() {
     let test = nodes("lossy_drain", 3).fault_on_note(CRASH, Target::Node(NodeId(1)), SECOND);
     test.run(async |world| {
+        allow_lost_changes(&world);
         let (all, worker) = on_first_node(&world).await?;
         send_all(&worker, [Job::Sleep(SECOND * 3), Job::Fail]).await;
         if world.plan().seed == 1 {

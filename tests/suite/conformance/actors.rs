@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -106,6 +107,21 @@ impl ClusterActor for Account {
     fn durability() -> Durability {
         Durability::MayLoseChanges
     }
+}
+
+/// The durability of the actor types that run with both, in one run.
+#[derive(Default)]
+struct Selected(OnceLock<Durability>);
+
+/// Makes the actors that start from now on keep their changes in memory until a checkpoint.
+pub(super) fn allow_lost_changes(world: &World) {
+    let selected = world.shared_state::<Selected>();
+    selected.0.get_or_init(|| Durability::MayLoseChanges);
+}
+
+pub(super) fn selected_durability() -> Durability {
+    let selected = shared::<Selected>().0.get().copied();
+    selected.unwrap_or(Durability::BeforeReply)
 }
 
 pub(super) fn hooks(world: &World) -> Vec<String> {

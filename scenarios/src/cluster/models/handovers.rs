@@ -189,7 +189,9 @@ impl Client {
         let puppets = puppets.intensity(INTENSITY as u32, ms(5_000));
         let store = self.store.clone();
         let builder = System::builder().configure(|config| config.stop_limit = STOP_LIMIT);
+        // The nodes share one store in memory.
         let builder = builder
+            .configure(|config| config.allow_unshared_store = true)
             .store_from(move |_| store.clone())
             .id(id.0)
             .nodes(1..=3);

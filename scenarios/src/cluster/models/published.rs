@@ -376,6 +376,8 @@ async fn run(world: World, context: Context) -> Checked {
             .names(NAMES)
             .groups(GROUPS)
             .replicated_names()
+            // The nodes share one store in memory.
+            .configure(|config| config.allow_unshared_store = true)
             .store_from(move |_| store.clone())
             .actors_with(desks.rebalance(0));
         systems.push(builder.start_on(&Host::new(&world, id)?.node).await?);

@@ -81,6 +81,8 @@ impl Client {
         let cells = ChildType::new(CELLS, cell).rebalance(rate);
         let mut config = SystemConfig::default();
         config.session_ttl = ms(1_000);
+        // The nodes share one store in memory.
+        config.allow_unshared_store = true;
         let store = self.store.clone();
         let mut builder = System::from_config(config).store_from(move |_| store.clone());
         for child_type in [cells, ChildType::singleton(SINGLETON, cell)] {
