@@ -26,6 +26,7 @@ mod new_cluster;
 mod on_tokio;
 mod outages;
 mod reads;
+mod removed;
 mod repair;
 mod restarts;
 mod roles;

@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
+use std::process::Command;
 use std::time::Duration;
 
 use steadfast::__private::generate_secret;
@@ -129,6 +130,66 @@ async fn node_joins_only_with_the_secret_of_the_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn error_of_the_start_names_the_rejection_and_suggests_no_bootstrap() {
+    let fail = async |builder: SystemBuilder, expected: &str| {
+        let builder = builder.configure(|config| config.start_limit = REJECTED_AFTER);
+        let error = format!("{:?}", Box::pin(builder.start()).await.unwrap_err());
+        assert!(
+            error.contains(expected) && !error.contains("bootstrap"),
+            "{error}"
+        );
+    };
+    let (secured, plain) = (Site::new(), Site::new());
+    let first = secured.with_secret(1, &[1], &new_secret());
+    let members = [first, plain.plaintext(1, &[1])].map(|member| Box::pin(member.start()));
+    let members = futures_util::future::try_join_all(members).await.unwrap();
+    let with_other_secret = |id| secured.with_secret(id, &[1, id], &new_secret());
+    tokio::join!(
+        fail(with_other_secret(2), "cluster secret"),
+        fail(with_other_secret(3).join(), "cluster secret"),
+        fail(plain.plaintext(2, &[1, 2]), "n2 has no credentials"),
+    );
+    for member in members {
+        member.stop().await.unwrap();
+    }
+}
+
+/// The variable that is set in the process whose standard error a test reads.
+const IS_PROGRAM: &str = "STEADFAST_TEST_STRANGERS";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn problems_with_credentials_reach_standard_error_once() {
+    if std::env::var_os(IS_PROGRAM).is_some() {
+        let site = Site::new();
+        let first = site.with_secret(1, &[1], &new_secret());
+        let first = first.configure(|config| config.tls = Some(TlsSettings::Optional));
+        let first = first.start().await.unwrap();
+        assert_rejected(site.with_secret(2, &[1, 2], &new_secret()), &first).await;
+        site.file(1, "secret", "damaged");
+        while first.ready().await.reasons.is_empty() {
+            first.sleep(Duration::from_millis(100)).await;
+        }
+        return first.stop().await.unwrap();
+    }
+    let test = "strangers::problems_with_credentials_reach_standard_error_once";
+    let mut program = Command::new(std::env::current_exe().unwrap());
+    let output = program.args(["--exact", test]).env(IS_PROGRAM, "1");
+    let output = output.output().unwrap();
+    let text = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{output:?}");
+    for (start, cause) in [
+        ("warning on n1: TLS is optional", "unauthenticated"),
+        ("warning on n1: refused a connection", "cluster secret"),
+        ("warning on n2: no connection to n1", "cluster secret"),
+        ("error on n1: cannot reload", "hexadecimal"),
+    ] {
+        let lines = text.lines();
+        let lines = lines.filter(|line| line.contains(start) && line.contains(cause));
+        assert_eq!(lines.count(), 1, "`{start}` in: {text}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unusable_secret_fails_the_start_and_is_not_shown() {
     let (site, valid) = (Site::new(), new_secret());
     let with_text = |id, text: &str| site.with_secret(id, &[id], text);
@@ -186,7 +247,7 @@ async fn cluster_moves_from_plaintext_to_a_secret_and_then_to_another() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn status_server_gives_a_forwarded_request_only_probes_and_metrics() {
+async fn status_server_gives_a_request_without_its_token_only_probes_and_metrics() {
     let (site, secret, token) = (Site::new(), new_secret(), new_secret());
     let with_token = |text: &str| {
         let token = site.file(1, "token", text);
@@ -222,20 +283,20 @@ async fn status_server_gives_a_forwarded_request_only_probes_and_metrics() {
         ("/alive", 200),
         ("/metrics", 200),
     ] {
-        let response = get(path, forwarded);
-        assert!(
-            response.starts_with(&format!("HTTP/1.0 {code}")),
-            "{response}"
-        );
-        assert!(
-            !response.contains("payroll") && !response.contains("hexadecimal"),
-            "{response}"
-        );
+        // A proxy on this machine need not add a header.
+        for response in [get(path, forwarded), get(path, "")] {
+            assert!(
+                response.starts_with(&format!("HTTP/1.0 {code}")),
+                "{response}"
+            );
+            assert!(
+                !response.contains("payroll") && !response.contains("hexadecimal"),
+                "{response}"
+            );
+        }
     }
-    for headers in [
-        String::new(),
-        format!("{forwarded}Authorization: Bearer {token}\r\n"),
-    ] {
+    let authorized = format!("Authorization: Bearer {token}\r\n");
+    for headers in [format!("{forwarded}{authorized}"), authorized] {
         let status = get("/status", &headers);
         assert!(
             status.contains("payroll") && !status.contains(&token),

@@ -78,6 +78,19 @@ fn removal_is_refused_if_no_other_node_can_run_a_child() {
 }
 
 #[test]
+fn removal_fails_once_if_its_handover_loses_work() {
+    counters("removed_lossy", 3).run_systems(async |_, all| {
+        let counter = counter_on(&all[0], "a", 3).await?;
+        counter.send(Job::Sleep(SECOND * 2)).await?;
+        counter.send(Job::Fail).await?;
+        let error = all[0].remove_node(3).await.unwrap_err().to_string();
+        assert!(error.contains("may have lost"), "{error}");
+        assert_eq!(all[0].raft()?.status().unwrap().voters.len(), 3);
+        Ok(all[0].remove_node(3).await?)
+    });
+}
+
+#[test]
 fn replicated_names_of_a_removed_node_are_released() {
     let test = nodes("removed_holder", 3);
     let test = test.system(|builder| builder.store().names("jobs"));
