@@ -134,6 +134,31 @@ fn full_store_grants_locks_and_names_and_its_node_stays_ready() {
     }
 }
 
+async fn use_many_semaphores(world: World) -> Result<(), TestError> {
+    let system = filled(&world).await?;
+    let session = system.session().await?;
+    let held = Semaphore::new(&session, "held", 2);
+    let _permit = held.acquire(1, SECOND).await?;
+    let before = stored_bytes(&system).await?;
+    for number in 0..100 {
+        let semaphore = Semaphore::new(&session, number.to_string(), 2);
+        semaphore.acquire(1, SECOND).await?.release().await?;
+    }
+    let grown = stored_bytes(&system).await? - before;
+    ensure!(grown < 200, "idle semaphores keep {grown} bytes");
+    // A semaphore with a holder must keep its capacity.
+    held.acquire(1, SECOND).await?.release().await?;
+    Ok(())
+}
+
+#[test]
+fn full_store_grants_new_semaphores_and_idle_ones_do_not_use_up_the_reserve() {
+    for (name, nodes) in [("memory_semaphores", 1), ("raft_semaphores", 3)] {
+        let test = one_run(name, nodes).system(small_store);
+        test.run(use_many_semaphores);
+    }
+}
+
 /// Stops actors until their final states have used their reserve.
 async fn store_final_states(system: &System) -> Result<(), TestError> {
     let before = stored_bytes(system).await?;

@@ -100,3 +100,19 @@ fn node_compacts_the_history_after_the_retention() {
         system.stop().await.unwrap();
     });
 }
+
+#[test]
+fn cluster_restarts_after_it_has_deleted_all_its_keys() {
+    with_server(Server::open, async |server, _, store| {
+        for name in ["shop", "shop", "mail", "shop"] {
+            let builder = configured([&server], &format!("cluster = '{name}'"));
+            let system = builder.start().await.unwrap();
+            let own = system.store().unwrap();
+            own.delete(KeyRange::all()).await.unwrap();
+            let revision = own.put("key", "").await.unwrap();
+            let entry = store.get(format!("{name}/key")).await.unwrap();
+            assert_eq!(entry.unwrap().mod_revision, revision);
+            system.stop().await.unwrap();
+        }
+    });
+}

@@ -172,3 +172,20 @@ fn large_batch_is_spread_over_leases_and_becomes_visible_at_once() {
         let _ = other.stop().await;
     });
 }
+
+#[test]
+fn nodes_without_peers_share_their_names_by_default() {
+    with_etcd(async {
+        let server = Server::start();
+        let builder = |id| configured([&server], "").id(id).names("s");
+        let first = builder(1).start().await.unwrap();
+        // Without peers, `replicated` could not share any name.
+        let second = builder(2).replicated_names().start().await.unwrap();
+        for (system, is_free) in [(&first, true), (&second, false)] {
+            let name = Registration::new("s", "billing", idle(system));
+            let registered = system.registry().unwrap().register(name).await;
+            assert_eq!(registered.is_ok(), is_free, "{registered:?}");
+        }
+        let _ = tokio::join!(first.stop(), second.stop());
+    });
+}

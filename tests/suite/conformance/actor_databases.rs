@@ -280,3 +280,10 @@ fn hung_saves_do_not_prolong_a_stop_for_each_queued_message() {
         Ok(())
     });
 }
+
+#[tokio::test(start_paused = true)]
+async fn database_with_a_memory_store_is_refused() {
+    let builder = steadfast::System::builder().actors_with(in_database());
+    let error = builder.start().await.unwrap_err().to_string();
+    assert!(error.contains("allow_fencing_token_reset"), "{error}");
+}

@@ -4,8 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::runtime::{NodeId, Port};
-use steadfast::store::etcd::{EtcdOptions, EtcdStore};
-use steadfast::store::{KeyRange, LocalOptions, LocalStore, Read, ReadError, Revision, Store};
+use steadfast::store::etcd::{Call, EtcdOptions, EtcdStore, Wire, WireRefusal, WireWatch};
+use steadfast::store::{
+    Granted, KeyRange, LeaseId, LeaseInfo, LocalOptions, LocalStore, Read, ReadError, Reading,
+    Revision, Store, Transacted, Transaction,
+};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorSpec};
 use steadfast::{System, SystemBuilder, SystemError};
 use steadfast_sim::etcd::{Member, MemberWire, Restrictions};
@@ -25,6 +28,70 @@ struct Etcd {
     data: Store,
     restrictions: Restrictions,
     last_client: u32,
+    denies_status: bool,
+}
+
+/// A member that denies its status, as etcd 3.6.0 does to a user without the role `root`.
+#[derive(Debug)]
+struct DeniedStatus(Arc<dyn Wire>);
+
+impl Wire for DeniedStatus {
+    fn version(&self, _: usize) -> Option<Call<'_, String>> {
+        let reason = "etcdserver: permission denied".to_owned();
+        Some(Box::pin(async {
+            Err(WireRefusal::Other { reason }.into())
+        }))
+    }
+
+    fn endpoints(&self) -> usize {
+        self.0.endpoints()
+    }
+
+    fn range(&self, endpoint: usize, read: Read) -> Call<'_, Reading> {
+        self.0.range(endpoint, read)
+    }
+
+    fn txn(&self, endpoint: usize, transaction: Transaction) -> Call<'_, Transacted> {
+        self.0.txn(endpoint, transaction)
+    }
+
+    fn lease_grant(
+        &self,
+        endpoint: usize,
+        lease: Option<LeaseId>,
+        ttl: Duration,
+    ) -> Call<'_, Granted> {
+        self.0.lease_grant(endpoint, lease, ttl)
+    }
+
+    fn lease_keep_alive(&self, endpoint: usize, lease: LeaseId) -> Call<'_, Duration> {
+        self.0.lease_keep_alive(endpoint, lease)
+    }
+
+    fn lease_revoke(&self, endpoint: usize, lease: LeaseId) -> Call<'_, Revision> {
+        self.0.lease_revoke(endpoint, lease)
+    }
+
+    fn lease_time_to_live(&self, endpoint: usize, lease: LeaseId) -> Call<'_, LeaseInfo> {
+        self.0.lease_time_to_live(endpoint, lease)
+    }
+
+    fn lease_leases(&self, endpoint: usize) -> Call<'_, Vec<LeaseId>> {
+        self.0.lease_leases(endpoint)
+    }
+
+    fn watch(
+        &self,
+        endpoint: usize,
+        range: KeyRange,
+        from: Revision,
+    ) -> Call<'_, Box<dyn WireWatch>> {
+        self.0.watch(endpoint, range, from)
+    }
+
+    fn compact(&self, endpoint: usize, revision: Revision) -> Call<'_, ()> {
+        self.0.compact(endpoint, revision)
+    }
 }
 
 impl Etcd {
@@ -42,6 +109,7 @@ impl Etcd {
             data,
             restrictions,
             last_client: SERVER.0,
+            denies_status: false,
         })
     }
 
@@ -51,7 +119,11 @@ impl Etcd {
         let node = self.world.node(NodeId(self.last_client)).unwrap();
         let runtime = node.runtime().clone();
         let wire = MemberWire::open(&runtime, [SERVER], MEMBER_PORT, Port(2_378)).unwrap();
-        let store = EtcdStore::over(runtime, Arc::new(wire), EtcdOptions::default());
+        let mut wire: Arc<dyn Wire> = Arc::new(wire);
+        if self.denies_status {
+            wire = Arc::new(DeniedStatus(wire));
+        }
+        let store = EtcdStore::over(runtime, wire, EtcdOptions::default());
         let builder = builder.store_from(move |_| store.clone());
         builder.start_on(&node).await
     }
@@ -124,11 +196,43 @@ fn prefix_is_not_derived_beside_data_that_may_be_the_clusters() {
 #[test]
 fn prefix_is_not_derived_for_a_cluster_that_has_another() {
     with_etcd("moved", async |mut etcd| {
+        let _first = etcd.join(named("bank")).await?;
         etcd.data.put("eu/1/steadfast-cluster/name", "shop").await?;
         let error = etcd.join(named("shop")).await.unwrap_err();
         assert_contains(format!("{error:?}"), "\"eu/1/\"");
         let system = etcd.join(named("mail")).await?;
         assert_eq!(etcd.location(&system).await?, "mail/probe");
+        Ok(())
+    });
+}
+
+#[test]
+fn prefix_is_not_derived_beside_a_neighbour_in_an_etcd_that_was_used_before() {
+    with_etcd("neighbour", async |mut etcd| {
+        let old = etcd.join(named("shop").etcd_prefix("")).await?;
+        old.lock("archive", SECOND).await?.release().await?;
+        old.stop().await?;
+        let left = etcd.data.read(Read::new(KeyRange::all())).await?;
+        assert_eq!(left.entries, []);
+        etcd.data.put("mail/steadfast-cluster/name", "mail").await?;
+
+        // The start of the neighbour must not make etcd look new either.
+        let mail = etcd.join(named("mail")).await?;
+        assert_eq!(etcd.location(&mail).await?, "mail/probe");
+        let error = etcd.join(named("shop")).await.unwrap_err();
+        assert_contains(format!("{error:?}"), "`etcd_prefix`");
+        Ok(())
+    });
+}
+
+#[test]
+fn member_that_denies_its_release_is_refused_without_the_override() {
+    with_etcd("denied_release", async |mut etcd| {
+        etcd.denies_status = true;
+        let error = etcd.join(named("shop")).await.unwrap_err();
+        assert_contains(format!("{error:?}"), "allow_unsafe_etcd_release");
+        let allowed = named("shop").configure(|config| config.allow_unsafe_etcd_release = true);
+        etcd.join(allowed).await?;
         Ok(())
     });
 }

@@ -9,8 +9,8 @@ use steadfast::registry::{
     BackendConfig, ClusterBackend, FailOver, MonitorConfig, Registration, Registry, RegistryConfig,
     RegistryError, Removal, SwitchError, SwitchOptions,
 };
-use steadfast::runtime::NodeId;
-use steadfast_sim::TestError;
+use steadfast::runtime::{Identity as _, NodeId};
+use steadfast_sim::{SimRuntime, TestError};
 
 use super::systems::{
     GROUPS, SCOPE, assert_held, cluster, consistent, consistent_config, register, registries,
@@ -128,6 +128,62 @@ fn node_with_the_default_backend_shares_the_names_of_a_running_replicated_cluste
         );
         Ok(())
     });
+}
+
+#[test]
+fn restart_of_all_nodes_on_raft_keeps_the_backend_replicated() {
+    let test = cluster(3).system(|builder| match this_incarnation() {
+        1 => with_store(builder),
+        _ => with_default_backend(builder.store()),
+    });
+    let down = || SECOND * 5..SECOND * 40;
+    let test = test.restart("n1", down()).restart("n2", down());
+    test.restart("n3", down()).run(|world| async move {
+        world.sleep_until(SECOND * 45).await;
+        for registry in registries(&world).await {
+            assert_eq!(registry.backend_kind(), "replicated");
+        }
+        assert!(is_reported(&world, "registry switch consistent"));
+        Ok(())
+    });
+}
+
+fn this_incarnation() -> u64 {
+    SimRuntime::current().map_or(1, |runtime| runtime.incarnation().0.into())
+}
+
+#[test]
+fn node_that_lists_only_itself_shares_its_names_with_nodes_that_join() {
+    let test = cluster(3).faults(|_| Vec::new());
+    test.run(|world| async move {
+        let mut systems = Vec::new();
+        for id in 1..=3 {
+            let builder = System::builder().id(id).nodes([1, id]).store();
+            let builder = if id == 1 { builder } else { builder.join() };
+            let node = world.node(NodeId(id)).ok_or("the node is down")?;
+            systems.push(with_default_backend(builder).start_on(&node).await?);
+        }
+        let holder = register(systems[0].registry()?, "billing").await?;
+        for system in &systems {
+            assert_eq!(assert_held(system.registry()?, "billing").await, holder);
+        }
+        Ok(())
+    });
+}
+
+#[tokio::test]
+async fn only_a_node_without_peers_may_keep_its_names_in_memory() {
+    let standalone = System::builder().names(SCOPE);
+    let system = standalone.clone().store().start().await.unwrap();
+    assert_eq!(system.registry().unwrap().backend_kind(), "memory");
+    system.stop().await.unwrap();
+
+    let first = standalone.peers([(1, "127.0.0.1:0")]).without_tls();
+    let error = first.clone().start().await.unwrap_err();
+    assert_contains(error, "`.replicated_names()`");
+    let system = first.replicated_names().start().await.unwrap();
+    assert_eq!(system.registry().unwrap().backend_kind(), "replicated");
+    system.stop().await.unwrap();
 }
 
 #[test]
