@@ -129,7 +129,7 @@ impl Checker for Holders {
     )]
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let Some(promises) = findings.fact::<Promises>(record) {
-            self.promises = *promises;
+            self.promises = promises;
         }
         let Some(node) = record.node else { return };
         match &record.event {
