@@ -236,7 +236,7 @@ impl SystemBuilder {
             return self;
         }
         let is_durable = self.config.data.is_some();
-        let is_alone = self.config.peers.is_empty() && self.nodes.is_empty();
+        let is_alone = !self.has_peers();
         self.config.store = match self.config.start {
             StartMode::Found if self.store.is_some() => None,
             StartMode::Found if is_alone && !is_durable => Some(StoreSettings::Memory {}),
@@ -492,7 +492,9 @@ impl SystemBuilder {
         };
         let limits = Limits::new(self.config.stop_limit, election);
         parts.cluster_limits = self.messaging.is_some().then_some(limits);
-        let components = Components::start(node, &self.config, &cluster, store, parts).await?;
+        let has_peers = self.has_peers();
+        let components =
+            Components::start(node, &self.config, &cluster, has_peers, store, parts).await?;
         if let Some(coordinator) = &components.coordinator {
             let store = coordinator.store();
             let messaging = self.messaging.as_ref();
@@ -539,6 +541,11 @@ impl SystemBuilder {
         cluster.extend(&self.nodes);
         cluster.insert(own);
         cluster
+    }
+
+    /// Returns `true` if the node lists any node, even only itself.
+    fn has_peers(&self) -> bool {
+        !self.config.peers.is_empty() || !self.nodes.is_empty()
     }
 }
 

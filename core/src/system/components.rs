@@ -51,11 +51,13 @@ pub(super) struct Components {
 }
 
 impl Components {
-    /// Starts the configured components and waits until they are ready.
+    /// Starts the configured components and waits until they are ready. `has_peers` is also
+    /// `true` for a node that lists only itself, because others can join it.
     pub(super) async fn start(
         node: &Node,
         config: &SystemConfig,
         cluster: &BTreeSet<NodeId>,
+        has_peers: bool,
         store: Option<Store>,
         parts: &mut Parts,
     ) -> Result<Self, SystemError> {
@@ -120,9 +122,10 @@ impl Components {
             components.sources.set_coordinator(&coordinator);
             components.coordinator = Some(coordinator);
         }
-        let seeds = components.seeds(cluster, config.joins(node.runtime().node()));
+        let joins = config.joins(node.runtime().node());
+        let seeds = (has_peers || joins).then(|| components.seeds(cluster, joins));
         components
-            .start_registry(node, config, &seeds, plain_store, is_external)
+            .start_registry(node, config, seeds.as_ref(), plain_store, is_external)
             .await?;
         Ok(components)
     }

@@ -69,8 +69,8 @@ pub struct SystemConfig {
     /// (groups). They take precedence over scopes of the same name in `registry`.
     pub scopes: BTreeMap<Label, Keys>,
     /// Advanced registry settings. A registry is started if this is set or `scopes` is not
-    /// empty. In a cluster, the default `memory` backend is replaced by `consistent`, which uses
-    /// the cluster's `store`. Without one, select `replicated`, or `partitioned` for node-local
+    /// empty. With `peers` or etcd, the default `memory` backend is replaced by `consistent`, which
+    /// uses the cluster's `store`. Without one, select `replicated`, or `partitioned` for node-local
     /// names.
     pub registry: Option<RegistryConfig>,
     /// The store for locks, elections and other coordination. Disabled by default.

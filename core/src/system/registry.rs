@@ -35,19 +35,23 @@ struct Overridden {
 struct InheritedReplicated;
 
 /// Returns the backend of a node that has the setting `configured`. `seeds` is `None` if the node
-/// is standalone.
+/// has no peers, and `is_standalone` means that no other node can use its store either.
 fn complete(
     configured: BackendConfig,
     cluster: &Label,
     seeds: Option<&BTreeSet<NodeId>>,
+    is_standalone: bool,
 ) -> BackendConfig {
+    let default = if is_standalone {
+        BackendConfig::memory()
+    } else {
+        BackendConfig::consistent(ConsistentConfig::default())
+    };
     match (configured, seeds) {
-        (BackendConfig::Memory {}, Some(_)) => {
-            BackendConfig::consistent(ConsistentConfig::default())
-        }
-        // A standalone node has no peer to replicate to.
+        (BackendConfig::Memory {}, _) => default,
+        // The node has no peer to replicate to.
         (BackendConfig::Replicated { membership, .. }, None) if membership.cluster.is_empty() => {
-            BackendConfig::memory()
+            default
         }
         (
             BackendConfig::Replicated {
@@ -69,14 +73,20 @@ fn complete(
     }
 }
 
+fn default_replicated(cluster: &Label, seeds: &BTreeSet<NodeId>) -> BackendConfig {
+    let members = MembershipConfig::lan(cluster.clone()).seeds(seeds.iter().copied());
+    BackendConfig::replicated(members, ReplicatedConfig::default())
+}
+
 impl Components {
     /// Starts the registry, if one is configured. The errors of `store` do not count as an outage
-    /// of the application. `is_supplied` means that it comes from the application.
+    /// of the application. `is_supplied` means that it comes from the application. `seeds` is `None`
+    /// if the node has no peers.
     pub(super) async fn start_registry(
         &mut self,
         node: &Node,
         config: &SystemConfig,
-        seeds: &BTreeSet<NodeId>,
+        seeds: Option<&BTreeSet<NodeId>>,
         store: Option<Store>,
         is_supplied: bool,
     ) -> Result<(), SystemError> {
@@ -85,17 +95,7 @@ impl Components {
         }
         let mut settings = config.registry.clone().unwrap_or_default();
         settings.scopes.extend(config.scopes.clone());
-        // Nodes that are not yet known may join later.
-        let has_peers = seeds.len() > 1 || config.joins(node.runtime().node());
-        let members = MembershipConfig::lan(config.cluster.clone()).seeds(seeds.iter().copied());
-        let replicated = BackendConfig::replicated(members, ReplicatedConfig::default());
-        let is_default = has_peers && settings.backend == BackendConfig::memory();
-        settings.backend = complete(
-            settings.backend,
-            &config.cluster,
-            has_peers.then_some(seeds),
-        );
-        settings.validate().map_err(|error| failed(error.into()))?;
+        let has_peers = seeds.is_some();
         let is_external = |store: &Store| is_supplied || store.engine_kind() == EngineKind::Etcd;
         let has_external_store = store.as_ref().is_some_and(is_external);
         let cluster = has_external_store.then(|| config.cluster.clone());
@@ -104,6 +104,11 @@ impl Components {
             EngineKind::Raft => is_supplied || has_peers,
             EngineKind::Etcd | EngineKind::Other => true,
         });
+        let is_in_memory = |store: &Store| store.engine_kind() == EngineKind::Local;
+        let is_standalone = !has_peers && shared.as_ref().is_none_or(is_in_memory);
+        let is_default = !is_standalone && settings.backend == BackendConfig::memory();
+        settings.backend = complete(settings.backend, &config.cluster, seeds, is_standalone);
+        settings.validate().map_err(|error| failed(error.into()))?;
         if is_default && shared.is_none() {
             return Err(needs_a_choice());
         }
@@ -119,8 +124,8 @@ impl Components {
             cluster: config.cluster.clone(),
             configured: settings.backend.clone(),
             is_default,
-            replicated: has_peers.then_some(replicated),
-            members: Box::new(self.members(node, seeds.clone())),
+            replicated: seeds.map(|seeds| default_replicated(&config.cluster, seeds)),
+            members: Box::new(self.members(node, seeds.cloned().unwrap_or_default())),
         });
         let backend = match &mut peers {
             Some(peers) => peers

@@ -112,7 +112,10 @@ impl Roles {
     ) -> SystemBuilder {
         // The others bootstrap without the learner.
         let listed = (1..=self.nodes).filter(|id| self.learner != Some(NodeId(*id)));
-        builder = builder.nodes(listed);
+        builder = match self.nodes {
+            1 => builder.raft(),
+            _ => builder.nodes(listed),
+        };
         let mut voters = self.voters;
         match self.founders {
             Founders::First(count) if node.0 <= count && !has_data => voters = Some(count),

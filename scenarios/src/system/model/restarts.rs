@@ -52,6 +52,9 @@ fn backend(settings: &Settings) -> Option<&'static str> {
     let backend = registry.map_or(BackendConfig::memory(), |registry| registry.backend.clone());
     let kind = match backend.kind() {
         "memory" if is_shared(settings) => "consistent",
+        "memory" | "replicated" if !is_shared(settings) && settings.has_custom_store => {
+            "consistent"
+        }
         "replicated" if !is_shared(settings) => "memory",
         kind => kind,
     };
@@ -59,7 +62,7 @@ fn backend(settings: &Settings) -> Option<&'static str> {
 }
 
 fn is_shared(settings: &Settings) -> bool {
-    settings.cluster().len() > 1 || settings.joins()
+    settings.lists_nodes() || settings.joins()
 }
 
 impl Disk {
@@ -253,6 +256,9 @@ async fn check_components(system: &System, settings: &Settings) -> Checked {
         expected.backend = match (expected.backend.kind(), is_shared(settings)) {
             ("memory", true) => BackendConfig::consistent(ConsistentConfig::default()),
             ("replicated", true) => BackendConfig::replicated(members, ReplicatedConfig::default()),
+            ("memory" | "replicated", false) if settings.has_custom_store => {
+                BackendConfig::consistent(ConsistentConfig::default())
+            }
             ("replicated", false) => BackendConfig::memory(),
             _ => expected.backend,
         };

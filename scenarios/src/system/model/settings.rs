@@ -106,6 +106,10 @@ impl Settings {
         (builder, this)
     }
 
+    pub(super) fn lists_nodes(&self) -> bool {
+        !self.config.peers.is_empty() || !self.nodes.is_empty()
+    }
+
     fn select_store(
         &mut self,
         builder: SystemBuilder,
