@@ -76,7 +76,7 @@ async fn claim_once(store: &Store, cluster: &str) -> Result<Option<Value>, Trans
     Ok(entry.map(|entry| entry.value.clone()))
 }
 
-const fn is_transient(error: &TransactError) -> bool {
+pub(super) const fn is_transient(error: &TransactError) -> bool {
     matches!(error, TransactError::Unknown(_))
         || matches!(error, TransactError::Unavailable(cause) if cause.is_retryable())
 }

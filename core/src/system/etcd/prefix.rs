@@ -2,17 +2,27 @@
 //!
 //! Without the setting `etcd_prefix`, releases before 0.2.0 used no prefix, and only their cluster
 //! children marked the keys as theirs. A node that derived a prefix beside those keys would lack its
-//! data, and share no locks with the other nodes. A cluster therefore counts as new only if every key
-//! in etcd is known to belong to another one. It then writes [`OWNER`] under its prefix, which spares
-//! later starts the search.
+//! data, and share no locks with the other nodes. A cluster that only takes locks has no keys at all
+//! while it is idle. A cluster therefore counts as new only if etcd was unused before its first
+//! derived prefix, and every key is known to belong to another cluster.
+//!
+//! It then writes a [record](RECORDS), which spares later starts the search, and [`OWNER`] under its
+//! prefix. The record is outside the prefix, so that the application cannot delete it.
 
 use super::owner::{self, OWNER};
 use super::retry::retry;
 use crate::process::Node;
-use crate::store::{Key, KeyRange, Read, ReadError, Revision, Store, Value, etcd};
+use crate::store::{
+    Compare, Key, KeyRange, Operation, Order, Read, ReadError, Reading, Revision, Store,
+    TransactError, Transaction, Value, etcd,
+};
 use crate::system::config::SystemConfig;
 use crate::system::error::SystemError;
 use crate::system::status;
+
+/// The start of the key that records a derived prefix. The cluster name follows, and is also the
+/// value. Such a key has no `/`, so it is under no cluster's prefix.
+const RECORDS: &str = "steadfast-prefix:";
 
 /// The maximum number of other clusters that a search skips.
 const CLUSTERS_MAX: usize = 1_000;
@@ -76,6 +86,9 @@ pub(super) async fn derive(
     let problem = match found.map_err(|error| SystemError::start("store", error))? {
         Found::Unprefixed => return Ok(String::new()),
         Found::Derived => {
+            let request = || record(store, &config.cluster);
+            let recorded = retry(node, config, owner::is_transient, request).await;
+            recorded.map_err(|error| SystemError::start("store", error))?;
             let store = store.clone().prefixed(&derived);
             let claimed = owner::claim(node, config, &store, &derived).await;
             claimed.map_err(|error| SystemError::start("store", error))?;
@@ -96,6 +109,31 @@ pub(super) async fn derive(
         field: "etcd_prefix",
         problem: problem.into(),
     })
+}
+
+fn record_key(cluster: &[u8]) -> Key {
+    [RECORDS.as_bytes(), cluster].concat().into()
+}
+
+/// Records that a cluster uses its derived prefix. Idempotent.
+async fn record(store: &Store, cluster: &str) -> Result<(), TransactError> {
+    let key = record_key(cluster.as_bytes());
+    let put = Transaction::when([Compare::missing(&key)]).then([Operation::put(&key, cluster)]);
+    match store.transact(put).await {
+        // A user who is restricted to the prefix needs no record.
+        Err(TransactError::Unavailable(cause)) if etcd::is_denial(&cause) => Ok(()),
+        // A node can start while etcd is full, and then leaves the record to a later one.
+        Err(error) if error.is_full() => Ok(()),
+        result => result.map(drop),
+    }
+}
+
+/// Returns `true` if the first write to etcd was the record of a derived prefix.
+async fn began_with_a_record(store: &Store) -> Result<bool, ReadError> {
+    let records = Read::new(KeyRange::prefix(RECORDS));
+    let oldest = store.read(records.order(Order::CreateRevision).limit(1));
+    let oldest = unless_denied(oldest.await)?.and_then(Reading::into_first);
+    Ok(oldest.is_some_and(|record| record.create_revision == Revision::FIRST.next()))
 }
 
 async fn search(store: &Store, cluster: &str, derived: &str) -> Result<Found, ReadError> {
@@ -119,17 +157,20 @@ async fn search(store: &Store, cluster: &str, derived: &str) -> Result<Found, Re
 async fn search_all_keys(store: &Store, cluster: &str, derived: &str) -> Result<Found, ReadError> {
     let in_doubt = |reason: &str| Ok(Found::InDoubt(reason.to_owned()));
     let mut rest = KeyRange::all();
-    for skipped in 0..CLUSTERS_MAX {
+    for _ in 0..CLUSTERS_MAX {
         let Some(reading) = unless_denied(store.read(Read::new(rest).limit(1)).await)? else {
             return in_doubt("the etcd user may read only some of the keys without a prefix");
         };
         let Some(entry) = reading.entries.first() else {
-            // A cluster that only takes locks has no keys while it is idle.
-            if skipped == 0 && reading.revision > Revision::FIRST {
+            if reading.revision > Revision::FIRST && !began_with_a_record(store).await? {
                 return in_doubt("etcd has had keys before");
             }
             return Ok(Found::Derived);
         };
+        if entry.key.starts_with(RECORDS.as_bytes()) {
+            rest = after_prefix(RECORDS.as_bytes());
+            continue;
+        }
         let Some((prefix, owner)) = enclosing_prefix(store, &entry.key).await? else {
             let key = entry.key.escape_ascii();
             return in_doubt(&format!(
@@ -142,11 +183,16 @@ async fn search_all_keys(store: &Store, cluster: &str, derived: &str) -> Result<
         } else if owner.as_bytes() == cluster.as_bytes() {
             return Ok(Found::Elsewhere(prefix));
         }
-        let skipped_range = KeyRange::prefix(prefix);
-        let end = skipped_range.end();
-        rest = KeyRange::since(end.unwrap_or_else(|| unreachable!("the prefix ends with `/`")));
+        rest = after_prefix(&prefix);
     }
     in_doubt("etcd has too many clusters to check them all")
+}
+
+/// Returns the keys that follow all those with a prefix.
+fn after_prefix(prefix: &[u8]) -> KeyRange {
+    let skipped = KeyRange::prefix(prefix);
+    let end = skipped.end();
+    KeyRange::since(end.unwrap_or_else(|| unreachable!("the prefix ends with `/` or `:`")))
 }
 
 /// Returns the shortest prefix of the key that ends with `/` and has an owner, and that owner.
@@ -166,8 +212,14 @@ async fn enclosing_prefix(store: &Store, key: &Key) -> Result<Option<(Vec<u8>, V
 
 /// Returns the name of the cluster that owns a prefix, if there is one and the user may read it.
 async fn owner_of(store: &Store, prefix: &[u8]) -> Result<Option<Value>, ReadError> {
-    let entry = unless_denied(store.get([prefix, OWNER.as_bytes()].concat()).await)?;
-    Ok(entry.flatten().map(|entry| entry.value))
+    let owner = Key::from([prefix, OWNER.as_bytes()].concat());
+    let record = prefix.strip_suffix(b"/").map(record_key);
+    for key in std::iter::once(owner).chain(record) {
+        if let Some(entry) = unless_denied(store.get(key).await)?.flatten() {
+            return Ok(Some(entry.value));
+        }
+    }
+    Ok(None)
 }
 
 fn unless_denied<T>(result: Result<T, ReadError>) -> Result<Option<T>, ReadError> {
