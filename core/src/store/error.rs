@@ -12,8 +12,7 @@ use super::lease::LeaseId;
 use crate::process::impl_into_exit_reason;
 use crate::runtime::NodeId;
 
-/// The request is invalid regardless of the store's contents. It had no effect and is not
-/// retryable.
+/// The request is malformed or exceeds a limit. It had no effect and is not retryable.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Invalid {
@@ -88,6 +87,15 @@ pub enum Invalid {
         ttl: Duration,
         /// The limit.
         ttl_max: Duration,
+    },
+    /// A read that precedes a change in a transaction has more entries than one response can hold.
+    #[error(
+        "a transaction reads too much before a change to return all of it: give the read a limit \
+         of at most {len_max}, and process the range in batches"
+    )]
+    ReadTooLong {
+        /// [`Limits::read_len_max`](super::Limits::read_len_max).
+        len_max: usize,
     },
 }
 

@@ -25,6 +25,7 @@ use super::prefixed::Prefixed;
 use super::range::KeyRange;
 use super::read::{Consistency, Read, Reading};
 use super::reserve::Reserve;
+use super::splitting::Split;
 use super::transaction::{Done, Operation, Transacted, Transaction};
 use super::watch::{Watch, WatchFrom};
 use crate::process::Node;
@@ -415,7 +416,7 @@ impl Store {
         let result = if transaction.may_need_pages(self.limits()) {
             Box::pin(self.transact_in_pages(transaction)).await
         } else {
-            self.send_transaction(transaction).await
+            self.send_transaction(transaction, self.limit).await
         };
         if let Some(mut call) = call {
             call.set_result(&result, describe_transacted);
@@ -426,9 +427,10 @@ impl Store {
     fn send_transaction(
         &self,
         transaction: Transaction,
+        limit: Duration,
     ) -> impl Future<Output = Result<Transacted, TransactError>> {
         let demand = Demand::of(&transaction);
-        let send = move || self.requests.transact(transaction, self.limit);
+        let send = move || self.requests.transact(transaction, limit);
         self.request("transact", demand, send)
     }
 
@@ -437,11 +439,28 @@ impl Store {
         transaction: Transaction,
     ) -> Result<Transacted, TransactError> {
         let pages = TimedPages::begin(self);
-        let mut transacted = self.send_transaction(transaction.clone()).await?;
-        let completed = paging::complete_transaction(&pages, &transaction, &mut transacted).await;
+        // The other half of the timeout remains for the commit, whose outcome would be unknown.
+        let hurried = self.within(self.limit / 2);
+        let split = match self.engine_kind() {
+            // etcd truncates no read of a transaction.
+            EngineKind::Etcd => None,
+            EngineKind::Local | EngineKind::Raft | EngineKind::Other => {
+                Some(Split::new(&TimedPages::begin(&hurried), self.limits(), &transaction).await?)
+            }
+        };
+        let sent = split
+            .as_ref()
+            .map_or(&transaction, |split| &split.transaction);
+        let mut transacted = self
+            .send_transaction(sent.clone(), pages.remaining())
+            .await?;
+        let completed = paging::complete_transaction(&pages, sent, &mut transacted).await;
         completed.map_err(|error| Unknown::Incomplete {
             reason: error.to_string(),
         })?;
+        if let Some(split) = split {
+            split.join(&transaction, &mut transacted);
+        }
         Ok(transacted)
     }
 
@@ -648,18 +667,27 @@ impl<'a> TimedPages<'a> {
         let began = store.engine.budgets().map(Budgets::now);
         Self { store, began }
     }
+
+    fn remaining(&self) -> Duration {
+        let times = self
+            .store
+            .engine
+            .budgets()
+            .map(Budgets::now)
+            .zip(self.began);
+        let elapsed = times.map_or(Duration::ZERO, |(now, began)| now.since(began));
+        self.store.limit.saturating_sub(elapsed)
+    }
 }
 
 impl Pages for TimedPages<'_> {
     async fn page(&self, read: Read) -> Result<Reading, ReadError> {
-        let Self { store, began } = *self;
-        let times = store.engine.budgets().map(Budgets::now).zip(began);
-        let elapsed = times.map_or(Duration::ZERO, |(now, began)| now.since(began));
-        let limit = store.limit;
-        if elapsed >= limit {
+        let remaining = self.remaining();
+        if remaining.is_zero() {
+            let limit = self.store.limit;
             return Err(Unavailable::TimedOut { limit }.into());
         }
-        store.send_read(read, limit.saturating_sub(elapsed)).await
+        self.store.send_read(read, remaining).await
     }
 }
 

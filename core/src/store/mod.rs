@@ -88,6 +88,7 @@ mod readiness;
 mod renewal;
 mod reserve;
 mod response;
+mod splitting;
 mod transaction;
 mod watch;
 mod watchers;

@@ -131,7 +131,7 @@ async fn scan(
 }
 
 /// Replaces the entries of a reading. `entries` are in the order of keys.
-fn fill(reading: &mut Reading, read: &Read, mut entries: Vec<Entry>) {
+pub(super) fn fill(reading: &mut Reading, read: &Read, mut entries: Vec<Entry>) {
     read.sort(&mut entries);
     reading.more = entries.len() > read.wanted_len();
     entries.truncate(read.wanted_len());
