@@ -186,6 +186,12 @@ impl Store {
         reported.map_or(self.limits().bytes_max, |used| used.quota)
     }
 
+    /// Returns `true` if the engine reports that the quota is used up, or almost.
+    pub(crate) fn is_full(&self) -> bool {
+        let is_full = |bytes| outage::is_full(bytes as u64, self.quota() as u64);
+        self.stored_bytes().is_some_and(is_full)
+    }
+
     /// See [`Engine::lacks_reserve`].
     pub(crate) fn lacks_reserve(&self, len: usize) -> bool {
         self.requests.lacks_reserve(len)

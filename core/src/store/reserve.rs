@@ -64,7 +64,13 @@ pub(crate) fn is_coordination_key(key: &[u8]) -> bool {
         return false;
     };
     match recipe.strip_suffix(b"-wanted").unwrap_or(recipe) {
-        b"session" | b"mutex" | b"rwlock" | b"semaphore" | b"election" | b"barrier"
+        b"session"
+        | b"mutex"
+        | b"rwlock"
+        | b"semaphore"
+        | b"semaphore-capacity"
+        | b"election"
+        | b"barrier"
         | b"double-barrier" => true,
         // See `registry/consistent/encoding.rs`: the kind follows the registry's name and its length.
         b"registry" => rest.split_first_chunk().is_some_and(|(len, rest)| {

@@ -19,8 +19,8 @@ const RECIPE: &str = "semaphore";
 ///
 /// All holders and waiters must specify the same capacity; others are rejected with
 /// [`Capacity`](LockError::Capacity). The capacity remains in the store as one small key
-/// per semaphore ever used. A session may acquire permits several times; a request for more
-/// than its own permits leave available waits until it times out.
+/// per semaphore ever used, until the store is full. A session may acquire permits several times; a
+/// request for more than its own permits leave available waits until it times out.
 ///
 /// # Examples
 ///

@@ -6,7 +6,9 @@
 //! | `request.rs` | a request: entering the queues and waiting |
 //! | `grant.rs` | a granted request: updating, releasing and losing it |
 //! | `error.rs` | the errors of both |
+//! | `capacities.rs` | deleting the capacities of idle semaphores in a full store |
 
+mod capacities;
 mod entry;
 mod error;
 mod grant;

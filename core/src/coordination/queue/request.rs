@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tracing::Instrument as _;
 
+use super::capacities;
 use super::entry::{Position, Queue, encode};
 use super::error::QueueError;
 use super::grant::Grant;
@@ -336,6 +337,9 @@ impl Request {
         backoff: &mut Backoff<'_>,
         conditions: Vec<Compare>,
     ) -> Result<Attempt, QueueError> {
+        if self.capacity == Capacity::ToBeSet {
+            Box::pin(capacities::delete_idle_if_full(session)).await;
+        }
         loop {
             let enter = self.enter_transaction(session, conditions.clone());
             // An earlier attempt may have succeeded, regardless of this one's outcome.
