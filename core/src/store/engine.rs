@@ -156,7 +156,7 @@ pub trait Engine: Send + Sync + fmt::Debug {
     }
 
     /// Returns a request for the versions of the external database's members that respond. It fails if
-    /// none does, and is sent when it is first polled.
+    /// none does or one denies it, and is sent when it is first polled.
     #[doc(hidden)]
     fn member_versions(&self) -> Option<Pending<'_, Vec<String>, Unavailable>> {
         None

@@ -93,7 +93,8 @@ pub struct SystemConfig {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub allow_uncompacted_etcd: bool,
     /// Whether the node accepts a release of etcd that can give one lock to two nodes: any before
-    /// 3.4.42, 3.5.28 or 3.6.9 in its series. Defaults to `false`.
+    /// 3.4.42, 3.5.28 or 3.6.9 in its series. Also needed if etcd denies its version to the user.
+    /// Defaults to `false`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub allow_unsafe_etcd_release: bool,
     /// Whether `etcd_password` may be sent without TLS to an endpoint that is not a loopback address.

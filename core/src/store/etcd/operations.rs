@@ -261,19 +261,18 @@ impl EtcdEngine {
         }
         let mut versions = Vec::new();
         let mut errors = Vec::new();
-        let mut has_response = false;
         for response in join_all(queries).await {
             match response {
                 Ok(version) => versions.push(version),
-                // Only current releases, such as 3.5.28, restrict the status to the role `root`.
-                Err(error) if is_denial(&error) => has_response = true,
+                // Safe and unsafe releases restrict the status to the role `root`, such as 3.5.28
+                // and 3.6.0, and no other request of an ordinary user returns the version.
+                Err(error) if is_denial(&error) => return Err(error),
                 Err(error) => errors.push(error),
             }
         }
-        has_response |= !versions.is_empty();
         // An error that a retry cannot cure, such as a wrong password, is the most useful.
         match errors.into_iter().min_by_key(Unavailable::is_retryable) {
-            Some(error) if !has_response => Err(error),
+            Some(error) if versions.is_empty() => Err(error),
             Some(_) | None => Ok(versions),
         }
     }

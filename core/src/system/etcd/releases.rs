@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::retry::retry;
 use crate::failure::Severity;
 use crate::process::{Context, Node};
-use crate::store::{Store, Unavailable};
+use crate::store::{Store, Unavailable, etcd};
 use crate::supervision::ChildSpec;
 use crate::system::config::SystemConfig;
 
@@ -24,9 +24,16 @@ pub(super) enum ReleaseError {
          least 3.4.42, 3.5.28 or 3.6.9, or set `allow_unsafe_etcd_release = true`"
     )]
     Unsafe(String),
+    #[error(
+        "a member of etcd denies this user its version, so it may be one that can give one lock to two \
+         nodes: grant the user the role `root`, or check that every member has at least 3.4.42, 3.5.28 \
+         or 3.6.9 and set `allow_unsafe_etcd_release = true`"
+    )]
+    Denied,
 }
 
-/// Fails if a member that responds has such a release. Waits for one for up to the start limit.
+/// Fails if a member that responds has such a release, or denies its version. Waits for one for up to
+/// the start limit.
 pub(super) async fn check(
     node: &Node,
     config: &SystemConfig,
@@ -43,7 +50,10 @@ async fn check_once(store: &Store) -> Result<(), ReleaseError> {
     let Some(request) = store.member_versions() else {
         return Ok(());
     };
-    let versions = request.await?;
+    let versions = match request.await {
+        Err(cause) if etcd::is_denial(&cause) => return Err(ReleaseError::Denied),
+        result => result?,
+    };
     match versions.into_iter().find(|version| !is_safe(version)) {
         Some(version) => Err(ReleaseError::Unsafe(version)),
         None => Ok(()),
@@ -65,12 +75,12 @@ async fn monitor_releases(context: Context, store: Store) {
         context.sleep(INTERVAL).await;
         match check_once(&store).await {
             Ok(()) => is_reported = false,
-            Err(error @ ReleaseError::Unsafe(_)) if !is_reported => {
+            Err(error @ (ReleaseError::Unsafe(_) | ReleaseError::Denied)) if !is_reported => {
                 is_reported = true;
                 context.node().failure(error).report(Severity::Warning);
             }
             // The readiness probe reports an outage.
-            Err(ReleaseError::Unsafe(_) | ReleaseError::Unknown(_)) => {}
+            Err(ReleaseError::Unsafe(_) | ReleaseError::Denied | ReleaseError::Unknown(_)) => {}
         }
     }
 }
