@@ -59,6 +59,9 @@ impl<A: ClusterActor> ActorType<A> {
 
     /// Keeps the states in a database of your own, instead of the system's store. All nodes must use
     /// the same one. Once they do, each existing state moves to it when its actor next starts.
+    ///
+    /// The system's store issues the fencing tokens, so a node with a memory store fails to start,
+    /// unless it sets [`allow_fencing_token_reset`](crate::SystemConfig::allow_fencing_token_reset).
     pub fn checkpoints(mut self, database: impl CheckpointStore) -> Self {
         self.database = Some(Arc::new(database));
         self

@@ -47,6 +47,7 @@
 //! | `evidence.rs` | descriptions of calls, for the simulator's reports |
 //! | `budgets.rs`, `permit.rs` | the bounds on concurrent requests and watches |
 //! | `paging.rs` | completing the reads that an engine has truncated |
+//! | `splitting.rs` | splitting the long reads that precede a change in a transaction |
 //! | `reserve.rs` | space beyond the quota |
 //! | `clock.rs` | the type-erased clock |
 //! | `prefixed.rs` | the key prefix of an etcd-backed store |

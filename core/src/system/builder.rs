@@ -486,6 +486,7 @@ impl SystemBuilder {
         }
         let store = self.store.take().map(|make| make(node));
         store_checks::refuse_unshared_store(&self.config, store.as_ref(), cluster.len())?;
+        store_checks::refuse_token_reset(&self.config, store.as_ref(), self.has_database())?;
         let election = match &self.config.store {
             Some(StoreSettings::Raft { election, .. }) => *election,
             Some(_) | None => Duration::ZERO,
@@ -541,6 +542,12 @@ impl SystemBuilder {
         cluster.extend(&self.nodes);
         cluster.insert(own);
         cluster
+    }
+
+    /// Returns `true` if a type of actors has a `CheckpointStore`, once the types have been added.
+    fn has_database(&self) -> bool {
+        let mut child_types = self.messaging.iter().flat_map(|spec| &spec.child_types);
+        child_types.any(|child_type| child_type.has_database)
     }
 
     /// Returns `true` if the node lists any node, even only itself.

@@ -79,6 +79,11 @@ pub struct SystemConfig {
     /// own locks, leaders and singletons. Defaults to `false`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub allow_unshared_store: bool,
+    /// Whether a node whose actors have a `CheckpointStore` starts although its store is in memory. A
+    /// restart resets the fencing tokens, so the database must not outlive the node. Defaults to
+    /// `false`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allow_fencing_token_reset: bool,
     /// The prefix of all keys if the store is etcd, such as `shop/`. Clusters with different
     /// prefixes can share one etcd. A new cluster defaults to its name and a `/`. A node refuses to
     /// start without this setting if its cluster may have data under another prefix, or under none.
@@ -168,6 +173,7 @@ impl Default for SystemConfig {
             registry: None,
             store: None,
             allow_unshared_store: false,
+            allow_fencing_token_reset: false,
             etcd_prefix: None,
             etcd_retention: Duration::from_secs(300),
             allow_uncompacted_etcd: false,

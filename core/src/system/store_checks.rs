@@ -39,11 +39,7 @@ pub(super) fn refuse_unshared_store(
     supplied: Option<&Store>,
     nodes: usize,
 ) -> Result<(), SystemError> {
-    let is_in_memory = match supplied {
-        Some(store) => store.engine_kind() == EngineKind::Local,
-        None => matches!(config.store, Some(StoreSettings::Memory {})),
-    };
-    if !is_in_memory || nodes == 1 || config.allow_unshared_store {
+    if !has_memory_store(config, supplied) || nodes == 1 || config.allow_unshared_store {
         return Ok(());
     }
     Err(SystemError::Config {
@@ -53,6 +49,33 @@ pub(super) fn refuse_unshared_store(
                   `allow_unshared_store = true`"
             .into(),
     })
+}
+
+/// Fails if actors have a `CheckpointStore` that outlives the store which issues its fencing tokens.
+///
+/// After a restart, the database would reject each actor until the tokens have passed that of its row.
+pub(super) fn refuse_token_reset(
+    config: &SystemConfig,
+    supplied: Option<&Store>,
+    has_database: bool,
+) -> Result<(), SystemError> {
+    if !has_database || !has_memory_store(config, supplied) || config.allow_fencing_token_reset {
+        return Ok(());
+    }
+    Err(SystemError::Config {
+        field: "store",
+        problem: "is in memory, so a restart resets the fencing tokens, and the actors' \
+                  `CheckpointStore` then rejects their loads and saves: set `data` or select `etcd`. \
+                  If the database does not outlive the node, set `allow_fencing_token_reset = true`"
+            .into(),
+    })
+}
+
+fn has_memory_store(config: &SystemConfig, supplied: Option<&Store>) -> bool {
+    match supplied {
+        Some(store) => store.engine_kind() == EngineKind::Local,
+        None => matches!(config.store, Some(StoreSettings::Memory {})),
+    }
 }
 
 /// Logs the settings under which the store keeps less than they suggest. They are not incidents,

@@ -146,6 +146,8 @@ impl Settings {
         config.session_ttl = Duration::from_secs(rng.between(2, 4));
         config.stop_limit = Duration::from_secs(rng.one_of(&[1, 5]));
         config.start_limit = Duration::from_secs(3_600);
+        // A node with a memory store never restarts.
+        config.allow_fencing_token_reset = engine == Engine::Memory;
         config.snapshot_entries = rng.one_of(&[None, Some(10), Some(100)]);
         let mut registry_domain = Domain::generate(plan.seed);
         registry_domain.varies_joins = nodes > 1;

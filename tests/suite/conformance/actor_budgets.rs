@@ -48,7 +48,10 @@ impl<const HAS_DATABASE: bool> ClusterActor for Probe<HAS_DATABASE> {
 fn probes(name: &'static str) -> Test {
     one_run(name, 60).nodes(1).system(|builder| {
         let external = ActorType::<Probe<true>>::new().checkpoints(Connection);
-        builder.actors_with(external).actors::<Probe<false>>()
+        builder
+            .configure(|config| config.allow_fencing_token_reset = true)
+            .actors_with(external)
+            .actors::<Probe<false>>()
     })
 }
 

@@ -75,8 +75,18 @@ fn restart_waits_for_a_checkpoint_that_outlasts_the_handover_limit() {
     });
 }
 
+/// Admits the memory store of a single node that never restarts.
+fn without_restarts(builder: SystemBuilder) -> SystemBuilder {
+    builder.configure(|config| config.allow_fencing_token_reset = true)
+}
+
+fn alone(name: &'static str, seconds: u32, settings: fn() -> ActorType<Account>) -> Test {
+    let test = short(name, seconds).nodes(1);
+    test.system(move |builder| without_restarts(builder).actors_with(settings()))
+}
+
 fn one_node(name: &'static str) -> Test {
-    cluster(name, 100, in_database).nodes(1).end_early()
+    alone(name, 100, in_database).end_early()
 }
 
 #[test]
@@ -98,7 +108,7 @@ fn missing_or_locked_row_fails_only_its_own_actor() {
 fn stop_waits_for_saves_that_outlast_its_limit() {
     let test = one_node("slow_saves").system(|builder| {
         let builder = builder.configure(|config| config.stop_limit = SECOND);
-        builder.actors_with(in_database())
+        without_restarts(builder).actors_with(in_database())
     });
     test.run_systems(async |world, all| {
         let database = world.shared_state::<Database>();
@@ -135,7 +145,7 @@ impl CheckpointStore for Pool {
 #[test]
 fn saves_that_queue_for_one_slow_connection_lose_no_state_in_a_stop() {
     let settings = || ActorType::new().checkpoints(Pool::default());
-    let test = cluster("one_connection", 100, settings).nodes(1);
+    let test = alone("one_connection", 100, settings);
     test.end_early().run_first(async |world, system| {
         let database = world.shared_state::<Database>();
         call_all(&system, 0..200, || Request::Add(1)).await;
@@ -243,7 +253,7 @@ impl ClusterActor for Sorted {
 fn conversion_of_only_the_order_is_stored_or_reported() {
     let test = short("sorted", 60).nodes(1).end_early();
     let settings = || ActorType::<Sorted>::new().checkpoints(Connection);
-    let test = test.system(move |builder| builder.actors_with(settings()));
+    let test = test.system(move |builder| without_restarts(builder).actors_with(settings()));
     test.run_first(async |world, system| {
         let cluster = system.cluster()?;
         let database = world.shared_state::<Database>();
@@ -263,7 +273,7 @@ fn conversion_of_only_the_order_is_stored_or_reported() {
 
 #[test]
 fn hung_saves_do_not_prolong_a_stop_for_each_queued_message() {
-    let test = cluster("hung_backlog", 400, in_database).nodes(1);
+    let test = alone("hung_backlog", 400, in_database);
     let test = test.seeds(0..1).end_early();
     test.run_first(async |world, system| {
         world.shared_state::<Database>().table().locked = Some("a");

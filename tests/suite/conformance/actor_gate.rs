@@ -120,7 +120,11 @@ impl ClusterActor for Meter {
 /// Returns a test of one node whose meters have a database.
 fn with_database(name: &'static str) -> Test {
     let meters = || ActorType::<Meter>::new().checkpoints(Connection);
-    (one_run(name, 60).nodes(1)).system(move |builder| builder.actors_with(meters()))
+    (one_run(name, 60).nodes(1)).system(move |builder| {
+        builder
+            .configure(|config| config.allow_fencing_token_reset = true)
+            .actors_with(meters())
+    })
 }
 
 /// Activates a meter and the witness, and makes each later save take [`TENTH`].

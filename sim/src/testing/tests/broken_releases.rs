@@ -130,7 +130,9 @@ impl CheckpointStore for OneRow {
 fn inactive_actor_in_a_database_that_cannot_start_fails() {
     fn release<A: ClusterActor>(builder: SystemBuilder) -> SystemBuilder {
         let actors = ActorType::<A>::new().passivate_after(SECOND);
-        builder.actors_with(actors.checkpoints(OneRow))
+        builder
+            .configure(|config| config.allow_fencing_token_reset = true)
+            .actors_with(actors.checkpoints(OneRow))
     }
     let test =
         test(1, 0).rolling_upgrade(release::<Account<WORKS>>, release::<Account<START_FAILS>>);

@@ -120,7 +120,8 @@ impl CheckpointStore for Unresponsive {
 #[test]
 fn release_that_cannot_reach_its_states_fails() {
     let test = upgrade_between(SystemBuilder::actors::<Counter<1>>, |new| {
-        new.actors_with(ActorType::<Counter<1>>::new().checkpoints(Unresponsive))
+        new.configure(|config| config.allow_fencing_token_reset = true)
+            .actors_with(ActorType::<Counter<1>>::new().checkpoints(Unresponsive))
     });
     assert_fails(&["could serve the actors"], || test.run_programs());
 }
@@ -128,7 +129,9 @@ fn release_that_cannot_reach_its_states_fails() {
 #[test]
 fn release_that_forgets_its_database_fails() {
     let with_database = |builder: SystemBuilder| {
-        builder.actors_with(ActorType::<Counter<2>>::new().checkpoints(OneRow))
+        builder
+            .configure(|config| config.allow_fencing_token_reset = true)
+            .actors_with(ActorType::<Counter<2>>::new().checkpoints(OneRow))
     };
     let upgrade_to = |new: Release| upgrade_between(with_database, new);
     upgrade_to(with_database).run(store_a_state);
