@@ -26,6 +26,11 @@ pub(crate) async fn remove_node(
     let mut has_drained = false;
     let removed = match cluster.vacate(node, limit, &mut has_drained).await {
         Ok(()) => raft.remove_node(node, limit).await,
+        // It stays drained, so that the next attempt has nothing to hand over.
+        Err(error @ ChildError::HandoverFailed(_)) => {
+            let reason = format!("{node} stays a member until you remove it again: {error}");
+            return Err(ChangeMembersError::Refused { reason });
+        }
         Err(error) => Err(handover_error(node, error, limit)),
     };
     if has_drained

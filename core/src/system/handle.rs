@@ -338,7 +338,8 @@ impl System {
     /// # Errors
     ///
     /// Returns [`SystemError::Members`] if the change fails, for example because the node
-    /// is the only voter.
+    /// is the only voter. If the handover loses work, the node stays a drained member, and a second
+    /// call removes it.
     ///
     /// # Cancel safety
     ///

@@ -52,7 +52,8 @@ impl Requests<'_> {
 
     /// Moves the children off a node that is about to be removed, or waits until its lease has
     /// ended. Unless the node is drained already, this drains it for the duration of that lease, so
-    /// that a later node with its ID is not drained, and sets `has_drained`.
+    /// that a later node with its ID is not drained, and sets `has_drained`. Fails if the handover
+    /// loses work during this call.
     #[cfg(feature = "raft")]
     pub(crate) async fn vacate(
         self,
@@ -92,13 +93,24 @@ impl Requests<'_> {
             loop {
                 match self.is_vacated(node, drained_since, marked.revision) {
                     _ if host_lease() != Some(lease) => break,
-                    Ok(true) => return Ok(()),
+                    Ok(true) => return self.check_no_loss(node, marked.revision).await,
                     Ok(false) => pause().await,
                     Err(error) => return Err(error),
                 }
             }
         }
         Ok(())
+    }
+
+    /// Fails if a handover of the node has lost work after the revision `since`.
+    #[cfg(feature = "raft")]
+    async fn check_no_loss(&self, node: NodeId, since: Revision) -> Result<(), ChildError> {
+        let mark = self.store.get(record::lost_key(node)).await?;
+        let mark = mark.filter(|mark| mark.mod_revision > since);
+        match mark.and_then(|mark| record::parse_child_key(&mark.value)) {
+            Some(child) => Err(ChildError::HandoverFailed(child)),
+            None => Ok(()),
+        }
     }
 
     /// Returns one of `children` that was interrupted on a host that cannot record this, because it
