@@ -140,6 +140,10 @@ pub enum Rejection {
          quorum: start them again"
     )]
     Suspended,
+    /// The sending node was removed from the cluster. Not retryable.
+    // Only the sender's node creates this. Release 0.1.7 cannot decode it.
+    #[error("this node was removed from the cluster: stop it")]
+    Removed,
 }
 
 /// The reason why the outcome of a request is unknown.

@@ -20,14 +20,18 @@ pub(crate) struct StoreMembers(Mutex<State>);
 #[derive(Default)]
 struct State {
     current: BTreeSet<NodeId>,
+    /// The log index of the entry that lists `current`.
+    index: u64,
+    /// The nodes whose removal this run has applied.
     former: BTreeSet<NodeId>,
     /// Whether this node was removed. It then receives no entries, so `current` is stale.
     is_removed: bool,
 }
 
 impl StoreMembers {
-    /// Replaces the members. An empty set means that this node has no data, which removes no node.
-    pub(crate) fn set(&self, members: BTreeSet<NodeId>) {
+    /// Replaces the members with those of the entry at `index`. An empty set means that this node
+    /// has no data, which removes no node.
+    pub(crate) fn set(&self, members: BTreeSet<NodeId>, index: u64) {
         if members.is_empty() {
             return;
         }
@@ -37,6 +41,25 @@ impl StoreMembers {
             state.former.pop_first();
         }
         state.current = members;
+        state.index = index;
+    }
+
+    /// Returns the log index of the entry that lists the members.
+    pub(crate) fn index(&self) -> u64 {
+        self.0.lock().index
+    }
+
+    /// Returns `true` if `peer`, whose own store has applied the members at `index`, is no longer
+    /// one. Unlike [`excludes`](Self::excludes), this does not depend on having seen the removal.
+    pub(crate) fn has_left(&self, peer: NodeId, index: u64) -> bool {
+        let state = self.0.lock();
+        // An earlier entry may precede the peer's addition.
+        state.index >= index && !state.current.contains(&peer)
+    }
+
+    /// Returns `true` if this node was removed.
+    pub(crate) fn is_removed(&self) -> bool {
+        self.0.lock().is_removed
     }
 
     /// Records whether this node was removed.
@@ -65,7 +88,7 @@ mod tests {
     fn node_is_excluded_from_its_removal_until_it_is_added_again() {
         let members = StoreMembers::default();
         let excluded_after = |nodes: &[u32]| {
-            members.set(nodes.iter().copied().map(NodeId).collect());
+            members.set(nodes.iter().copied().map(NodeId).collect(), 0);
             Vec::from_iter((1..=4).filter(|node| members.excludes(NodeId(*node))))
         };
         assert_eq!(excluded_after(&[1, 2, 3]), [0; 0]);

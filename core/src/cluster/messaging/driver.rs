@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::caller::Caller;
 use super::courier::Wakeups;
-use super::frame::{CALLER, Frame, Lane, Malformed, VARIANTS};
+use super::frame::{CALLER, Frame, Lane, MEMBERSHIP, Malformed, VARIANTS};
 use super::hub::Hub;
 use super::incoming::Incoming;
 use super::link::{self, Packet};
@@ -341,7 +341,7 @@ impl Driver {
                 incoming.last_seen = id;
                 incoming.message(&self.hub, id, envelope, body)?;
             }
-            Frame::Task(id, name, ..) if !self.hub.serves(incoming.from.node, false) => {
+            Frame::Task(id, name, ..) if !incoming.is_served(&self.hub, false) => {
                 incoming.last_seen = id;
                 incoming.refuse(&self.hub, id, Lane::NONE, name, Rejection::NoReceiver);
             }
@@ -368,6 +368,9 @@ impl Driver {
             }
             Frame::Cancel(CALLER) => {
                 incoming.caller = Caller::decode(self.hub.runtime().now(), body);
+            }
+            Frame::Cancel(MEMBERSHIP) => {
+                incoming.membership_index = body.first_chunk().copied().map(u64::from_le_bytes);
             }
             Frame::Cancel(id) => incoming.cancel(id),
             Frame::Accepted(..)

@@ -102,6 +102,11 @@ pub(super) type Response = Result<Payload, ReceiverError>;
 /// message. No request has it, so a release that does not know it ignores the frame.
 pub(super) const CALLER: u64 = 0;
 
+/// The number in a [`Frame::Cancel`] that precedes a link's first request if the sender has a Raft
+/// store. Its body is the log index of the sender's members, as 8 bytes in little-endian order.
+/// Earlier releases ignore it, as they do [`CALLER`].
+pub(super) const MEMBERSHIP: u64 = u64::MAX;
+
 /// The number in a [`Frame::Response`] whose body has the names in the next response. Earlier
 /// releases ignore it, as they do [`CALLER`].
 pub(super) const VARIANTS: u64 = 0;

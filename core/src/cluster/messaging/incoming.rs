@@ -57,6 +57,8 @@ pub(super) struct Incoming {
     pub(super) last_seen: u64,
     /// The caller of the next message.
     pub(super) caller: Option<Caller>,
+    /// The log index of the peer's members. `None` if it has no Raft store, or an earlier release.
+    pub(super) membership_index: Option<u64>,
     backlogs: BTreeMap<Lane, Backlog>,
     waiting: Jobs<(Delivery, Result<(), Rejection>)>,
     /// The calls that wait for a mailbox and have not been cancelled. One in a backlog has no reply
@@ -80,6 +82,7 @@ impl Incoming {
             from,
             last_seen: 0,
             caller: None,
+            membership_index: None,
             backlogs: BTreeMap::new(),
             waiting: Jobs::new(),
             unaccepted: BTreeMap::new(),
@@ -90,6 +93,18 @@ impl Incoming {
             credit_at: Timestamp::MAX,
             output: Vec::new(),
         }
+    }
+
+    /// Returns `true` unless the peer or this node was removed from the cluster. Cluster children
+    /// serve only members.
+    pub(super) fn is_served(&self, hub: &Hub, is_for_child: bool) -> bool {
+        let peer = self.from.node;
+        hub.transport.members.as_ref().is_none_or(|members| {
+            let has_left = |index| members.has_left(peer, index);
+            !members.excludes(peer)
+                && !self.membership_index.is_some_and(has_left)
+                && (!is_for_child || members.contains(peer))
+        })
     }
 
     /// Delivers a message, or queues it behind those that wait for the same receiver.
@@ -125,7 +140,7 @@ impl Incoming {
     /// Offers a message to its mailbox.
     fn offer(&mut self, hub: &Hub, id: u64, envelope: &Envelope<'_>, body: &[u8]) -> Offer {
         let lane = envelope.lane;
-        if !hub.serves(self.from.node, envelope.process.is_none()) {
+        if !self.is_served(hub, envelope.process.is_none()) {
             self.reject(id, lane, Rejection::NoReceiver);
             return Offer::Settled;
         }

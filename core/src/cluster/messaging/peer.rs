@@ -143,6 +143,8 @@ pub(crate) struct Peer {
     pub(crate) waiters: BTreeMap<(Lane, u64), Waker>,
     /// The variants in the next response.
     pub(crate) variants: Vec<u8>,
+    /// Whether a request has been sent over this link.
+    pub(super) has_requested: bool,
 }
 
 impl Peer {
@@ -156,6 +158,7 @@ impl Peer {
             pending_counts: [0; 4],
             waiters: BTreeMap::new(),
             variants: Vec::new(),
+            has_requested: false,
         }
     }
 

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use super::caller::Caller;
-use super::frame::{CALLER, Envelope, Frame, Lane, Mode};
+use super::frame::{CALLER, Envelope, Frame, Lane, MEMBERSHIP, Mode};
 use super::link::{ACK_DELAY, Epoch, Link, RETRY_MIN};
 use super::peer::{Outcome, Peer, QUEUED_MAX, QueueId, RequestKind};
 use crate::cluster::deadline::Deadline;
@@ -22,7 +22,7 @@ use crate::process::{Node, ProcessId};
 use crate::runtime::audit::{
     ClusterEvidence, Concern, Evidence, ExtendedEvidence, UpgradeEvidence,
 };
-use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId, Timestamp};
+use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId, StoreMembers, Timestamp};
 use crate::sync::Mutex;
 use crate::types::Member;
 
@@ -161,6 +161,8 @@ impl State {
 /// The links of a node.
 pub(crate) struct Transport {
     pub(super) node: Node,
+    /// `None` unless the node has a Raft store.
+    pub(super) members: Option<Arc<StoreMembers>>,
     state: Mutex<State>,
 }
 
@@ -171,7 +173,11 @@ impl Transport {
             last_number: node.next_hub_number() << COUNTER_BITS,
             ..State::default()
         });
-        Arc::new(Self { node, state })
+        Arc::new(Self {
+            members: node.extension(),
+            node,
+            state,
+        })
     }
 
     pub(crate) fn runtime(&self) -> &AnyRuntime {
@@ -312,6 +318,12 @@ impl Transport {
             Request::Task(..) | Request::Monitor(_) | Request::Probe(_) => (None, None),
         };
         let peer = state.peer(self.runtime(), to);
+        if !std::mem::replace(&mut peer.has_requested, true)
+            && let Some(members) = &self.members
+        {
+            let index = members.index().to_le_bytes();
+            peer.write(&Frame::Cancel(MEMBERSHIP), &index, None);
+        }
         if let Some(caller) = caller {
             let caller = caller.encode(self.runtime().now());
             // This cancels nothing. Earlier releases ignore the frame, so it can carry the caller.

@@ -102,7 +102,8 @@ impl ReplicaState {
 
     fn set_membership(&mut self, membership: Membership) {
         let nodes = membership.nodes().map(|(node, _)| NodeId(*node));
-        self.members.set(nodes.collect());
+        let index = membership.log_id().map_or(0, |at| at.index);
+        self.members.set(nodes.collect(), index);
         self.membership = membership;
     }
 

@@ -77,7 +77,7 @@ fn logged(program: impl AsyncFnOnce(&Log)) {
 fn build(node: NodeId, network: TcpNetwork) -> TokioRuntime {
     let runtime = build_without_members(node, network);
     let members = Arc::new(StoreMembers::default());
-    members.set((1..200).map(NodeId).collect());
+    members.set((1..200).map(NodeId).collect(), 0);
     runtime.peers().unwrap().admit_members(members);
     runtime
 }
