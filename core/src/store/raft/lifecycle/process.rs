@@ -143,6 +143,9 @@ async fn start(
     let requester = requester(context, engine)?;
     let opened = context.track_failure(Box::pin(open(context.node(), engine)).await)?;
     let log = opened.log.clone();
+    // Read before any request, which would otherwise take this node's absence for its removal.
+    let has_begun_resignation = engine.options.learner
+        && context.track_failure(resignation::has_begun(&opened.files).await)?;
     let replica = assemble(context, engine, host, leadership, requester, opened);
     let replica = Box::pin(replica).await?;
     // The previous run stopped while bootstrapping a cluster.
@@ -159,7 +162,7 @@ async fn start(
             context.track_failure(replica.raft.initialize(initial_voters).await)?;
         }
     }
-    spawn_children(context, engine, &replica, log)?;
+    spawn_children(context, engine, &replica, log, has_begun_resignation)?;
     Ok(replica)
 }
 
@@ -242,6 +245,7 @@ fn spawn_children(
     engine: &Arc<RaftEngine>,
     replica: &Arc<Replica>,
     log: SharedLog,
+    has_begun_resignation: bool,
 ) -> Result<(), ExitReason> {
     let spawn = |name: &'static str, body: BoxFuture<'static, ExitReason>| {
         let started = context.spawn_child(ProcessSpec::new(name), move |_context| body);
@@ -272,7 +276,7 @@ fn spawn_children(
         spawn("recovery", Box::pin(recovery))?;
     }
     if options.learner {
-        let resignation = resignation::run(run(), engine.clone());
+        let resignation = resignation::run(run(), engine.clone(), has_begun_resignation);
         spawn("resignation", Box::pin(resignation))?;
     }
     if replica.initial_voters.contains(&replica.id()) {

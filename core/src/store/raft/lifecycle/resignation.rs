@@ -3,18 +3,26 @@
 //! No leader promotes such a node. It is a voter only if the founders listed it, if it was one
 //! before its configuration changed, or after a manual change. It then requests its own removal,
 //! and `membership/join.rs` has it added again, with its data. Leaders of earlier releases serve
-//! both requests. The node's log lists it as a voter until it is added, so a restart in between
-//! repeats the steps.
+//! both requests.
+//!
+//! The log of a removed node also lists it as a voter, so the leader must first confirm that the
+//! node is a member. The empty file `resigning` records that, so that a restart between the removal
+//! and the addition repeats the steps.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::failure::Severity;
 use crate::process::ExitReason;
-use crate::runtime::{Clock, NodeId};
+use crate::runtime::{Clock, NodeId, Storage as _, StorageError};
 use crate::store::raft::client::{RaftEngine, leader_calls};
 use crate::store::raft::membership::ChangeMembersError;
 use crate::store::raft::membership::admission::POLL_INTERVAL;
 use crate::store::raft::replica::Replica;
+use crate::store::raft::storage::Files;
+use crate::store::raft::transport::{Request, Response};
+
+const FILE: &str = "resigning";
 
 /// The timeout of a removal, and the time for which a delayed request may still take effect
 /// afterwards, in election timeouts.
@@ -27,8 +35,39 @@ struct StillVoter {
     reason: String,
 }
 
-/// Gives up this node's vote whenever it has one.
-pub(super) async fn run(replica: Arc<Replica>, engine: Arc<RaftEngine>) -> ExitReason {
+/// Returns `true` if an earlier run has begun a resignation, and has not completed it.
+pub(super) async fn has_begun(files: &Files) -> Result<bool, StorageError> {
+    Ok(files.read(&files.name(FILE)?).await?.is_some())
+}
+
+/// Creates or removes the file. Returns `false` if that fails.
+async fn record(replica: &Replica, has_begun: bool) -> bool {
+    let files = &replica.files;
+    let change = async {
+        let file = files.name(FILE)?;
+        if has_begun {
+            files.write(&file, &[]).await
+        } else {
+            files.storage.remove(&file).await
+        }
+    };
+    replica.ok_or_report(change.await).is_some()
+}
+
+/// Returns `true` if the leader confirms that this node is a member, by serving a read.
+async fn is_member(engine: &RaftEngine, limit: Duration) -> bool {
+    let deadline = engine.runtime.now() + limit;
+    let (request, extract) = (|| Request::ReadIndex, Response::into_read_index);
+    let index = engine.at_leader(request, extract, deadline, limit).await;
+    index.is_ok()
+}
+
+/// Gives up this node's vote whenever it has one. The last argument is the result of [`has_begun`].
+pub(super) async fn run(
+    replica: Arc<Replica>,
+    engine: Arc<RaftEngine>,
+    mut has_begun: bool,
+) -> ExitReason {
     let Some(joining) = &replica.joining else {
         return ExitReason::Normal;
     };
@@ -46,8 +85,13 @@ pub(super) async fn run(replica: Arc<Replica>, engine: Arc<RaftEngine>) -> ExitR
             // A leader contacts only members.
             if replica.leadership.last_contact() > Some(settled_at) {
                 joining.set_resigning(false);
+                has_begun = has_begun && !record(&replica, false).await;
             }
-        } else if replica.has_data() && entry != superseded {
+        } else if replica.has_data()
+            && entry != superseded
+            && (has_begun || is_member(&engine, limit).await && record(&replica, true).await)
+        {
+            has_begun = true;
             joining.set_resigning(true);
             match leader_calls::remove_node(&engine, node, limit).await {
                 Ok(()) => superseded = *replica.membership().log_id(),

@@ -22,6 +22,7 @@ pub(crate) enum Condition {
 /// | `mark` | see `mark.rs` |
 /// | `snapshot-INDEX`, `part-ID-N` | see `snapshot_file.rs` |
 /// | `halted` | the reason why the node has stopped serving; see `state/divergence.rs` |
+/// | `resigning` | empty; see `lifecycle/resignation.rs` |
 #[derive(Clone)]
 pub(crate) struct Files {
     pub(crate) storage: AnyRuntime,
