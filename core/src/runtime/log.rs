@@ -1,11 +1,25 @@
 //! Logging through `tracing`, with the text of every field escaped.
 
 use std::fmt::Display;
+use std::io::{self, Write as _};
 
 use tracing::Value;
 use tracing::field::{DisplayValue, display};
 
-use super::OneLine;
+use super::{NodeId, OneLine};
+use crate::types::Severity;
+
+/// Writes a problem that no `tracing` subscriber takes to standard error, as one line.
+pub(crate) fn print_problem(node: NodeId, severity: Severity, what: impl Display) {
+    let level = match severity {
+        Severity::Warning => "warning",
+        Severity::Error => "error",
+    };
+    // One write keeps the lines of several threads and programs apart.
+    let line = format!("steadfast: {level} on {node}: {}\n", OneLine(what));
+    // There is no other place to report that the stream is closed. `eprintln!` would panic.
+    drop(io::stderr().write_all(line.as_bytes()));
+}
 
 /// A value that can be logged as a field. Text has its control characters escaped.
 pub(crate) trait Field {

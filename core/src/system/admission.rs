@@ -20,3 +20,24 @@ pub(super) fn follow_members(node: &Node, raft: &RaftStore) {
         }
     }
 }
+
+/// The rejected connections that keep a store from starting.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct Rejections(String);
+
+/// Returns the last rejection of each peer to which the node cannot connect, if there is any.
+#[cfg(feature = "tokio")]
+pub(super) fn rejections(node: &Node) -> Option<Rejections> {
+    use crate::runtime::tokio::TokioRuntime;
+
+    let peers = node.runtime().downcast_ref::<TokioRuntime>()?.peers()?;
+    let describe = |(peer, reason)| format!("the connection to {peer} was rejected: {reason}");
+    let all = Vec::from_iter(peers.rejections().into_iter().map(describe));
+    (!all.is_empty()).then(|| Rejections(all.join("; ")))
+}
+
+#[cfg(not(feature = "tokio"))]
+pub(super) const fn rejections(_: &Node) -> Option<Rejections> {
+    None
+}

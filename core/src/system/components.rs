@@ -249,12 +249,8 @@ impl Components {
             // An error before the timeout is a real failure.
             let is_last = now >= deadline || now < end;
             #[cfg(feature = "raft")]
-            if let Some(obstacle) = self.raft.as_ref().and_then(RaftStore::obstacle)
-                && (is_last || obstacle.remains)
-            {
-                let source = obstacle.reason;
-                let part = "store";
-                return Err(SystemError::Start { part, source });
+            if let Some(raft) = &self.raft {
+                check_obstacles(node, raft, is_last)?;
             }
             if is_last {
                 return Err(SystemError::start("store", error));
@@ -337,6 +333,27 @@ impl Components {
             #[cfg(not(feature = "etcd"))]
             StoreSettings::Etcd { .. } => Err(missing("etcd", "")),
         }
+    }
+}
+
+/// Fails with the reason why a Raft store is not available, if it is known, and if it is permanent or
+/// this `is_last` check.
+#[cfg(feature = "raft")]
+fn check_obstacles(node: &Node, raft: &RaftStore, is_last: bool) -> Result<(), SystemError> {
+    let obstacle = raft.obstacle();
+    // The store takes a peer that rejects this node for one that is down, and suggests a bootstrap.
+    if is_last
+        && obstacle.as_ref().is_none_or(|obstacle| obstacle.is_silence)
+        && let Some(rejections) = super::admission::rejections(node)
+    {
+        return Err(SystemError::start("store", rejections));
+    }
+    match obstacle.filter(|obstacle| is_last || obstacle.remains) {
+        Some(obstacle) => Err(SystemError::Start {
+            part: "store",
+            source: obstacle.reason,
+        }),
+        None => Ok(()),
     }
 }
 

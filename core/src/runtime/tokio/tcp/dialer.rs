@@ -13,6 +13,7 @@ use tokio::net::TcpStream;
 
 use super::address::Resolver;
 use super::control::Control;
+use super::fallback::Fallback;
 use super::identity::NodeIdentity;
 use super::outbox::{Outbox, RETRY_DELAY, Work};
 use super::peers::Peers;
@@ -79,6 +80,7 @@ pub(super) struct Dialer {
     pub(super) tls: Option<Arc<Tls>>,
     /// The last logged connection problem, while it persists.
     pub(super) problem: Mutex<Option<String>>,
+    pub(super) fallback: Arc<Fallback>,
 }
 
 impl Dialer {
@@ -122,7 +124,7 @@ impl Dialer {
                 Disconnect::Rejected(problem) => {
                     let lost = self.outbox.rejected(self.clock.now());
                     self.ports.count_link_lost(lost);
-                    self.log_problem(problem);
+                    self.rejected(problem);
                 }
             }
             // Back off, in case the peer accepts and immediately closes.
@@ -140,7 +142,7 @@ impl Dialer {
         self.trace("link.refused", &error);
         let lost = match Disconnect::from(error) {
             Disconnect::Rejected(problem) => {
-                self.log_problem(problem);
+                self.rejected(problem);
                 self.outbox.rejected(now)
             }
             Disconnect::Lost(_) | Disconnect::Renewed => self.outbox.connect_failed(now),
@@ -351,10 +353,17 @@ impl Dialer {
         bytes
     }
 
+    fn rejected(&self, problem: String) {
+        self.peers.set_rejection(self.peer, Some(problem.clone()));
+        self.log_problem(problem);
+    }
+
     /// Logs a connection problem, unless it repeats the last one logged.
     fn log_problem(&self, problem: String) {
         let mut known = self.problem.lock();
         if known.as_ref() != Some(&problem) {
+            let text = format!("no connection to {}: {problem}", self.peer);
+            self.fallback.warn(&text);
             log!(warn "link.unusable" peer = %self.peer, reason = %problem,
                 "no connection to this peer");
             *known = Some(problem);
@@ -364,6 +373,7 @@ impl Dialer {
     fn accepted(&self) {
         let mut known = self.problem.lock();
         if known.take().is_some() {
+            self.peers.set_rejection(self.peer, None);
             log!(info "link.accepted" peer = %self.peer, "connected to this peer");
         }
     }

@@ -10,6 +10,7 @@ use tokio::runtime::Handle;
 
 use super::connections::Connections;
 use super::dialer::Dialer;
+use super::fallback::Fallback;
 use super::identity::NodeIdentity;
 use super::limits::Limits;
 use super::listener::{Listener, accept};
@@ -26,6 +27,11 @@ use crate::runtime::{
     Clock, Incarnation, Message, NodeId, Port, SendError, TaskHandle, supervised_task,
 };
 use crate::sync::Mutex;
+use crate::types::Severity;
+
+const UNPROTECTED: &str = "TLS is optional, so this node accepts unauthenticated connections: \
+    require TLS as soon as all nodes have it";
+const UNUSABLE: &str = "cannot reload the certificates: the current ones stay in use";
 
 /// The default cluster name.
 #[cfg(feature = "tls")]
@@ -68,6 +74,7 @@ pub(in crate::runtime::tokio) struct TcpLink {
     peers: Peers,
     tls: Option<Arc<Tls>>,
     reload_error: ReloadError,
+    fallback: Arc<Fallback>,
     /// One task for each peer that has been sent a message.
     dialers: Mutex<Vec<TaskHandle>>,
     /// The accept task and the certificate reload task.
@@ -87,9 +94,10 @@ impl TcpLink {
         let node = ports.node();
         let cluster = network.cluster;
         let tls = load_tls(network.security, node, cluster.as_ref())?.map(Arc::new);
+        let fallback = Arc::new(Fallback::new(node, clock.clone()));
         if tls.as_ref().is_some_and(|tls| tls.is_optional()) {
-            log!(warn "link.unprotected" "TLS is optional, so this node accepts unauthenticated \
-                connections: require TLS as soon as all nodes have it");
+            fallback.warn(UNPROTECTED);
+            log!(warn "link.unprotected" "{UNPROTECTED}");
         }
         let own = Arc::new(NodeIdentity {
             node,
@@ -113,6 +121,7 @@ impl TcpLink {
             handle,
             tls,
             reload_error: ReloadError::default(),
+            fallback,
             dialers: Mutex::default(),
             tasks: Mutex::default(),
             connections: Connections::new(network.limits),
@@ -129,6 +138,7 @@ impl TcpLink {
             clock: self.clock.clone(),
             tls: self.tls.clone(),
             rejections: RejectionLog::default(),
+            fallback: self.fallback.clone(),
             limits,
         });
         let accepting = accept(
@@ -147,6 +157,7 @@ impl TcpLink {
                 tls.clone(),
                 limits.reload_interval,
                 error,
+                self.fallback.clone(),
                 peers,
                 clock,
                 self.handle.clone(),
@@ -226,6 +237,7 @@ impl TcpLink {
             clock: self.clock.clone(),
             tls: self.tls.clone(),
             problem: Mutex::default(),
+            fallback: self.fallback.clone(),
         };
         // Remove the finished dialers of removed peers.
         dialers.retain(|dialer| dialer.end().is_none());
@@ -277,6 +289,7 @@ async fn reload(
     tls: Arc<Tls>,
     interval: Duration,
     last_error: ReloadError,
+    fallback: Arc<Fallback>,
     peers: Peers,
     clock: TokioClock,
     handle: Handle,
@@ -300,8 +313,8 @@ async fn reload(
         if problem != logged
             && let Some(reason) = &problem
         {
-            log!(error "link.certificates_unusable" %reason,
-                "cannot reload the certificates: the current ones stay in use");
+            fallback.print(Severity::Error, &format!("{UNUSABLE}: {reason}"));
+            log!(error "link.certificates_unusable" %reason, "{UNUSABLE}");
         }
     }
 }

@@ -11,6 +11,7 @@ use tokio::runtime::Handle;
 
 use super::connections::{ConnectionHandle, Connections, PeerIdentity};
 use super::control::{Control, Introduction, KnownAddress};
+use super::fallback::Fallback;
 use super::frame::FrameKind;
 use super::identity::NodeIdentity;
 use super::incoming::{Incoming, reject};
@@ -57,6 +58,7 @@ pub(super) struct Listener {
     pub(super) clock: TokioClock,
     pub(super) tls: Option<Arc<Tls>>,
     pub(super) rejections: RejectionLog,
+    pub(super) fallback: Arc<Fallback>,
     pub(super) limits: Limits,
 }
 
@@ -125,10 +127,15 @@ pub(super) async fn accept(
                     ended
                 });
                 if !added && rejections.should_log(clock.now(), from.ip(), "too many") {
-                    log!(warn "link.too_many" limit = listener.limits.connections_max);
+                    let limit = listener.limits.connections_max;
+                    let text = format!("refused a connection beyond the limit of {limit}");
+                    listener.fallback.warn(&text);
+                    log!(warn "link.too_many" limit);
                 }
             }
             Ok(Err(error)) => {
+                let text = format!("cannot accept a connection: {error}");
+                listener.fallback.warn(&text);
                 log!(warn "link.accept_failed" %error);
                 clock.sleep(ACCEPT_DELAY).await;
             }
@@ -160,6 +167,8 @@ impl Listener {
             ConnectionError::Rejected(reason) => {
                 let now = self.clock.now();
                 if self.rejections.should_log(now, from, &reason.to_string()) {
+                    let text = format!("refused a connection from {from}: {reason}");
+                    self.fallback.warn(&text);
                     log!(warn "link.peer_refused" %from, %reason, "a connection was refused");
                 }
                 if let Some(stream) = stream {

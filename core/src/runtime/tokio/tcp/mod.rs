@@ -13,6 +13,7 @@
 //! | `network.rs`, `limits.rs`, `link.rs` | the configuration, and the tasks of one node |
 //! | `frame.rs`, `control.rs`, `response.rs` | the wire format: messages, control messages and responses |
 //! | `identity.rs`, `rejection.rs` | peer admission and rejection reasons |
+//! | `fallback.rs` | warnings without a `tracing` subscriber |
 //! | `address.rs`, `peers.rs` | peer addresses |
 //! | `outbox.rs` | the send queue and reachability state of one peer |
 //! | `dialer.rs` | the task that connects to one peer and writes |
@@ -23,6 +24,7 @@ mod address;
 mod connections;
 mod control;
 mod dialer;
+mod fallback;
 mod frame;
 mod identity;
 mod incoming;

@@ -20,6 +20,12 @@ struct Peer {
     learned: Option<(Incarnation, Address)>,
     /// The last known incarnation at the time the peer was removed.
     removed: Option<Incarnation>,
+    /// The reason why a connection to the peer was last rejected, until one is accepted.
+    #[cfg_attr(
+        any(not(feature = "raft"), steadfast_minimal),
+        allow(dead_code, reason = "only the start of a Raft store reads it")
+    )]
+    rejection: Option<String>,
     outbox: Arc<Outbox>,
 }
 
@@ -148,6 +154,20 @@ impl Peers {
         let (peer, members) = (state.peers.get(&node), state.members.as_ref());
         peer.is_some_and(|peer| peer.addresses().next().is_some())
             || members.is_some_and(|members| members.contains(node))
+    }
+
+    pub(super) fn set_rejection(&self, node: NodeId, reason: Option<String>) {
+        if let Some(peer) = self.state.lock().peers.get_mut(&node) {
+            peer.rejection = reason;
+        }
+    }
+
+    /// Returns the last rejection of each peer that has not accepted a connection since.
+    #[cfg(all(feature = "raft", not(steadfast_minimal)))]
+    pub(crate) fn rejections(&self) -> Vec<(NodeId, String)> {
+        let state = self.state.lock();
+        let peers = state.peers.iter();
+        Vec::from_iter(peers.filter_map(|(node, peer)| Some((*node, peer.rejection.clone()?))))
     }
 
     /// Returns the send queue of `node`, if it has an address.

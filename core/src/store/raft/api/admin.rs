@@ -14,7 +14,7 @@ use crate::store::raft::election::{Responders, probe_voters};
 use crate::store::raft::identity::ClusterId;
 use crate::store::raft::membership::{ChangeMembersError, join};
 use crate::store::raft::options::RaftOptions;
-use crate::store::raft::replica::{Problem, health};
+use crate::store::raft::replica::{FoundingProblem, JoinProblem, Problem, health};
 use crate::store::{Consistency, Unavailable};
 
 /// The longest wait for a node that is still catching up.
@@ -25,6 +25,8 @@ pub(crate) struct Obstacle {
     pub(crate) reason: Box<dyn Error + Send + Sync>,
     /// Whether the condition persists until an operator intervenes.
     pub(crate) remains: bool,
+    /// Whether the node waits for peers that do not respond.
+    pub(crate) is_silence: bool,
 }
 
 impl<R: Runtime> RaftStore<R> {
@@ -137,10 +139,16 @@ impl<R: Runtime> RaftStore<R> {
             return Some(Obstacle {
                 reason: Box::new(mismatch),
                 remains: true,
+                is_silence: false,
             });
         }
         problem.map(|problem| Obstacle {
             remains: matches!(problem, Problem::Halted(_)),
+            is_silence: matches!(
+                problem,
+                Problem::Founding(FoundingProblem::Silent { .. })
+                    | Problem::Join(JoinProblem::NoCluster { .. })
+            ),
             reason: Box::new(problem),
         })
     }

@@ -13,7 +13,8 @@ pub(crate) enum FoundingProblem {
     #[error(
         "{node} has no data, and is waiting for all voters before it bootstraps a store, because \
          one may have the data of an existing cluster: no response from {}. Start the missing \
-         nodes. To create a new cluster without them, stop the others, run `steadfastctl \
+         nodes. If they are running, check their addresses and credentials. To create a new \
+         cluster without them, stop the others, run `steadfastctl \
          bootstrap` (or `SystemBuilder::bootstrap`) for one, and give all nodes `start = \"join\"`",
         node_list(.silent)
     )]

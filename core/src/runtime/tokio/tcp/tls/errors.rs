@@ -62,7 +62,10 @@ pub(super) fn describe(error: &Error) -> String {
             | AlertDescription::CertificateUnknown
             | AlertDescription::UnsupportedCertificate
             | AlertDescription::DecryptError,
-        ) => "the peer rejected this node's certificate: see the peer's log for the reason",
+        ) => {
+            "the peer rejected this node's certificate: see the peer's log for the reason, such as \
+             another cluster secret"
+        }
         other => return format!("the TLS connection failed ({other}): see the peer's log"),
     };
     text.to_owned()
