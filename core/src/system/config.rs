@@ -134,7 +134,7 @@ pub struct SystemConfig {
     #[serde(deserialize_with = "address_or_port")]
     pub http: Option<String>,
     /// The file or environment variable with the bearer token of the status server, which is read at
-    /// startup. Other machines get only probes and metrics without it.
+    /// startup. If it is set, every client gets only probes and metrics without it, even on loopback.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http_token: Option<SecretSource>,
     /// The path of the Unix socket through which `steadfastctl` operates this node. Disabled by

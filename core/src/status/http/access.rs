@@ -62,8 +62,10 @@ impl Access {
             && !FORWARDING_HEADERS
                 .iter()
                 .any(|name| headers.contains_key(*name));
-        let given = token.zip(headers.get(AUTHORIZATION));
-        if is_local || given.is_some_and(|(token, header)| token.authorizes(header)) {
+        let given = headers.get(AUTHORIZATION);
+        let is_authorized = |token: &Token| given.is_some_and(|header| token.authorizes(header));
+        // A proxy need not reveal itself, so a token applies to loopback too.
+        if token.map_or(is_local, is_authorized) {
             Self::Full
         } else {
             Self::Public
@@ -104,9 +106,10 @@ mod tests {
     }
 
     #[test]
-    fn only_a_direct_client_on_loopback_needs_no_token() {
+    fn direct_client_on_loopback_has_full_access_unless_a_token_is_set() {
         for local in ["127.0.0.1", "::1", "::ffff:127.0.0.1"] {
-            assert_eq!(access(local, None, Some(TOKEN)), Access::Full);
+            assert_eq!(access(local, None, None), Access::Full);
+            assert_eq!(access(local, None, Some(TOKEN)), Access::Public);
             for header in [("host", "shop.example"), ("x-forwarded-for", "192.0.2.7")] {
                 assert_eq!(access(local, Some(header), None), Access::Public);
             }

@@ -24,6 +24,8 @@ const PAGE: &str = include_str!("page.html");
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const PATHS: &str = "Not found. Available paths: /, /status, /metrics, /ready, /alive.\n";
+const NEEDS_TOKEN: &str = "Set the node's `http_token`, and send it in the header \
+    `Authorization: Bearer TOKEN`. /metrics, /ready and /alive need none.\n";
 
 /// Security headers that disable caching, framing and cross-origin loading.
 const HEADERS: [(HeaderName, &str); 6] = [
@@ -80,7 +82,11 @@ impl Responder {
         }
         let access = Access::of(client, request.headers(), self.token.as_ref());
         match request.uri().path() {
-            "/" | "/status" if access == Access::Public => unauthorized(),
+            // A browser cannot send a token by itself. The page has no data, and prompts for it.
+            "/" if access == Access::Public && self.token.is_some() => unauthorized(self.page()),
+            "/" | "/status" if access == Access::Public => {
+                unauthorized(response(StatusCode::UNAUTHORIZED, TEXT, NEEDS_TOKEN))
+            }
             "/" => self.page(),
             "/ready" => probe(&self.sources.ready().await, "ready", access),
             "/alive" => probe(&self.sources.alive().await, "alive", access),
@@ -144,10 +150,8 @@ fn failed(error: &dyn std::error::Error) -> HttpResponse {
     response(StatusCode::INTERNAL_SERVER_ERROR, TEXT, message)
 }
 
-fn unauthorized() -> HttpResponse {
-    let message = "Other machines must send the node's `http_token` in the header \
-        `Authorization: Bearer TOKEN`. /metrics, /ready and /alive need none.\n";
-    let mut rejection = response(StatusCode::UNAUTHORIZED, TEXT, message);
+fn unauthorized(mut rejection: HttpResponse) -> HttpResponse {
+    *rejection.status_mut() = StatusCode::UNAUTHORIZED;
     let scheme = HeaderValue::from_static("Bearer");
     rejection.headers_mut().insert(WWW_AUTHENTICATE, scheme);
     rejection
