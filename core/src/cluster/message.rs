@@ -42,6 +42,10 @@ pub(super) const TOO_DEEP: &str = "it is nested too deeply for the stack of this
 /// These changes are not detected:
 ///
 /// - Swapped elements of a tuple that have the same type, or any types in a plain `Reply<T>`.
+/// - A newtype that is replaced by, or swapped with, another one around the same type, because the
+///   digest has no names of types. `Pay(AccountId(7), Cents(500))` arrives at a node that has
+///   `Pay(Cents, AccountId)` as `Pay(Cents(7), AccountId(500))`, in either encoding. Give such
+///   fields names, or increase [`Message::VERSION`] with the change.
 /// - In a plain `Reply<T>`, a field or variant whose name the caller does not have.
 /// - Any change, if a release of Steadfast before 0.2.0 has encoded the value or made the call.
 /// - Any change of the initial state of a child, if the node that has started it lacks its type.
