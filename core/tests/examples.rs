@@ -46,10 +46,10 @@ struct Program(Child);
 
 impl Program {
     fn start(example: &str, arguments: &[&str], output: &PipeWriter) -> Self {
-        // The test binary is in `deps`, a sibling of `examples`.
+        // The test binary is below the directory of its profile, which has the examples.
         let test = std::env::current_exe().unwrap();
-        let programs = test.ancestors().nth(2).unwrap();
-        let mut command = Command::new(programs.join("examples").join(example));
+        let mut candidates = (test.ancestors()).map(|path| path.join("examples").join(example));
+        let mut command = Command::new(candidates.find(|path| path.is_file()).unwrap());
         let command = command.args(arguments).stdout(output.try_clone().unwrap());
         Self(command.spawn().unwrap())
     }

@@ -4,15 +4,15 @@ use std::process::{Command, Output};
 
 fn run(arguments: &[&str]) -> Output {
     let output = command(arguments).output();
-    output.expect("`cargo test` has built the example")
+    output.expect("the example can be started")
 }
 
 fn command(arguments: &[&str]) -> Command {
-    // This test binary is in `deps`, next to the examples that `cargo test` builds.
+    // The test binary is below the directory of its profile, which has the examples.
     let test = std::env::current_exe().expect("the test has a path");
-    let programs = test.ancestors().nth(2).expect("it lies in `deps`");
-    let example = programs.join("examples/own_store");
-    let mut command = Command::new(example);
+    let mut candidates = test.ancestors().map(|path| path.join("examples/own_store"));
+    let example = candidates.find(|path| path.is_file());
+    let mut command = Command::new(example.expect("`cargo test` has built the example"));
     command.args(arguments);
     command
 }
