@@ -17,3 +17,4 @@ mod stable_traces;
 mod standard_error;
 mod supervision_traces;
 mod tidy;
+mod tidy_documents;
