@@ -5,10 +5,10 @@
 #![expect(clippy::unwrap_used, reason = "the helpers of tests fail by panicking")]
 
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use steadfast::actor::ActorResult;
-use steadfast::supervision::{ChildSpec, Restart};
 use steadfast::{Context, System, SystemBuilder};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;
@@ -35,8 +35,14 @@ fn output_of(test: &str, stderr: Stdio, program: impl FnOnce()) -> Option<String
 }
 
 fn with_failing_worker(builder: SystemBuilder) -> SystemBuilder {
-    let export = async |_: Context| -> ActorResult { Err(ERROR.into()) };
-    builder.child(ChildSpec::worker("export", export).restart(Restart::Temporary))
+    // Each process runs one system, whose worker fails once.
+    static HAS_FAILED: AtomicBool = AtomicBool::new(false);
+    builder.worker("export", async |_: Context| -> ActorResult {
+        if HAS_FAILED.swap(true, Ordering::Relaxed) {
+            std::future::pending::<()>().await;
+        }
+        Err(ERROR.into())
+    })
 }
 
 /// Runs a system until its worker has failed.

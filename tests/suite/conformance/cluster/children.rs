@@ -95,7 +95,8 @@ fn lagging_host_whose_writes_conflict_gives_up_its_children() {
         let child = cluster.address("counters", "a");
         child.send(LIMIT, Request::Fail).await?;
         let stop = cluster.stop_child("counters", "a", LONG_TIMEOUT * 3);
-        Ok(stop.await?)
+        assert!(matches!(stop.await, Err(ChildError::WorkLost(_))));
+        Ok(())
     });
 }
 

@@ -61,6 +61,8 @@ async fn start_system(world: &World, id: u32, store: Store) -> Result<System, Te
         .rebalance(0)
         .placement(|_, hosts| hosts[hosts.len() - 1]);
     let builder = System::builder().id(id).nodes([1, 2]);
+    // The nodes share one store in memory.
+    let builder = builder.configure(|config| config.allow_unshared_store = true);
     let builder = builder.store_from(move |_| store.clone()).child_type(jobs);
     let node = bare_node(world, id).await;
     Ok(builder.start_on(&node).await?)

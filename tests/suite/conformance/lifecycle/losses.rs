@@ -114,7 +114,7 @@ fn call_in_a_suspended_cluster_names_the_suspension() {
         all[1].stop().await?;
         let inactive = all[2].actor::<Counter>("b")?;
         for counter in [counter, inactive] {
-            let error = counter.call(Job::Read).await.unwrap_err();
+            let error = counter.within(SECOND).call(Job::Read).await.unwrap_err();
             assert_contains(error, "the cluster is suspended");
         }
         Ok(())

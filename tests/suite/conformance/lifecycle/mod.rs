@@ -18,13 +18,13 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::actor::{Actor, ActorContext, ActorRef, ActorResult, ClusterActor};
+use steadfast::actor::{Actor, ActorContext, ActorRef, ActorResult, ClusterActor, Durability};
 use steadfast::runtime::NodeId;
 use steadfast::{Node, System, SystemBuilder};
 use steadfast_sim::fault::Episode;
 use steadfast_sim::{Plan, SimRuntime, Test, TestError, World};
 
-use super::actors::move_actor;
+use super::actors::{allow_lost_changes, move_actor, selected_durability};
 use super::cluster_moves::{shared, short, this_node};
 use super::harness::{SECOND, SharedLog};
 
@@ -147,6 +147,10 @@ impl Actor for Counter {
 impl ClusterActor for Counter {
     const NAME: &str = "counters";
     const STATE_VERSION: u32 = 2;
+
+    fn durability() -> Durability {
+        selected_durability()
+    }
 }
 
 /// Returns a test that has no system yet.

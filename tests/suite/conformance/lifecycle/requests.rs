@@ -52,6 +52,8 @@ fn drain_waits_for_a_child_without_a_host_until_its_node_serves_without_the_type
         all[0].actor::<Counter>("a")?.call(Job::Add).await?;
         let kept = cluster.drain(NodeId(1), LIMIT).await;
         assert_matches!(kept, Err(ChildError::NoOtherNode(_)));
+        // The host lists its node in the child's record only if it has seen the drain before its stop.
+        world.sleep(SECOND).await;
         let while_down = async {
             assert!(world.until(LIMIT, || !world.is_up(NodeId(1))).await);
             cluster.drain(NodeId(1), SECOND).await
@@ -348,7 +350,8 @@ fn restart_child_restarts_a_child_without_restarts_that_fails_in_its_handover() 
 
 #[test]
 fn drain_ignores_an_earlier_failure_of_an_actor_that_no_other_node_could_run() {
-    counters("earlier_failure", 2).run_systems(async |_, all| {
+    counters("earlier_failure", 2).run_systems(async |world, all| {
+        super::allow_lost_changes(&world);
         let cluster = all[0].cluster()?;
         let counter = counter_on(&all[0], "a", 1).await?;
         cluster.drain(NodeId(2), LIMIT).await?;
@@ -367,6 +370,7 @@ fn drain_ignores_an_earlier_failure_of_an_actor_that_no_other_node_could_run() {
 #[test]
 fn drain_ignores_an_earlier_failure_of_an_actor_that_has_failed_to_start_elsewhere() {
     counters("earlier_failure", 2).run_systems(async |world, all| {
+        super::allow_lost_changes(&world);
         let cluster = all[0].cluster()?;
         let counter = counter_on(&all[0], "a", 1).await?;
         let starts = world.shared_state::<Starts>();

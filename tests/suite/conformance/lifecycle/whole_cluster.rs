@@ -99,6 +99,8 @@ async fn assert_lossless(
 #[test]
 fn last_voter_waits_for_an_election_if_the_leader_is_lost() {
     slow_election(3).run(async |world| {
+        // The write of a change would time out during the election, unlike the final save.
+        super::allow_lost_changes(&world);
         let mut all = join_all(world.plan().topology.ids().map(|node| world.system(node))).await;
         let status = all[0].raft()?.status().unwrap();
         all.remove(status.leader.unwrap().0 as usize - 1);
