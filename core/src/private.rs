@@ -12,8 +12,7 @@
 //! | `system` | `steadfast-sim`, `steadfast-scenarios` | runs, inspects and stops systems on simulated nodes |
 //! | `machine` | `steadfast-scenarios` | tests the store's state machine directly |
 //! | `recover`, `Recovery` | `steadfast-scenarios` | checks that a Raft store would recover from a power failure |
-//! | `control` | `steadfast-ctl` | the protocol of the control socket |
-//! | `generate_secret` | `steadfast-ctl` | generates a cluster secret in the format that nodes read |
+//! | `control` | `steadfast-ctl` | the protocol of the control socket, and cluster secrets in the format that nodes read |
 //! | `BackupFile` | `steadfast-ctl` | writes a backup as `System::backup` does |
 //! | `few_or_all`, `seeds_or` | the tests of all packages | select the number of seeds |
 //!
@@ -35,8 +34,6 @@ pub use crate::cluster::encoding::values_of;
 #[cfg(all(unix, feature = "control", not(steadfast_minimal)))]
 pub use crate::control;
 pub use crate::runtime::audit;
-#[cfg(feature = "tokio")]
-pub use crate::runtime::tokio::secret::generate as generate_secret;
 #[cfg(all(feature = "raft", not(steadfast_minimal)))]
 pub use crate::store::dry_run::{Recovery, recover};
 #[cfg(not(steadfast_minimal))]

@@ -6,7 +6,7 @@ use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 use std::time::Duration;
 
-use steadfast::__private::generate_secret;
+use steadfast::__private::control::generate_secret;
 use steadfast::runtime::NodeId;
 use steadfast::{SecretSource, System, SystemBuilder, SystemError, TlsSettings};
 use tempfile::TempDir;

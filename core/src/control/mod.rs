@@ -33,3 +33,5 @@ pub use protocol::{
     Reminder, Request, Response, decode, encode, quoted,
 };
 pub(crate) use server::child_spec;
+
+pub use crate::runtime::tokio::secret::generate as generate_secret;

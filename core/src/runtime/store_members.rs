@@ -1,7 +1,7 @@
 //! The members of a node's replicated store, for the layers that decide which nodes they serve.
 
 #![cfg_attr(
-    any(not(feature = "raft"), not(feature = "tokio"), steadfast_minimal),
+    any(not(feature = "raft"), steadfast_minimal),
     allow(dead_code, reason = "the store writes it, and the network reads it")
 )]
 

@@ -95,7 +95,7 @@ async fn failed_application_is_not_ready_and_has_incidents() {
         let is_reported = of_event.any(|incident| incident.what.contains(what));
         assert!(is_reported, "{event}: {incidents:#?}");
     }
-    let _ = system.stop().await;
+    system.stop().await.unwrap();
 }
 
 #[tokio::test]
@@ -126,7 +126,7 @@ async fn almost_full_and_full_stores_warn_and_stay_ready() {
         let found = clause.and_then(|clause| clause.strip_prefix("the store "));
         assert_eq!(found, reason);
     }
-    let _ = system.stop().await;
+    system.stop().await.unwrap();
 }
 
 #[cfg(feature = "raft")]
@@ -146,12 +146,12 @@ async fn leader_and_follower_without_a_quorum_report_no_leader() {
     let status = status_when(&systems[0], |status| leader(status).is_some()).await;
     systems.swap(0, leader(&status).unwrap().0 as usize - 1);
     let [first, second, third, fourth] = &systems;
-    let _ = tokio::join!(third.stop(), fourth.stop());
+    drop(tokio::join!(third.stop(), fourth.stop()));
 
     let has_none = |status: &Status| leader(status).is_none();
     tokio::join!(status_when(first, has_none), status_when(second, has_none));
     // The follower still receives heartbeats at intervals.
     let (one, other) = tokio::join!(first.status(), second.status());
     assert!(has_none(&one) && has_none(&other), "{one:#?} {other:#?}");
-    let _ = tokio::join!(first.stop(), second.stop());
+    drop(tokio::join!(first.stop(), second.stop()));
 }

@@ -5,8 +5,8 @@ use std::io::{self, Write as _};
 use std::path::Path;
 
 use serde_json::json;
+use steadfast::__private::control::generate_secret;
 use steadfast::__private::control::{Failure, FailureKind};
-use steadfast::__private::generate_secret;
 
 use super::offline::file_error;
 use crate::output::Output;

@@ -4,8 +4,15 @@
 //! offline. A passphrase is therefore not accepted.
 
 #![cfg_attr(
-    any(not(feature = "tls"), steadfast_minimal),
-    allow(dead_code, reason = "only a system with TLS reads secrets")
+    any(
+        not(all(unix, feature = "control", feature = "tls")),
+        steadfast_minimal
+    ),
+    allow(
+        dead_code,
+        unreachable_pub,
+        reason = "only a system with TLS reads secrets, and only `steadfastctl` generates them"
+    )
 )]
 
 use std::collections::BTreeSet;

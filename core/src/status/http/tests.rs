@@ -119,7 +119,7 @@ async fn metrics_count_the_calls_and_writes_of_actors_by_type() {
         assert!(metrics.contains(line), "{line}: {metrics}");
     }
     assert!(!metrics.contains("alice"), "{metrics}");
-    let _ = system.stop().await;
+    system.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -157,7 +157,7 @@ async fn foreign_host_wrong_method_and_oversized_request_are_rejected() {
     let mut response = String::new();
     drop(stream.read_to_string(&mut response));
     assert!(!response.starts_with("HTTP/1.1 2"), "{response}");
-    let _ = system.stop().await;
+    system.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -173,7 +173,7 @@ async fn half_closed_requests_get_a_response() {
         stream.read_to_string(&mut response).unwrap();
         assert!(response.starts_with("HTTP/1.0 200"), "{path}: {response}");
     }
-    let _ = system.stop().await;
+    system.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -183,7 +183,7 @@ async fn idle_connections_do_not_block_other_clients() {
     let silent: Vec<_> = (0..2 * CONNECTIONS_MAX).map(connect).collect();
     assert_eq!(get(address, "/ready").1, "ready\n");
     drop(silent);
-    let _ = system.stop().await;
+    system.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -296,7 +296,7 @@ async fn page_shows_the_node_and_escapes_names() {
     assert!(page.contains("&lt;img src=x onerror="), "{page}");
     assert!(!page.contains("<img"), "{page}");
     assert!(page.contains(">Ready</span>"), "{page}");
-    let _ = system.stop().await;
+    system.stop().await.unwrap();
 }
 
 #[test]

@@ -93,7 +93,7 @@ fn memory_store_with_peers_is_refused_unless_it_is_allowed() {
 async fn node_with_actors_starts_with_a_stop_limit_of_zero() {
     let config = toml::from_str("stop_limit_ms = 0").unwrap();
     let builder = System::from_config(config).actors::<Idle>();
-    let _ = builder.start().await.unwrap().stop().await;
+    builder.start().await.unwrap().stop().await.unwrap();
 }
 
 #[test]

@@ -51,7 +51,7 @@ async fn missing_component_error_names_the_builder_method() {
     let error = system.registry().unwrap_err().to_string();
     let expected = "this system has no registry: add `.names(…)` to its builder";
     assert_eq!(error, expected);
-    let _ = system.stop().await;
+    system.stop().await.unwrap();
 }
 
 #[tokio::test]

@@ -300,7 +300,7 @@ impl Script {
         if let Ending::WorkerStops { traps_exits } = self.ending {
             context.trap_exit(traps_exits);
             // Discarded: the model checks the result of the run, which includes this one.
-            let _ = system.stop().await;
+            drop(system.stop().await);
         } else if self.ending != Ending::Return {
             pending::<()>().await;
         }
