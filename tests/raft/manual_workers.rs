@@ -25,11 +25,15 @@ async fn schedule(context: Context) -> Result<(), BoxError> {
         .campaign("node 1", Duration::MAX)
         .await?;
 
-    for job in 1..=3 {
-        // Applied only if this session is still the leader.
-        lead.transact([Operation::put(format!("jobs/{job}"), "")])
-            .await?;
-    }
+    let work = async {
+        for job in 1..=3 {
+            // Applied only if this session is still the leader.
+            lead.transact([Operation::put(format!("jobs/{job}"), "")])
+                .await?;
+        }
+        Ok::<(), BoxError>(())
+    };
+    lead.while_leading(work).await??;
 
     system.stop().await?;
     Ok(())
@@ -39,7 +43,8 @@ async fn archiver(context: Context) -> Result<(), SystemError> {
     let system = context.system()?;
     loop {
         let lock = system.lock("archive", Duration::from_secs(60)).await?;
-        println!("archiving with fencing {}", lock.token());
+        let work = async { println!("archiving with token {}", lock.token().get()) };
+        lock.while_held(work).await?;
         lock.release().await?;
         context.sleep(Duration::from_millis(200)).await;
     }
