@@ -488,18 +488,18 @@ fn remove_and_stop(keeps_running: bool) {
         let cluster = all[0].cluster()?;
         open::<usize>(cluster, 7).await?;
         all[0].remove_node(4).await?;
+        assert_eq!(count_on(cluster, 4), 0);
         if keeps_running {
-            let failing = cluster.address(ACCOUNTS, "6");
-            failing.send(LIMIT, Request::Fail).await?;
-            cluster.stop_child(ACCOUNTS, "6", SECOND * 5).await?;
-            assert!(world.until(SECOND, || count_on(cluster, 4) == 0).await);
+            world.sleep(SECOND * 5).await;
+            assert!(has_incident(&all[3], "n4 was removed").await);
+            assert_balances(cluster, 7, 100).await?;
         }
         assert!(matches!(
             world.within(SECOND, all[3].stop()).await,
             Some(Ok(()))
         ));
         assert!(!has_incident(&all[3], "not handed over").await);
-        assert_balances(cluster, 6, 100).await
+        assert_balances(cluster, 7, 100).await
     });
 }
 

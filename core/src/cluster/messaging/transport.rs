@@ -184,6 +184,12 @@ impl Transport {
         self.node.runtime()
     }
 
+    /// Returns `true` if this node has detected its removal from the cluster.
+    pub(crate) fn is_removed(&self) -> bool {
+        let members = self.members.as_ref();
+        members.is_some_and(|members| members.is_removed())
+    }
+
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock()
     }

@@ -47,8 +47,7 @@ impl Waiter {
         waker: &Waker,
     ) -> Poll<Result<Queued, Rejection>> {
         // A receiver that lags, or has no store, would serve the request.
-        let members = self.transport.members.as_ref();
-        if members.is_some_and(|members| members.is_removed()) {
+        if self.transport.is_removed() {
             return Poll::Ready(Err(Rejection::Removed));
         }
         let mut state = self.transport.lock();

@@ -269,6 +269,14 @@ impl<'a> Host<'a> {
         drop(slots);
         let was_withdrawing = matches!(self.mode, Mode::Withdrawing(_));
         let deadline = self.mode.step(&facts);
+        // A removed node cannot withdraw its offer, so waiting for that would only delay its stop.
+        if self.exit.is_some()
+            && !facts.has_children
+            && !self.mode.is_over()
+            && self.settings.hub().transport.is_removed()
+        {
+            self.mode.abandon();
+        }
         if self.mode != Mode::Serving {
             self.context.runtime().mark("a cluster host is", &self.mode);
         }
