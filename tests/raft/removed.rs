@@ -130,6 +130,8 @@ fn removed_voter_does_not_rejoin_as_a_learner() {
         Ok(())
     };
     test("removed_learner", 3)
+        // Whether the resignation precedes the first request depends on the schedule.
+        .seeds(0..8)
         .boot(boot)
         .crash("n3", 3 * SECOND..8 * SECOND)
         .checker(|| Incidents::default().with("n3 was removed"))

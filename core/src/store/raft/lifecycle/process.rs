@@ -148,6 +148,10 @@ async fn start(
         && context.track_failure(resignation::has_begun(&opened.files).await)?;
     let replica = assemble(context, engine, host, leadership, requester, opened);
     let replica = Box::pin(replica).await?;
+    if has_begun_resignation {
+        // The resignation needs the membership at once, and openraft publishes it before it responds.
+        context.track_failure(replica.raft.is_initialized().await)?;
+    }
     // The previous run stopped while bootstrapping a cluster.
     if matches!(replica.identity.get(), Affiliation::Bootstrapping(_))
         && !context.track_failure(replica.raft.is_initialized().await)?
