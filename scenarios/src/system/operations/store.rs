@@ -273,9 +273,11 @@ pub(super) async fn prefix(caller: &mut Caller) -> Outcome {
     let read = Read::new(KeyRange::all()).at(revision);
     let mut stored = unless!(whole.read(read.clone()).await, ReadError::Compacted { .. });
     let mut seen = unless!(store.read(read).await, ReadError::Compacted { .. });
-    stored
-        .entries
-        .retain(|entry| entry.value.as_bytes() != FOREIGN);
+    // The record of a derived prefix is outside of it.
+    let record = format!("steadfast-prefix:{}", prefix.trim_end_matches('/'));
+    stored.entries.retain(|entry| {
+        entry.value.as_bytes() != FOREIGN && entry.key.as_bytes() != record.as_bytes()
+    });
     for entry in &mut seen.entries {
         entry.key = [prefix.as_bytes(), &entry.key].concat().into();
     }

@@ -21,7 +21,7 @@ use super::call::{
     AMPLE_LIMIT, Call, Change, Keys, Note, Rejection, Response, Revision, StepResult, WatchEvent,
 };
 use super::leases::Leases;
-use super::state::{Rows, apply, by_key, bytes, find, is_valid_call};
+use super::state::{Rows, apply, by_key, bytes, find, is_refused_long_read, is_valid_call};
 use super::wording::verdict;
 use crate::common::{checker_metadata, invariants, listed};
 
@@ -219,7 +219,9 @@ impl StoreResponses {
             return;
         };
         let is_invalid = matches!(response, Response::Rejected(Rejection::Invalid(_)));
-        if is_valid_call(&invocation.request, &limits) == Some(is_invalid) {
+        if is_valid_call(&invocation.request, &limits) == Some(is_invalid)
+            && !is_refused_long_read(&invocation.request, &response, &limits)
+        {
             let detail = format!("{call} ({}) {}", invocation.request, verdict(&response));
             findings.violated(LIMITS_ENFORCED, detail);
         }
