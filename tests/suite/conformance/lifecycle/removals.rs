@@ -2,12 +2,19 @@
 
 use std::future::pending;
 
+use futures_util::future::join;
 use steadfast::process::ProcessSpec;
-use steadfast::store::{Consistency, KeyRange, Read, TransactError, Unavailable};
-use steadfast::{Context, SystemError};
+use steadfast::runtime::NodeId;
+use steadfast::store::{
+    ChangeMembersError, Consistency, KeyRange, Read, TransactError, Unavailable,
+};
+use steadfast::{Context, System, SystemError};
+use steadfast_sim::TestError;
 
-use super::{Counter, Job, counter_on, counters, nodes, only_host};
-use crate::conformance::cluster_moves::TestExt as _;
+use super::{
+    Counter, Job, Start, counter_on, counters, nodes, only_host, script_starts, this_node,
+};
+use crate::conformance::cluster_moves::{TestExt as _, leader_of};
 use crate::conformance::harness::{SECOND, assert_matches};
 
 #[test]
@@ -64,6 +71,57 @@ fn removal_hands_over_the_children_and_leaves_the_node_id_undrained() {
     });
 }
 
+/// Returns the system of the store's leader, and the next node.
+fn leader_and_next(all: &[System]) -> (&System, NodeId) {
+    let leader = leader_of(&all[0]).unwrap().0;
+    (&all[leader as usize - 1], NodeId(leader % 3 + 1))
+}
+
+/// Checks that a counter has left its host during a removal, long before the lease could expire.
+async fn expect_handover(
+    system: &System,
+    host: NodeId,
+    removal: impl Future<Output = Result<(), ChangeMembersError>>,
+) -> Result<(), TestError> {
+    let counter = counter_on(system, "a", host.0).await?;
+    removal.await?;
+    let status = counter.within(SECOND).call(Job::Read).await?;
+    assert!(status.node != host.0 && status.count == 1, "{status:?}");
+    Ok(())
+}
+
+#[test]
+fn removal_through_the_store_hands_over_the_children() {
+    counters("removed_by_store", 3).run_systems(async |_, all| {
+        let (leader, host) = leader_and_next(&all);
+        let removal = leader.raft()?.remove_node(host, SECOND * 5);
+        expect_handover(leader, host, removal).await
+    });
+}
+
+#[test]
+fn change_of_voters_hands_over_the_children_of_a_dropped_voter() {
+    counters("removed_voter", 3).run_systems(async |_, all| {
+        let (leader, host) = leader_and_next(&all);
+        let others = Vec::from_iter((1..=3).map(NodeId).filter(|node| *node != host));
+        let removal = leader.raft()?.change_voters(others, SECOND * 5);
+        expect_handover(leader, host, removal).await
+    });
+}
+
+#[test]
+fn removal_of_a_learner_hands_over_its_children() {
+    let test = nodes("removed_learner", 3).system(|builder| match this_node() {
+        3 => builder.actors::<Counter>().learner(),
+        _ => builder.actors::<Counter>(),
+    });
+    test.run_systems(async |_, all| {
+        let (leader, _) = leader_and_next(&all);
+        let removal = leader.raft()?.remove_learner(NodeId(3), SECOND * 5);
+        expect_handover(leader, NodeId(3), removal).await
+    });
+}
+
 #[test]
 fn removal_is_refused_if_no_other_node_can_run_a_child() {
     only_host("removed_only_host", 3, 3).run_systems(async |_, all| {
@@ -79,11 +137,19 @@ fn removal_is_refused_if_no_other_node_can_run_a_child() {
 
 #[test]
 fn removal_fails_once_if_its_handover_loses_work() {
-    counters("removed_lossy", 3).run_systems(async |_, all| {
+    counters("removed_lossy", 3).run_systems(async |world, all| {
         let counter = counter_on(&all[0], "a", 3).await?;
-        counter.send(Job::Sleep(SECOND * 2)).await?;
-        counter.send(Job::Fail).await?;
-        let error = all[0].remove_node(3).await.unwrap_err().to_string();
+        script_starts(&world, &[1, 2], Start::FailsAfter(SECOND));
+        let send = async {
+            world.sleep(SECOND / 2).await;
+            // Only the start that is in progress fails.
+            script_starts(&world, &[1, 2], Start::Succeeds);
+            // It is too large to be stored for the next instance.
+            counter.send(Job::Bytes(vec![0; 128 << 10])).await
+        };
+        let (removed, sent) = join(all[0].remove_node(3), send).await;
+        sent?;
+        let error = removed.unwrap_err().to_string();
         assert!(error.contains("may have lost"), "{error}");
         assert_eq!(all[0].raft()?.status().unwrap().voters.len(), 3);
         Ok(all[0].remove_node(3).await?)
