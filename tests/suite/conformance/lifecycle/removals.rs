@@ -3,6 +3,7 @@
 use std::future::pending;
 
 use futures_util::future::join;
+use steadfast::cluster::ChildLocation;
 use steadfast::process::ProcessSpec;
 use steadfast::runtime::NodeId;
 use steadfast::store::{
@@ -142,8 +143,10 @@ fn removal_fails_once_if_its_handover_loses_work() {
         script_starts(&world, &[1, 2], Start::FailsAfter(SECOND));
         let send = async {
             world.sleep(SECOND / 2).await;
-            // Only the start that is in progress fails.
-            script_starts(&world, &[1, 2], Start::Succeeds);
+            // The start keeps failing on the node that the actor tries first.
+            let children = all[0].cluster().unwrap().children();
+            let is_first = children[0].location == ChildLocation::Node(NodeId(1));
+            script_starts(&world, &[if is_first { 2 } else { 1 }], Start::Succeeds);
             // It is too large to be stored for the next instance.
             counter.send(Job::Bytes(vec![0; 128 << 10])).await
         };
