@@ -89,8 +89,6 @@ pub(crate) use messaging::Caller;
 pub use messaging::Task;
 pub use monitor::{Down, Monitor};
 pub(crate) use postcard_errors::describe_encoding;
-#[cfg(feature = "raft")]
-pub(crate) use removal::remove_node;
 #[cfg(test)]
 pub(crate) use supervisor::encode_loadable;
 pub(crate) use supervisor::{

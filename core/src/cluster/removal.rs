@@ -2,47 +2,86 @@
 //!
 //! A removed node cannot write to the store, so it must hand over its children before its removal.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::error::ChildError;
-use super::handle::Cluster;
+use super::handle::{Cluster, Shared};
 use crate::runtime::NodeId;
-use crate::store::{ChangeMembersError, RaftStore, ReadError, TransactError, Unavailable};
+use crate::store::{
+    ChangeMembersError, MemberChange, RaftStore, ReadError, TransactError, Unavailable, Vacate,
+};
 
-/// Hands over the children of a node, and then removes it. Each step has `limit` as its timeout.
-pub(crate) async fn remove_node(
-    raft: &RaftStore,
-    cluster: Option<&Cluster>,
-    node: NodeId,
-    limit: Duration,
-) -> Result<(), ChangeMembersError> {
-    // The store refuses to remove its last member, and has the better explanation.
-    let is_alone = raft
-        .status()
-        .is_some_and(|status| status.voters.len() + status.learners.len() == 1);
-    let Some(cluster) = cluster.filter(|_| !is_alone) else {
-        return raft.remove_node(node, limit).await;
-    };
-    let mut has_drained = false;
-    let removed = match cluster.vacate(node, limit, &mut has_drained).await {
-        Ok(()) => raft.remove_node(node, limit).await,
-        // It stays drained, so that the next attempt has nothing to hand over.
-        Err(error @ ChildError::HandoverFailed(_)) => {
-            let reason = format!("{node} stays a member until you remove it again: {error}");
-            return Err(ChangeMembersError::Refused { reason });
-        }
-        Err(error) => Err(handover_error(node, error, limit)),
-    };
-    if has_drained
-        && let Err(
-            cause @ (ChangeMembersError::Refused { .. } | ChangeMembersError::Unavailable(_)),
-        ) = &removed
-        && let Err(error) = cluster.undrain(node, limit).await
-    {
-        let reason = format!("{node} stays a member ({cause}), and may stay drained ({error})");
-        return Err(ChangeMembersError::Refused { reason });
+impl Cluster {
+    /// Makes each call of `raft` that removes a member hand over the member's children first.
+    pub(crate) fn vacate_removed_members(&self, raft: &RaftStore) {
+        raft.set_vacate(Arc::<Shared>::downgrade(&self.0));
     }
-    removed
+}
+
+impl Vacate for Shared {
+    fn vacate_for(
+        self: Arc<Self>,
+        nodes: Vec<NodeId>,
+        limit: Duration,
+        removal: MemberChange<'_>,
+    ) -> MemberChange<'_> {
+        Box::pin(remove(Cluster(self), nodes, limit, removal))
+    }
+}
+
+async fn remove(
+    cluster: Cluster,
+    nodes: Vec<NodeId>,
+    limit: Duration,
+    removal: MemberChange<'_>,
+) -> Result<(), ChangeMembersError> {
+    let mut drained = Vec::new();
+    for node in nodes {
+        let mut has_drained = false;
+        let error = match cluster.vacate(node, limit, &mut has_drained).await {
+            Ok(()) => {
+                drained.extend(has_drained.then_some(node));
+                continue;
+            }
+            // It stays drained, so that the next attempt has nothing to hand over.
+            Err(error @ ChildError::HandoverFailed(_)) => {
+                let reason = format!("{node} stays a member until you remove it again: {error}");
+                ChangeMembersError::Refused { reason }
+            }
+            Err(error) => {
+                drained.extend(has_drained.then_some(node));
+                handover_error(node, error, limit)
+            }
+        };
+        return Err(undo_drains(&cluster, drained, error, limit).await);
+    }
+    match removal.await {
+        Ok(()) => Ok(()),
+        Err(error) => Err(undo_drains(&cluster, drained, error, limit).await),
+    }
+}
+
+/// Undrains the nodes if `cause` means that they stay members. Returns the error for the caller.
+async fn undo_drains(
+    cluster: &Cluster,
+    drained: Vec<NodeId>,
+    cause: ChangeMembersError,
+    limit: Duration,
+) -> ChangeMembersError {
+    match cause {
+        ChangeMembersError::Refused { .. } | ChangeMembersError::Unavailable(_) => {}
+        ChangeMembersError::Unknown(_) | ChangeMembersError::Unfinished { .. } => return cause,
+    }
+    let mut result = cause;
+    for node in drained {
+        if let Err(error) = cluster.undrain(node, limit).await {
+            let reason =
+                format!("{node} stays a member ({result}), and may stay drained ({error})");
+            result = ChangeMembersError::Refused { reason };
+        }
+    }
+    result
 }
 
 /// Converts the error of a handover, after which the node is still a member.

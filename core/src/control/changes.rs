@@ -570,8 +570,7 @@ impl Handler<'_> {
     async fn remove_member(&self, node: NodeId) -> Result<Outcome, Failure> {
         self.removal_effects(node)?;
         let raft = self.raft(ETCD_REMOVAL)?;
-        let cluster = self.sources.cluster.get();
-        crate::cluster::remove_node(raft, cluster, node, self.timeout).await?;
+        raft.remove_node(node, self.timeout).await?;
         Ok(Outcome::new(format!("removed {node}")))
     }
 

@@ -111,8 +111,6 @@ pub use limits::Limits;
 pub use local::{LocalOptions, LocalStore};
 pub(crate) use outage::is_full;
 pub(crate) use permit::{Permit, Permits};
-#[cfg(feature = "raft")]
-pub(crate) use raft::dry_run;
 #[cfg(fuzzing)]
 pub(crate) use raft::{Affiliation, LogContent, Manifest, is_damaged, rpc};
 #[cfg(feature = "raft")]
@@ -120,6 +118,8 @@ pub use raft::{
     Backup, BackupError, ChangeMembersError, ClusterId, FoundError, RaftOptions, RaftStatus,
     RaftStore, TransferError,
 };
+#[cfg(feature = "raft")]
+pub(crate) use raft::{MemberChange, Vacate, dry_run};
 pub use range::KeyRange;
 pub use read::{Consistency, Order, Read, Reading};
 pub use renewal::{LeaseEnd, LeaseState};

@@ -512,6 +512,10 @@ impl SystemBuilder {
             let coordinator = components.coordinator.clone();
             Cluster::new(node, spec, registry, coordinator, limits)
         });
+        #[cfg(feature = "raft")]
+        if let Some((cluster, raft)) = cluster.as_ref().zip(components.raft.as_ref()) {
+            cluster.vacate_removed_members(raft);
+        }
         let config = self.config.clone();
         Ok(System::new(node.clone(), config, components, cluster))
     }

@@ -347,8 +347,7 @@ impl System {
     #[cfg(feature = "raft")]
     pub async fn remove_node(&self, id: u32) -> Result<(), SystemError> {
         let limit = self.0.config.start_limit;
-        let cluster = self.cluster().ok();
-        Ok(crate::cluster::remove_node(self.raft()?, cluster, NodeId(id), limit).await?)
+        Ok(self.raft()?.remove_node(NodeId(id), limit).await?)
     }
 
     /// Writes a backup of the replicated store to a file. It contains everything committed

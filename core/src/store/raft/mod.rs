@@ -74,6 +74,7 @@ mod storage;
 mod transport;
 
 pub use api::{Backup, BackupError, FoundError, RaftStatus, RaftStore};
+pub(crate) use client::removal::{MemberChange, Vacate};
 pub use election::TransferError;
 pub use identity::ClusterId;
 pub use membership::ChangeMembersError;

@@ -2,14 +2,14 @@
 
 use std::error::Error;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use super::backup::{self, Backup, BackupError};
 use super::handle::RaftStore;
 use super::new_cluster::{FoundError, create_cluster};
 use crate::runtime::{AnyRuntime, NodeId, Runtime, StoreMembers, timeout};
-use crate::store::raft::client::leader_calls;
+use crate::store::raft::client::removal::{self, Vacate};
 use crate::store::raft::election::{Responders, probe_voters};
 use crate::store::raft::identity::ClusterId;
 use crate::store::raft::membership::{ChangeMembersError, join};
@@ -104,8 +104,10 @@ impl<R: Runtime> RaftStore<R> {
     /// [joined](RaftOptions::join) is eligible to vote. Succeeds if the node is not a
     /// member.
     ///
-    /// Stop the node afterwards: its requests fail, except for the revocation of a lease. Its cluster
-    /// children are not handed over first, as they are by `System::remove_node`. A running node
+    /// In a system with messaging, the node first hands over its cluster children and actors. That
+    /// and the removal each have `limit` as their timeout.
+    ///
+    /// Stop the node afterwards: its requests fail, except for the revocation of a lease. A running node
     /// without data rejoins, so stop such a node first.
     ///
     /// # Errors
@@ -121,7 +123,12 @@ impl<R: Runtime> RaftStore<R> {
         node: NodeId,
         limit: Duration,
     ) -> Result<(), ChangeMembersError> {
-        leader_calls::remove_node(self.engine(), node, limit).await
+        removal::remove_node(self.engine(), node, limit).await
+    }
+
+    /// Sets the layer that moves the work off a member before any call removes it.
+    pub(crate) fn set_vacate(&self, layer: Weak<dyn Vacate>) {
+        *self.engine().vacate.lock() = Some(layer);
     }
 
     /// Returns the members, which the store keeps up to date.

@@ -11,7 +11,7 @@ use crate::process::{Context, ExitReason, Node, ProcessSpec, SpawnError};
 use crate::runtime::{AnyRuntime, BoxFuture, NodeId, Runtime};
 use crate::store::Store;
 use crate::store::raft::adapter::Metrics;
-use crate::store::raft::client::{DynRaftEngine, RaftEngine, leader_calls};
+use crate::store::raft::client::{DynRaftEngine, RaftEngine, leader_calls, removal};
 use crate::store::raft::election::TransferError;
 use crate::store::raft::identity::{Affiliation, ClusterId};
 use crate::store::raft::lifecycle::process;
@@ -221,7 +221,8 @@ impl<R: Runtime> RaftStore<R> {
         leader_calls::edit_members(self.engine(), Edit::AddLearner(node.0), limit).await
     }
 
-    /// Removes a learner. The node must not be a voter. Must be called on the leader.
+    /// Removes a learner. The node must not be a voter. Must be called on the leader. Its cluster
+    /// children move first, as for [`remove_node`](Self::remove_node).
     ///
     /// # Errors
     ///
@@ -236,11 +237,12 @@ impl<R: Runtime> RaftStore<R> {
         node: NodeId,
         limit: Duration,
     ) -> Result<(), ChangeMembersError> {
-        leader_calls::edit_members(self.engine(), Edit::RemoveLearner(node.0), limit).await
+        removal::remove_learner(self.engine(), node, limit).await
     }
 
     /// Replaces the set of voters. New voters must already be learners. Must be called on
-    /// the leader.
+    /// the leader. The other voters are removed, after their cluster children have moved as for
+    /// [`remove_node`](Self::remove_node).
     ///
     /// During the change, decisions require majorities of both the old and the new voters.
     /// Once begun, the leader completes the change even after this call returns; calling it
@@ -267,7 +269,7 @@ impl<R: Runtime> RaftStore<R> {
         limit: Duration,
     ) -> Result<(), ChangeMembersError> {
         let voters = voters.into_iter().map(|node| node.0).collect();
-        leader_calls::change_voters(self.engine(), voters, limit).await
+        removal::change_voters(self.engine(), voters, limit).await
     }
 
     /// Transfers leadership to another voter. Must be called on the leader. Succeeds

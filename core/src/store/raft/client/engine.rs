@@ -4,10 +4,11 @@ use std::fmt;
 use std::future::poll_fn;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use super::dedup::Dedup;
+use super::removal::Vacate;
 use crate::runtime::{AnyRuntime, Clock, Identity, NodeId, Requester, Timestamp, timeout};
 use crate::store::budgets::Budgets;
 use crate::store::clock::AnyClock;
@@ -69,6 +70,8 @@ pub(crate) struct RaftEngine {
     replica: Mutex<Option<Arc<Replica>>>,
     /// Opened once: requests in flight may outlive a run.
     pub(crate) requester: Mutex<Option<Requester<AnyRuntime>>>,
+    /// Weak, because that layer owns a handle of the store.
+    pub(crate) vacate: Mutex<Option<Weak<dyn Vacate>>>,
     dedup: Dedup,
     pub(crate) budgets: Budgets,
     openings: Permits,
@@ -87,6 +90,7 @@ impl RaftEngine {
             options,
             replica: Mutex::new(None),
             requester: Mutex::new(None),
+            vacate: Mutex::new(None),
             dedup: Dedup::default(),
             openings: Permits::default(),
         }
