@@ -232,6 +232,26 @@ fn failed_write_releases_no_output_and_fails_every_caller() {
 }
 
 #[test]
+fn idle_actor_whose_write_fails_is_not_reported_as_active() {
+    let meters = || ActorType::<Meter>::new().checkpoints(Connection);
+    let test = one_run("gate_idle", 60).nodes(1).system(move |builder| {
+        builder
+            .configure(|config| config.allow_fencing_token_reset = true)
+            .actors_with(meters().passivate_after(SECOND))
+    });
+    test.run_first(async |world, system| {
+        let meter = activate(&world, &system).await?;
+        world.shared_state::<Database>().table().locked = Some("a");
+        let result = meter.call(vec![Step::Add]).await;
+        assert_matches!(result, Err(ActorError::Failed(_)));
+        world.sleep(SECOND).await;
+        assert!(is_reported(&world, "meters:a failed"));
+        assert!(!is_reported(&world, "stays active"));
+        Ok(())
+    });
+}
+
+#[test]
 fn send_waits_for_the_end_of_its_handler_or_a_checkpoint_and_precedes_the_reply() {
     with_database("gate_sends").run_first(async |world, system| {
         let meter = activate(&world, &system).await?;

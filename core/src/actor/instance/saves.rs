@@ -17,6 +17,7 @@ use crate::cluster::encoding::Shape;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::ExitReason;
+use crate::process::gate::Gate;
 use crate::runtime::audit::StepPart;
 use crate::runtime::{Clock as _, Observer as _, timeout};
 
@@ -175,6 +176,8 @@ impl<A: ClusterActor> Instance<A> {
         match saved {
             // A message that has arrived meanwhile may set a timer.
             Ok(()) => self.runner.context.own_mailbox().close_if_empty(),
+            // A write of the gate has failed, so the instance exits with that error.
+            Err(_) if self.gate.as_deref().and_then(Gate::failure).is_some() => {}
             Err(error) => {
                 let error =
                     NotPassivated(context.path().clone(), ExitReason::from(error).to_string());
