@@ -1,12 +1,16 @@
 //! Sessions and recipes over a store that is down, full, slow or modified externally.
 
+use std::future::pending;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::{Either, select};
 use steadfast::coordination::{
     Barrier, BarrierError, Consensus, ConsensusError, Coordinator, CoordinatorOptions, Counter,
-    CounterError, DoubleBarrier, Election, ElectionError, LockError, LossCause, MultiLock, Mutex,
-    ReadWriteLock, ReleaseError, Semaphore, Session, SessionEnd, SessionError, SessionOptions,
+    CounterError, DoubleBarrier, Election, ElectionError, Leadership, LockError, LossCause,
+    MultiLock, Mutex, ReadWriteLock, ReleaseError, Semaphore, Session, SessionEnd, SessionError,
+    SessionOptions,
 };
 use steadfast::process::Context;
 use steadfast::store::{KeyRange, Read, Store, TransactError};
@@ -48,6 +52,16 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description =
         "sessions expire on time, and calls return accurate errors when the store is down or full";
     builder("session_model", description, WORKLOAD, run).build()
+}
+
+/// Runs `work` to its end. If the leadership is lost meanwhile, the calling process stops holding it,
+/// and so gets no exit signal.
+async fn outlast<T>(leadership: &Leadership, work: impl Future<Output = T>) -> T {
+    let leading = pin!(leadership.while_leading(pending::<()>()));
+    match select(leading, pin!(work)).await {
+        Either::Left((_, work)) => work.await,
+        Either::Right((output, _)) => output,
+    }
 }
 
 struct Model<'a> {
@@ -442,15 +456,20 @@ impl Model<'_> {
         let [own, other] = [&self.own, &self.other].map(|session| Election::new(session, NAME));
         let leadership = own.campaign("", LONG).await?;
         let record = leadership.record().ok_or("a leader has no record")?;
-        self.store.fail_next(Fault::LateRequest);
-        drop(Polled::start(other.resume(&record, "")));
-        let request = self.store.last_late().ok_or("a resume sent no request")?;
-        self.store.arm_random_fault(rng);
-        let mut resumed = None;
-        if rng.chance(0.5) {
-            resumed = Some(other.resume(&record, "").await);
-        }
-        self.store.settle(SETTLED, || ()).await?;
+        let resumes = async {
+            self.store.fail_next(Fault::LateRequest);
+            drop(Polled::start(other.resume(&record, "")));
+            let request = self.store.last_late();
+            self.store.arm_random_fault(rng);
+            let mut resumed = None;
+            if rng.chance(0.5) {
+                resumed = Some(other.resume(&record, "").await);
+            }
+            (request, resumed, self.store.settle(SETTLED, || ()).await)
+        };
+        let (request, resumed, settled) = outlast(&leadership, resumes).await;
+        let request = request.ok_or("a resume sent no request")?;
+        settled?;
         // The request can succeed only before its withdrawal, which then removes the leadership.
         let has_moved = self.store.has_succeeded_late(&request);
         let is_lost = self.world.within(SETTLED, leadership.lost()).await;
