@@ -5,3 +5,5 @@
 /// ```
 #[cfg(own_flag)]
 pub const MENU: (&str, &str, u8) = (env!("MENU"), fnv::SOURCE, macros::seven!());
+
+pub use courier;
