@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
 use steadfast_sim::fault::{Episode, Target};
-use steadfast_sim::{Test, TestError, World};
+use steadfast_sim::{Plan, Test, TestError, World};
 use steadfast_tests::Traffic;
 
 use crate::fixture::{
-    CRASH, CUT, NODES, SLACK, ensure, leader, make_leader, on_note, options, put, simulation,
+    CRASH, CUT, NODES, SLACK, another, ensure, leader, make_leader, on_note, options, put,
+    simulation,
 };
 use crate::incidents::Incidents;
 
@@ -48,6 +49,34 @@ fn entries_replace_heartbeats() {
         ensure!((100..=101).contains(&rounds), "{rounds} rounds");
         Ok(())
     });
+}
+
+/// openraft alone would send the second half of the log to each follower.
+#[test]
+fn new_leader_does_not_resend_the_entries_that_its_followers_have() {
+    const VALUE_LEN: u32 = 200_000;
+    const VALUES: u32 = 50;
+    let name = "raft_inherited_entries";
+    let mut stored = serde_json::to_value(Plan::new(name, 0, 3)).unwrap();
+    stored["reaches"] = vec!["steadfast.store.inherited_entries_are_skipped"].into();
+    counted(name)
+        .replay(&stored.to_string())
+        .run(async |world| {
+            let first = leader(&world).await?;
+            let store = first.raft.store();
+            for _ in 0..VALUES {
+                store.put("large", vec![0; VALUE_LEN as usize]).await?;
+            }
+            world.sleep(SLACK).await;
+            Traffic::take();
+            let next = another(&[first.node()]);
+            make_leader(&world, next).await?;
+            put(&world, next, "key").await?;
+            world.sleep(SLACK).await;
+            let [_, bytes] = Traffic::take();
+            ensure!(bytes < VALUES * VALUE_LEN / 4, "{bytes} bytes");
+            Ok(())
+        });
 }
 
 #[test]

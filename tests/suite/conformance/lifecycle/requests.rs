@@ -2,19 +2,21 @@
 
 use std::future::pending;
 
-use futures_util::future::join;
+use futures_util::future::{join, try_join_all};
 use serde::{Deserialize, Serialize};
-use steadfast::Context;
 use steadfast::actor::{Actor, ActorContext, ActorResult, ActorType, ClusterActor};
 use steadfast::cluster::{Child, ChildError, ChildLocation, ChildType};
 use steadfast::process::ExitReason;
 use steadfast::runtime::NodeId;
+use steadfast::{Context, System, SystemBuilder};
+use steadfast_sim::{TestError, World};
 
 use super::{
-    Counter, Job, Start, Starts, Status, counter_on, counters, counters_once, nodes, script_starts,
+    Counter, Job, Start, Starts, Status, counter_on, counters, counters_once, nodes, reaching,
+    script_starts,
 };
 use crate::conformance::actor_states::{deploy, release, with_deployments};
-use crate::conformance::actors::{Account, move_actor};
+use crate::conformance::actors::{Account, is_reported, move_actor};
 use crate::conformance::cluster_moves::{LIMIT, TestExt as _, this_node};
 use crate::conformance::harness::{SECOND, assert_matches};
 
@@ -442,6 +444,35 @@ fn drain_does_not_wait_for_actors_whose_queued_sends_wait_for_each_other() {
         system.cluster()?.drain(NodeId(1), SECOND * 3).await?;
         world.sleep(SECOND).await;
         assert_eq!(a.call(Job::Read).await?.count, 4);
+        Ok(())
+    });
+}
+
+/// Restarts a counter a few times, at moments that differ between the callers.
+async fn restart_repeatedly(world: &World, system: &System, caller: u32) -> Result<(), TestError> {
+    let key = (caller / 3).to_string();
+    system.actor::<Counter>(&*key)?.call(Job::Read).await?;
+    for round in 1..=4 {
+        world
+            .sleep(SECOND / 2_000 * (caller * round * 7 % 61))
+            .await;
+        let cluster = system.cluster()?;
+        cluster.restart_child(Counter::NAME, &*key, LIMIT).await?;
+    }
+    Ok(())
+}
+
+/// A busy host collects its writes. The store rejects a batch with two writes of one record.
+#[test]
+fn request_that_changes_a_record_replaces_the_unsent_write_of_its_host() {
+    let assertion = "steadfast.cluster.unsent_write_is_outdated";
+    let test = reaching(assertion, "outdated_write", 3, Vec::new());
+    let test = test.system(SystemBuilder::actors::<Counter>);
+    test.run_systems(async |world, all| {
+        let callers =
+            (0..180).map(|caller| restart_repeatedly(&world, &all[caller as usize % 3], caller));
+        try_join_all(Vec::from_iter(callers)).await?;
+        assert!(!is_reported(&world, "cannot update the records"));
         Ok(())
     });
 }
