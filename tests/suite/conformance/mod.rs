@@ -19,6 +19,7 @@ mod actor_gate;
 mod actor_load;
 mod actor_reminders;
 mod actor_replies;
+mod actor_sends;
 mod actor_states;
 mod actor_stops;
 mod actors;
