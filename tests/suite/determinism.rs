@@ -4,8 +4,6 @@
 //! Unless `STEADFAST_ALL_SEEDS` is set, every scenario runs in the batch, but
 //! only the first few scenarios and specimens are compared.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 use std::time::Duration;

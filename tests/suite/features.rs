@@ -1,7 +1,5 @@
 //! Checks that commands which should share a build select the same features. Nothing is compiled.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;

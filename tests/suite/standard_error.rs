@@ -2,8 +2,6 @@
 //!
 //! Each test starts this executable again, and reads the output of that process.
 
-#![expect(clippy::unwrap_used, reason = "the helpers of tests fail by panicking")]
-
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

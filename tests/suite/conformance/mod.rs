@@ -11,8 +11,6 @@
 //! `shared_etcd` cover parts of `supervision`, `registry`, `cluster` and `system`. `lifecycle` covers
 //! starts, handovers and stops across them. `harness` runs the cases.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 mod actor_budgets;
 mod actor_databases;
 mod actor_gate;
