@@ -1,5 +1,6 @@
 //! Running a node on tokio, with files, a TCP network and termination signals.
 
+use std::ffi::OsStr;
 use std::io;
 use std::pin::pin;
 
@@ -150,24 +151,33 @@ async fn network(config: &SystemConfig, own: &str) -> Result<TcpNetwork, SystemE
     for (peer, address) in config.peers.iter().filter(|(peer, _)| **peer != config.id) {
         network = network.peer_at(*peer, address).map_err(invalid)?;
     }
-    match &config.tls {
+    let variable = std::env::var_os(TLS_VARIABLE).unwrap_or_default();
+    match tls_settings(config.tls.clone(), &variable)? {
         Some(TlsSettings::Off) => Ok(network.without_tls()),
-        Some(settings) => with_tls(network, config, Some(settings)),
-        None => with_tls(network, config, default_tls()?.as_ref()),
+        settings => with_tls(network, config, settings.as_ref()),
     }
 }
 
-/// Returns the setting `tls` that the environment selects.
-fn default_tls() -> Result<Option<TlsSettings>, SystemError> {
-    match std::env::var_os(TLS_VARIABLE).filter(|value| !value.is_empty()) {
-        None => Ok(None),
-        Some(value) if value == OPTIONAL => Ok(Some(TlsSettings::Optional)),
-        Some(_) => Err(SystemError::Config {
-            field: "tls",
-            problem: format!("is taken from {TLS_VARIABLE}, which must be {OPTIONAL:?} or unset")
-                .into(),
-        }),
-    }
+/// Combines the setting `tls` with the value of its environment variable, which may be empty.
+fn tls_settings(
+    configured: Option<TlsSettings>,
+    variable: &OsStr,
+) -> Result<Option<TlsSettings>, SystemError> {
+    let problem = match configured {
+        None if variable == OPTIONAL => return Ok(Some(TlsSettings::Optional)),
+        None if !variable.is_empty() => {
+            format!("is taken from {TLS_VARIABLE}, which must be {OPTIONAL:?} or unset")
+        }
+        // The operator would complete the move to a secret, and still have no protection.
+        Some(TlsSettings::Off) if variable == OPTIONAL => {
+            format!("is \"off\", but {TLS_VARIABLE} is {OPTIONAL:?}: remove one of the two")
+        }
+        settings => return Ok(settings),
+    };
+    Err(SystemError::Config {
+        field: "tls",
+        problem: problem.into(),
+    })
 }
 
 #[cfg(feature = "tls")]
@@ -210,4 +220,21 @@ async fn listen(field: &'static str, host: &str) -> Result<TcpNetwork, SystemErr
         }
     }
     Err(SystemError::start("network", last_error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn variable_selects_optional_tls_but_does_not_hide_the_setting_off() {
+        let combine = |configured, variable: &str| tls_settings(configured, variable.as_ref());
+        assert_eq!(combine(None, "").unwrap(), None);
+        let optional = combine(None, "optional").unwrap();
+        assert_eq!(optional, Some(TlsSettings::Optional));
+        combine(None, "off").unwrap_err();
+        let off = || Some(TlsSettings::Off);
+        assert_eq!(combine(off(), "").unwrap(), off());
+        combine(off(), "optional").unwrap_err();
+    }
 }
