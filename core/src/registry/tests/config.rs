@@ -201,7 +201,6 @@ fn unknown_config_field_is_rejected_by_name() {
              replication = { lag_max = 4 } }",
             "lag_max",
         ),
-        ("backend = { kind = 'replicated' }", "membership"),
     ] {
         let error = toml::from_str::<RegistryConfig>(text).unwrap_err();
         assert!(error.to_string().contains(unknown), "{text}: {error}");

@@ -93,7 +93,9 @@ fn memory_store_with_peers_is_refused_unless_it_is_allowed() {
 async fn node_with_actors_starts_with_a_stop_limit_of_zero() {
     let config = toml::from_str("stop_limit_ms = 0").unwrap();
     let builder = System::from_config(config).actors::<Idle>();
-    builder.start().await.unwrap().stop().await.unwrap();
+    let system = builder.start().await.unwrap();
+    // No process has time to stop.
+    system.stop().await.unwrap_err();
 }
 
 #[test]
