@@ -18,7 +18,7 @@ use super::evidence::{attest_fact, fact_of, request_failed};
 use super::reply::{AnyResponse, AnyValue, Asked, NoResult, ReplyTo, downcast};
 use super::watch::Watch;
 use crate::cluster::{Caller, Interruption, ReceiverError, Rejection, RemoteError, Timer};
-use crate::process::gate::{self, Receiver};
+use crate::process::gate::{self, HeldSend, Receiver};
 use crate::process::{Address, Node, ProcessId, Reply};
 use crate::runtime::audit::{ActorFact, Owner};
 use crate::runtime::{BoxFuture, Clock as _, Timestamp};
@@ -445,7 +445,11 @@ impl<A: Actor> ActorRef<A> {
                 format!("a send to {}/{}: {error}", target.actor_type, target.key).into()
             })
         });
-        let held = gate.hold_send(self.receiver(), delivery);
+        let held = gate.hold_send(HeldSend {
+            to: self.receiver(),
+            limit: self.limit,
+            delivery,
+        });
         held.map_err(|_| RemoteError::NotDelivered(Rejection::Full))
     }
 

@@ -281,8 +281,14 @@ pub enum Durability {
 /// - A handler that waits for an effect of its own send must call `checkpoint_now` in between.
 /// - Messages to one receiver keep their order. A call therefore releases the handler's earlier sends
 ///   to the same receiver, which then leave under the rule of the call.
-/// - A reply also waits until the earlier sends are accepted, so that its caller can rely on them.
-/// - The timeout of an operation starts when it leaves.
+/// - A lock or leadership lasts until the earlier sends are accepted. A `release` or `resign`
+///   therefore releases all of them under that rule. A dropped guard waits for them instead, unless
+///   the handler goes on to make a call or to wait for a lock.
+/// - A reply also waits until the earlier sends are accepted or reported as lost.
+/// - A send leaves once its receiver has accepted the previous one. Those to different receivers can
+///   overtake each other.
+/// - The timeout of an operation starts when it leaves. Shorten that of a send with
+///   [`within`](super::ActorRef::within), because dropping its future does not withdraw it.
 /// - The actor takes no input while 1,024 outputs or changes are waiting.
 /// - Timers and messages to itself belong to the instance, and do not wait. A reminder, a deletion
 ///   and a [`checkpoint`](ActorContext::checkpoint) are stored before the next message is handled.
@@ -300,7 +306,8 @@ pub enum Durability {
 /// [`Refused`](crate::cluster::RemoteError::Refused), and an incident is reported. The actor undoes
 /// the change by restarting from the state before it, or from the handler's last `checkpoint_now`.
 /// It keeps its mailbox, and the restart does not count towards its limit. As in any restart, its
-/// timers and deferred replies end.
+/// timers and deferred replies end. In the handler of a timer or of a message to itself, such a change
+/// is an ordinary failure.
 ///
 /// # The format of a state
 ///

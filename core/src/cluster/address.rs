@@ -19,7 +19,7 @@ use super::messaging::{
 };
 use super::wire;
 use crate::label::Label;
-use crate::process::gate::{self, Receiver};
+use crate::process::gate::{self, HeldSend, Receiver};
 use crate::process::{DeliveryError, Node, ProcessId, Reply};
 use crate::registry::RegistryError;
 use crate::runtime::{AnyRuntime, Identity as _};
@@ -380,7 +380,11 @@ impl<M: Message> ClusterAddress<M> {
             let posted = address.post_now(limit, member, mode, message).await;
             posted.map_err(|error| format!("a send to {}: {error}", address.key()).into())
         });
-        let held = gate.hold_send(Receiver::Name(self.key().clone()), delivery);
+        let held = gate.hold_send(HeldSend {
+            to: Receiver::Name(self.key().clone()),
+            limit,
+            delivery,
+        });
         held.map_err(|_| RemoteError::NotDelivered(Rejection::Full))
     }
 

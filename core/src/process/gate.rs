@@ -9,15 +9,17 @@ use std::collections::{BTreeSet, VecDeque};
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use super::current::GateGuard;
 pub(crate) use super::current::gate as current;
+use super::lanes::Lanes;
+pub(crate) use super::lanes::Receiver;
 use super::node::Node;
 use super::reply::{ReplyReceiver, reply};
 use crate::label::Label;
 use crate::runtime::BoxFuture;
 use crate::sync::Mutex;
-use crate::types::Key;
 
 /// The number of sends that one handler may hold.
 const SENDS_MAX: usize = 65_536;
@@ -29,17 +31,18 @@ pub(crate) type Job = BoxFuture<'static, Result<(), Label>>;
 /// Sends replies, or fails their calls with the reason why the state is not stored.
 pub(crate) type Respond = Box<dyn FnOnce(Result<(), &Label>) + Send>;
 
-/// The identity of a receiver, whose messages must stay in order.
-#[derive(PartialEq, Eq)]
-pub(crate) enum Receiver {
-    Name(Key),
-    /// The memory address of a local actor's shared state.
-    Local(usize),
+pub(crate) struct HeldSend {
+    pub(crate) to: Receiver,
+    /// The timeout of `delivery`.
+    pub(crate) limit: Duration,
+    pub(crate) delivery: Job,
 }
 
 pub(crate) enum Output {
-    Send(Receiver, Job),
+    Send(HeldSend),
     Reply(Respond),
+    /// Drops the guard of a lock, which must outlast the sends that were made under it.
+    Unlock(Respond),
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -78,6 +81,10 @@ struct State {
     stored: Change,
     /// The sends that have left the queue, and have no outcome yet.
     delivering: BTreeSet<Position>,
+    /// Those of them that have not begun.
+    lanes: Lanes<(Position, HeldSend)>,
+    /// Has a further owner for each [`Output::Unlock`] that has not run.
+    unlocks: Arc<()>,
     /// The replies that have left the queue. Each follows the acceptance of the earlier sends, so that
     /// its caller can rely on them.
     trailing: VecDeque<(Position, Respond)>,
@@ -121,6 +128,26 @@ impl State {
             .extend(released.map(|(_, output)| (staged, output)));
     }
 
+    /// Returns `true` if a send is held, or has no outcome yet.
+    fn has_send(&self) -> bool {
+        let held = self.held.iter().map(|(_, output)| output);
+        let mut outputs = held.chain(self.queue.iter().map(|(_, output)| output));
+        !self.delivering.is_empty() || outputs.any(|output| matches!(output, Output::Send(_)))
+    }
+
+    /// Moves the held sends and unlocks that precede `end` to the queue.
+    fn release_sends(&mut self, end: Position) {
+        self.release(|position, output| position < end && !matches!(output, Output::Reply(_)));
+    }
+
+    /// Releases the held unlocks, and the sends that precede them.
+    fn release_unlocks(&mut self) {
+        let mut held = self.held.iter();
+        if let Some((last, _)) = held.rfind(|(_, output)| matches!(output, Output::Unlock(_))) {
+            self.release_sends(Position(last.0 + 1));
+        }
+    }
+
     fn wait<T>(&mut self, task: &Context<'_>) -> Poll<T> {
         let waker = task.waker();
         if !(self.waiters.last()).is_some_and(|last| last.will_wake(waker)) {
@@ -138,13 +165,13 @@ pub(crate) struct Gate {
 /// The operations of handlers.
 impl Gate {
     /// Holds a send until the changes of the current handler are stored.
-    pub(crate) fn hold_send(&self, to: Receiver, delivery: Job) -> Result<(), TooManySends> {
+    pub(crate) fn hold_send(&self, send: HeldSend) -> Result<(), TooManySends> {
         let mut state = self.state.lock();
         if state.held.len() >= SENDS_MAX {
             drop(state);
             return Err(self.node.refuse("held sends", TooManySends));
         }
-        state.hold(Output::Send(to, delivery));
+        state.hold(Output::Send(send));
         Ok(())
     }
 
@@ -188,6 +215,8 @@ impl Gate {
     async fn admit_call(&self, to: Receiver) {
         let call = WaitingCall::new(self);
         let mut seen_first = None;
+        // The receiver may need a lock that this handler has dropped.
+        self.state.lock().release_unlocks();
         poll_fn(|task| {
             let mut state = self.state.lock();
             if state.is_clear() {
@@ -202,9 +231,9 @@ impl Gate {
                 }
                 state.release(|position, output| {
                     position < call.position
-                        && matches!(output, Output::Send(receiver, _) if *receiver == to)
+                        && matches!(output, Output::Send(send) if send.to == to)
                 });
-                if state.is_clear() {
+                if state.is_clear() && !state.lanes.is_blocked(&to) {
                     return Poll::Ready(());
                 }
             }
@@ -333,28 +362,35 @@ impl Gate {
         state.delivering.clear();
         let trailing = std::mem::take(&mut state.trailing).into_iter();
         let replies = trailing.map(|(_, respond)| Output::Reply(respond));
-        Vec::from_iter(replies.chain(state.queue.drain(..).map(|(_, output)| output)))
+        let unsent = std::mem::take(&mut state.lanes).into_unsent();
+        let unsent = unsent.map(|(_, send)| Output::Send(send));
+        let queued = state.queue.drain(..).map(|(_, output)| output);
+        Vec::from_iter(replies.chain(unsent).chain(queued))
     }
 
-    /// Returns the next send whose change is stored. It must be polled before the handler continues.
-    pub(crate) fn next_send(&self) -> Option<(Position, Job)> {
+    /// Returns the next send that may begin. It must be polled before the handler continues.
+    pub(crate) fn next_send(&self) -> Option<(Position, HeldSend)> {
         let state = &mut *self.state.lock();
-        loop {
-            let stored = state.stored;
-            let (_, output) = state.queue.pop_front_if(|(change, _)| *change <= stored)?;
+        let stored = state.stored;
+        while let Some((_, output)) = state.queue.pop_front_if(|(change, _)| *change <= stored) {
             let position = state.advance();
             match output {
-                Output::Reply(respond) => state.trailing.push_back((position, respond)),
-                Output::Send(_, delivery) => {
+                Output::Reply(respond) | Output::Unlock(respond) => {
+                    state.trailing.push_back((position, respond));
+                }
+                Output::Send(send) => {
                     state.delivering.insert(position);
-                    return Some((position, delivery));
+                    state.lanes.push(send.to.clone(), (position, send));
                 }
             }
         }
+        state.lanes.pop()
     }
 
-    pub(crate) fn end_delivery(&self, send: Position) {
-        self.state.lock().delivering.remove(&send);
+    pub(crate) fn end_delivery(&self, send: Position, to: &Receiver, has_timed_out: bool) {
+        let mut state = self.state.lock();
+        state.delivering.remove(&send);
+        state.lanes.end(to, has_timed_out);
     }
 
     /// Returns the next reply that may leave.
@@ -414,4 +450,49 @@ pub(crate) async fn before_call(to: impl FnOnce() -> Receiver) {
     if let Some(gate) = current() {
         Box::pin(gate.admit_call(to())).await;
     }
+}
+
+/// In a handler, releases the sends so far, and waits until each has an outcome. The next holder of a
+/// lock could otherwise overtake a send that was made under it.
+pub(crate) async fn before_unlock() {
+    let Some(gate) = current() else { return };
+    {
+        let mut state = gate.state.lock();
+        let end = state.advance();
+        state.release_sends(end);
+    }
+    poll_fn(|task| {
+        let mut state = gate.state.lock();
+        if state.is_clear() && state.delivering.is_empty() {
+            return Poll::Ready(());
+        }
+        state.wait(task)
+    })
+    .await;
+}
+
+/// In a handler with pending sends, keeps the result of `guard` until each of them has an outcome.
+/// That is `None` if the lock is no longer held.
+pub(crate) fn unlock_after_sends<T: Send + 'static>(guard: impl FnOnce() -> Option<T>) {
+    let Some(gate) = current().filter(|gate| gate.state.lock().has_send()) else {
+        return;
+    };
+    let Some(guard) = guard() else { return };
+    let mut state = gate.state.lock();
+    let kept = (guard, state.unlocks.clone());
+    state.hold(Output::Unlock(Box::new(move |_| drop(kept))));
+}
+
+/// In a handler, waits for the guards that [`unlock_after_sends`] keeps, which may be of the same lock.
+pub(crate) async fn before_lock() {
+    let Some(gate) = current() else { return };
+    poll_fn(|task| {
+        let mut state = gate.state.lock();
+        state.release_unlocks();
+        if Arc::strong_count(&state.unlocks) == 1 {
+            return Poll::Ready(());
+        }
+        state.wait(task)
+    })
+    .await;
 }

@@ -16,13 +16,14 @@
 //! | `stop.rs` | the state of a node's stop, and what it has lost |
 //! | `outages.rs` | the exit reason of a process that has lost a name or a lock |
 //! | `reply.rs` | a oneshot channel |
-//! | `gate.rs` | the outputs of a cluster actor that wait until its state is stored |
+//! | `gate.rs`, `lanes.rs` | the outputs of a cluster actor that wait until its state is stored, and the order of its sends |
 //! | `current.rs`, `panic_location.rs` | the process being polled on this thread, and the location of its panic |
 
 mod context;
 mod control;
 mod current;
 pub(crate) mod gate;
+mod lanes;
 mod mailbox;
 mod node;
 mod outages;

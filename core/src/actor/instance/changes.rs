@@ -107,8 +107,9 @@ impl<A: ClusterActor> Instance<A> {
         };
         let is_too_large =
             error.is::<TooLarge>() || matches!(error.downcast_ref(), Some(ReminderError::TooLarge));
-        // A reminder has a backoff of its own.
-        if !is_too_large || origin == Origin::Reminder {
+        // A reminder has a backoff of its own. The next instance may repeat a message to itself, so
+        // only the backoff of a failure bounds those restarts.
+        if !is_too_large || matches!(origin, Origin::Reminder | Origin::Own) {
             return;
         }
         let context = &self.runner.context;

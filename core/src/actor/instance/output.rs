@@ -15,10 +15,10 @@ use super::super::error::{ActorResult, boxed};
 use crate::cluster::{Activity, Report};
 use crate::failure::Severity;
 use crate::label::Label;
-use crate::process::gate::{Change, Gate, Job, Output, Position};
+use crate::process::gate::{Change, Gate, Job, Output, Position, Receiver};
 use crate::process::{Context, ExitReason, Loss, Node, ProcessId, panic_location};
 use crate::runtime::audit::Concern;
-use crate::runtime::{BoxFuture, panic_text};
+use crate::runtime::{BoxFuture, Clock as _, Timestamp, panic_text};
 
 const HANDLER_FAILED: &str = "the handler or hook that sent them has not succeeded";
 const KILLED: &str = "the actor was killed";
@@ -46,12 +46,23 @@ pub(super) fn gated<T, F: Future<Output = ActorResult<T>>>(
     })
 }
 
+/// A send that has begun.
+struct Begun {
+    position: Position,
+    to: Receiver,
+    deadline: Timestamp,
+}
+
 /// A send that waits for its receiver.
-type Delivery = BoxFuture<'static, (Position, Result<(), Label>)>;
+type Delivery = BoxFuture<'static, (Begun, Result<(), Label>)>;
+
+/// Returns whether the host has closed the mailbox for a handover.
+pub(super) type IsHandedOver = Box<dyn Fn() -> bool + Send + Sync>;
 
 pub(super) struct Driver {
     gate: Arc<Gate>,
     activity: Arc<Activity>,
+    is_handed_over: IsHandedOver,
     node: Node,
     path: Label,
     instance: ProcessId,
@@ -62,10 +73,16 @@ pub(super) struct Driver {
 }
 
 impl Driver {
-    pub(super) fn new(gate: Arc<Gate>, activity: Arc<Activity>, context: &Context) -> Self {
+    pub(super) fn new(
+        gate: Arc<Gate>,
+        activity: Arc<Activity>,
+        is_handed_over: IsHandedOver,
+        context: &Context,
+    ) -> Self {
         Self {
             gate,
             activity,
+            is_handed_over,
             node: context.node().clone(),
             path: context.path().clone(),
             instance: context.id(),
@@ -167,28 +184,40 @@ impl Driver {
     }
 
     fn poll_outputs(&mut self, task: &mut task::Context<'_>) {
-        while let Some((send, mut job)) = self.gate.next_send() {
-            // Messages arrive in the order of their first polls.
-            match job.as_mut().poll(task) {
-                Poll::Ready(result) => self.end_delivery(send, result),
-                Poll::Pending => {
-                    let delivery: Delivery = Box::pin(async move { (send, job.await) });
-                    self.deliveries.get_or_insert_default().push(delivery);
-                }
-            }
-        }
+        self.begin_sends(task);
         while let Some(deliveries) = &mut self.deliveries
             && let Poll::Ready(Some((send, result))) = deliveries.poll_next_unpin(task)
         {
-            self.end_delivery(send, result);
+            self.end_delivery(&send, result);
+            self.begin_sends(task);
         }
         while let Some(respond) = self.gate.next_reply() {
             respond(Ok(()));
         }
     }
 
-    fn end_delivery(&self, send: Position, result: Result<(), Label>) {
-        self.gate.end_delivery(send);
+    fn begin_sends(&mut self, task: &mut task::Context<'_>) {
+        while let Some((position, send)) = self.gate.next_send() {
+            let mut job = send.delivery;
+            let send = Begun {
+                position,
+                to: send.to,
+                deadline: self.node.runtime().now() + send.limit,
+            };
+            // Messages arrive in the order of their first polls.
+            match job.as_mut().poll(task) {
+                Poll::Ready(result) => self.end_delivery(&send, result),
+                Poll::Pending => {
+                    let delivery: Delivery = Box::pin(async move { (send, job.await) });
+                    self.deliveries.get_or_insert_default().push(delivery);
+                }
+            }
+        }
+    }
+
+    fn end_delivery(&self, send: &Begun, result: Result<(), Label>) {
+        let has_timed_out = result.is_err() && self.node.runtime().now() >= send.deadline;
+        (self.gate).end_delivery(send.position, &send.to, has_timed_out);
         if let Err(problem) = result {
             self.lose(1, problem);
         }
@@ -206,6 +235,9 @@ impl Driver {
     fn lose(&self, sends: usize, cause: Label) {
         let subject = Concern::SendsOf(self.instance);
         self.node.lose(subject, Loss::messages(sends));
+        if (self.is_handed_over)() {
+            self.activity.report(Report::SendLost);
+        }
         self.report(Problem::NotDelivered(self.path.clone(), sends, cause));
     }
 
@@ -222,8 +254,8 @@ fn fail_all(outputs: Vec<Output>, cause: &Label) -> usize {
     let mut sends = 0;
     for output in outputs {
         match output {
-            Output::Send(..) => sends += 1,
-            Output::Reply(respond) => respond(Err(cause)),
+            Output::Send(_) => sends += 1,
+            Output::Reply(respond) | Output::Unlock(respond) => respond(Err(cause)),
         }
     }
     sends

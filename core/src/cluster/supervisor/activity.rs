@@ -35,6 +35,8 @@ pub(crate) enum Report {
     Handled,
     /// The change of that handler is too large to store, so the instance exits to undo it.
     Refused,
+    /// A send of a stored change has failed during its handover.
+    SendLost,
     /// It begins its `stop` hook.
     Stops,
     /// Its state may differ from the stored one.
@@ -78,6 +80,8 @@ pub(super) struct Status {
     pub(super) has_taken: bool,
     /// Whether it exits to undo a change, which never causes it to be given up.
     pub(super) has_refused: bool,
+    /// Whether one of its sends has failed during its handover. The instance has reported that.
+    pub(super) has_lost_send: bool,
 }
 
 impl Status {
@@ -90,6 +94,7 @@ impl Status {
         has_served: false,
         has_taken: false,
         has_refused: false,
+        has_lost_send: false,
     };
 
     /// Returns `true` if it has accepted work that the store lacks. Its next start repeats whatever an
@@ -119,6 +124,7 @@ impl Status {
                 self.stage = Stage::Idle;
             }
             Report::Refused => self.has_refused = true,
+            Report::SendLost => self.has_lost_send = true,
             Report::Stops => {
                 self.stage = Stage::Stopping;
                 self.steps += 1;

@@ -89,6 +89,7 @@ impl Exit {
             // A refusal counts as little as a repeated failure.
             is_repeat: handles(Origin::Repeat) || self.status.has_refused,
             is_reminder: handles(Origin::Reminder),
+            has_refused: self.status.has_refused,
             is_awaited: self.remains.is_awaited,
             has_run: self.status.stage != Stage::Starting,
             ..Run::default()

@@ -140,6 +140,8 @@ pub(super) struct Run {
     pub(super) is_repeat: bool,
     /// Whether it failed at a reminder, which has a backoff of its own.
     pub(super) is_reminder: bool,
+    /// Whether it exited only to undo a change that is too large.
+    pub(super) has_refused: bool,
     /// Whether it took a message from its mailbox. Only that bounds restarts which do not count.
     pub(super) has_taken: bool,
     /// Whether it left a call that had not expired, or messages were on their way to it.
@@ -314,8 +316,10 @@ fn supervise(mut record: Record, conditions: &Conditions<'_>) -> Step {
             // A node that is leaving has no time for a backoff.
             let may_flush =
                 conditions.run.has_taken || conditions.run.is_reminder || !conditions.is_leaving;
-            // Another start on this host would end the recall.
-            let may_flush = may_flush && !record.extension.is_recalled;
+            // Another start on this host would end the recall. After a refusal, which is no failure of
+            // the actor, the other messages take precedence, and a pinned child still moves after them.
+            let may_flush =
+                may_flush && (!record.extension.is_recalled || conditions.run.has_refused);
             stays = !leaves && (!must_move || must_flush && may_flush);
         }
     }

@@ -339,6 +339,11 @@ impl<'a> Requests<'a> {
                 }
                 Some(stored) => stored,
             };
+            if target.is_some_and(|(node, _)| {
+                is_flushing(&view, key, &stored.record, &before.record, node)
+            }) {
+                return None;
+            }
             if let Some(target) = target
                 && let Err(error) = arrival(&view, key, &stored.record, target)?
             {
@@ -356,6 +361,16 @@ fn has_lost_since(record: &Record, before: &Record, hosts: &Hosts) -> bool {
     let had_failed = before.extension.was_interrupted && before.restarts > 0;
     record.extension.lost_start > before.extension.lost_start
         || hosts.has_earlier_release() && record.extension.was_interrupted && !had_failed
+}
+
+/// Returns `true` if a child has restarted on its old host, from which it will still move to `node`.
+fn is_flushing(view: &View, key: &Key, record: &Record, before: &Record, node: NodeId) -> bool {
+    let host = record.owner.filter(|_| record.owner == before.owner);
+    let host = host.and_then(|lease| view.hosts.record(lease));
+    let extension = &record.extension;
+    host.is_some_and(|host| host.node != node)
+        && extension.pinned == Some(node)
+        && (view.hosts.candidates(&key.scope, &extension.refused)).contains(&node)
 }
 
 /// Returns the result of a move to a node that had this lease, once it is decided.

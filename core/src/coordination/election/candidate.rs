@@ -98,7 +98,9 @@ impl<R: Runtime> Election<R> {
         value: impl Into<Value>,
         within: Duration,
     ) -> Result<Leadership<R>, ElectionError> {
-        let state = self.candidate().campaign(value.into(), within).await?;
+        let value = value.into();
+        crate::process::gate::before_lock().await;
+        let state = self.candidate().campaign(value, within).await?;
         Ok(Leadership::new(state, &self.session))
     }
 

@@ -10,6 +10,7 @@ use crate::coordination::queue::{Grant, ReleaseError, UpdateOutcome};
 use crate::coordination::session::{HoldEnd, Session, Usage};
 use crate::event::{CoordinationEvent, ElectionEvent};
 use crate::label::Label;
+use crate::process::gate;
 use crate::runtime::audit::Callee;
 use crate::runtime::{AnyRuntime, BoxFuture, Observer as _, Runtime};
 use crate::store::{Operation, Transacted, Transaction, Value};
@@ -157,8 +158,16 @@ impl<R: Runtime> Leadership<R> {
     ///
     /// Dropping the future resigns in the background.
     pub async fn resign(&self) -> Result<(), ReleaseError> {
+        gate::before_unlock().await;
         self.usage.release();
         self.state.grant.release().await
+    }
+}
+
+impl<R: Runtime> Drop for Leadership<R> {
+    fn drop(&mut self) {
+        let keep = || (self.state.clone(), self.session.clone());
+        gate::unlock_after_sends(|| self.state.grant.is_held().then(keep));
     }
 }
 

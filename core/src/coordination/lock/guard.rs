@@ -1,12 +1,14 @@
 //! The guard of a held lock.
 
 use std::fmt;
+use std::sync::Arc;
 
 use super::acquire::{Wait, acquire};
 use super::error::LockError;
 use crate::coordination::queue::{Grant, ReleaseError};
 use crate::coordination::session::{Session, Usage};
 use crate::label::Label;
+use crate::process::gate;
 use crate::runtime::{AnyRuntime, Runtime};
 use crate::types::{FencingToken, LockKind, LossCause};
 
@@ -42,7 +44,7 @@ use crate::types::{FencingToken, LockKind, LossCause};
 #[must_use = "a lock is held as long as its guard exists"]
 pub struct LockGuard<R: Runtime = AnyRuntime> {
     usage: Usage,
-    grant: Grant,
+    grant: Arc<Grant>,
     // Dropped last: it may be the last handle that keeps the session open.
     session: Session<R>,
 }
@@ -55,10 +57,11 @@ impl<R: Runtime> LockGuard<R> {
         kind: LockKind,
         wait: Wait,
     ) -> Result<Self, LockError> {
+        gate::before_lock().await;
         let grant = acquire(session.state(), recipe, names, kind, wait).await?;
         Ok(Self {
             usage: grant.usage(),
-            grant,
+            grant: Arc::new(grant),
             session: session.clone(),
         })
     }
@@ -168,10 +171,19 @@ impl<R: Runtime> LockGuard<R> {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future releases the lock in the background.
+    /// Dropping the future releases the lock in the background. In a cluster actor, the future first
+    /// [waits for its sends](crate::actor::ClusterActor#the-output-gate), and has no effect until then.
     pub async fn release(&self) -> Result<(), ReleaseError> {
+        gate::before_unlock().await;
         self.usage.release();
         self.grant.release().await
+    }
+}
+
+impl<R: Runtime> Drop for LockGuard<R> {
+    fn drop(&mut self) {
+        let keep = || (self.grant.clone(), self.session.clone());
+        gate::unlock_after_sends(|| self.grant.is_held().then(keep));
     }
 }
 

@@ -151,6 +151,7 @@ impl<R: Runtime> WriteGuard<R> {
     ///
     /// Dropping the future releases the lock.
     pub async fn downgrade(self) -> Result<LockGuard<R>, ReleaseError> {
+        crate::process::gate::before_unlock().await;
         self.0.grant().downgrade().await?;
         Ok(self.0)
     }

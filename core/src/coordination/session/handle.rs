@@ -158,6 +158,7 @@ impl<R: Runtime> Session<R> {
     ///
     /// Dropping the future does not keep the session open.
     pub async fn close(&self) -> Result<(), CloseError> {
+        crate::process::gate::before_unlock().await;
         self.state().close().await
     }
 
