@@ -33,6 +33,9 @@ enum Job {
     Flood(u64),
     /// Sends this number of messages to a type that no node runs.
     Strand(u64),
+    /// After a second, sends [`SINK`] a message that is too large for another node.
+    SendTooMuch,
+    Ignore(String),
     /// Increments the count of [`SINK`] twice, each time under a lock.
     Increment(Ending),
 }
@@ -60,7 +63,7 @@ impl Actor for Relay {
         let system = context.system()?;
         let sink = system.actor::<Self>(SINK)?;
         match job {
-            Job::Read => {}
+            Job::Read | Job::Ignore(_) => {}
             Job::Set(count) => self.count = count,
             Job::Add(time) => {
                 context.sleep(time).await;
@@ -76,6 +79,10 @@ impl Actor for Relay {
                 for _ in 0..count {
                     system.actor::<Absent>("a")?.within(SECOND).send(()).await?;
                 }
+            }
+            Job::SendTooMuch => {
+                context.sleep(SECOND).await;
+                sink.send(Job::Ignore("x".repeat(2 << 20))).await?;
             }
             Job::Increment(ending) => {
                 let mutex = Mutex::new(&system.session().await?, "count");
@@ -187,9 +194,13 @@ fn refusal_during_a_restart_or_a_move_keeps_the_other_messages() {
 fn only_a_send_that_is_lost_during_a_handover_fails_its_request() {
     relays("send_lost_in_handover").run_first(async |_, system| {
         let (cluster, relay) = (system.cluster()?, system.actor::<Relay>("a")?);
-        relay.call(Job::Strand(1)).await?;
+        for (key, node) in [("a", 2), (SINK, 3)] {
+            system.actor::<Relay>(key)?.call(Job::Read).await?;
+            move_actor::<Relay>(cluster, key, node).await?;
+        }
+        relay.call(Job::SendTooMuch).await?;
         cluster.restart_child("relays", "a", LIMIT).await?;
-        relay.send(Job::Strand(1)).await?;
+        relay.send(Job::SendTooMuch).await?;
         let restarted = cluster.restart_child("relays", "a", LIMIT).await;
         assert_matches!(restarted, Err(ChildError::WorkLost(_)));
         Ok(())
