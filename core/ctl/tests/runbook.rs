@@ -115,7 +115,10 @@ impl Service {
     }
 
     fn await_job(&self, node: u64) {
-        let before = self.totals(node).len();
+        self.await_job_after(node, self.totals(node).len());
+    }
+
+    fn await_job_after(&self, node: u64, before: usize) {
         until(&format!("n{node} finishes a job"), || {
             self.totals(node).len() > before
         });
@@ -207,9 +210,12 @@ fn break_a_lock(service: &Service) {
     let line = "-s 1.sock lock break journal";
     service.run(line).expect(4, "app/worker on n3");
     let token = &lock["holders"][0]["token"];
+    // The worker of n3 restarts and hangs again, so each of the others finishes only one job.
+    let before = [1, 2].map(|node| (node, service.totals(node).len()));
     service.succeeds(&format!("{line} --token {token} --yes"), "ended");
-    service.await_job(1);
-    service.await_job(2);
+    for (node, jobs) in before {
+        service.await_job_after(node, jobs);
+    }
     println!("# the journal of n3 recovers");
     fs::remove_file(service.path("3.txt")).unwrap();
     fs::read(service.path("fifo")).unwrap();

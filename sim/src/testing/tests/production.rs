@@ -97,6 +97,10 @@ impl Actor for Till {
 
 impl ClusterActor for Till {
     const NAME: &str = "till";
+
+    fn durability() -> steadfast::actor::Durability {
+        steadfast::actor::Durability::MayLoseChanges
+    }
 }
 
 #[derive(Default, Serialize, Deserialize)]

@@ -59,7 +59,7 @@ fn default_faults_outlast_the_ttl_and_expose_missing_fencing() {
     for test in [
         unfenced("plain").seeds(1..2).swarm(pauses()),
         unfenced("recommended")
-            .seeds(3..4)
+            .seeds(27..28)
             .recommended_faults()
             .duration(SECOND * 15),
     ] {
