@@ -354,12 +354,8 @@ impl<A: ClusterActor> Instance<A> {
     }
 
     async fn run_with_gate(&mut self) -> Result<(), ExitReason> {
-        let mut driver = self.gate.clone().map(|gate| {
-            let context = &self.runner.context;
-            let mailbox = context.own_mailbox().clone();
-            let is_handed_over = Box::new(move || mailbox.status().is_handed_over);
-            Driver::new(gate, self.activity.clone(), is_handed_over, context)
-        });
+        let mut driver = (self.gate.clone())
+            .map(|gate| Driver::new(gate, self.activity.clone(), &self.runner.context));
         let body = pin!(self.run());
         match &mut driver {
             Some(driver) => driver.run(body).await,

@@ -56,13 +56,9 @@ struct Begun {
 /// A send that waits for its receiver.
 type Delivery = BoxFuture<'static, (Begun, Result<(), Label>)>;
 
-/// Returns whether the host has closed the mailbox for a handover.
-pub(super) type IsHandedOver = Box<dyn Fn() -> bool + Send + Sync>;
-
 pub(super) struct Driver {
     gate: Arc<Gate>,
     activity: Arc<Activity>,
-    is_handed_over: IsHandedOver,
     node: Node,
     path: Label,
     instance: ProcessId,
@@ -73,16 +69,10 @@ pub(super) struct Driver {
 }
 
 impl Driver {
-    pub(super) fn new(
-        gate: Arc<Gate>,
-        activity: Arc<Activity>,
-        is_handed_over: IsHandedOver,
-        context: &Context,
-    ) -> Self {
+    pub(super) fn new(gate: Arc<Gate>, activity: Arc<Activity>, context: &Context) -> Self {
         Self {
             gate,
             activity,
-            is_handed_over,
             node: context.node().clone(),
             path: context.path().clone(),
             instance: context.id(),
@@ -235,9 +225,7 @@ impl Driver {
     fn lose(&self, sends: usize, cause: Label) {
         let subject = Concern::SendsOf(self.instance);
         self.node.lose(subject, Loss::messages(sends));
-        if (self.is_handed_over)() {
-            self.activity.report(Report::SendLost);
-        }
+        self.activity.report(Report::SendLost);
         self.report(Problem::NotDelivered(self.path.clone(), sends, cause));
     }
 

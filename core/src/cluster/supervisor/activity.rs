@@ -35,7 +35,7 @@ pub(crate) enum Report {
     Handled,
     /// The change of that handler is too large to store, so the instance exits to undo it.
     Refused,
-    /// A send of a stored change has failed during its handover.
+    /// A send of a stored change has failed.
     SendLost,
     /// It begins its `stop` hook.
     Stops,
@@ -80,7 +80,8 @@ pub(super) struct Status {
     pub(super) has_taken: bool,
     /// Whether it exits to undo a change, which never causes it to be given up.
     pub(super) has_refused: bool,
-    /// Whether one of its sends has failed during its handover. The instance has reported that.
+    /// Whether one of its sends has failed since the last request for a handover, if there was one.
+    /// The instance has reported that.
     pub(super) has_lost_send: bool,
 }
 
@@ -236,6 +237,13 @@ impl Activity {
     /// Counts as progress for the instances whose saves wait behind this one.
     pub(crate) fn count_final_save(&self) {
         self.final_saves.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Begins a handover, which the earlier losses do not concern.
+    pub(super) fn request_handover(&self, terms: Terms) {
+        let mut shared = self.shared.lock();
+        shared.terms = terms;
+        shared.status.has_lost_send = false;
     }
 
     pub(crate) fn may_decline(&self) -> bool {

@@ -162,7 +162,7 @@ impl Instance {
     }
 
     pub(super) fn request_handover(&self, hub: &Hub, terms: Terms, is_passive: bool) {
-        self.activity.set_terms(terms);
+        self.activity.request_handover(terms);
         self.endpoint.inlet.hand_over_when_idle(true);
         self.set_policy(Some(Policy::DetachUnlessFull));
         if is_passive {

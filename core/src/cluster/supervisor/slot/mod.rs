@@ -659,7 +659,7 @@ impl Slot {
         let is_inherited = has_failed || matches!(termination, Termination::Undecodable(_));
         let (_, starts) = instance.start;
         let remains = exit.remains;
-        let has_dropped = remains.has_dropped || exit.status.has_lost_send;
+        let has_dropped = remains.has_dropped || is_requested && exit.status.has_lost_send;
         if loss != Loss::NONE || has_dropped || remains.has_sends && !is_inherited {
             let is_drain = is_requested && env.reason() == Reason::Drain;
             self.lost = Some(Lost::new(starts, is_drain, self.lost, env));
