@@ -188,8 +188,8 @@ impl Store {
 
     /// Returns `true` if the engine reports that the quota is used up, or almost.
     pub(crate) fn is_full(&self) -> bool {
-        let is_full = |bytes| outage::is_full(bytes as u64, self.quota() as u64);
-        self.stored_bytes().is_some_and(is_full)
+        let reported = self.engine.occupancy();
+        reported.is_some_and(|used| outage::is_full(used.bytes as u64, used.quota as u64))
     }
 
     /// See [`Engine::lacks_reserve`].
