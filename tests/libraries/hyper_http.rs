@@ -17,11 +17,18 @@ async fn echo(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, hyper
     Ok(Response::new(Full::new(body)))
 }
 
-async fn serve(listener: TcpListener) -> Result<(), TestError> {
+/// Serves one version. The detection of hyper-util 0.1.23 rejects HTTP/2 if the first read has only a
+/// part of its preface.
+async fn serve(listener: TcpListener, is_http2: bool) -> Result<(), TestError> {
     loop {
         let (stream, _) = listener.accept().await?;
         tokio::spawn(async move {
-            let mut server = auto::Builder::new(TokioExecutor::new());
+            let server = auto::Builder::new(TokioExecutor::new());
+            let mut server = if is_http2 {
+                server.http2_only()
+            } else {
+                server.http1_only()
+            };
             server.http1().timer(TokioTimer::new());
             server.http2().timer(TokioTimer::new());
             let io = TokioIo::new(stream);
@@ -70,10 +77,12 @@ async fn call_http2(address: String) -> Result<(), TestError> {
 
 #[test]
 fn hyper_speaks_http1() {
+    let serve = |listener| serve(listener, false);
     on_tokio_and_simulated("hyper_speaks_http1", serve, call_http1);
 }
 
 #[test]
 fn hyper_speaks_http2() {
+    let serve = |listener| serve(listener, true);
     on_tokio_and_simulated("hyper_speaks_http2", serve, call_http2);
 }
