@@ -3,6 +3,7 @@
 
 pub(crate) const ASSERTIONS: &[&str] = &[
     "a checkpoint is cancelled",
+    "a holder is stopped for a lost lock",
     "a registry is drained",
     "a rejected row shares its batch",
     "steadfast.actor.call_is_shed",

@@ -8,6 +8,7 @@ use futures_util::future::{Either, select};
 use steadfast::__private::system::raft_of;
 use steadfast::runtime::{Identity as _, Incarnation, NodeId};
 use steadfast::store::{RaftStatus, RaftStore};
+use steadfast_sim::__private::host::heal_faults;
 use steadfast_sim::{SimRuntime, World};
 
 use super::mutex::Mutex;
@@ -91,6 +92,20 @@ impl<T: Clone + Send + 'static> Handles<T> {
             world.sleep(POLL_INTERVAL).await;
         }
     }
+}
+
+/// Ends all faults if the store has never bootstrapped, because that needs every voter, and not only
+/// the healed quorum. Returns `true` in that case.
+pub(crate) fn heal_for_bootstrap(world: &World) -> bool {
+    let stores = world.shared_state::<Handles<RaftStore<SimRuntime>>>();
+    let is_empty = |node: &NodeId| {
+        let status = stores.latest(*node).and_then(|store| store.status());
+        status.is_some_and(|status| status.cluster.is_none())
+    };
+    let core = world.core();
+    let node = core.first().and_then(|node| world.node(*node));
+    let node = node.filter(|_| lacks_voters(world) && core.iter().all(is_empty));
+    node.inspect(|node| heal_faults(node.runtime())).is_some()
 }
 
 /// Returns `true` if the healed quorum cannot elect a leader for its replicated store. A

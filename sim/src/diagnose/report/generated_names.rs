@@ -238,5 +238,6 @@ pub(super) const HIGHER_LAYERS: &[Names] = &[
         ("requests wait as long as they may", "a lock request does not time out early"),
         ("sessions last as long as they are asked for", "a session's deadline matches its TTL"),
         ("holders are let in", "a resource accepts the current holder's fencing token"),
+        ("no two unpaused holders are in a critical section", "no two unpaused holders are in a critical section"),
     ]]),
 ];
