@@ -283,7 +283,7 @@ pub enum Durability {
 ///   to the same receiver, which then leave under the rule of the call.
 /// - A lock or leadership lasts until the earlier sends are accepted. A `release` or `resign`
 ///   therefore releases all of them under that rule. A dropped guard waits for them instead, unless
-///   the handler goes on to make a call or to wait for a lock.
+///   the handler then makes a call or waits for a lock.
 /// - A reply also waits until the earlier sends are accepted or reported as lost.
 /// - A send leaves once its receiver has accepted the previous one. Those to different receivers can
 ///   overtake each other.

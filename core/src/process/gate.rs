@@ -85,8 +85,8 @@ struct State {
     lanes: Lanes<(Position, HeldSend)>,
     /// Has a further owner for each [`Output::Unlock`] that has not run.
     unlocks: Arc<()>,
-    /// The replies that have left the queue. Each follows the acceptance of the earlier sends, so that
-    /// its caller can rely on them.
+    /// The replies and unlocks that have left the queue. Each waits until the earlier sends are
+    /// accepted or reported as lost.
     trailing: VecDeque<(Position, Respond)>,
     /// The error of a write, after which no handler runs.
     failure: Option<Label>,

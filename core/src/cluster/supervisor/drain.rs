@@ -43,11 +43,8 @@ impl Requests<'_> {
             let delay = self.directory.retry_delay();
             self.directory.runtime().sleep(delay).await;
         }
-        let mark = self.store.get(&lost).await?;
-        if let Some(child) = mark.and_then(|mark| record::parse_child_key(&mark.value)) {
-            return Err(ChildError::HandoverFailed(child));
-        }
-        Ok(())
+        // A loss since the first drain fails every later one too.
+        self.check_no_loss(node, Revision(0)).await
     }
 
     /// Moves the children off a node that is about to be removed, or waits until its lease has
@@ -103,7 +100,6 @@ impl Requests<'_> {
     }
 
     /// Fails if a handover of the node has lost work after the revision `since`.
-    #[cfg(feature = "raft")]
     async fn check_no_loss(&self, node: NodeId, since: Revision) -> Result<(), ChildError> {
         let mark = self.store.get(record::lost_key(node)).await?;
         let mark = mark.filter(|mark| mark.mod_revision > since);

@@ -339,15 +339,13 @@ impl<'a> Requests<'a> {
                 }
                 Some(stored) => stored,
             };
-            if target.is_some_and(|(node, _)| {
-                is_flushing(&view, key, &stored.record, &before.record, node)
-            }) {
-                return None;
-            }
-            if let Some(target) = target
-                && let Err(error) = arrival(&view, key, &stored.record, target)?
-            {
-                return Some(Err(error));
+            if let Some((node, lease)) = target {
+                if is_flushing(&view, key, &stored.record, &before.record, node) {
+                    return None;
+                }
+                if let Err(error) = arrival(&view, key, &stored.record, (node, lease))? {
+                    return Some(Err(error));
+                }
             }
             let has_lost = has_lost_since(&stored.record, &before.record, &view.hosts);
             Some(result(has_lost))
