@@ -48,6 +48,21 @@ fn parts_of_the_tests_share_the_build_of_the_workspace() {
     }
 }
 
+/// Cargo fetches only the dependencies of the selected packages, and a new machine has no `protoc`.
+#[test]
+fn each_command_that_builds_etcd_fetches_protoc() {
+    for selection in [
+        "--locked",
+        "--locked --workspace --exclude steadfast",
+        "--locked -p steadfast -p steadfast-features",
+    ] {
+        let packages = packages(Path::new(ROOT), selection);
+        let has = |name: &str| packages.iter().any(|line| line.starts_with(name));
+        assert!(has("etcd-client "), "{selection}");
+        assert!(has("protoc-bin-vendored-"), "{selection}");
+    }
+}
+
 /// The Nightly workflow repeats this test with the newest versions of the dependencies.
 #[test]
 fn project_of_the_manual_shares_its_build_between_run_and_test() {
