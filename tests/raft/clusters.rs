@@ -1,6 +1,7 @@
 //! Nodes started on data directories of their own cluster, another cluster or an earlier
 //! release.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -13,8 +14,11 @@ use steadfast::event::{Event, FailureEvent};
 use steadfast::process::Node;
 use steadfast::runtime::tokio::{LocalNetwork, TokioRuntime};
 use steadfast::runtime::{Clock as _, NodeId};
-use steadfast::store::{Backup, ClusterId, Consistency, KeyRange, RaftOptions, RaftStore, Read};
+use steadfast::store::{
+    Backup, ClusterId, Consistency, Entry, KeyRange, RaftOptions, RaftStore, Read,
+};
 use tempfile::TempDir;
+use xxhash_rust::xxh3::Xxh3;
 
 use crate::fixture::{NODES, lock};
 
@@ -234,20 +238,59 @@ async fn data_of_the_first_release_is_complete_and_gets_a_stable_id() -> Result<
 
 #[tokio::test]
 async fn directory_and_backup_of_format_1_are_read_completely() -> Result<(), Failure> {
-    read_release("fa4f1cb", &[("a/", 5_200), ("b/", 40)]).await
+    read_release("fa4f1cb", &[("a/", 5_200), ("b/", 40)]).await?;
+    Ok(())
 }
 
 #[tokio::test]
 async fn directory_and_backup_of_format_2_are_read_completely() -> Result<(), Failure> {
-    read_release("6771922a", &[("k/", 450), ("big/", 12)]).await?;
-    read_release("b4793d89", &[("steadfast-actors/", 200)]).await?;
-    read_release("b29f9f03", &[("steadfast-actors/", 200)]).await?;
-    read_release("fe92937e", &[("steadfast-actors/", 200)]).await?;
-    read_release("38e21f36", &[("steadfast-actors/", 201)]).await
+    let entries = read_release("6771922a", &[("k/", 450), ("big/", 12)]).await?;
+    for entry in entries {
+        match entry.key.to_string().strip_prefix("k/") {
+            Some(number) => {
+                let expected = 3 * number.parse::<u64>()?;
+                assert_eq!(entry.value.to_string(), expected.to_string());
+            }
+            None => assert_eq!(entry.value.len(), 200_000, "{}", entry.key),
+        }
+    }
+    for (commit, states) in [
+        ("b4793d89", 200),
+        ("b29f9f03", 200),
+        ("fe92937e", 200),
+        ("38e21f36", 201),
+        ("698daaa1", 88),
+    ] {
+        read_release(commit, &[("steadfast-actors/", states)]).await?;
+    }
+    Ok(())
 }
 
-/// Opens the files of a release, and compares the number of keys under each prefix.
-async fn read_release(commit: &str, counts: &[(&str, usize)]) -> Result<(), Failure> {
+/// Describes the entries that have no lease, with one line for each first part of their keys.
+fn summarize(entries: &[Entry]) -> String {
+    let mut parts: BTreeMap<String, (usize, Xxh3)> = BTreeMap::new();
+    for entry in entries.iter().filter(|entry| entry.lease.is_none()) {
+        let key = entry.key.to_string();
+        let (first, _) = key.split_once('/').unwrap_or((&key, ""));
+        let (count, hash) = parts.entry(first.to_owned()).or_default();
+        *count += 1;
+        let revisions = [entry.create_revision.0, entry.mod_revision.0, entry.version];
+        let lens = [entry.key.len() as u64, entry.value.len() as u64];
+        for number in revisions.into_iter().chain(lens) {
+            hash.update(&number.to_le_bytes());
+        }
+        hash.update(&entry.key);
+        hash.update(&entry.value);
+    }
+    let lines = parts.iter().map(|(first, (count, hash))| {
+        format!("  {first}: {count} keys, hash {:016x}\n", hash.digest())
+    });
+    lines.collect()
+}
+
+/// Opens the directory and the backup of a release, and compares their contents with a snapshot.
+/// Returns the entries of both that have one of the prefixes, whose numbers it checks.
+async fn read_release(commit: &str, counts: &[(&str, usize)]) -> Result<Vec<Entry>, Failure> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("released/{commit}"));
     let backup = Backup::from_bytes(&fs::read(root.join("backup"))?)?;
     let member = released(root.join("n1"))?;
@@ -257,19 +300,30 @@ async fn read_release(commit: &str, counts: &[(&str, usize)]) -> Result<(), Fail
         .build()?;
     RaftStore::restore(&runtime, &RaftOptions::new(NODES), &backup).await?;
     runtime.close().await;
-    // The first start converts the files.
-    for directory in [&member, &member, &restored] {
+
+    let mut selected = Vec::new();
+    let mut read_all = async |directory: &TempDir| -> Result<String, Failure> {
         let started = Started::alone(directory.path(), &NODES)?;
         let store = started.raft.store().within(LIMIT);
+        let read = |prefix| Read::new(KeyRange::prefix(prefix)).consistency(Consistency::Local);
         for &(prefix, count) in counts {
-            let read = Read::new(KeyRange::prefix(prefix)).consistency(Consistency::Local);
-            assert_eq!(store.read(read).await?.count, count, "{prefix}");
+            let entries = store.read(read(prefix)).await?.entries;
+            assert_eq!(entries.len(), count, "{commit}: {prefix}");
+            selected.extend(entries);
         }
+        let summary = summarize(&store.read(read("")).await?.entries);
         let problem = started.raft.status().and_then(|status| status.problem);
         assert_eq!(problem, None);
         started.stop().await;
-    }
-    Ok(())
+        Ok(summary)
+    };
+    let of_directory = read_all(&member).await?;
+    // The first start has converted the files.
+    assert_eq!(read_all(&member).await?, of_directory, "{commit}");
+    let of_backup = read_all(&restored).await?;
+    let contents = format!("directory\n{of_directory}backup\n{of_backup}");
+    insta::assert_snapshot!(commit, contents);
+    Ok(selected)
 }
 
 #[tokio::test]

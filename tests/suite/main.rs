@@ -12,6 +12,7 @@ mod models;
 mod public_items;
 mod real_processes;
 mod registry_traces;
+mod released_runs;
 mod seeds;
 mod stable_traces;
 mod standard_error;

@@ -19,6 +19,7 @@ mod kept;
 mod list;
 mod no_verdict;
 mod real_processes;
+mod released;
 mod replay;
 mod run;
 mod selftest;

@@ -1,0 +1,87 @@
+//! The journals of each release, whose summary must agree with their lines.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use serde_json::{Value, json};
+
+use crate::harness::{Steadfast, is_packaged};
+
+/// The figures of a journal or of its summary.
+#[derive(Debug, Default, PartialEq)]
+struct Figures {
+    /// Counts by scenario or fault, and by their own name.
+    counts: BTreeMap<(String, &'static str), u64>,
+    /// The seed and the outcome of each failure.
+    failures: Vec<Value>,
+}
+
+impl Figures {
+    /// Adds a batch or a summary, whose list of failures has the given key.
+    fn add(&mut self, part: &Value, failures: &str) {
+        for scenario in part["scenarios"].as_array().unwrap() {
+            let fields = ["runs", "passed", "violated", "messages", "tasks", "records"];
+            self.count(scenario["name"].as_str().unwrap(), scenario, &fields);
+        }
+        for (name, fault) in part["faults"].as_object().unwrap() {
+            self.count(name, fault, &["planned", "fired", "effective", "healed"]);
+        }
+        let failures = part[failures].as_array().unwrap().iter();
+        let identity = |failure: &Value| json!([failure["seed"], failure["outcome"]]);
+        self.failures.extend(failures.map(identity));
+    }
+
+    fn count(&mut self, name: &str, object: &Value, fields: &[&'static str]) {
+        for field in fields {
+            let count = object[field].as_u64().unwrap();
+            *self.counts.entry((name.to_owned(), field)).or_default() += count;
+        }
+    }
+}
+
+/// Merges a journal in `tests/released` that has this many failures.
+fn assert_journal_is_whole(file: &str, failures: usize) {
+    let path = format!("{}/../tests/released/{file}", env!("CARGO_MANIFEST_DIR"));
+    let journal = fs::read_to_string(path).unwrap();
+    let mut stored = Figures::default();
+    for line in journal.lines() {
+        let line: Value = serde_json::from_str(line).unwrap();
+        if let Some(batch) = line.get("runs") {
+            stored.add(batch, "failed");
+        }
+    }
+    assert_eq!(stored.failures.len(), failures, "{file}");
+
+    let steadfast = Steadfast::with_file("old.journal", journal);
+    let code = if failures == 0 { 0 } else { 10 };
+    let summary = steadfast.exits(code, "merge old.journal --format json");
+    let mut merged = Figures::default();
+    merged.add(&summary.json(), "failures");
+    assert_eq!(merged, stored, "{file}");
+}
+
+#[test]
+fn journals_of_both_versions_keep_their_figures() {
+    if is_packaged() {
+        return;
+    }
+    for commit in ["fa4f1cb", "6771922a", "fe92937e", "38e21f36", "698daaa1"] {
+        assert_journal_is_whole(&format!("{commit}/sweep.journal"), 0);
+    }
+    assert_journal_is_whole("38e21f36/timed.journal", 0);
+}
+
+#[test]
+fn journals_of_test_files_keep_their_figures_and_failures() {
+    if is_packaged() {
+        return;
+    }
+    for (commit, failures) in [
+        ("b29f9f03", 2),
+        ("fe92937e", 2),
+        ("38e21f36", 2),
+        ("698daaa1", 3),
+    ] {
+        assert_journal_is_whole(&format!("{commit}/test-file/test.journal"), failures);
+    }
+}
