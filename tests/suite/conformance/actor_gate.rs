@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::{join, join_all, try_join_all};
 use serde::{Deserialize, Serialize, Serializer};
 use steadfast::actor::{
     Actor, ActorContext, ActorError, ActorRef, ActorResult, ActorType, ClusterActor, ReadOutcome,
@@ -44,6 +44,8 @@ enum Step {
     Label(usize),
     /// Sends the count to the meter [`WITNESS`].
     Send,
+    /// Sends that meter a `Label`.
+    SendLabel(usize),
     /// Calls that meter with the count.
     Call,
     /// Writes the count to the store.
@@ -88,6 +90,7 @@ impl Actor for Meter {
                 Step::Add => self.count += 1,
                 Step::Label(len) => self.label = "x".repeat(len),
                 Step::Send => witness.send(vec![Step::Witness(self.count)]).await?,
+                Step::SendLabel(len) => witness.send(vec![Step::Label(len)]).await?,
                 Step::Call => drop(witness.call(vec![Step::Witness(self.count)]).await?),
                 Step::Put => drop(system.store()?.put("count", self.count.to_string()).await?),
                 Step::Witness(count) => shared::<SharedLog<u64>>().write(count),
@@ -227,6 +230,90 @@ fn failed_write_releases_no_output_and_fails_every_caller() {
         assert_eq!(system.store()?.get("count").await?, None);
         assert!(is_reported(&world, "has not sent 2 messages"));
         assert_eq!(meter.call(vec![]).await?, 0);
+        Ok(())
+    });
+}
+
+fn with_small_quota(name: &'static str) -> Test {
+    one_run(name, 120).system(|builder| {
+        let builder = builder.configure(|config| config.quota_bytes = Some(1 << 20));
+        builder.actors::<Meter>()
+    })
+}
+
+/// Leaves too little of the quota for a long label, even after its compression.
+async fn fill_store(system: &System) -> Result<(), TestError> {
+    let store = system.store()?;
+    for len in [64 << 10, 4 << 10, 256, 0] {
+        for number in 0.. {
+            assert!(number < 100, "the store has not become full");
+            let filler = store.put(format!("filler/{len}/{number}"), vec![0; len]);
+            if filler.await.is_err() {
+                break;
+            }
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn sends_whose_changes_a_failed_write_loses_are_counted() {
+    with_small_quota("gate_lost_sends").run_first(async |world, system| {
+        let meter = system.actor::<Meter>("a")?;
+        meter.send(vec![Step::Add]).await?;
+        meter.call(vec![]).await?;
+        fill_store(&system).await?;
+        // The other two wait behind the first, and are then handled before any write ends.
+        let first = vec![Step::Sleep(TENTH), Step::Label(32 << 10)];
+        for steps in [first, vec![Step::Add], vec![Step::Add]] {
+            meter.send(steps).await?;
+        }
+        world.sleep(SECOND).await;
+        assert_eq!(meter.call(vec![]).await?, 1);
+        assert!(is_reported(&world, "may have lost the changes of 3 sends"));
+        Ok(())
+    });
+}
+
+#[test]
+fn actor_that_a_stop_activates_stores_its_change_in_the_reserve() {
+    let test = with_small_quota("gate_full_stop").nodes(1);
+    test.run_first(async |_, system| {
+        let meter = system.actor::<Meter>("a")?;
+        meter.call(vec![Step::Add]).await?;
+        fill_store(&system).await?;
+        meter
+            .send(vec![Step::Sleep(TENTH), Step::SendLabel(32 << 10)])
+            .await?;
+        Ok(system.stop().await?)
+    });
+}
+
+#[test]
+fn write_that_fails_during_a_handover_shows_in_no_reply() {
+    with_small_quota("gate_full_store").run_first(async |world, system| {
+        let meter = system.actor::<Meter>("a")?;
+        meter.call(vec![Step::Add]).await?;
+        fill_store(&system).await?;
+        let (cluster, tick) = (system.cluster()?, SECOND / 1_000);
+        // The request must reach the actor while the write that the store rejects is in flight.
+        for delay in 0..40 {
+            let restart = cluster.restart_child(Meter::NAME, "a", SECOND * 10);
+            let change = async {
+                world.sleep(tick / 2 * delay).await;
+                let change = meter.call(vec![Step::Add, Step::Label(32 << 10)]);
+                let reads = (0..20).map(|_| meter.call(vec![Step::Sleep(tick)]));
+                join(change, join_all(reads)).await
+            };
+            let (_, (changed, reads)) = join(restart, change).await;
+            // The reserve may have had room for it.
+            let count = meter.call(vec![Step::Read]).await?;
+            for shown in reads.into_iter().chain([changed]).flatten() {
+                assert_eq!(shown, count, "after a delay of {delay}");
+            }
+            world.sleep(SECOND).await;
+        }
+        assert!(is_reported(&world, "quota"));
         Ok(())
     });
 }

@@ -1,6 +1,7 @@
 //! The sends that wait in the output gate: their pace, their order with the release of a lock, and
 //! the report of their loss.
 
+use std::future::pending;
 use std::time::Duration;
 
 use futures_util::future::{join, try_join_all};
@@ -38,6 +39,12 @@ enum Job {
     Ignore(String),
     /// Increments the count of [`SINK`] twice, each time under a lock.
     Increment(Ending),
+    /// Sends this number of `Echo` jobs to [`SINK`].
+    FanOut(u64),
+    /// Sends an `Add` to [`SOURCE`].
+    Echo,
+    /// Sends [`SINK`] a count inside `while_held`, and another one after its session has ended there.
+    LoseLock,
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -46,6 +53,7 @@ enum Ending {
     Drop,
 }
 
+const SOURCE: &str = "source";
 const SINK: &str = "sink";
 
 impl Actor for Relay {
@@ -83,6 +91,26 @@ impl Actor for Relay {
             Job::SendTooMuch => {
                 context.sleep(SECOND).await;
                 sink.send(Job::Ignore("x".repeat(2 << 20))).await?;
+            }
+            Job::FanOut(count) => {
+                for _ in 0..count {
+                    sink.send(Job::Echo).await?;
+                }
+            }
+            Job::Echo => {
+                let source = system.actor::<Self>(SOURCE)?;
+                source.send(Job::Add(Duration::ZERO)).await?;
+            }
+            Job::LoseLock => {
+                let session = system.session().await?;
+                let guard = Mutex::new(&session, "count").lock(LIMIT).await?;
+                let work = guard.while_held(async {
+                    sink.send(Job::Set(100)).await?;
+                    system.store()?.revoke(session.id()).await?;
+                    pending::<ActorResult>().await
+                });
+                assert!(work.await.is_err());
+                sink.send(Job::Add(Duration::ZERO)).await?;
             }
             Job::Increment(ending) => {
                 let mutex = Mutex::new(&system.session().await?, "count");
@@ -135,6 +163,29 @@ fn slow_receiver_gets_every_send() {
         relay.call(Job::Flood(1_524)).await?;
         assert_eq!(system.actor::<Relay>(SINK)?.call(Job::Read).await?, 1_524);
         assert!(!is_reported(&world, "may have lost"));
+        Ok(())
+    });
+}
+
+#[test]
+fn results_of_more_jobs_than_both_mailboxes_hold_all_arrive() {
+    let test = relays("fan_out").nodes(1);
+    test.run_first(async |world, system| {
+        let source = system.actor::<Relay>(SOURCE)?;
+        source.call(Job::FanOut(5_000)).await?;
+        system.actor::<Relay>(SINK)?.call(Job::Read).await?;
+        assert_eq!(source.call(Job::Read).await?, 5_000);
+        assert!(!is_reported(&world, "may have lost"));
+        Ok(())
+    });
+}
+
+#[test]
+fn send_inside_while_held_is_dropped_and_reported_if_the_lock_is_lost() {
+    relays("lost_lock").run_first(async |world, system| {
+        system.actor::<Relay>(SOURCE)?.call(Job::LoseLock).await?;
+        assert_eq!(system.actor::<Relay>(SINK)?.call(Job::Read).await?, 1);
+        assert!(is_reported(&world, "leadership that was then lost"));
         Ok(())
     });
 }

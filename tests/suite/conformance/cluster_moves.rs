@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use steadfast::cluster::{
     Child, ChildError, ChildLocation, ChildType, Cluster, Message, Rejection, RemoteError,
@@ -16,6 +17,7 @@ use steadfast::{Context, System, SystemBuilder, SystemConfig};
 use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Start, Target, Trigger};
 use steadfast_sim::{SimRuntime, Test, TestError, World, test};
 
+use super::actors::{Account, READ};
 use super::harness::{SECOND, SharedLog, assert_contains, assert_matches, has_incident};
 
 pub(super) const LIMIT: Duration = Duration::from_secs(10);
@@ -511,6 +513,41 @@ fn removed_node_stops_quickly_and_hands_over_its_children() {
 #[test]
 fn removed_node_that_keeps_running_hands_over_its_children() {
     remove_and_stop(true);
+}
+
+#[test]
+fn removed_node_does_not_wait_for_the_activation_of_an_actor() {
+    let test = short("removed_caller", 20).nodes(4);
+    let test = test.system(SystemBuilder::actors::<Account>);
+    test.run_systems(async |world, all| {
+        all[0].remove_node(4).await?;
+        let inactive = all[3].actor::<Account>("inactive")?;
+        let result = world.within(SECOND * 5, inactive.call(READ)).await;
+        let refusal = Err(RemoteError::NotDelivered(Rejection::Removed));
+        assert_eq!(result, Some(refusal));
+        Ok(())
+    });
+}
+
+#[test]
+fn calls_that_wait_for_a_restarted_node_do_not_report_a_full_mailbox() {
+    let test = short("restarted_host", 20).system(on_first_node);
+    let test = test.fault_on_note(CRASH, Target::Node(NodeId(1)), TENTH);
+    test.run_systems(async |world, all| {
+        let cluster = all[1].cluster()?;
+        open::<usize>(cluster, 1).await?;
+        world.note("fault");
+        // The record names the node until the lease of its previous incarnation expires.
+        world.sleep(SECOND * 5).await;
+        let account = cluster.address(ACCOUNTS, "0");
+        let call = |number| account.call(SECOND + TENTH / 100 * number, |r| Request::Add(1, r));
+        for result in join_all((0..200).rev().map(call)).await {
+            let is_full = result == Err(RemoteError::NotDelivered(Rejection::Full));
+            assert!(result.is_err() && !is_full, "{result:?}");
+        }
+        assert!(!has_incident(&all[1], "unaccepted messages").await);
+        Ok(())
+    });
 }
 
 #[test]

@@ -1,12 +1,13 @@
-//! Two releases whose types differ only in the order of their fields or variants, in the default
-//! encoding.
+//! Two releases whose types differ only in the order of their fields or variants.
 
 use std::marker::PhantomData;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use steadfast::actor::ReplyTo;
-use steadfast::cluster::{Child, ChildType, Message, ReceiverError, Rejection, RemoteError, Task};
+use steadfast::cluster::{
+    Child, ChildType, Encoding, Message, ReceiverError, Rejection, RemoteError, Task,
+};
 use steadfast::prelude::*;
 use steadfast::process::Reply;
 
@@ -32,6 +33,10 @@ types! {
     enum Side { #[default] Buy, Sell }
     enum SwappedSide { Sell, #[default] Buy }
     struct Nested<T> { id: u8, parts: [Box<T>; 2] }
+    struct AccountId(u64);
+    struct Cents(u64);
+    struct Pennies(u64);
+    struct Pay<A, B>(A, B);
 }
 
 #[derive(Serialize, Deserialize)]
@@ -144,6 +149,74 @@ fn messages_and_replies_with_reordered_fields_are_refused() {
 #[test]
 fn messages_and_replies_with_reordered_variants_are_refused() {
     assert_requests_refused::<SwappedSide, Side>("variants");
+}
+
+/// Exchanges values with a release whose type is `T`, in the encoding with names if `IS_NAMED`.
+#[derive(Default, Serialize, Deserialize)]
+struct Till<T, const IS_NAMED: bool>(PhantomData<T>);
+
+impl<T: Sample, const IS_NAMED: bool> Actor for Till<T, IS_NAMED> {
+    type Message = Option<T>;
+    type Reply = T;
+
+    async fn handle(&mut self, value: Option<T>, _: &mut ActorContext<Self>) -> ActorResult<T> {
+        Ok(value.unwrap_or_default())
+    }
+}
+
+impl<T: Sample, const IS_NAMED: bool> ClusterActor for Till<T, IS_NAMED> {
+    const NAME: &str = "till";
+    const ENCODING: Encoding = match IS_NAMED {
+        true => Encoding::Named,
+        false => Encoding::Positional,
+    };
+}
+
+/// Sends a value from a node with the release `A` to nodes with `B`, and requests one from them.
+fn exchange<A: Sample, B: Sample, const IS_NAMED: bool>(name: &'static str, is_accepted: bool) {
+    let test = one_run(name, 60).system(|builder| match this_node() {
+        1 => builder.store().messaging(),
+        _ => builder.actors::<Till<B, IS_NAMED>>(),
+    });
+    test.run(move |world| async move {
+        let system = systems(&world).await.remove(0);
+        let till = system.actor::<Till<A, IS_NAMED>>("till")?;
+        let sent = till.call(Some(A::default())).await;
+        let requested = till.call(None).await;
+        if is_accepted {
+            return Ok(sent.and(requested).map(drop)?);
+        }
+        let (sent, requested) = (sent.unwrap_err(), requested.unwrap_err());
+        assert_matches!(&sent, RemoteError::NotDelivered(Rejection::Undecodable(_)));
+        assert_matches!(
+            &requested,
+            RemoteError::Failed(ReceiverError::InvalidResult(_))
+        );
+        assert_contains(sent, "unnamed fields");
+        assert_contains(requested, "unnamed fields");
+        Ok(())
+    });
+}
+
+#[test]
+fn swapped_newtypes_are_refused_by_position() {
+    exchange::<Pay<AccountId, Cents>, Pay<Cents, AccountId>, false>("swapped", false);
+}
+
+#[test]
+fn swapped_newtypes_are_refused_with_names() {
+    exchange::<Pay<AccountId, Cents>, Pay<Cents, AccountId>, true>("swapped_named", false);
+}
+
+#[test]
+fn newtype_that_is_swapped_with_a_number_is_refused() {
+    exchange::<Nested<(u64, Cents)>, Nested<(Cents, u64)>, false>("number", false);
+}
+
+#[test]
+fn renamed_newtype_is_accepted_in_both_encodings() {
+    exchange::<Pay<AccountId, Cents>, Pay<AccountId, Pennies>, false>("renamed", true);
+    exchange::<Pay<AccountId, Cents>, Pay<AccountId, Pennies>, true>("renamed_named", true);
 }
 
 #[test]

@@ -14,6 +14,7 @@
 mod actor_budgets;
 mod actor_databases;
 mod actor_gate;
+mod actor_helpers;
 mod actor_load;
 mod actor_reminders;
 mod actor_replies;

@@ -9,7 +9,7 @@ use steadfast::registry::{
     Cause, Handle, Metadata, Query, RegisterAllError, Registration, RegistryChange, RegistryError,
     Removal,
 };
-use steadfast::runtime::NodeId;
+use steadfast::runtime::{Incarnation, NodeId};
 use steadfast_sim::Test;
 use steadfast_sim::fault::{Episode, Fault, Target};
 
@@ -17,7 +17,8 @@ use super::systems::{
     GROUPS, SCOPE, assert_held, changes, cluster, consistent, idle, register, registries,
     replicated,
 };
-use crate::conformance::harness::{SECOND, assert_matches};
+use crate::conformance::cluster_moves::CRASH;
+use crate::conformance::harness::{SECOND, assert_matches, has_incident};
 
 /// Delays the messages between two groups of nodes, in one direction.
 fn held(from: &[u32], to: &[u32], time: Range<Duration>) -> Test {
@@ -369,6 +370,29 @@ fn holder_whose_clock_is_9_percent_slow_loses_its_name_and_lock_before_a_success
             lock.is_held()
         };
         assert_eq!(join(name_overlaps, lock_overlaps).await, (false, false));
+        Ok(())
+    });
+}
+
+#[test]
+fn node_starts_although_it_loses_the_store_for_longer_than_five_seconds() {
+    // Each seed isolates the node at another step of its start.
+    let faults = |seed: u64| {
+        let restart = SECOND * 3;
+        let from = restart + SECOND / 100 * seed as u32;
+        let node = || Target::Node(NodeId(3));
+        vec![
+            Episode::during(CRASH, node(), SECOND * 2..restart),
+            Episode::during(Fault::Hold, node(), from..from + SECOND * 8),
+        ]
+    };
+    let test = cluster(3).system(consistent).faults(faults);
+    let test = test.seeds(0..30).duration(SECOND * 20);
+    test.run(async |world| {
+        world.sleep_until(SECOND * 15).await;
+        let system = world.system(NodeId(3)).await;
+        assert_eq!(world.incarnation(NodeId(3)), Some(Incarnation(2)));
+        assert!(!has_incident(&system, "not acknowledged").await);
         Ok(())
     });
 }
