@@ -67,7 +67,7 @@ pub fn messaging(mut bytes: &[u8]) {
 
 /// Decodes the body of a message in each format.
 pub fn message<T: Serialize + DeserializeOwned>(bytes: &[u8]) {
-    for format in [Format::Bare, Format::Positional, Format::Named] {
+    for format in [Format::Bare, Format::of(bytes, true)] {
         drop(black_box(cluster::wire::decode::<T>(bytes, format)));
     }
 }

@@ -36,16 +36,19 @@ pub(super) const TOO_DEEP: &str = "it is nested too deeply for the stack of this
 /// node whose type gives the bytes another meaning refuses them. The sender decodes a copy of each
 /// value to compute the digest, so a type's own conversions do not affect the check.
 ///
+/// In either encoding, a message, its reply and a task also carry the order of the types in each
+/// tuple. A node that has `Pay(Cents, AccountId)` therefore refuses `Pay(AccountId(7), Cents(500))`.
+/// Renaming a type remains compatible.
+///
 /// The value of a plain `Reply<T>` carries its names instead. The caller refuses it if one of them has
 /// another position in `T`.
 ///
 /// These changes are not detected:
 ///
-/// - Swapped elements of a tuple that have the same type, or any types in a plain `Reply<T>`.
-/// - A newtype that is replaced by, or swapped with, another one around the same type, because the
-///   digest has no names of types. `Pay(AccountId(7), Cents(500))` arrives at a node that has
-///   `Pay(Cents, AccountId)` as `Pay(Cents(7), AccountId(500))`, in either encoding. Give such
-///   fields names, or increase [`Message::VERSION`] with the change.
+/// - Swapped unnamed fields of the same type. The parameters of a generic type are not compared.
+/// - Swapped newtypes around the same type, in a stored send, a reminder, a state or a plain
+///   `Reply<T>`, or if one of them is also renamed, `None` or an empty collection. Give such fields
+///   names, or increase [`Message::VERSION`] with the change.
 /// - In a plain `Reply<T>`, a field or variant whose name the caller does not have.
 /// - Any change, if a release of Steadfast before 0.2.0 has encoded the value or made the call.
 /// - Any change of the initial state of a child, if the node that has started it lacks its type.

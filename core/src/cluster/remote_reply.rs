@@ -45,7 +45,7 @@ pub(crate) fn decoding<T>(format: Format, decode: impl FnOnce() -> T) -> (T, Vec
 
 /// Removes the replies that serde has decoded for `untagged` variants that then did not fit.
 fn remove_dropped(format: Format, replies: &mut Vec<EncodedReply>) {
-    if format == Format::Named {
+    if format.is_named() {
         let mut task = Context::from_waker(Waker::noop());
         replies.retain_mut(|reply| reply.as_mut().poll(&mut task).is_pending());
     }

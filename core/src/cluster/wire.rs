@@ -1,13 +1,13 @@
 //! The bodies of messages and replies in each [`Format`], and the errors of their types.
 //!
 //! Except in [`Format::Bare`], a body starts with a header: a [`Form`] and a [`Body`] in postcard.
-//! Every release since 0.1.5 reads that, and checks the digest in it. A reply has the format of its
-//! request.
+//! Release 0.1.7 reads that, and checks the digest in it. Between later releases, a [`Preamble`]
+//! precedes the header. A reply has the format of its request.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::encoding::{self, Body, Draft, Encoded, Form, Readers, is_as_by_position};
+use super::encoding::{self, Body, Draft, Encoded, Form, Order, Readers, Shape, is_as_by_position};
 use super::error::{ReceiverError, Rejection};
 use super::message::{self, Encoding, LEN_MAX, Message, catch_errors};
 use super::postcard_errors::{NOT_SELF_DESCRIBING, REFUSED, UNKNOWN_LENGTH};
@@ -16,44 +16,95 @@ use crate::label::Label;
 
 const NAMED: &str = "`const ENCODING: Encoding = Encoding::Named`";
 
+/// The first byte of a preamble. A header starts with 0 or 1.
+const PREAMBLE_MARK: u8 = 2;
+
+const REORDERED: &str = "the sender has its unnamed fields in another order";
+
+/// Whether a body starts with [`PREAMBLE_MARK`], a byte with a count, and that many [`Order`]s.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Preamble {
+    /// For release 0.1.7, which cannot read it.
+    Absent,
+    Present,
+}
+
 /// The way in which a request and its reply are encoded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Format {
-    /// Unchecked postcard. Releases before 0.2.0 send a positional type in this way, and those before
-    /// 0.1.5 read nothing else.
+    /// Unchecked postcard. Release 0.1.7 sends a positional type in this way.
     #[default]
     Bare,
     /// [`Encoding::Positional`]: postcard, with the digest of the value's shape.
-    Positional,
+    Positional(Preamble),
     /// [`Encoding::Named`].
-    Named,
+    Named(Preamble),
 }
 
 impl Format {
+    pub(crate) const fn new(encoding: Encoding, preamble: Preamble) -> Self {
+        match encoding {
+            Encoding::Positional => Self::Positional(preamble),
+            Encoding::Named => Self::Named(preamble),
+        }
+    }
+
     /// Returns the format of a request's body.
     pub(crate) fn of(body: &[u8], has_header: bool) -> Self {
         if !has_header {
             return Self::Bare;
         }
+        let (preamble, rest) = match split_preamble(body) {
+            Some((_, rest)) => (Preamble::Present, rest),
+            None => (Preamble::Absent, body),
+        };
         // A named type that falls back to positions has the other form.
-        match postcard::from_bytes::<(Form, Body)>(body) {
-            Ok((Form::Compact, Body::Positional(_))) => Self::Positional,
-            Ok(_) | Err(_) => Self::Named,
+        match postcard::from_bytes::<(Form, Body)>(rest) {
+            Ok((Form::Compact, Body::Positional(_))) => Self::Positional(preamble),
+            Ok(_) | Err(_) => Self::Named(preamble),
         }
     }
 
     pub(crate) const fn has_header(self) -> bool {
         !matches!(self, Self::Bare)
     }
+
+    pub(crate) const fn has_preamble(self) -> bool {
+        matches!(
+            self,
+            Self::Positional(Preamble::Present) | Self::Named(Preamble::Present)
+        )
+    }
+
+    pub(crate) const fn is_named(self) -> bool {
+        matches!(self, Self::Named(_))
+    }
 }
 
-impl From<Encoding> for Format {
-    fn from(encoding: Encoding) -> Self {
-        match encoding {
-            Encoding::Positional => Self::Positional,
-            Encoding::Named => Self::Named,
-        }
+/// Returns the preamble of a value, which lists no tuple if its shape is unknown.
+fn preamble(shape: Option<&Shape>) -> Vec<u8> {
+    let orders = shape.iter().flat_map(|shape| &shape.orders);
+    let mut preamble = vec![PREAMBLE_MARK, 0];
+    // Only a message with very many kinds of tuples has more, and the others stay unchecked.
+    for (count, order) in (1..=u8::MAX).zip(orders) {
+        preamble[1] = count;
+        preamble.extend(order.to_bytes());
     }
+    preamble
+}
+
+/// Returns the encoded orders and the rest of a body, if it has a preamble.
+fn split_preamble(body: &[u8]) -> Option<(&[[u8; Order::LEN]], &[u8])> {
+    let [PREAMBLE_MARK, count, rest @ ..] = body else {
+        return None;
+    };
+    let (orders, rest) = rest.split_at_checked(usize::from(*count) * Order::LEN)?;
+    Some((orders.as_chunks().0, rest))
+}
+
+/// Returns the shape of a value that may contain reply channels.
+fn shape_of(value: &impl Serialize) -> Option<Shape> {
+    remote_reply::encoding(|| Shape::of(value)).0.ok()
 }
 
 /// The encoded result of a request.
@@ -101,8 +152,8 @@ fn encode_for<M: Message, T: Serialize + DeserializeOwned>(
 ) -> Result<Vec<u8>, Rejection> {
     // The constant spares other types the code for names. A caller whose release has only switched
     // the encoding has the same type, and so accepts positions.
-    if const { M::ENCODING.is_named() } && format == Format::Named {
-        encode_named(value, replies)
+    if const { M::ENCODING.is_named() } && format.is_named() {
+        encode_named_in(value, replies, format)
     } else {
         encode_positional(value, replies, format)
     }
@@ -114,8 +165,8 @@ pub(crate) fn encode_typed_reply<T: Serialize + DeserializeOwned>(
     format: Format,
 ) -> Result<Vec<u8>, Rejection> {
     let encoded = match format {
-        Format::Bare | Format::Positional => encode_positional(reply, 0, format),
-        Format::Named => encode_named(reply, 0),
+        Format::Bare | Format::Positional(_) => encode_positional(reply, 0, format),
+        Format::Named(_) => encode_named_in(reply, 0, format),
     };
     encoded.map_err(|cause| explain(cause, std::any::type_name::<T>(), format))
 }
@@ -127,8 +178,8 @@ pub(crate) fn encode_any_reply<T: Serialize>(
     format: Format,
 ) -> Result<Payload, Rejection> {
     let encoded = match format {
-        Format::Bare | Format::Positional => encode_with_parts(reply, format),
-        Format::Named => draft(reply, 0)
+        Format::Bare | Format::Positional(_) => encode_with_parts(reply, format),
+        Format::Named(_) => draft(reply, 0)
             .and_then(|draft| join(draft.encode_unchecked(reply, LEN_MAX)))
             .map(Payload::from),
     };
@@ -144,7 +195,12 @@ fn encode_positional<T: Serialize + DeserializeOwned>(
     if !format.has_header() {
         return Ok(bytes);
     }
-    with_positional_header(encoding::digest(value, &bytes), bytes)
+    let shape = encoding::received_shape(value, &bytes);
+    let body = with_positional_header(shape.as_ref().map(|shape| shape.digest), bytes)?;
+    if !format.has_preamble() {
+        return Ok(body);
+    }
+    Ok([preamble(shape.as_ref()), body].concat())
 }
 
 fn with_positional_header(digest: Option<u64>, bytes: Vec<u8>) -> Result<Vec<u8>, Rejection> {
@@ -173,6 +229,19 @@ fn encode_list<T: Serialize>(list: &[T]) -> Result<Vec<u8>, Rejection> {
     }
 }
 
+fn encode_named_in<T: Serialize + DeserializeOwned>(
+    value: &T,
+    replies: usize,
+    format: Format,
+) -> Result<Vec<u8>, Rejection> {
+    let body = encode_named(value, replies)?;
+    if !format.has_preamble() {
+        return Ok(body);
+    }
+    Ok([preamble(shape_of(value).as_ref()), body].concat())
+}
+
+/// Encodes a value with names, and without a preamble.
 pub(crate) fn encode_named<T: Serialize + DeserializeOwned>(
     value: &T,
     replies: usize,
@@ -206,7 +275,7 @@ fn explain(cause: Rejection, type_name: &str, format: Format) -> Rejection {
     let Rejection::Unencodable(problem) = cause else {
         return cause;
     };
-    let is_positional = format != Format::Named;
+    let is_positional = !format.is_named();
     Rejection::Unencodable(if is_positional && &*problem == UNKNOWN_LENGTH {
         format!("`{type_name}`: {problem}; `flatten` needs {NAMED}").into()
     } else if is_positional && &*problem == REFUSED {
@@ -226,17 +295,30 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned>(
     if !format.has_header() {
         return message::decode(body);
     }
+    let (orders, body) = split_preamble(body).unwrap_or((&[], body));
     let encoded = split(body)?;
     let value: T = encoded.decode()?;
-    if encoded.fits(&value) {
-        Ok(value)
-    } else if encoded.form == Form::Compact {
-        Err("the sender's fields or variants have another order, name or type".into())
-    } else {
-        let problem = "it was sent by position, because it has a value such as `Some(None)` or is \
-                       very large, and the sender has another type";
-        Err(problem.into())
+    if encoded.digest().is_none() && orders.is_empty() {
+        return Ok(value);
     }
+    let shape = shape_of(&value);
+    let own_digest = shape.as_ref().map(|shape| shape.digest);
+    if encoded
+        .digest()
+        .is_some_and(|digest| Some(digest) != own_digest)
+    {
+        return Err(Label::from(match encoded.form {
+            Form::Compact => "the sender's fields or variants have another order, name or type",
+            Form::Readable => {
+                "it was sent by position, because it has a value such as `Some(None)` or is very \
+                 large, and the sender has another type"
+            }
+        }));
+    }
+    if shape.is_some_and(|shape| encoding::is_reordered(orders, &shape.orders)) {
+        return Err(REORDERED.into());
+    }
+    Ok(value)
 }
 
 /// Like [`decode`], for the result of an actor or task.
@@ -290,20 +372,26 @@ pub(super) fn undecodable_reply<M: Message>(problem: &str, format: Format) -> La
 fn remedy(problem: &str, format: Format) -> String {
     let needs_names = problem == NOT_SELF_DESCRIBING;
     match format {
-        Format::Bare | Format::Positional if needs_names => {
+        _ if problem == REORDERED => {
+            "finish or roll back the upgrade; only fields with names can change their order"
+                .to_owned()
+        }
+        Format::Bare | Format::Positional(_) if needs_names => {
             format!("`serde_json::Value`, `tag` and `untagged` need {NAMED}")
         }
-        Format::Bare | Format::Positional => format!(
+        Format::Bare | Format::Positional(_) => format!(
             "if the two nodes have different releases, finish or roll back the upgrade; a type that \
              changes or uses `skip_serializing_if` needs {NAMED}, as does one that skips a field in \
              one direction, or a variant before others"
         ),
-        Format::Named if needs_names => {
+        Format::Named(_) if needs_names => {
             "`Some(Value::Null)` cannot be sent: use a plain `Value`".to_owned()
         }
-        Format::Named => "give a new field a name and `#[serde(default)]`, and send a new variant \
+        Format::Named(_) => {
+            "give a new field a name and `#[serde(default)]`, and send a new variant \
                             only once every node has it"
-            .to_owned(),
+                .to_owned()
+        }
     }
 }
 
@@ -331,18 +419,39 @@ mod tests {
         const NAME: &str = "command";
     }
 
+    const POSITIONAL: Format = Format::Positional(Preamble::Absent);
+    const WITH_NAMES: Format = Format::Named(Preamble::Absent);
     const MOVE: Command = Command::Move { from: 1, to: 2 };
 
     #[test]
     fn positional_body_has_the_header_that_named_types_of_earlier_releases_use() {
-        let body = encode_message(&MOVE, 0, Format::Positional).unwrap();
+        let body = encode_message(&MOVE, 0, POSITIONAL).unwrap();
         let digest = encoding::Shape::of(&MOVE).unwrap().digest;
         let expected = postcard::serialize_with_flavor(&digest, vec![1, 2, 1]).unwrap();
         assert_eq!(body, [expected, vec![1, 1, 2]].concat());
-        assert_eq!(Format::of(&body, true), Format::Positional);
-        assert_eq!(decode(&body, Format::Named), Ok(MOVE));
+        assert_eq!(Format::of(&body, true), POSITIONAL);
+        assert_eq!(decode(&body, WITH_NAMES), Ok(MOVE));
         let fallback = encode_named(&Some(None::<u8>), 0).unwrap();
-        assert_eq!(Format::of(&fallback, true), Format::Named);
+        assert_eq!(Format::of(&fallback, true), WITH_NAMES);
+    }
+
+    #[test]
+    fn preamble_precedes_the_body_that_the_previous_release_reads() {
+        for encoding in [Encoding::Positional, Encoding::Named] {
+            let value = (MOVE, 7u8);
+            let [plain, checked] = [Preamble::Absent, Preamble::Present].map(|preamble| {
+                let format = Format::new(encoding, preamble);
+                let body = encode_typed_reply(&value, format).unwrap();
+                assert_eq!(Format::of(&body, true), format);
+                assert_eq!(decode(&body, format).as_ref(), Ok(&value));
+                body
+            });
+            assert_eq!(checked[..2], [PREAMBLE_MARK, 1]);
+            assert_eq!(checked[2 + Order::LEN..], plain);
+            crate::testing::read_damaged(&[checked], |body| {
+                drop(decode::<(Command, u8)>(body, Format::of(body, true)));
+            });
+        }
     }
 
     #[test]
@@ -368,7 +477,7 @@ mod tests {
             }
         }
 
-        let body = encode_typed_reply(&Distinct(vec![1, 1]), Format::Positional).unwrap();
-        assert_eq!(decode(&body, Format::Positional), Ok(Distinct(vec![1])));
+        let body = encode_typed_reply(&Distinct(vec![1, 1]), POSITIONAL).unwrap();
+        assert_eq!(decode(&body, POSITIONAL), Ok(Distinct(vec![1])));
     }
 }

@@ -88,7 +88,11 @@ pub(super) fn decode<A: ClusterActor>(value: &[u8]) -> Result<(A, Layout), Label
 }
 
 pub(super) fn message_of<A: ClusterActor>(reminder: &Reminder) -> Result<A::Message, Label> {
-    wire::decode(&reminder.message, wire::Format::Named).map_err(|problem| {
+    wire::decode(
+        &reminder.message,
+        wire::Format::Named(wire::Preamble::Absent),
+    )
+    .map_err(|problem| {
         let (name, expected) = (truncated(&reminder.name), type_name::<A::Message>());
         format!("its reminder {name:?} is not a {expected}: {problem}").into()
     })

@@ -14,7 +14,7 @@ use super::fields::{self, Comparison};
 use super::shape::Shape;
 use crate::cluster::message::{self, catch_errors};
 use crate::cluster::remote_reply;
-use crate::cluster::wire::Format;
+use crate::cluster::wire::{Format, Preamble};
 use crate::label::Label;
 
 /// The maximum length of a body before it is compressed.
@@ -122,9 +122,17 @@ impl<'a> Encoded<&'a [u8]> {
         }
     }
 
+    /// Returns the digest of the writer's [`Shape`], if the reader must check it.
+    pub(crate) const fn digest(&self) -> Option<u64> {
+        match self.body {
+            Body::Positional(digest) => digest,
+            Body::Named | Body::Deflate | Body::Lz4(_) => None,
+        }
+    }
+
     /// Returns `false` if another type than that of the decoded value has written it by position.
     pub(crate) fn fits(&self, decoded: &impl Serialize) -> bool {
-        let Body::Positional(Some(digest)) = self.body else {
+        let Some(digest) = self.digest() else {
             return true;
         };
         let (shape, _) = remote_reply::encoding(|| Shape::of(decoded));
@@ -212,7 +220,7 @@ pub(crate) fn from_named<T: DeserializeOwned>(bytes: &[u8], form: Form) -> Resul
 
 /// Runs `decode` for a value that is never delivered, so that its `Reply` leads nowhere.
 pub(super) fn for_comparison<T>(decode: impl FnOnce() -> T) -> T {
-    remote_reply::decoding(Format::Named, decode).0
+    remote_reply::decoding(Format::Named(Preamble::Absent), decode).0
 }
 
 /// Compares MessagePack with the value that it has decoded to.

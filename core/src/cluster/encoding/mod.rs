@@ -15,6 +15,7 @@
 //! | `check.rs`, `contents/` | the comparison of a value with its decoded copy |
 //! | `fields.rs`, `scan.rs` | the comparison of stored bytes with the value that they decode to |
 //! | `shape.rs` | the digest of a value's type |
+//! | `order.rs` | the check of a message for swapped unnamed fields |
 //! | `positions.rs`, `sites.rs` | the check of a value in the default encoding, which is postcard with a digest |
 //! | `parts.rs` | the caller's check of a plain reply in that encoding |
 
@@ -23,6 +24,7 @@ mod check;
 mod contents;
 mod draft;
 mod fields;
+mod order;
 mod parts;
 mod positions;
 mod scan;
@@ -38,7 +40,8 @@ pub(crate) use check::is_as_by_position;
 pub(crate) use contents::digests_of;
 pub use contents::values_of;
 pub(crate) use draft::{Draft, Readers};
+pub(crate) use order::{Order, is_reordered};
 pub(crate) use parts::{check_parts, later_variants};
-pub(crate) use positions::{SHIFTED, digest, is_shifted};
+pub(crate) use positions::{SHIFTED, is_shifted, received_shape};
 pub(crate) use shape::Shape;
 pub(crate) use sites::parts;

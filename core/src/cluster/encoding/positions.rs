@@ -3,7 +3,8 @@
 //! Serde counts a skipped variant when it writes an index, but not when it reads one, and a field
 //! that is skipped in one direction shifts the later ones. Only decoding reveals that. It is a
 //! property of the type, so the sender compares a value with its copy only if it has unverified
-//! [`Sites`]. A receiver whose type differs from the sender's detects that by the [`digest`].
+//! [`Sites`]. A receiver whose type differs from the sender's detects that by the digest of
+//! the [`received_shape`].
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -31,13 +32,16 @@ pub(crate) fn is_shifted<T: Serialize + DeserializeOwned>(value: &T, bytes: &[u8
     remote_reply::encoding(check).0
 }
 
-/// Returns the digest that a reader with the same type computes for `bytes`, the postcard of `value`.
+/// Returns the shape that a reader with the same type computes for `bytes`, the postcard of `value`.
 ///
 /// It is that of a decoded copy, because the type's own conversions can change the shape.
-pub(crate) fn digest<T: Serialize + DeserializeOwned>(value: &T, bytes: &[u8]) -> Option<u64> {
+pub(crate) fn received_shape<T: Serialize + DeserializeOwned>(
+    value: &T,
+    bytes: &[u8],
+) -> Option<Shape> {
     let copy = decode::<T>(bytes);
     let (shape, _) = remote_reply::encoding(|| Shape::of(copy.as_ref().unwrap_or(value)));
-    Some(shape.ok()?.digest)
+    shape.ok()
 }
 
 /// Returns whether the bytes decode to the value.

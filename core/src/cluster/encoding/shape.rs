@@ -9,6 +9,7 @@ use serde::de::value::Error;
 use serde::ser::{self, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::order::{Elements, Order};
 use crate::cluster::message::catch_errors;
 use crate::cluster::stack_guard::{RESERVE_LEN, UNCHECKED_LEN, stack_address};
 use crate::label::Label;
@@ -22,6 +23,8 @@ pub(crate) struct Shape {
     pub(crate) digest: u64,
     /// A field that `skip_serializing_if` has omitted.
     pub(crate) skipped: Option<&'static str>,
+    /// The order of the types in each kind of tuple.
+    pub(crate) orders: BTreeSet<Order>,
     /// The names of the variants, each with whether it has data.
     variants: BTreeSet<(&'static str, bool)>,
     /// The address of the stack at the start of the walk.
@@ -59,9 +62,47 @@ struct Walker<'a> {
     path: u64,
 }
 
-type Walked = Result<(), Error>;
+/// The name of a part's type. It is empty for a type such as a number. An option or a collection has
+/// the name of its contents, and so none while it is empty.
+type TypeName = Option<&'static str>;
 
-impl Walker<'_> {
+type Walked = Result<TypeName, Error>;
+
+const UNNAMED: Walked = Ok(Some(""));
+
+/// The walk over a value that has several parts.
+struct Parts<'a> {
+    walker: Walker<'a>,
+    own_name: TypeName,
+    /// The greatest name among the parts, which is the same for each order of a hash map.
+    inner_name: TypeName,
+    /// Stays empty unless the value is a tuple.
+    elements: Elements,
+}
+
+impl Parts<'_> {
+    fn item<T: Serialize + ?Sized>(&mut self, value: &T) -> Walked {
+        let name = self.walker.part(value)?;
+        self.inner_name = self.inner_name.max(name);
+        Ok(name)
+    }
+
+    fn finish(self) -> Walked {
+        self.walker.shape.orders.extend(self.elements.order());
+        Ok(self.own_name.or(self.inner_name))
+    }
+}
+
+impl<'a> Walker<'a> {
+    fn into_parts(self, own_name: TypeName) -> Parts<'a> {
+        Parts {
+            walker: self,
+            own_name,
+            inner_name: None,
+            elements: Elements::default(),
+        }
+    }
+
     #[inline]
     fn step(&mut self, label: &str) {
         self.path = xxh3_64_with_seed(label.as_bytes(), self.path);
@@ -102,21 +143,21 @@ macro_rules! scalars {
         #[inline]
         fn $method(mut self, _: $type) -> Walked {
             self.step(stringify!($method));
-            Ok(())
+            UNNAMED
         }
     )*};
 }
 
-impl Serializer for Walker<'_> {
-    type Ok = ();
+impl<'a> Serializer for Walker<'a> {
+    type Ok = TypeName;
     type Error = Error;
-    type SerializeSeq = Self;
-    type SerializeTuple = Self;
-    type SerializeTupleStruct = Self;
-    type SerializeTupleVariant = Self;
-    type SerializeMap = Self;
-    type SerializeStruct = Self;
-    type SerializeStructVariant = Self;
+    type SerializeSeq = Parts<'a>;
+    type SerializeTuple = Parts<'a>;
+    type SerializeTupleStruct = Parts<'a>;
+    type SerializeTupleVariant = Parts<'a>;
+    type SerializeMap = Parts<'a>;
+    type SerializeStruct = Parts<'a>;
+    type SerializeStructVariant = Parts<'a>;
 
     scalars! {
         serialize_i8(i8), serialize_i16(i16), serialize_i32(i32), serialize_i64(i64),
@@ -131,11 +172,11 @@ impl Serializer for Walker<'_> {
     }
 
     fn serialize_none(self) -> Walked {
-        Ok(())
+        Ok(None)
     }
 
     fn serialize_unit(self) -> Walked {
-        Ok(())
+        UNNAMED
     }
 
     fn serialize_some<T: Serialize + ?Sized>(mut self, value: &T) -> Walked {
@@ -143,120 +184,154 @@ impl Serializer for Walker<'_> {
         self.part(value)
     }
 
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Walked {
-        value.serialize(self)
+    fn serialize_newtype_struct<T>(self, name: &'static str, value: &T) -> Walked
+    where
+        T: Serialize + ?Sized,
+    {
+        value.serialize(self)?;
+        Ok(Some(name))
     }
 
-    fn serialize_unit_variant(mut self, _: &str, index: u32, variant: &'static str) -> Walked {
+    fn serialize_unit_variant(
+        mut self,
+        name: &'static str,
+        index: u32,
+        variant: &'static str,
+    ) -> Walked {
         self.variant(index, variant, false);
-        Ok(())
+        Ok(Some(name))
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
         mut self,
-        _: &str,
+        name: &'static str,
         index: u32,
         variant: &'static str,
         value: &T,
     ) -> Walked {
         self.variant(index, variant, true);
-        self.part(value)
+        self.part(value)?;
+        Ok(Some(name))
     }
 
-    fn serialize_seq(mut self, _: Option<usize>) -> Result<Self, Error> {
+    fn serialize_seq(mut self, _: Option<usize>) -> Result<Parts<'a>, Error> {
         self.step("sequence");
-        Ok(self)
+        Ok(self.into_parts(None))
     }
 
-    fn serialize_map(mut self, _: Option<usize>) -> Result<Self, Error> {
+    fn serialize_map(mut self, _: Option<usize>) -> Result<Parts<'a>, Error> {
         self.step("map");
-        Ok(self)
+        Ok(self.into_parts(None))
     }
 
-    fn serialize_tuple(self, _: usize) -> Result<Self, Error> {
-        Ok(self)
+    fn serialize_tuple(self, _: usize) -> Result<Parts<'a>, Error> {
+        Ok(self.into_parts(None))
     }
 
-    fn serialize_tuple_struct(self, _: &str, _: usize) -> Result<Self, Error> {
-        Ok(self)
+    fn serialize_tuple_struct(self, name: &'static str, _: usize) -> Result<Parts<'a>, Error> {
+        Ok(self.into_parts(Some(name)))
     }
 
-    fn serialize_struct(mut self, _: &str, _: usize) -> Result<Self, Error> {
+    fn serialize_struct(mut self, name: &'static str, _: usize) -> Result<Parts<'a>, Error> {
         self.step("struct");
-        Ok(self)
+        Ok(self.into_parts(Some(name)))
     }
 
     fn serialize_tuple_variant(
         mut self,
-        _: &str,
+        name: &'static str,
         index: u32,
         variant: &'static str,
         _: usize,
-    ) -> Result<Self, Error> {
+    ) -> Result<Parts<'a>, Error> {
         self.variant(index, variant, true);
-        Ok(self)
+        Ok(self.into_parts(Some(name)))
     }
 
     fn serialize_struct_variant(
         mut self,
-        _: &str,
+        name: &'static str,
         index: u32,
         variant: &'static str,
         _: usize,
-    ) -> Result<Self, Error> {
+    ) -> Result<Parts<'a>, Error> {
         self.variant(index, variant, true);
-        Ok(self)
+        Ok(self.into_parts(Some(name)))
     }
 }
 
-/// Implements the traits for unnamed parts, of which each may first take a step.
-macro_rules! elements {
-    ($($trait:ident { $($method:ident $($step:literal)?),* })*) => {$(
-        impl ser::$trait for Walker<'_> {
-            type Ok = ();
+/// Implements the traits for collections, whose items all have the same path.
+macro_rules! items {
+    ($($trait:ident { $($method:ident),* })*) => {$(
+        impl ser::$trait for Parts<'_> {
+            type Ok = TypeName;
             type Error = Error;
 
             $(fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-                $(self.step($step);)?
-                self.part(value)
+                self.item(value).map(drop)
             })*
 
             fn end(self) -> Walked {
+                self.finish()
+            }
+        }
+    )*};
+}
+
+items! {
+    SerializeSeq { serialize_element }
+    SerializeMap { serialize_key, serialize_value }
+}
+
+/// Implements the traits for unnamed fields.
+macro_rules! elements {
+    ($($trait:ident { $method:ident })*) => {$(
+        impl ser::$trait for Parts<'_> {
+            type Ok = TypeName;
+            type Error = Error;
+
+            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+                self.walker.step("next");
+                if let Some(name) = self.item(value)? {
+                    self.elements.push(name);
+                }
                 Ok(())
+            }
+
+            fn end(self) -> Walked {
+                self.finish()
             }
         }
     )*};
 }
 
 elements! {
-    SerializeSeq { serialize_element }
-    SerializeMap { serialize_key, serialize_value }
-    SerializeTuple { serialize_element "next" }
-    SerializeTupleStruct { serialize_field "next" }
-    SerializeTupleVariant { serialize_field "next" }
+    SerializeTuple { serialize_element }
+    SerializeTupleStruct { serialize_field }
+    SerializeTupleVariant { serialize_field }
 }
 
 macro_rules! fields {
     ($($trait:ident),*) => {$(
-        impl ser::$trait for Walker<'_> {
-            type Ok = ();
+        impl ser::$trait for Parts<'_> {
+            type Ok = TypeName;
             type Error = Error;
 
             fn serialize_field<T>(&mut self, name: &'static str, value: &T) -> Result<(), Error>
             where
                 T: Serialize + ?Sized,
             {
-                self.step(name);
-                self.part(value)
+                self.walker.step(name);
+                self.walker.part(value).map(drop)
             }
 
             fn skip_field(&mut self, name: &'static str) -> Result<(), Error> {
-                self.shape.skipped = Some(name);
+                self.walker.shape.skipped = Some(name);
                 Ok(())
             }
 
             fn end(self) -> Walked {
-                Ok(())
+                self.finish()
             }
         }
     )*};

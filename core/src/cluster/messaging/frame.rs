@@ -171,12 +171,13 @@ impl<'a> Frame<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::wire::Preamble;
 
     #[test]
     fn damaged_frames_are_rejected_without_a_panic() {
         let frames = [
             Frame::Task(1, "resize", 2, Format::Bare),
-            Frame::Task(1, "resize", 2, Format::Named),
+            Frame::Task(1, "resize", 2, Format::Named(Preamble::Absent)),
             Frame::Rejected(2, Lane(3), Rejection::UnknownType("x".into())),
         ];
         let mut valid = Vec::new();

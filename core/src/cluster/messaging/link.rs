@@ -32,9 +32,10 @@ pub(crate) const SEGMENTS_MAX: usize = 64;
 pub(crate) const SEGMENT_LEN_MAX: usize = 16 << 10;
 /// The first byte of every packet.
 const VERSION: u8 = 1;
-/// The first byte after the header of a handshake, from a node that reads named messages. Earlier
-/// releases ignore it. An end is established only after a handshake of its peer has arrived.
-const READS_NAMES: u8 = 1;
+/// The bytes after the header of a handshake. The first states that the node reads the headers of
+/// messages, and the second that it reads their preambles. Release 0.1.7 sends and checks only the
+/// first. An end is established only after a handshake of its peer has arrived.
+const CAPABILITIES: [u8; 2] = [1, 1];
 
 /// The identity of one end of one link. A node's epochs increase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -81,7 +82,7 @@ struct Segment {
 pub(crate) struct Link {
     own: Epoch,
     peer: Option<Epoch>,
-    peer_reads_names: bool,
+    peer_reads_preambles: bool,
     is_established: bool,
     created: Timestamp,
     /// The outgoing stream. Its first `taken` bytes are already in segments.
@@ -115,7 +116,7 @@ impl Link {
         Self {
             own,
             peer: None,
-            peer_reads_names: false,
+            peer_reads_preambles: false,
             is_established: false,
             created: now,
             queue: Vec::new(),
@@ -148,9 +149,9 @@ impl Link {
         self.peer.filter(|_| self.is_established).map(|peer| peer.0)
     }
 
-    /// Returns `true` if the peer is known to have a release without named messages.
-    pub(crate) const fn needs_positions(&self) -> bool {
-        self.is_established && !self.peer_reads_names
+    /// Returns `true` if the peer is known to have a release that cannot read a preamble.
+    pub(crate) const fn refuses_preambles(&self) -> bool {
+        self.is_established && !self.peer_reads_preambles
     }
 
     /// Returns the outgoing stream, to which the caller may only append.
@@ -177,7 +178,7 @@ impl Link {
         }
         self.peer = Some(header.from);
         if !header.is_established {
-            self.peer_reads_names = data.starts_with(&[READS_NAMES]);
+            self.peer_reads_preambles = data.starts_with(&CAPABILITIES);
         }
         // The peer has not seen this epoch yet. The acknowledgement carries it.
         if header.to != Some(self.own) {
@@ -343,7 +344,7 @@ impl Link {
         written.unwrap_or_else(|_| unreachable!("a header can be written to a vector"));
         packet.extend_from_slice(data);
         if !self.is_established {
-            packet.push(READS_NAMES);
+            packet.extend(CAPABILITIES);
         }
         packet
     }
@@ -381,7 +382,25 @@ mod tests {
             });
         }
         assert!(streams == [Vec::new(), sent]);
-        assert!(!links.iter().any(Link::needs_positions));
+        assert!(!links.iter().any(Link::refuses_preambles));
+    }
+
+    #[test]
+    fn peer_with_the_handshake_of_the_previous_release_refuses_preambles() {
+        let [mut new, mut old] = pair();
+        let now = Timestamp::ZERO;
+        for _ in 0..3 {
+            let is_handshake = !old.is_established;
+            old.transmit(now, |mut packet| {
+                packet.truncate(packet.len() - usize::from(is_handshake));
+                new.receive(now, &Packet::parse(&packet).unwrap(), &mut Vec::new());
+            });
+            new.transmit(now, |packet| {
+                old.receive(now, &Packet::parse(&packet).unwrap(), &mut Vec::new());
+            });
+        }
+        assert!(new.refuses_preambles());
+        assert!(old.established().is_some() && !old.refuses_preambles());
     }
 
     #[test]

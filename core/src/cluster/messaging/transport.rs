@@ -14,7 +14,7 @@ use super::peer::{Outcome, Peer, QUEUED_MAX, QueueId, RequestKind};
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{Interruption, ReceiverError, RemoteError, WAITS_MAX};
 use crate::cluster::message::{Encoding, Message};
-use crate::cluster::wire::{self, Format};
+use crate::cluster::wire::{self, Format, Preamble};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::reply::ReplyReceiver;
@@ -249,11 +249,12 @@ impl Transport {
     /// Returns the format in which to send a type with this encoding. It can change until the link
     /// is established.
     pub(crate) fn format_for(&self, node: NodeId, encoding: Encoding) -> Format {
-        let needs_positions = |peer: &Peer| peer.link.needs_positions();
-        if self.lock().peers.get(&node).is_some_and(needs_positions) {
-            return Format::Bare;
-        }
-        encoding.into()
+        let refuses_preambles = |peer: &Peer| peer.link.refuses_preambles();
+        let preamble = match self.lock().peers.get(&node).is_some_and(refuses_preambles) {
+            true => Preamble::Absent,
+            false => Preamble::Present,
+        };
+        Format::new(encoding, preamble)
     }
 
     /// Returns `true` if a link to the node is established, and otherwise starts one.

@@ -38,7 +38,7 @@ impl Waiter {
 
     /// Queues the request once the link is established and has room and credit for it.
     ///
-    /// Before each poll, the caller must encode `body` as [`Transport::encoding_for`] requires. An
+    /// Before each poll, the caller must encode `body` as [`Transport::format_for`] requires. An
     /// outdated encoding wakes `waker` at once, so a caller that keeps it would spin.
     pub(super) fn poll(
         &mut self,
@@ -71,7 +71,7 @@ impl Waiter {
         }
         let credit = runtime.threshold("cluster.messaging.credit", Lane::MESSAGES_MAX);
         let Some(lane) = peer.blocked_on(request.lane(), credit) else {
-            if peer.link.needs_positions() && request.frame(0).format().has_header() {
+            if peer.link.refuses_preambles() && request.frame(0).format().has_preamble() {
                 // The link was established after the caller chose the format.
                 waker.wake_by_ref();
                 return Poll::Pending;

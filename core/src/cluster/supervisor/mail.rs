@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::cluster::message::Message;
-use crate::cluster::wire::{self, Format};
+use crate::cluster::wire::{self, Format, Preamble};
 use crate::store::Value;
 
 /// The most bytes that a record needs for the length of one message.
@@ -53,8 +53,10 @@ impl Mail {
         let mut room = len_max;
         let mut messages = Vec::new();
         let mut is_complete = true;
+        // Release 0.1.7 must be able to read them after a rollback.
+        let format = Format::new(M::ENCODING, Preamble::Absent);
         for message in sends {
-            match wire::encode_message(message, 0, M::ENCODING.into()) {
+            match wire::encode_message(message, 0, format) {
                 Ok(bytes) if bytes.len() + PREFIX_LEN <= room => {
                     room -= bytes.len() + PREFIX_LEN;
                     messages.push(bytes.into());

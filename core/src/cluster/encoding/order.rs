@@ -1,0 +1,114 @@
+//! The order of the types in a tuple, which neither encoding nor the digest of a shape shows.
+//!
+//! `Pay(AccountId, Cents)` and `Pay(Cents, AccountId)` have the same bytes if both newtypes wrap a
+//! number. Only the names of the types differ. A receiver cannot simply compare those, because
+//! renaming a type must remain a compatible change. It therefore refuses a value only if one of its
+//! tuples has the same names as one of the sender's, in another order.
+
+use std::collections::BTreeSet;
+
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// Two hashes of the type names in one tuple. Sent between nodes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Order {
+    /// Independent of the order of the names.
+    names: u32,
+    sequence: u32,
+}
+
+impl Order {
+    pub(crate) const LEN: usize = 8;
+
+    pub(crate) fn to_bytes(self) -> [u8; Self::LEN] {
+        (u64::from(self.names) << 32 | u64::from(self.sequence)).to_le_bytes()
+    }
+
+    pub(crate) const fn from_bytes(bytes: [u8; Self::LEN]) -> Self {
+        let number = u64::from_le_bytes(bytes);
+        Self {
+            names: (number >> 32) as u32,
+            sequence: number as u32,
+        }
+    }
+}
+
+/// The elements of a tuple so far.
+#[derive(Default)]
+pub(super) struct Elements {
+    order: Order,
+    first: Option<&'static str>,
+    has_different_names: bool,
+}
+
+impl Elements {
+    /// Adds an element. The name is empty for a type such as a number.
+    pub(super) fn push(&mut self, name: &'static str) {
+        let hash = |seed: u32| xxh3_64_with_seed(name.as_bytes(), seed.into()) as u32;
+        self.order = Order {
+            names: self.order.names.wrapping_add(hash(0)),
+            sequence: hash(self.order.sequence),
+        };
+        self.has_different_names |= *self.first.get_or_insert(name) != name;
+    }
+
+    /// Returns `None` if no swap of the elements would change their order.
+    pub(super) fn order(&self) -> Option<Order> {
+        self.has_different_names.then_some(self.order)
+    }
+}
+
+/// Returns `true` if the sender has a tuple that the receiver has only in another order.
+pub(crate) fn is_reordered(sent: &[[u8; Order::LEN]], own: &BTreeSet<Order>) -> bool {
+    let sent_orders = sent.iter().map(|bytes| Order::from_bytes(*bytes));
+    let mut missing = sent_orders.filter(|order| !own.contains(order));
+    missing.any(|order| {
+        let mut permutations = own.iter().filter(|other| other.names == order.names);
+        // The receiver may have dropped a field with one order, and kept a field with the other.
+        permutations.any(|other| !sent.contains(&other.to_bytes()))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::Serialize;
+
+    use super::*;
+    use crate::cluster::encoding::Shape;
+
+    #[derive(Clone, Copy, Serialize)]
+    struct Id(u8);
+
+    #[derive(Clone, Copy, Serialize)]
+    struct Cents(u8);
+
+    #[derive(Clone, Copy, Serialize)]
+    struct Pennies(u8);
+
+    const ID: Id = Id(1);
+    const CENTS: Cents = Cents(1);
+
+    fn refuses(sent: impl Serialize, own: impl Serialize) -> bool {
+        let sent = Shape::of(&sent).unwrap().orders;
+        let sent = Vec::from_iter(sent.into_iter().map(Order::to_bytes));
+        is_reordered(&sent, &Shape::of(&own).unwrap().orders)
+    }
+
+    #[test]
+    fn swapped_types_are_refused_also_inside_options_and_lists() {
+        assert!(refuses((ID, CENTS), (CENTS, ID)));
+        assert!(refuses((ID, 1u8), (1u8, ID)));
+        assert!(refuses((Some(ID), vec![CENTS]), (Some(CENTS), vec![ID])));
+        assert!(refuses((ID, None::<u8>, CENTS), (CENTS, None::<u8>, ID)));
+        assert!(refuses(vec![(ID, CENTS)], vec![(CENTS, ID)]));
+    }
+
+    #[test]
+    fn renamed_wrapped_and_dropped_types_are_accepted() {
+        assert!(!refuses((ID, CENTS), (ID, CENTS)));
+        assert!(!refuses((ID, CENTS), (ID, Pennies(1))));
+        assert!(!refuses((ID, 1u8), (ID, CENTS)));
+        assert!(!refuses((Some(ID), None::<Id>), (None::<Id>, Some(ID))));
+        assert!(!refuses(((ID, CENTS), (CENTS, ID)), (CENTS, ID)));
+    }
+}
