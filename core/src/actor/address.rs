@@ -5,7 +5,7 @@ use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{self, Poll, ready};
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ use super::envelope::{Envelope, Response};
 use super::error::ActorError;
 use super::evidence::{attest_fact, fact_of, request_failed};
 use super::reply::{AnyResponse, AnyValue, Asked, NoResult, ReplyTo, downcast};
+use super::tether::Tether;
 use super::watch::Watch;
 use crate::cluster::{Caller, Interruption, ReceiverError, Rejection, RemoteError, Timer};
 use crate::process::gate::{self, HeldSend, Receiver};
@@ -130,6 +131,8 @@ pub(super) struct LocalState {
     pub(super) first_instance: OnceLock<ProcessId>,
     /// The number of requests to stop, for an actor that cannot start and so reads no message.
     pub(super) stop_requests: AtomicUsize,
+    /// Set if a process has spawned the actor.
+    tether: OnceLock<Weak<Tether>>,
     /// The timer of an earlier operation, which is still set. Setting and cancelling one for each
     /// call would take about as long as the rest of the call.
     spare_timer: Mutex<Timer>,
@@ -169,7 +172,8 @@ pub(super) enum Route<A: Actor> {
 /// The address of an actor, on this node or in the cluster. Cheap to clone.
 ///
 /// It stays valid while the actor restarts, moves or is passivated. A message is handled at most
-/// once, and those of one sender are handled in order. Dropping an address does not stop the actor.
+/// once, and those of one sender are handled in order. Dropping an address does not stop the actor,
+/// unless the process that has [spawned](crate::System::spawn) it has exited too.
 ///
 /// This is the preferred way to address a process. [`Address`](crate::process::Address),
 /// [`Via`](crate::registry::Via) and [`ClusterAddress`](crate::cluster::ClusterAddress) are for
@@ -238,6 +242,8 @@ pub struct ActorRef<A: Actor> {
     limit: Duration,
     /// In simulation, shared by the address that `spawn` returns and its clones.
     pub(super) owner: Option<Arc<Owner>>,
+    /// `None` in the actor's context, which must not keep the actor running.
+    tether: Option<Arc<Tether>>,
 }
 
 impl<A: Actor> ActorRef<A> {
@@ -246,11 +252,37 @@ impl<A: Actor> ActorRef<A> {
             route,
             limit: Duration::from_secs(30),
             owner: None,
+            tether: None,
         }
     }
 
     pub(super) const fn local(address: Address<Envelope<A>>, local: Arc<LocalState>) -> Self {
         Self::new(Route::Local(address, local))
+    }
+
+    /// Makes this address of a new local actor, its clones and each [`shared`](Self::shared) one keep
+    /// the actor running.
+    pub(super) fn set_tether(&mut self, tether: Arc<Tether>) {
+        if let Route::Local(_, local) = &self.route {
+            local.tether.get_or_init(|| Arc::downgrade(&tether));
+        }
+        self.tether = Some(tether);
+    }
+
+    /// Returns the tether of the actor, if it has one and is not yet stopping for lack of it.
+    pub(super) fn tether(&self) -> Option<Arc<Tether>> {
+        match &self.route {
+            Route::Local(_, local) => local.tether.get()?.upgrade(),
+            Route::Remote(_) => None,
+        }
+    }
+
+    /// Returns a clone of the address in the actor's context, for use outside it.
+    pub(super) fn shared(&self) -> Self {
+        Self {
+            tether: self.tether(),
+            ..self.clone()
+        }
     }
 
     /// Returns the address with another timeout for each operation. Defaults to 30 seconds, which
@@ -629,6 +661,7 @@ impl<A: Actor> Clone for ActorRef<A> {
             route,
             limit: self.limit,
             owner: self.owner.clone(),
+            tether: self.tether.clone(),
         }
     }
 }

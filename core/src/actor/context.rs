@@ -170,7 +170,7 @@ impl<A: Actor> ActorContext<A> {
     /// Returns the actor's own address. A call to it from a handler times out.
     #[must_use]
     pub fn address(&self) -> ActorRef<A> {
-        self.process().address.clone()
+        self.process().address.shared()
     }
 
     /// Returns the key of a cluster actor. It is empty for a local actor.

@@ -62,7 +62,7 @@
 //! | `remote.rs` | the addresses of cluster actors and published actors |
 //! | `format/`, `saving.rs`, `reminding.rs`, `idleness.rs` | the stored format of a state, checkpoints, the firing of reminders, and the time of a passivation |
 //! | `request.rs`, `inheritance.rs`, `runner.rs` | the inputs of an instance, on one node or in a cluster |
-//! | `local.rs`, `spawned.rs` | an actor as the child of a supervisor, and the stop of spawned actors |
+//! | `local.rs`, `spawned.rs`, `tether.rs` | an actor as the child of a supervisor, and the stop of spawned actors |
 //! | `instance/` | an actor as a cluster child that a message starts, and the driver of its output gate |
 //! | `survey.rs`, `repair.rs` | the check and conversion of all states of a type, and an operator's access to one |
 //! | `settings.rs`, `model.rs` | the settings of a type, and an actor as its own sequential model |
@@ -98,6 +98,7 @@ mod spawned;
 mod storage;
 mod stored;
 mod survey;
+mod tether;
 mod timers;
 mod watch;
 

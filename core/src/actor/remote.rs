@@ -198,5 +198,9 @@ impl<A: Actor<Message: Message, Reply: Serialize + DeserializeOwned>> ActorConte
     /// Makes this instance accept the messages for a name, which it has yet to register.
     pub(crate) fn accept_as(&self, cluster: &Cluster, name: Key) {
         cluster.open_endpoint::<Published<A>, _>(name, self.id(), self.own_mailbox());
+        // Its callers need no address.
+        if let Some(tether) = self.address().tether() {
+            tether.detach();
+        }
     }
 }

@@ -12,8 +12,9 @@ use std::time::Duration;
 use super::address::{ActorRef, short_name};
 use super::definition::Actor;
 use super::local::{Shared, Stoppable};
+use super::tether::Tethers;
 use crate::cluster::STOP_GRACE;
-use crate::process::Node;
+use crate::process::{Node, ProcessId};
 use crate::runtime::audit::{ActorEvidence, Evidence, Owner};
 use crate::runtime::{Observer as _, timeout};
 use crate::supervision::ChildSpec;
@@ -30,9 +31,9 @@ struct State {
 }
 
 /// The spawned actors of a node.
-#[derive(Default)]
 pub(crate) struct Spawned {
     state: Mutex<State>,
+    tethers: Arc<Tethers>,
     removed: Notify,
 }
 
@@ -40,6 +41,7 @@ pub(crate) struct Spawned {
 pub(super) struct Registration {
     spawned: Arc<Spawned>,
     position: Position,
+    spawner: Option<ProcessId>,
     /// Emits [`ActorEvidence::Stopped`] when dropped, in an audited run.
     _stopped: Owner,
 }
@@ -47,11 +49,23 @@ pub(super) struct Registration {
 impl Drop for Registration {
     fn drop(&mut self) {
         self.spawned.state.lock().actors.remove(&self.position);
+        if let Some(spawner) = self.spawner {
+            let (_, number) = self.position;
+            self.spawned.tethers.remove(spawner, number);
+        }
         self.spawned.removed.notify_all();
     }
 }
 
 impl Spawned {
+    pub(crate) fn new(node: &Node) -> Arc<Self> {
+        Arc::new(Self {
+            state: Mutex::default(),
+            tethers: Tethers::new(node),
+            removed: Notify::default(),
+        })
+    }
+
     pub(crate) fn child_spec<A: Actor>(
         self: &Arc<Self>,
         node: &Node,
@@ -61,20 +75,26 @@ impl Spawned {
         // A call may precede the first poll of its process, and needs a deadline.
         shared.set_node(node);
         let actor = Arc::downgrade(&shared);
-        let position = self.register(TypeId::of::<A>(), actor);
+        let position = self.register(TypeId::of::<A>(), actor.clone());
         let (_, number) = position;
+        let spawner = node.current_process();
+        let tether = spawner.map(|spawner| self.tethers.add(spawner, number, actor));
         let runtime = node.runtime();
         // Creates a guard that emits the evidence when it is dropped.
         let audit_guard = |evidence| Owner::attesting(runtime, Evidence::Actor(evidence));
         let registration = Registration {
             spawned: self.clone(),
             position,
+            spawner,
             _stopped: audit_guard(ActorEvidence::Stopped(number)),
         };
         let name = short_name::<A>();
         let (spec, mut address) = shared.into_spec(name.into(), Some(registration));
+        if let Some(tether) = tether {
+            address.set_tether(tether);
+        }
         if runtime.is_audited()
-            && let Some(by) = node.current_process()
+            && let Some(by) = spawner
         {
             let actor = type_name::<A>();
             runtime.audit(&Evidence::Actor(ActorEvidence::Spawned {

@@ -225,6 +225,11 @@ impl Watch {
         self.status.lock().clone()
     }
 
+    /// Returns `true` if a process is a running instance of an actor.
+    pub(super) fn is_actor(&self, process: ProcessId) -> bool {
+        self.entries.lock().contains_key(&process)
+    }
+
     fn wake(&self) {
         if !self.is_awake.load(Ordering::Relaxed) {
             self.is_awake.store(true, Ordering::Relaxed);

@@ -478,10 +478,10 @@ impl<R: Runtime> Node<R> {
         entry.is_none_or(|entry| entry.control.is_terminating())
     }
 
-    fn call_exit_hooks(&self, process: ProcessId) {
+    fn call_exit_hooks(&self, process: ProcessId, reason: &ExitReason) {
         let hooks = self.0.exit_hooks.read();
         for hook in hooks.iter().filter_map(Weak::upgrade) {
-            hook.process_exited(process);
+            hook.process_exited(process, reason);
         }
     }
 
@@ -538,7 +538,7 @@ impl<R: Runtime> Node<R> {
         let reason = outage_exit.as_ref().unwrap_or(reason);
         // Run the hooks before the exit is observable, and without the table lock, which a
         // hook's owner may acquire while holding its own lock.
-        self.call_exit_hooks(process);
+        self.call_exit_hooks(process, reason);
         let mut is_observed = control.acknowledge_start(Start::Exited(reason.clone()));
         let effects = self.with_table(|table, wakers| {
             // Emit before any notification and under the lock, so that events are ordered
@@ -762,7 +762,7 @@ pub(crate) trait ExitHook: Send + Sync {
     /// Called after the process and its descendants have exited, and before any link,
     /// monitor or supervisor is notified. Called once per process, with no lock held. Must
     /// not block or panic.
-    fn process_exited(&self, process: ProcessId);
+    fn process_exited(&self, process: ProcessId, reason: &ExitReason);
 }
 
 /// The resource names that are claimed on one node.

@@ -136,6 +136,7 @@ impl System {
         cluster: Option<Cluster>,
     ) -> Self {
         let shared = Arc::new(Shared {
+            spawned: Spawned::new(&node),
             node,
             config,
             components,
@@ -143,7 +144,6 @@ impl System {
             application: OnceLock::new(),
             failed_start: Latch::default(),
             actors: OnceLock::new(),
-            spawned: Arc::default(),
         });
         let weak: Weak<Shared> = Arc::downgrade(&shared);
         shared.node.stopping().set_hook(weak.clone());
@@ -214,6 +214,12 @@ impl System {
     ///
     /// After a failure the actor restarts, with a backoff from 50 milliseconds to 5 seconds, and
     /// keeps its mailbox. It runs until it [stops](ActorRef::stop), or the application has stopped.
+    ///
+    /// If a worker or an actor calls this, the new actor also stops once that process has exited and
+    /// all addresses are dropped, so that restarts of the process leave no actors behind. It first
+    /// handles the messages that it has accepted. It keeps running if it has
+    /// [published](crate::actor::ActorContext::publish) a name by then, or if the process is a worker
+    /// that has returned `Ok`. An address from its own context counts like any other.
     ///
     /// # Errors
     ///

@@ -11,7 +11,7 @@ use crate::cluster::error::Rejection;
 use crate::cluster::message::{self, Message};
 use crate::cluster::remote_reply::EncodedReply;
 use crate::cluster::wire;
-use crate::process::{Address, DeliveryError, ExitHook, ProcessId, QueueStatus};
+use crate::process::{Address, DeliveryError, ExitHook, ExitReason, ProcessId, QueueStatus};
 use crate::runtime::BoxFuture;
 use crate::sync::Mutex;
 use crate::types::Key;
@@ -144,7 +144,7 @@ impl Endpoints {
 }
 
 impl ExitHook for Endpoints {
-    fn process_exited(&self, process: ProcessId) {
+    fn process_exited(&self, process: ProcessId, _: &ExitReason) {
         let removed = self.0.lock().remove(&Lane::of_process(process));
         drop(removed);
     }

@@ -13,7 +13,7 @@ use super::metrics::Metrics;
 use super::switch::Requester;
 use crate::failure::Severity;
 use crate::label::Label;
-use crate::process::{Address, ExitHook, Node, ProcessId};
+use crate::process::{Address, ExitHook, ExitReason, Node, ProcessId};
 use crate::registry::backend::{Answer, Backend, Inherited, SharedHost};
 use crate::registry::data::{Key, Query, RegistryEntry, RegistryError};
 use crate::registry::watch::Hub;
@@ -277,7 +277,7 @@ impl Drop for Shared {
 }
 
 impl ExitHook for Shared {
-    fn process_exited(&self, process: ProcessId) {
+    fn process_exited(&self, process: ProcessId, _: &ExitReason) {
         {
             // A closed gate does not block this, because a process exit must not wait.
             let _gate = self.gate.read();

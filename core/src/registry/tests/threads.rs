@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::faulty_backend::FaultyBackend;
 use super::fixture::{Fixture, Kind, WITHIN, drain, follow, for_seeds};
 use crate::Label;
-use crate::process::{ExitHook as _, ProcessId};
+use crate::process::{ExitHook as _, ExitReason, ProcessId};
 use crate::registry::Registry;
 use crate::registry::data::{Query, Registration, RegistryEntry, Removal};
 use crate::registry::facade::RegistrySubscription;
@@ -144,7 +144,9 @@ fn exit_during_import_reaches_the_new_backend() {
         thread::scope(|scope| {
             scope.spawn(move || {
                 begin.recv().unwrap();
-                registry.shared().process_exited(ending);
+                registry
+                    .shared()
+                    .process_exited(ending, &ExitReason::Normal);
                 exited.send(()).ok();
             });
             block_on(registry.switch_to(spec, WITHIN)).unwrap();

@@ -65,6 +65,9 @@ enum Request {
     Attach(serde_json::Value),
     Note(#[serde(skip_deserializing)] u64),
     SpawnHelper,
+    /// Spawns a helper that gets `KeepOwnAddress`.
+    SpawnLastingHelper,
+    KeepOwnAddress,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -90,6 +93,12 @@ impl Actor for Till {
             Request::SpawnHelper => {
                 self.helper = Some(context.system()?.spawn(Self::default).await?);
             }
+            Request::SpawnLastingHelper => {
+                let helper = context.system()?.spawn(Self::default).await?;
+                helper.send(Request::KeepOwnAddress).await?;
+                self.helper = Some(helper);
+            }
+            Request::KeepOwnAddress => self.helper = Some(context.address()),
         }
         Ok(Ok(self.total))
     }
@@ -140,10 +149,13 @@ fn error_in_the_reply_to_a_send_is_swallowed() {
 }
 
 #[test]
-fn helper_of_a_failed_instance_is_an_orphan() {
-    send(|| [Request::Panic, Request::SpawnHelper]);
+fn helper_of_a_failed_instance_is_an_orphan_if_it_keeps_its_own_address() {
+    send(|| [Request::SpawnHelper, Request::Panic]);
+    send(|| [Request::Panic, Request::SpawnLastingHelper]);
     let parts = ["orphan: 1 actor"];
-    assert_fails(&parts, || send(|| [Request::SpawnHelper, Request::Panic]));
+    assert_fails(&parts, || {
+        send(|| [Request::SpawnLastingHelper, Request::Panic]);
+    });
 }
 
 #[test]
