@@ -97,8 +97,14 @@ impl Destination for Name {
         };
         let directory = shared.directory.as_ref();
         let directory = directory.ok_or_else(|| invalid_name(problem))?;
-        let node = directory.locate(key, task.filter(|_| self.is_on_demand))?;
-        Ok(Holder::Child(node))
+        match directory.locate(key, task.filter(|_| self.is_on_demand)) {
+            Ok(node) => Ok(Holder::Child(node)),
+            // Such a node can neither activate a child, nor receive its record.
+            Err(Rejection::NotFound(_)) if shared.hub.transport.is_removed() => {
+                Err(Rejection::Removed)
+            }
+            Err(cause) => Err(cause),
+        }
     }
 
     fn policy(&self, sender: ProcessId) -> Policy {
