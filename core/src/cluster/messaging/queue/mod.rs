@@ -391,10 +391,13 @@ impl<L> Queue<L> {
             self.instance = Instance::Locating;
         }
         let node = earlier.holder.node();
-        let cause = if carrier.is_linked(node) {
-            Rejection::Full
-        } else {
+        let cause = if !carrier.is_linked(node) {
             Rejection::Unreachable(node)
+        } else if self.is_moving() {
+            // The message in flight is a retry after a rejection, and does not wait for room.
+            Rejection::NoReceiver
+        } else {
+            Rejection::Full
         };
         Ok((target, Offer::Blocked(cause)))
     }
