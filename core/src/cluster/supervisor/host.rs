@@ -265,18 +265,11 @@ impl<'a> Host<'a> {
             followed_at,
             has_children: !children.due.is_empty() || children.slots().next().is_some(),
             has_work: slots.any(|slot| slot.has_work_before(self.mode.round())),
+            is_removed: self.settings.hub().transport.is_removed(),
         };
         drop(slots);
         let was_withdrawing = matches!(self.mode, Mode::Withdrawing(_));
         let deadline = self.mode.step(&facts);
-        // A removed node cannot withdraw its offer, so waiting for that would only delay its stop.
-        if self.exit.is_some()
-            && !facts.has_children
-            && !self.mode.is_over()
-            && self.settings.hub().transport.is_removed()
-        {
-            self.mode.abandon();
-        }
         if self.mode != Mode::Serving {
             self.context.runtime().mark("a cluster host is", &self.mode);
         }

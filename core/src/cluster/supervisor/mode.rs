@@ -67,6 +67,8 @@ pub(super) struct Facts {
     pub(super) has_children: bool,
     /// Whether it has an instance, an exit to record or messages, from before the current round.
     pub(super) has_work: bool,
+    /// Whether its node was removed from the cluster.
+    pub(super) is_removed: bool,
 }
 
 impl Mode {
@@ -172,6 +174,8 @@ impl Mode {
                 *self = Self::Ended(cause.clone());
                 return Timestamp::MAX;
             }
+            // A removed node cannot withdraw its offer, so a wait would only delay its stop.
+            Cause::Exit if facts.is_removed && !facts.has_children => Duration::ZERO,
             _ if !facts.has_children => LINGER,
             // The node keeps running, so only the end of the lease makes it give up a state.
             Cause::Lag | Cause::Suspension if facts.has_work => Duration::MAX,

@@ -716,6 +716,8 @@ impl Model {
             followed_at: from.world.watch.as_ref().and(from.records.revision),
             has_children: a.is_due || !slot.is_vacant(),
             has_work: slot.has_work_before(a.mode.round()),
+            // A removal only makes the host give up, which the search allows in every state.
+            is_removed: false,
         };
         let mut mode = a.mode.clone();
         mode.step(&facts);
