@@ -21,6 +21,21 @@ pub(crate) fn print_problem(node: NodeId, severity: Severity, what: impl Display
     drop(io::stderr().write_all(line.as_bytes()));
 }
 
+/// Evaluates to `true` if a subscriber takes the events with this target and severity. The target of
+/// an event must be a constant, so this is no function.
+///
+/// Use this before the event is logged. A subscriber's per-layer filters keep the result of the
+/// check until the next event, which should be one with the same result.
+macro_rules! is_logged {
+    ($target:literal, $severity:expr) => {
+        match $severity {
+            Severity::Warning => tracing::event_enabled!(target: $target, tracing::Level::WARN),
+            Severity::Error => tracing::event_enabled!(target: $target, tracing::Level::ERROR),
+        }
+    };
+}
+pub(crate) use is_logged;
+
 /// A value that can be logged as a field. Text has its control characters escaped.
 pub(crate) trait Field {
     fn escaped(&self) -> impl Value;

@@ -59,7 +59,7 @@ pub use clock::{Clock, Elapsed, Timestamp, timeout};
 pub use entropy::{Entropy, EntropyStream};
 pub use identity::{Identity, Incarnation, NodeId, Observer};
 pub use inbox::{Inbox, InboxSender, Offer};
-pub(crate) use log::{Field, log_escaped, print_problem};
+pub(crate) use log::{Field, is_logged, log_escaped, print_problem};
 pub use network::{BindError, Message, Network, Port, SendError};
 pub(crate) use one_line::OneLine;
 pub use request::{Request, RequestCounts, RequestError, RequestLimits, Requester, Responder};

@@ -2,24 +2,14 @@
 
 use std::fmt::Display;
 
-use tracing::Level;
-
-use crate::runtime::{AnyRuntime, Identity as _, Observer as _, print_problem};
+use crate::runtime::{AnyRuntime, Identity as _, Observer as _, is_logged, print_problem};
 use crate::types::Severity;
 
 /// Writes one line, unless a subscriber takes this crate's events of that severity.
 ///
-/// Call this before the event is logged. A subscriber's per-layer filters keep the result of the
-/// check until the next event, which should be one with the same result.
+/// Call this before the event is logged, for the reason given at [`is_logged`].
 pub(super) fn print(runtime: &AnyRuntime, severity: Severity, what: impl Display) {
-    if runtime.prints_incidents() && !is_taken(severity) {
+    if runtime.prints_incidents() && !is_logged!("steadfast", severity) {
         print_problem(runtime.node(), severity, what);
-    }
-}
-
-fn is_taken(severity: Severity) -> bool {
-    match severity {
-        Severity::Warning => tracing::event_enabled!(target: "steadfast", Level::WARN),
-        Severity::Error => tracing::event_enabled!(target: "steadfast", Level::ERROR),
     }
 }

@@ -2,11 +2,9 @@
 
 use std::net::Ipv4Addr;
 
-use tracing::Level;
-
 use super::rejection::RejectionLog;
 use crate::runtime::tokio::clock::TokioClock;
-use crate::runtime::{Clock as _, NodeId, print_problem};
+use crate::runtime::{Clock as _, NodeId, is_logged, print_problem};
 use crate::types::Severity;
 
 /// The standard error of one node.
@@ -28,12 +26,9 @@ impl Fallback {
 
     /// Writes one line, unless it repeats a recent one, or a subscriber takes that severity.
     ///
-    /// Call this before the event is logged, for the reason given in `telemetry/fallback.rs`.
+    /// Call this before the event is logged, for the reason given at [`is_logged`].
     pub(super) fn print(&self, severity: Severity, text: &str) {
-        let is_taken = match severity {
-            Severity::Warning => tracing::event_enabled!(target: "steadfast::tokio", Level::WARN),
-            Severity::Error => tracing::event_enabled!(target: "steadfast::tokio", Level::ERROR),
-        };
+        let is_taken = is_logged!("steadfast::tokio", severity);
         // The text includes the peer, if there is one.
         let from = Ipv4Addr::UNSPECIFIED.into();
         if !is_taken && self.printed.should_log(self.clock.now(), from, text) {
