@@ -57,6 +57,11 @@ async fn released_states_are_converted_and_an_unreadable_one_is_named() -> Actor
     // Exit code 4 means that the command was refused, and 1 that it failed.
     run("actor convert").expect(4, "earlier releases");
     run("actor convert wallets -y").expect(1, "[\"wallet\"]");
+    // The only node keeps its actors, so the drain is incomplete.
+    run("drain 1").expect(1, "until another node can run it");
+    run("actor convert wallet -y").expect(4, "n1 is drained");
+    assert_eq!(report()["outdated"], 60);
+    run("undrain 1").expect(0, "accepts children");
     run("actor convert wallet -y").expect(0, "none is outdated");
     assert_eq!(report()["current"], 60);
     for number in 0..60 {

@@ -9,7 +9,7 @@ use crate::cluster::{ChildError, ChildLocation, Cluster, ClusterChild, StateRepo
 use crate::coordination::{CoordinatorOptions, Overview, Selection};
 use crate::label::Label;
 use crate::registry::Registry;
-use crate::runtime::{Clock as _, Timestamp};
+use crate::runtime::{Clock as _, Identity as _, Timestamp};
 use crate::status::{Queues, Sources};
 #[cfg(feature = "raft")]
 use crate::store::RaftStore;
@@ -259,6 +259,14 @@ impl<'a> Handler<'a> {
         let types = actor_type.map_or_else(|| cluster.actor_types(), |name| vec![name]);
         if types.is_empty() {
             return Err(self.missing("actor types: use a node that runs actors", false));
+        }
+        // The manual drains a canary, whose release the other nodes may be unable to read.
+        let node = self.sources.node.runtime().node();
+        if converts && cluster.drained().contains(&node) {
+            return Err(FailureKind::Refused.because(format!(
+                "{node} is drained, and may have another release than the nodes that run the \
+                 actors: convert the states on one of those, or undrain it"
+            )));
         }
         let mut reports = Vec::new();
         for name in types {
