@@ -18,6 +18,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The interval at which a probe's node is checked for a restart.
 const PROBE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The time in which voters that reach each other bootstrap their cluster.
+const BOOTSTRAP_TIME: Duration = Duration::from_secs(5);
 
 /// The handle of each node's latest incarnation.
 pub(crate) struct Handles<T>(Mutex<BTreeMap<NodeId, (Incarnation, T)>>);
@@ -64,12 +66,23 @@ impl<T: Clone + Send + 'static> Handles<T> {
     ///
     /// One success is enough: a leader outside the quorum may be connected to only one of
     /// its nodes, and the others can then neither reach nor replace that leader.
+    ///
+    /// A bootstrap needs every voter, so all faults end if the store has never had one.
     pub(crate) async fn retry_on_quorum<F>(world: &World, probe: impl Fn(NodeId, T) -> F + Send)
     where
         F: Future<Output = bool> + Send,
     {
         let handles = world.shared_state::<Self>();
-        while !lacks_voters(world) {
+        let mut has_healed = false;
+        loop {
+            if lacks_voters(world) {
+                if has_healed || !heal_for_bootstrap(world) {
+                    return;
+                }
+                has_healed = true;
+                world.sleep(BOOTSTRAP_TIME).await;
+                continue;
+            }
             for node in world.core() {
                 let handle = handles.0.lock().get(&node).cloned();
                 let Some((incarnation, handle)) = handle else {
@@ -94,18 +107,26 @@ impl<T: Clone + Send + 'static> Handles<T> {
     }
 }
 
-/// Ends all faults if the store has never bootstrapped, because that needs every voter, and not only
-/// the healed quorum. Returns `true` in that case.
-pub(crate) fn heal_for_bootstrap(world: &World) -> bool {
-    let stores = world.shared_state::<Handles<RaftStore<SimRuntime>>>();
-    let is_empty = |node: &NodeId| {
-        let status = stores.latest(*node).and_then(|store| store.status());
-        status.is_some_and(|status| status.cluster.is_none())
-    };
+/// Ends all faults if no node of the healed quorum belongs to a cluster. Returns `true` in that case.
+fn heal_for_bootstrap(world: &World) -> bool {
     let core = world.core();
+    let is_empty =
+        |node: &NodeId| status_of(world, *node).is_some_and(|status| status.cluster.is_none());
     let node = core.first().and_then(|node| world.node(*node));
-    let node = node.filter(|_| lacks_voters(world) && core.iter().all(is_empty));
-    node.inspect(|node| heal_faults(node.runtime())).is_some()
+    let Some(node) = node.filter(|_| core.iter().all(is_empty)) else {
+        return false;
+    };
+    heal_faults(node.runtime());
+    true
+}
+
+/// Returns the status of a node's replicated store, if it has one.
+fn status_of(world: &World, node: NodeId) -> Option<RaftStatus> {
+    let stores = world.shared_state::<Handles<RaftStore<SimRuntime>>>();
+    match stores.latest(node) {
+        Some(store) => store.status(),
+        None => raft_of(&world.node(node)?)?.status(),
+    }
 }
 
 /// Returns `true` if the healed quorum cannot elect a leader for its replicated store. A
@@ -113,12 +134,8 @@ pub(crate) fn heal_for_bootstrap(world: &World) -> bool {
 /// leader sends it some. The same holds for a node that crashed just after receiving its
 /// first snapshot. The quorum is a bare majority, so it needs every vote.
 fn lacks_voters(world: &World) -> bool {
-    let stores = world.shared_state::<Handles<RaftStore<SimRuntime>>>();
-    let status_of = |node| match stores.latest(node) {
-        Some(store) => store.status(),
-        None => raft_of(&world.node(node)?)?.status(),
-    };
-    let quorum = Vec::from_iter(world.core().into_iter().filter_map(status_of));
+    let core = world.core().into_iter();
+    let quorum = Vec::from_iter(core.filter_map(|node| status_of(world, node)));
     let is_empty = |status: &&RaftStatus| {
         status.cluster.is_none() && status.last_index <= status.snapshot_index
     };

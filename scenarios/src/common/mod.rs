@@ -41,7 +41,7 @@ pub(crate) use action::{Accepts, PlanAction, actions, bare_builder};
 pub(crate) use cancellation::{Cancel, poll_at_most, yield_now};
 pub(crate) use delivery::{Deliveries, Order};
 pub(crate) use episodes::{on_event, on_note};
-pub(crate) use handles::{Handles, heal_for_bootstrap};
+pub(crate) use handles::Handles;
 pub(crate) use mutex::Mutex;
 pub(crate) use obligations::in_time;
 pub(crate) use results::{

@@ -15,7 +15,7 @@ use steadfast_sim::history::{HistoryRecorder, RecordedCall, Value};
 use steadfast_sim::{Scenario, ScenarioBuilder, SimRuntime, TestError, World};
 
 use crate::common::tree::one_for_one;
-use crate::common::{Handles, await_safety_end, fault_profiles, heal_for_bootstrap, panics};
+use crate::common::{Handles, await_safety_end, fault_profiles, panics};
 use crate::store::workload::with_short_history;
 
 /// Number of voters.
@@ -28,8 +28,6 @@ const NAMES: u64 = 4;
 const SCOPE: &str = "services";
 /// Timeout of a registry write.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// The time in which voters that reach each other bootstrap their cluster.
-const BOOTSTRAP_TIME: Duration = Duration::from_secs(5);
 /// Maximum delay between two requests of a client, in milliseconds.
 const PAUSE_MAX: u64 = 150;
 /// Session TTL. It is longer than a run, so a crashed node keeps its names and every change
@@ -225,10 +223,6 @@ async fn boot(node: Node<SimRuntime>, stores: Stores) -> Result<(), TestError> {
 
 async fn settle(world: World) -> Result<(), TestError> {
     Handles::retry_on_quorum(&world, accepts_writes).await;
-    if heal_for_bootstrap(&world) {
-        world.sleep(BOOTSTRAP_TIME).await;
-        Handles::retry_on_quorum(&world, accepts_writes).await;
-    }
     // If there was no quorum until now, the clients have yet to start and to make a call.
     world.sleep(Duration::from_millis(PAUSE_MAX * 3)).await;
     Ok(())
