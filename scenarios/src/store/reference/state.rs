@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use steadfast::store::Limits;
 
 use super::call::{
-    AMPLE_LIMIT, Call, Change, Condition, Found, Keys, Operator, Property, ReadRequest, Rejection,
-    Response, Row, SortBy, Step, StepResult, Transaction,
+    Call, Change, Condition, Found, Keys, Operator, Property, ReadRequest, Row, SortBy, Step,
+    StepResult, Transaction,
 };
 
 /// The full state at one revision.
@@ -138,24 +138,6 @@ pub(super) fn bytes(rows: &Rows) -> usize {
     rows.values()
         .map(|row| len(&row.key) + len(&row.value))
         .sum()
-}
-
-/// Returns `true` if a store with short responses has refused a transaction that reads a range before
-/// a change. That depends on the keys before the call, at revisions that the response does not name.
-pub(super) fn is_refused_long_read(call: &Call, response: &Response, limits: &Limits) -> bool {
-    let (Call::Change(transaction), Response::Rejected(Rejection::Invalid(why))) = (call, response)
-    else {
-        return false;
-    };
-    let reads_range =
-        |step: &Step| matches!(step, Step::Read(read) if !matches!(read.keys, Keys::One(_)));
-    let reads_before_change = |steps: &[Step]| {
-        let mut later = steps.iter().skip_while(|step| !reads_range(step));
-        later.any(|step| !matches!(step, Step::Read(_)))
-    };
-    why.contains("reads too much before a change")
-        && limits.read_len_max < AMPLE_LIMIT
-        && (reads_before_change(&transaction.then) || reads_before_change(&transaction.otherwise))
 }
 
 /// Returns whether a call is valid, or `None` if it is too close to a limit for the model

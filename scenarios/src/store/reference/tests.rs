@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use steadfast::store::Limits;
+use steadfast::store::{Invalid, Limits};
 use steadfast_sim::check::{Checker as _, Findings};
 use steadfast_sim::trace::Record;
 
 use super::call::{
-    Call, Change, Found, Keys, Note, Rejection, Response, Row, Step, StepResult, WatchEvent,
+    Call, Change, Found, Keys, Note, ReadRequest, Rejection, Response, Row, Step, StepResult,
+    WatchEvent,
 };
 use super::checker::StoreResponses;
 
@@ -245,4 +246,34 @@ fn only_requests_over_a_limit_may_be_rejected() {
     assert_eq!(new_lease(5_000, invalid()).violations(), ["limits_hold"]);
     let response = granted(5, 5_001);
     assert_eq!(new_lease(5_001, response).violations(), ["limits_hold"]);
+}
+
+#[test]
+fn read_before_a_change_may_be_refused_only_if_its_range_can_be_long() {
+    let mut limits = Limits::default();
+    limits.read_len_max = 1;
+    let one_key = || {
+        let history = History::default().note(Note::Limits(limits.clone()));
+        history.put("one", row("x", 2, 1, None), None)
+    };
+    let violations_after_refusal = |history: History| {
+        let all = Keys::Prefix(String::new());
+        let steps = vec![
+            Step::Read(ReadRequest::new(all.clone(), None)),
+            Step::Delete(all),
+        ];
+        let why = Invalid::ReadTooLong { len_max: 1 }.to_string();
+        let refusal = Response::Rejected(Rejection::Invalid(why));
+        history
+            .call("clear", Call::write(steps), refusal)
+            .violations()
+    };
+    assert_eq!(violations_after_refusal(one_key()), ["limits_hold"]);
+    let second_key = Call::write(vec![Step::Put {
+        key: "b".to_owned(),
+        value: "y".to_owned(),
+        lease: None,
+    }]);
+    let concurrent = one_key().note(invoked("two", second_key));
+    assert_eq!(violations_after_refusal(concurrent), NONE);
 }

@@ -5,6 +5,7 @@
 )]
 
 mod attribution;
+mod long_reads;
 mod retention;
 
 use std::collections::BTreeMap;
@@ -21,7 +22,7 @@ use super::call::{
     AMPLE_LIMIT, Call, Change, Keys, Note, Rejection, Response, Revision, StepResult, WatchEvent,
 };
 use super::leases::Leases;
-use super::state::{Rows, apply, by_key, bytes, find, is_refused_long_read, is_valid_call};
+use super::state::{Rows, apply, by_key, bytes, find, is_valid_call};
 use super::wording::verdict;
 use crate::common::{checker_metadata, invariants, listed};
 
@@ -220,7 +221,7 @@ impl StoreResponses {
         };
         let is_invalid = matches!(response, Response::Rejected(Rejection::Invalid(_)));
         if is_valid_call(&invocation.request, &limits) == Some(is_invalid)
-            && !is_refused_long_read(&invocation.request, &response, &limits)
+            && !self.is_refused_long_read(&invocation, &response, &limits)
         {
             let detail = format!("{call} ({}) {}", invocation.request, verdict(&response));
             findings.violated(LIMITS_ENFORCED, detail);
