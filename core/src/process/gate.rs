@@ -120,8 +120,11 @@ impl State {
         self.held.push((position, output));
     }
 
-    /// Moves held outputs to the queue, behind the last staged change.
+    /// Moves held outputs to the queue, behind the last staged change, unless a write has failed.
     fn release(&mut self, select: impl Fn(Position, &Output) -> bool) {
+        if self.failure.is_some() {
+            return;
+        }
         let staged = self.staged;
         let released = (self.held).extract_if(.., |(position, output)| select(*position, output));
         self.queue
@@ -262,17 +265,26 @@ impl Gate {
     /// Adds a change. Its write replaces one that has not begun.
     pub(crate) fn stage(&self, write: Job) {
         let mut state = self.state.lock();
-        state.staged.0 += 1;
-        state.write = Some(write);
+        // The state includes the change that has failed, whose sends are already discarded.
+        if state.failure.is_none() {
+            state.staged.0 += 1;
+            state.write = Some(write);
+        }
     }
 
     /// Ends a handler whose changes are staged or stored, and queues its outputs. Returns `true` if
     /// nothing is pending, so that its replies can leave at once.
-    pub(crate) fn end_handler(&self) -> bool {
+    ///
+    /// Fails if a write has failed, because the handler may have seen that change. Its outputs then
+    /// stay [held](Self::take_held).
+    pub(crate) fn end_handler(&self) -> Result<bool, Label> {
         let mut state = self.state.lock();
+        if let Some(problem) = &state.failure {
+            return Err(problem.clone());
+        }
         state.is_handling = false;
         state.release(|_, _| true);
-        state.is_empty()
+        Ok(state.is_empty())
     }
 
     /// Queues the replies of the handler that has just ended.

@@ -90,7 +90,7 @@ impl<A: ClusterActor> Instance<A> {
             self.storage().converted = None;
             self.stage_initial_state()?;
         }
-        gate.end_handler();
+        gate.end_handler().map_err(boxed)?;
         Ok(())
     }
 
@@ -138,7 +138,10 @@ impl<A: ClusterActor> Instance<A> {
                 return reply.respond(context, result);
             }
         };
-        let is_empty = gate.end_handler();
+        let is_empty = match gate.end_handler() {
+            Ok(is_empty) => is_empty,
+            Err(problem) => return reply.respond(context, Err(boxed(problem))),
+        };
         if is_empty || gate.is_stored() {
             self.activity.report(Report::Saved);
         }

@@ -115,15 +115,13 @@ impl Driver {
 
     async fn drain(&mut self) {
         let earlier_failure = self.gate.failure();
-        if self.pending_failure.is_some() {
+        // Without a failure, the final save has stored the changes of the `stop` hook.
+        if self.pending_failure.is_some() || self.gate.end_handler().is_err() {
             let cause = earlier_failure.clone();
             self.discard(
                 self.gate.take_held(),
                 &cause.unwrap_or_else(|| HANDLER_FAILED.into()),
             );
-        } else {
-            // The final save has stored the changes of the `stop` hook.
-            self.gate.end_handler();
         }
         poll_fn(|task| {
             self.poll(task);

@@ -132,6 +132,8 @@ impl<A: ClusterActor> Instance<A> {
         // A busy actor never becomes idle for `prepare_move`.
         if self.activity.must_save_first() {
             Box::pin(self.save_before_handover()).await;
+            // The final save can retry a write of the state, but not one of the gate.
+            self.runner.context.flush().await?;
         }
         Ok(())
     }
