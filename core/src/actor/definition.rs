@@ -289,7 +289,8 @@ pub enum Durability {
 ///   overtake each other.
 /// - The timeout of an operation starts when it leaves. Shorten that of a send with
 ///   [`within`](super::ActorRef::within), because dropping its future does not withdraw it.
-/// - The actor takes no input while 1,024 outputs or changes are waiting.
+/// - The actor takes no input while 65,536 sends wait for their receivers, or while 1,024 other
+///   outputs or changes are waiting.
 /// - Timers and messages to itself belong to the instance, and do not wait. A reminder, a deletion
 ///   and a [`checkpoint`](ActorContext::checkpoint) are stored before the next message is handled.
 /// - If a handler fails, its changes and sends are discarded. Those of the earlier handlers are still

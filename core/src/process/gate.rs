@@ -21,9 +21,11 @@ use crate::label::Label;
 use crate::runtime::BoxFuture;
 use crate::sync::Mutex;
 
-/// The number of sends that one handler may hold.
+/// The number of sends that one handler may hold, and the number of those that wait for their
+/// receivers at which the actor takes no further input. It is high because a receiver, which may be
+/// the actor itself, can be waiting for room in the actor's own mailbox.
 const SENDS_MAX: usize = 65_536;
-/// The number of waiting outputs, or of unstored changes, at which the actor takes no further input.
+/// The number of other waiting outputs, or of unstored changes, at which it takes no further input.
 const BACKLOG_MAX: usize = 1_024;
 
 /// A write or a delivery, which begins when it is first polled.
@@ -314,8 +316,10 @@ impl Gate {
             return Poll::Ready(Err(problem.clone()));
         }
         let unstored = state.staged.0 - state.stored.0;
-        let outputs = state.queue.len() + state.delivering.len() + state.trailing.len();
-        if outputs >= BACKLOG_MAX || unstored >= BACKLOG_MAX as u64 {
+        if state.queue.len() + state.trailing.len() >= BACKLOG_MAX
+            || unstored >= BACKLOG_MAX as u64
+            || state.delivering.len() >= SENDS_MAX
+        {
             return state.wait(task);
         }
         Poll::Ready(Ok(state.is_empty()))
