@@ -284,6 +284,8 @@ pub enum Durability {
 /// - A lock or leadership lasts until the earlier sends are accepted. A `release` or `resign`
 ///   therefore releases all of them under that rule. A dropped guard waits for them instead, unless
 ///   the handler then makes a call or waits for a lock.
+/// - A send inside `while_held` or `while_leading` is dropped and reported if the lock is lost before
+///   the send leaves.
 /// - A reply also waits until the earlier sends are accepted or reported as lost.
 /// - A send leaves once its receiver has accepted the previous one. Those to different receivers can
 ///   overtake each other.

@@ -33,11 +33,30 @@ pub(crate) type Job = BoxFuture<'static, Result<(), Label>>;
 /// Sends replies, or fails their calls with the reason why the state is not stored.
 pub(crate) type Respond = Box<dyn FnOnce(Result<(), &Label>) + Send>;
 
+/// Returns `true` once a lock or leadership is lost.
+type IsLost = Arc<dyn Fn() -> bool + Send + Sync>;
+
 pub(crate) struct HeldSend {
     pub(crate) to: Receiver,
     /// The timeout of `delivery`.
     pub(crate) limit: Duration,
     pub(crate) delivery: Job,
+}
+
+impl HeldSend {
+    /// Makes the delivery fail at its beginning if one of the locks has been lost by then.
+    fn under(self, locks: Vec<IsLost>) -> Self {
+        if locks.is_empty() {
+            return self;
+        }
+        let delivery = Box::pin(async move {
+            if locks.iter().any(|is_lost| is_lost()) {
+                return Err("they were sent under a lock or leadership that was then lost".into());
+            }
+            self.delivery.await
+        });
+        Self { delivery, ..self }
+    }
 }
 
 pub(crate) enum Output {
@@ -75,6 +94,8 @@ struct State {
     is_handling: bool,
     /// The outputs of that handler.
     held: Vec<(Position, Output)>,
+    /// The locks under which the code that is being polled runs.
+    locks: Vec<IsLost>,
     /// The outputs of earlier handlers, each with the change that must be stored first.
     queue: VecDeque<(Change, Output)>,
     /// The write of `staged`, until it begins.
@@ -176,6 +197,7 @@ impl Gate {
             drop(state);
             return Err(self.node.refuse("held sends", TooManySends));
         }
+        let send = send.under(state.locks.clone());
         state.hold(Output::Send(send));
         Ok(())
     }
@@ -485,6 +507,30 @@ pub(crate) async fn before_unlock() {
         state.wait(task)
     })
     .await;
+}
+
+/// Runs one poll of work that needs a lock. In a handler, its sends then leave only if that is not
+/// lost, because they could otherwise follow those of the next holder.
+pub(crate) fn under_lock<T, L>(is_lost: impl FnOnce() -> L, poll: impl FnOnce() -> T) -> T
+where
+    L: Fn() -> bool + Send + Sync + 'static,
+{
+    /// Removes the lock again, also if the work panics.
+    struct Section(Arc<Gate>);
+
+    impl Drop for Section {
+        fn drop(&mut self) {
+            let lock = self.0.state.lock().locks.pop();
+            drop(lock);
+        }
+    }
+
+    let _section = current().map(|gate| {
+        let lock = Arc::new(is_lost());
+        gate.state.lock().locks.push(lock);
+        Section(gate)
+    });
+    poll()
 }
 
 /// In a handler with pending sends, keeps the result of `guard` until each of them has an outcome.

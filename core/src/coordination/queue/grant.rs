@@ -15,6 +15,7 @@ use crate::coordination::retry::IdempotentRetry;
 use crate::coordination::session::{
     Hold, HoldEnd, SessionState, Slot, Usage, WithdrawOnDrop, Withdrawal,
 };
+use crate::process::gate;
 use crate::runtime::{BoxFuture, Clock as _, Observer as _, Timestamp, timeout};
 use crate::store::{
     Change, Compare, Entry, Key, KeyRange, Operand, Operation, Read, Relation, Revision,
@@ -134,6 +135,15 @@ impl Grant {
         self.ended().map_or(Ok(()), |end| Err(end.into()))
     }
 
+    /// Returns a function that detects the loss of the hold, and does not delay its release.
+    fn loss_check(&self) -> impl Fn() -> bool + Send + Sync + 'static {
+        let (session, hold) = (self.session.clone(), self.hold.clone());
+        move || {
+            session.end_if_due();
+            matches!(hold.ended.get(), Some(HoldEnd::Lost(_)))
+        }
+    }
+
     /// Polls `work` for as long as the hold lasts, on behalf of a guard.
     pub(crate) async fn while_held<F: Future>(
         &self,
@@ -147,7 +157,8 @@ impl Grant {
             poll_fn(|task| {
                 // This reads the clock: after a pause, the session's timer may not have fired yet.
                 if self.is_held()
-                    && let Poll::Ready(output) = work.as_mut().poll(task)
+                    && let Poll::Ready(output) =
+                        gate::under_lock(|| self.loss_check(), || work.as_mut().poll(task))
                 {
                     // The pause may also have begun during the poll.
                     return Poll::Ready(self.check().map(|()| output));
