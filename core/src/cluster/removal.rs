@@ -47,7 +47,7 @@ async fn remove(
             // It stays drained, so that the next attempt has nothing to hand over.
             Err(error @ ChildError::HandoverFailed(_)) => {
                 let reason = format!("{node} stays a member until you remove it again: {error}");
-                ChangeMembersError::Refused { reason }
+                ChangeMembersError::HandoverFailed { reason }
             }
             Err(error) => {
                 drained.extend(has_drained.then_some(node));
@@ -70,7 +70,9 @@ async fn undo_drains(
     limit: Duration,
 ) -> ChangeMembersError {
     match cause {
-        ChangeMembersError::Refused { .. } | ChangeMembersError::Unavailable(_) => {}
+        ChangeMembersError::Refused { .. }
+        | ChangeMembersError::HandoverFailed { .. }
+        | ChangeMembersError::Unavailable(_) => {}
         ChangeMembersError::Unknown(_) | ChangeMembersError::Unfinished { .. } => return cause,
     }
     let mut result = cause;
@@ -78,7 +80,7 @@ async fn undo_drains(
         if let Err(error) = cluster.undrain(node, limit).await {
             let reason =
                 format!("{node} stays a member ({result}), and may stay drained ({error})");
-            result = ChangeMembersError::Refused { reason };
+            result = ChangeMembersError::HandoverFailed { reason };
         }
     }
     result
@@ -101,5 +103,5 @@ fn handover_error(node: NodeId, error: ChildError, limit: Duration) -> ChangeMem
         return unavailable.into();
     }
     let reason = format!("{node} has not handed over its children: {error}");
-    ChangeMembersError::Refused { reason }
+    ChangeMembersError::HandoverFailed { reason }
 }

@@ -186,6 +186,7 @@ impl From<ChangeMembersError> for Failure {
         match error {
             ChangeMembersError::Unavailable(error) => error.into(),
             ChangeMembersError::Refused { .. } => FailureKind::Refused.of(&error),
+            ChangeMembersError::HandoverFailed { .. } => FailureKind::Failed.of(&error),
             ChangeMembersError::Unknown(_) | ChangeMembersError::Unfinished { .. } => {
                 FailureKind::Unknown.of(&error)
             }

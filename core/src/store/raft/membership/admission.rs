@@ -166,7 +166,9 @@ pub(crate) async fn remove(replica: &Replica, node: u32) -> Result<Result<(), St
     };
     match removed {
         Ok(()) => Ok(Ok(())),
-        Err(ChangeMembersError::Refused { reason }) => Ok(Err(reason)),
+        Err(
+            ChangeMembersError::Refused { reason } | ChangeMembersError::HandoverFailed { reason },
+        ) => Ok(Err(reason)),
         Err(ChangeMembersError::Unavailable(_)) => Err(RpcError::NotLeader(None)),
         Err(ChangeMembersError::Unknown(_) | ChangeMembersError::Unfinished { .. }) => {
             Err(RpcError::Unknown)

@@ -7,7 +7,7 @@ use crate::runtime::NodeId;
 use crate::store::raft::quorum::node_list;
 use crate::store::{Unavailable, Unknown};
 
-/// A membership change failed. It had no effect, unless the error is [`Unknown`] or
+/// A membership change failed. The members are unchanged, unless the error is [`Unknown`] or
 /// [`Unfinished`](Self::Unfinished).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -41,6 +41,13 @@ pub enum ChangeMembersError {
     #[error("membership change rejected: {reason}")]
     Refused {
         /// The reason for the rejection.
+        reason: String,
+    },
+    /// A node that was to be removed has not handed over all its children, and is still a member.
+    /// Some of them may have moved, or may have lost work.
+    #[error("the handover before the removal has failed: {reason}")]
+    HandoverFailed {
+        /// The cause, and the remedy if there is one.
         reason: String,
     },
 }
