@@ -338,7 +338,7 @@ pub(crate) enum ActorCommand {
         #[arg(long, value_parser = parse_limit)]
         limit: Option<usize>,
     },
-    /// Retry an actor's failed and due reminders now. This kills a running instance.
+    /// Retry an actor's failed and due reminders now. This stops a running instance.
     ///
     /// JSON: `message` and `previous`, as for `delete`.
     RetryReminder {
@@ -348,7 +348,7 @@ pub(crate) enum ActorCommand {
         #[arg(long, value_name = "NAME")]
         reminder: Option<String>,
     },
-    /// Cancel a reminder, and print the previous state for `replace`. This kills a running instance.
+    /// Cancel a reminder, and print the previous state for `replace`. This stops a running instance.
     ///
     /// JSON: `message` and `previous`, as for `delete`.
     CancelReminder {

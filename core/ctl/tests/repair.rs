@@ -56,6 +56,8 @@ enum Order {
     AddSoon,
     /// Fails while the balance is zero.
     AddIfFunded,
+    /// Adds one after a tenth of a second.
+    AddSlowly,
     Hang,
     /// Blocks the thread until the test ends that, and then requests a checkpoint.
     BlockAndAdd(u64),
@@ -85,6 +87,10 @@ impl Actor for Wallet {
             Order::AddSoon => context.remind("bonus", Duration::ZERO, Order::AddIfFunded)?,
             Order::AddIfFunded if self.balance == 0 => return Err("the wallet is empty".into()),
             Order::AddIfFunded => self.balance += 1,
+            Order::AddSlowly => {
+                context.sleep(Duration::from_millis(100)).await;
+                self.balance += 1;
+            }
             Order::Hang => {
                 self.census.is_stuck.store(true, Ordering::SeqCst);
                 std::future::pending::<()>().await;
@@ -644,6 +650,25 @@ async fn reminder_is_listed_survives_a_replacement_and_can_be_cancelled() -> Act
         assert_eq!(system.store()?.get(ALARM).await?, None);
         let _ = system.stop().await;
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cancellation_of_a_reminder_keeps_the_accepted_messages() -> ActorResult {
+    let site = Site::new();
+    let system = site.start(None).await;
+    let ann = system.actor::<Wallet>("ann")?;
+    ann.call(Order::AddTomorrow(7)).await?;
+    for _ in 0..20 {
+        ann.send(Order::AddSlowly).await?;
+    }
+    site.check(
+        "actor cancel-reminder wallet/ann --reminder interest -y",
+        0,
+        "cancelled",
+    );
+    assert_eq!(add(&system, "ann", 0).await?, 20);
+    system.stop().await.unwrap();
     Ok(())
 }
 

@@ -144,7 +144,7 @@ impl Handler<'_> {
             Edit::RetryReminder(_) => format!("This retries reminders of {actor} now."),
         }];
         if let Edit::CancelReminder(_) | Edit::RetryReminder(_) = edit {
-            // A wrong name must not kill the instance. A database need not support this read.
+            // A wrong name must not stop the instance. A database need not support this read.
             let read = actors.read(name);
             let read = self.step(FailureKind::Unavailable, "reading the state", read);
             if let Ok(stored) = read.await {
@@ -153,10 +153,15 @@ impl Handler<'_> {
         }
         let child = actors.directory.describe(&repair.key);
         if let Some(ChildLocation::Node(node)) = child.map(|child| child.location) {
-            effects.push(format!(
-                "Its instance on {node} is killed, and loses its queued messages and the changes \
-                 since its last checkpoint."
-            ));
+            effects.push(match edit {
+                Edit::Replace(_) | Edit::Delete => format!(
+                    "Its instance on {node} is killed, and loses its queued messages and the \
+                     changes since its last checkpoint."
+                ),
+                Edit::CancelReminder(_) | Edit::RetryReminder(_) => {
+                    format!("Its instance on {node} first handles its queued messages, and stops.")
+                }
+            });
         }
         Ok(effects)
     }
@@ -172,7 +177,16 @@ impl Handler<'_> {
         let actors = self.actors(actor_type).await?;
         let directory = &actors.directory;
         let repair = actors.prepare(name, edit)?;
-        let hold = Hold::acquire(directory, &repair.key, self.remaining());
+        let (cluster, key, limit) = (self.cluster()?, &repair.key, self.remaining());
+        let hold = async {
+            match edit {
+                // The instance's work would only change the state that the edit discards.
+                Edit::Replace(_) | Edit::Delete => Hold::acquire(directory, key, limit).await,
+                Edit::CancelReminder(_) | Edit::RetryReminder(_) => {
+                    Hold::acquire_after_stop(cluster, directory, key, limit).await
+                }
+            }
+        };
         let hold = self.step(FailureKind::Unknown, "stopping the actor", hold);
         let hold = hold.await.map_err(|mut failure| {
             if failure.kind == FailureKind::Unknown {

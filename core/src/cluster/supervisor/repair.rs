@@ -59,32 +59,67 @@ impl Hold {
         let requests = Requests::new(directory, limit);
         loop {
             let found = requests.read(key).await?;
-            let was_active = found.is_some();
-            let mut stored = found.unwrap_or_else(|| StoredRecord {
-                record: Record::new(Vec::new().into()),
-                created: Revision::NONE,
-                modified: Revision::NONE,
-            });
-            let mut record = revived(&stored);
-            record.starts += 1;
-            record.extension.is_recalled = record.owner.is_some();
-            record.extension.was_interrupted = record.may_be_interrupted();
-            record.extension.refused = directory.view.lock().hosts.leases().collect();
-            record.extension.problem = Some("its state is being repaired".into());
-            let Some(revision) = requests.replace(key, &stored, Some(&record)).await? else {
-                continue;
-            };
-            stored.record = record;
-            stored.modified = revision;
-            if !was_active {
-                stored.created = revision;
+            if let Some(hold) = Self::replace(directory, &requests, key, found).await? {
+                return Ok(hold);
             }
-            return Ok(Self {
-                key: key.clone(),
-                stored,
-                was_active,
-            });
         }
+    }
+
+    /// Like [`acquire`](Self::acquire), but first lets a running instance handle its messages and
+    /// stop. Fails if that loses work. The caller must enforce the timeout, because other messages can
+    /// activate the actor again each time.
+    pub(crate) async fn acquire_after_stop(
+        cluster: &Cluster,
+        directory: &Directory,
+        key: &Key,
+        limit: Duration,
+    ) -> Result<Self, ChildError> {
+        let requests = Requests::new(directory, limit);
+        loop {
+            let found = requests.read(key).await?;
+            if let Some(stored) = &found
+                && is_running(directory, stored).await
+            {
+                // A hung instance is killed in time for the caller to learn of the loss.
+                cluster.stop_child(&key.scope, &key.name, limit / 2).await?;
+            } else if let Some(hold) = Self::replace(directory, &requests, key, found).await? {
+                return Ok(hold);
+            }
+        }
+    }
+
+    /// Returns `None` if the record has changed since it was read.
+    async fn replace(
+        directory: &Directory,
+        requests: &Requests<'_>,
+        key: &Key,
+        found: Option<StoredRecord>,
+    ) -> Result<Option<Self>, ChildError> {
+        let was_active = found.is_some();
+        let mut stored = found.unwrap_or_else(|| StoredRecord {
+            record: Record::new(Vec::new().into()),
+            created: Revision::NONE,
+            modified: Revision::NONE,
+        });
+        let mut record = revived(&stored);
+        record.starts += 1;
+        record.extension.is_recalled = record.owner.is_some();
+        record.extension.was_interrupted = record.may_be_interrupted();
+        record.extension.refused = directory.view.lock().hosts.leases().collect();
+        record.extension.problem = Some("its state is being repaired".into());
+        let Some(revision) = requests.replace(key, &stored, Some(&record)).await? else {
+            return Ok(None);
+        };
+        stored.record = record;
+        stored.modified = revision;
+        if !was_active {
+            stored.created = revision;
+        }
+        Ok(Some(Self {
+            key: key.clone(),
+            stored,
+            was_active,
+        }))
     }
 
     /// Returns a token between those of all earlier and all later instances, and the fence. Waits
@@ -133,6 +168,15 @@ impl Hold {
         };
         directory.until(is_vacated).await;
     }
+}
+
+/// Returns `true` if a live host has the actor, unless it has stored sends. Those show that it cannot
+/// start, and a stop would drop them.
+async fn is_running(directory: &Directory, stored: &StoredRecord) -> bool {
+    // Hosts that are older than the record may lack its owner.
+    directory.catch_up(stored.modified).await;
+    let is_alive = |owner| directory.view.lock().hosts.is_alive(owner);
+    stored.record.extension.mail.is_none() && stored.record.owner.is_some_and(is_alive)
 }
 
 impl Cluster {
