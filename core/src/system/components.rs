@@ -33,6 +33,12 @@ pub(super) const SYSTEM: &str = "system";
 const RESTARTS_MAX: u32 = 10;
 const RESTART_PERIOD: Duration = Duration::from_secs(60);
 
+/// The wait before a bootstrap by a node that lists only itself, in election timeouts. It can query no
+/// other voter, but others may have joined it before it lost its disk. A member that has no leader
+/// contacts it within 15.
+#[cfg(feature = "raft")]
+const SOLE_PEER_ELECTIONS: u32 = 20;
+
 /// Interval for checking why the store is not yet available.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -296,6 +302,10 @@ impl Components {
                 }
                 options.learner = config.learner;
                 options.peers.clone_from(cluster);
+                if config.peers.len() == 1 {
+                    let delay = election.saturating_mul(SOLE_PEER_ELECTIONS);
+                    options.bootstrap_delay = delay.min(config.start_limit / 2);
+                }
                 options.election = *election;
                 options.heartbeat = *election / 4;
                 options.start_limit = config.start_limit;

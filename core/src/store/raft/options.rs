@@ -66,6 +66,9 @@ pub struct RaftOptions {
     pub(crate) learner: bool,
     /// Nodes besides the voters whose data prevents a bootstrap, if they respond.
     pub(crate) peers: BTreeSet<NodeId>,
+    /// The time for which an empty voter waits before a bootstrap, so that the members of an earlier
+    /// cluster that it does not list can contact it.
+    pub(crate) bootstrap_delay: Duration,
     /// Another file of the node that each pass verifies, with its contents.
     pub(crate) scrubbed_file: Option<(FileName, Vec<u8>)>,
 }
@@ -104,6 +107,7 @@ impl RaftOptions {
             scrub_interval: Duration::from_secs(60),
             learner: false,
             peers: BTreeSet::new(),
+            bootstrap_delay: Duration::ZERO,
             scrubbed_file: None,
         }
     }

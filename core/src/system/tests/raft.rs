@@ -168,3 +168,37 @@ async fn standalone_raft_store_survives_a_restart_and_is_not_abandoned() {
     assert!(system.store().unwrap().get("shop").await.unwrap().is_some());
     system.stop().await.unwrap();
 }
+
+#[cfg(feature = "tls")]
+#[tokio::test(flavor = "multi_thread")]
+async fn founder_that_lists_only_itself_rejoins_after_the_loss_of_its_disk() {
+    use crate::runtime::tokio::secret::generate;
+    use crate::system::SecretSource;
+
+    let files = tempfile::tempdir().unwrap();
+    let addresses = free_addresses();
+    let secret = files.path().join("secret");
+    std::fs::write(&secret, generate().unwrap()).unwrap();
+    let node = |id: u32, directory: &str| {
+        let known = (1..=id).zip(addresses.clone());
+        let builder = System::builder().id(id).peers(known).store();
+        let builder = builder.secret(SecretSource::file(&secret));
+        builder.data(files.path().join(directory))
+    };
+    let (founder, second, third) = tokio::try_join!(
+        node(1, "1").start(),
+        node(2, "2").join().start(),
+        node(3, "3").join().start()
+    )
+    .unwrap();
+    wait_for_voters(&second, &[1, 2, 3]).await;
+    founder.store().unwrap().put("shop", "tea").await.unwrap();
+    founder.stop().await.unwrap();
+
+    let founder = node(1, "empty").start().await.unwrap();
+    let found = founder.store().unwrap().get("shop").await.unwrap();
+    assert_eq!(found.map(|entry| entry.value), Some("tea".into()));
+    for system in [third, second, founder] {
+        system.stop().await.unwrap();
+    }
+}

@@ -285,7 +285,8 @@ fn spawn_children(
     }
     if replica.initial_voters.contains(&replica.id()) {
         let peers = options.peers.iter().map(|node| node.0).collect();
-        enter("founding", Box::pin(bootstrap::run(run(), peers)))?;
+        let founding = bootstrap::run(run(), peers, options.bootstrap_delay);
+        enter("founding", Box::pin(founding))?;
     }
     enter("campaign", Box::pin(pre_vote::run(run())))
 }

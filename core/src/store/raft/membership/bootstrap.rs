@@ -109,11 +109,19 @@ fn decide(survey: &Survey<'_>) -> Decision {
     }
 }
 
-/// Polls the other voters and the `peers` until this node belongs to a cluster.
-pub(crate) async fn run(replica: Arc<Replica>, peers: BTreeSet<u32>) -> ExitReason {
+/// Polls the other voters and the `peers` until this node belongs to a cluster, beginning after `delay`.
+pub(crate) async fn run(
+    replica: Arc<Replica>,
+    peers: BTreeSet<u32>,
+    delay: Duration,
+) -> ExitReason {
     // Damaged data must not be replaced by an empty cluster.
     if replica.health.loss().is_some() {
         return ExitReason::Normal;
+    }
+    if !delay.is_zero() && !replica.has_data() {
+        // A request from a member of any cluster records that this node must join.
+        replica.runtime().sleep(delay).await;
     }
     let mut others = &replica.initial_voters | &peers;
     others.remove(&replica.id());
