@@ -166,6 +166,14 @@ impl<R: Runtime> ChildSpec<R> {
         self
     }
 
+    /// Raises the timeout of an [`acknowledged`](Self::acknowledged) start to `limit`.
+    pub(crate) fn acknowledged_at_least(mut self, limit: Duration) -> Self {
+        if let Acknowledgement::Within(Some(own)) = &mut self.policy.acknowledgement {
+            *own = limit.max(*own);
+        }
+        self
+    }
+
     /// Sets whether the child counts as a worker or a supervisor, for processes that spawn
     /// children of their own.
     ///

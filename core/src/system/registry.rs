@@ -124,6 +124,7 @@ impl Components {
             cluster: config.cluster.clone(),
             configured: settings.backend.clone(),
             is_default,
+            start_limit: config.start_limit,
             replicated: seeds.map(|seeds| default_replicated(&config.cluster, seeds)),
             members: Box::new(self.members(node, seeds.cloned().unwrap_or_default())),
         });
@@ -147,7 +148,11 @@ impl Components {
         if let Some(peers) = peers {
             registry.set_peers(peers);
         }
-        self.start_child("registry", registry.child_spec()).await?;
+        // The call must outlast the driver's own timeout, which is the start limit.
+        let supervisor = self.supervisor.clone();
+        let supervisor = supervisor.with_limit(config.start_limit.saturating_mul(2));
+        let started = supervisor.start_child(registry.child_spec()).await;
+        started.map_err(|error| SystemError::start("registry", error))?;
         self.sources.set_registry(&registry);
         self.registry = Some(registry);
         Ok(())

@@ -170,6 +170,10 @@ fn driver_supervisor_spec(registry: &Registry, group: usize) -> ChildSpec {
         // Capture the whole registry, not just the field in use.
         let registry = &registry;
         let driver = registry.tree.state.lock().driver_of(group);
+        // A driver may need the store, for which a system waits longer than a registry alone.
+        let peers = registry.shared.peers.get();
+        let start_limit = peers.map_or(Duration::ZERO, |peers| peers.start_limit);
+        let driver = driver.map(|driver| driver.acknowledged_at_least(start_limit));
         let spec = SupervisorSpec::new(Strategy::OneForOne)
             .intensity(5, Duration::from_secs(10))
             .listener(Arc::new(DriverListener {

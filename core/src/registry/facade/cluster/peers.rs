@@ -34,6 +34,8 @@ pub(crate) struct Peers {
     pub(crate) is_default: bool,
     /// The default for `replicated`, or `None` if the nodes share only the store.
     pub(crate) replicated: Option<BackendConfig>,
+    /// The time for which the node's start waits for the store.
+    pub(crate) start_limit: Duration,
     /// Returns the nodes that belong to the cluster, whether or not they are running.
     pub(crate) members: Box<dyn Fn() -> BTreeSet<NodeId> + Send + Sync>,
 }
