@@ -155,8 +155,10 @@ impl<A: ClusterActor> ActorContext<A> {
         else {
             unreachable!("only a changed state is staged");
         };
-        // The write of an instance that hands over takes the place of its final save.
-        let urgency = if self.own_mailbox().status().is_handed_over {
+        // The write of an instance that hands over takes the place of its final save. One that has
+        // started again for the last messages of a stop may not yet have been requested to.
+        let is_stopping = self.node().stopping().limit().is_some();
+        let urgency = if is_stopping || self.own_mailbox().status().is_handed_over {
             Urgency::Final
         } else {
             Urgency::Checkpoint
