@@ -102,6 +102,8 @@ struct State {
     write: Option<Job>,
     staged: Change,
     stored: Change,
+    /// The unstored changes of messages that have no caller to get an error.
+    changes_of_sends: VecDeque<Change>,
     /// The sends that have left the queue, and have no outcome yet.
     delivering: BTreeSet<Position>,
     /// Those of them that have not begun.
@@ -296,6 +298,13 @@ impl Gate {
         }
     }
 
+    /// Records that a message without a caller has made the last staged change.
+    pub(crate) fn attribute_to_send(&self) {
+        let mut state = self.state.lock();
+        let staged = state.staged;
+        state.changes_of_sends.push_back(staged);
+    }
+
     /// Ends a handler whose changes are staged or stored, and queues its outputs. Returns `true` if
     /// nothing is pending, so that its replies can leave at once.
     ///
@@ -370,6 +379,7 @@ impl Gate {
         let mut state = self.state.lock();
         assert!(state.stored < change, "writes end in their order");
         state.stored = change;
+        state.changes_of_sends.retain(|of_send| *of_send > change);
         state.is_stored() && !state.is_handling
     }
 
@@ -382,6 +392,11 @@ impl Gate {
         state.write = None;
         let kept = state.queue.partition_point(|(change, _)| *change <= stored);
         Vec::from_iter(state.queue.drain(kept..).map(|(_, output)| output))
+    }
+
+    /// Returns the number of messages without a caller whose changes a failure has left unstored.
+    pub(crate) fn take_unstored_sends(&self) -> usize {
+        std::mem::take(&mut self.state.lock().changes_of_sends).len()
     }
 
     pub(crate) fn failure(&self) -> Option<Label> {

@@ -85,7 +85,7 @@ pub enum SystemError {
     /// accepted messages that were not handled. Incidents name the cause.
     #[error(
         "the stop has lost the state of {children} cluster children, which restart from their \
-         stored state, and {messages} accepted messages"
+         stored state, and {messages} accepted messages that were not handled"
     )]
     #[non_exhaustive]
     StateLost {

@@ -54,8 +54,9 @@ impl<A: ClusterActor> Instance<A> {
         Poll::Ready(Ok(()))
     }
 
-    /// Passes the state to the gate, unless it is stored or staged already.
-    pub(super) fn stage_if_changed(&mut self) -> ActorResult {
+    /// Passes the state to the gate, unless it is stored or staged already. `is_of_send` means that
+    /// the sender of the message would not learn of a failure.
+    pub(super) fn stage_if_changed(&mut self, is_of_send: bool) -> ActorResult {
         let draft = format::draft(&self.actor).map_err(boxed)?;
         let storage = self.storage();
         if storage.is_stored(Some(storage.fingerprint(&draft))) {
@@ -63,6 +64,9 @@ impl<A: ClusterActor> Instance<A> {
         }
         let write = self.runner.context.prepare_write(&self.actor, Ok(draft))?;
         self.runner.context.stage(write);
+        if is_of_send && let Some(gate) = &self.gate {
+            gate.attribute_to_send();
+        }
         Ok(())
     }
 
@@ -78,7 +82,7 @@ impl<A: ClusterActor> Instance<A> {
                 self.storage().saved = None;
             }
         }
-        self.stage_if_changed()
+        self.stage_if_changed(false)
     }
 
     /// Releases the outputs of the `start` hook, behind its changes.

@@ -532,7 +532,9 @@ impl<A: ClusterActor> Instance<A> {
             result = saved.and(result);
         }
         if result.is_ok() && must_stage {
-            result = self.stage_if_changed().and(result);
+            let is_of_send = !request.reply.has_caller()
+                && matches!(request.origin, Origin::Mailbox | Origin::Repeat);
+            result = self.stage_if_changed(is_of_send).and(result);
         }
         self.refuse_if_too_large(&result, &mut request.reply, request.origin);
         let mut evidence = ReplyEvidence::default();

@@ -31,6 +31,8 @@ enum Problem {
         "the actor {0} has stored its change, but may have lost {1} messages that it sent: {2}"
     )]
     NotDelivered(Label, usize, Label),
+    #[error("the actor {0} may have lost the changes of {1} sends that it had handled: {2}")]
+    NotStored(Label, usize, Label),
     #[error("the actor {0} has also failed while it exited: {1}")]
     AlsoFailed(Label, Label),
 }
@@ -164,6 +166,7 @@ impl Driver {
                 }
                 Poll::Ready(Err(problem)) => {
                     self.discard(self.gate.fail(problem.clone()), &problem);
+                    self.report_unstored_sends(&problem);
                     // The body must notice the failure, whatever it waits for.
                     task.waker().wake_by_ref();
                 }
@@ -219,6 +222,14 @@ impl Driver {
         }
     }
 
+    /// Reports the received sends whose changes may not be stored, because no caller gets an error.
+    fn report_unstored_sends(&self, cause: &Label) {
+        let sends = self.gate.take_unstored_sends();
+        if sends > 0 {
+            self.report(Problem::NotStored(self.path.clone(), sends, cause.clone()));
+        }
+    }
+
     /// Reports sends of stored changes.
     fn lose(&self, sends: usize, cause: Label) {
         let subject = Concern::SendsOf(self.instance);
@@ -254,6 +265,7 @@ impl Drop for Driver {
         let mut unstored = self.gate.fail(cause.clone());
         unstored.append(&mut self.gate.take_held());
         self.discard(unstored, &cause);
+        self.report_unstored_sends(&cause);
         let delivering = self.deliveries.take().map_or(0, |jobs| jobs.len());
         let sends = delivering + fail_all(self.gate.abandon(), &cause);
         if sends > 0 {
