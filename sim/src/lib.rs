@@ -225,7 +225,7 @@ pub mod fault {
     //! - A call in a destructor takes effect, even if its host has crashed.
     //!
     //! A call panics if a name is unknown, if both ends of a link are on one machine, or if it would
-    //! crash or pause a client. It also panics outside a simulation, and in a real process.
+    //! crash or pause a client. It also panics outside a simulation.
 
     pub(crate) use crate::plan::fault::{
         Aim, AnyFault, Choice, Placeholders, describe_node, names, split_event, swarm,

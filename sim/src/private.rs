@@ -85,8 +85,6 @@ pub use crate::diagnose::report::description::{all_names, describe_key};
 pub use crate::fault::names::{describe_left_out, kind_of};
 pub use crate::fault::swarm::{Shapes, Turn};
 pub use crate::record::LostRun;
-#[cfg(not(steadfast_minimal))]
-pub use crate::run::real;
 pub use crate::run::runtime::ownership::census_run::is_census;
 pub use crate::run::{UnknownAction, check_actions};
 pub use crate::search::capsule::StoredRun;

@@ -10,8 +10,6 @@ use crate::sweep::Reachability;
 use crate::{BoxFuture, CapsuleFolder, Scenario, SimRuntime, Test};
 
 pub(crate) mod root {
-    #[cfg(not(steadfast_minimal))]
-    pub use crate::__private::real;
     pub use crate::__private::{AnnotatedRun, RUN_NAMES, guided, insta as __insta, isolation};
 
     /// The entry points of earlier releases of `steadfast-host`.

@@ -10,8 +10,6 @@ use steadfast::store::{Backup, RaftOptions};
 use steadfast::{
     StartMode, System, SystemBuilder, SystemConfig, SystemError, TlsFiles, TlsSettings,
 };
-use steadfast_sim::real::{Length, LengthError, NODES_MAX};
-use steadfast_sim::{Plan, ScenarioBuilder};
 
 fn free_addresses() -> [String; 2] {
     let ports = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port is free"));
@@ -100,22 +98,4 @@ async fn certificates_that_are_missing_are_named() {
         .build();
     let refused = refused.map(|_| ()).expect_err("there are none");
     assert!(refused.to_string().contains("none"), "{refused}");
-}
-
-#[test]
-fn a_scenario_says_how_many_nodes_it_takes() {
-    let scenario = ScenarioBuilder::new("shops", "shops open")
-        .plan(|plan: &mut Plan| plan.topology.nodes = 3)
-        .build();
-    let length = Length {
-        nodes: Some(NODES_MAX),
-        time: Some(Duration::from_secs(60)),
-    };
-    let refused = length
-        .plan(&*scenario, 7)
-        .expect_err("it does not take any number");
-    assert!(
-        matches!(refused, LengthError::FixedNodes { .. }),
-        "{refused}"
-    );
 }

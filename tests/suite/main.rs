@@ -10,7 +10,6 @@ mod features;
 mod generated_operations;
 mod models;
 mod public_items;
-mod real_processes;
 mod registry_traces;
 mod released_runs;
 mod seeds;

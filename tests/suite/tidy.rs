@@ -195,7 +195,6 @@ const SIM_LAYERS: &[&str] = &[
     "run/script",
     "run/watchdog",
     "run/etcd",
-    "run/real",
     "search/capsule",
     "search/comparison",
     "search/coverage",

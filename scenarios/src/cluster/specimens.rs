@@ -170,7 +170,6 @@ fn scenario(name: &'static str, description: &'static str, bug: Bug) -> Arc<dyn 
     bare_builder(name, description)
         .plan(move |empty| plan(empty, bug))
         .nodes_min(2)
-        .simulated_only("its checkers need evidence")
         .boot(boot)
         .drive(await_safety_end)
         .build()

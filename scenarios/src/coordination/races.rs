@@ -47,7 +47,6 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     // The standard versions stop checking at the first lost entry, which is a bug here.
     let replaced = ["lock_holders", "leaderships", "gates", "assemblies"];
     builder("session_races", description, WORKLOAD, run)
-        .simulated_only("it compares results with the store at a single instant")
         .checkers(move || standard_except(&replaced))
         .checker(LockHolders::new)
         .checker(Leaderships::new)

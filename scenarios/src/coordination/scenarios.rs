@@ -57,7 +57,6 @@ pub(crate) fn lock_loss() -> Arc<dyn Scenario> {
         generate_latency(plan);
         plan.episodes = fault_profiles::replicas_without_pauses(plan);
     })
-    .single_threaded()
     .build()
 }
 
@@ -94,7 +93,6 @@ pub(crate) fn agreements() -> Arc<dyn Scenario> {
         Primitive::Consensus,
         Preset::FENCED,
     )
-    .single_threaded()
     .checker(Decisions::new)
     .build()
 }

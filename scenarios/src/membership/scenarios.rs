@@ -151,7 +151,6 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     .accepts(cues::or(Action::is_known))
     .drive(drive)
     .settle(settle)
-    .simulated_only("its final check compares the views of all nodes at a single instant")
     .checker(|| MembershipChecker::new().agreeing().punctual())
     .build()
 }

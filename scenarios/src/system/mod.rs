@@ -131,7 +131,6 @@ pub(crate) fn counting(shares: Arc<Mutex<Shares>>) -> Arc<dyn Scenario> {
     .drive(driver::drive)
     .ends_with_drive(true)
     .drive_must_end(true)
-    .simulated_only("its nodes share one record of acknowledged operations")
     .checker(move || Oracle::new(shares.clone()))
     .checker(Outcomes::default)
     .checker(Views::default)

@@ -18,7 +18,6 @@ mod journal_inputs;
 mod kept;
 mod list;
 mod no_verdict;
-mod real_processes;
 mod released;
 mod replay;
 mod run;

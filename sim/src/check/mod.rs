@@ -42,8 +42,8 @@
 //! use `note`. A stored trace has only this text, which `Record::note` returns. The built-in
 //! checkers also parse the text, so they can check a stored trace.
 //!
-//! A fact needs serde because real processes send it to the checkers as JSON. A checker that wraps
-//! another must pass on its own [`Findings`], or [attach](Findings::attach) the fact again.
+//! A checker that wraps another must pass on its own [`Findings`], or [attach](Findings::attach)
+//! the fact again.
 //!
 //! # Census runs
 //!
@@ -97,7 +97,7 @@ pub(crate) mod supervision;
 pub use crate::record::Subject;
 #[cfg(not(steadfast_minimal))]
 pub use coordination::Use;
-pub(crate) use framework::{ANY_CHECKER, EncodedFact, REAL_TIME, invariants};
+pub(crate) use framework::{ANY_CHECKER, invariants};
 pub use framework::{Checker, Findings};
 pub(crate) use run::{CONVERGENCE_CHECK, Debtor, Ledger, LedgerEntry, ObligationCounts};
 pub use run::{NoteChecker, Obligation};

@@ -22,8 +22,8 @@ use super::{Checker, Claims, ErrorAccounting, Exits, Liveness, Orphans};
 ///   checked for the rest of the run.
 /// - **A live session is revoked, a coordinator's keys are deleted, or another node resumes a held
 ///   leadership:** The same, for that store and prefix.
-/// - **The store is etcd or a custom engine, or the run uses real processes:** The run is assumed
-///   to have one such store, unless a session ID repeats. Violations are reported at its end.
+/// - **The store is etcd or a custom engine:** The run is assumed to have one such store, unless a
+///   session ID repeats. Violations are reported at its end.
 ///
 /// Fencing is checked for `check::Use` notes that name a lock or an election. For double barriers,
 /// only attendance is checked. If your faults stay within the sessions' tolerance, add

@@ -16,7 +16,6 @@
 //! | `driver` | [`run_plan`], and the phases of a run |
 //! | `watchdog` | a run in its own process, with a timeout |
 //! | `etcd` | a simulated etcd cluster |
-//! | `real` | runs on operating-system processes instead of the simulator |
 
 mod call_site;
 mod disk;
@@ -33,8 +32,6 @@ pub(crate) mod net;
 pub(crate) mod os;
 mod panic;
 mod phases;
-#[cfg(not(steadfast_minimal))]
-pub mod real;
 pub(crate) mod runtime;
 mod scenario;
 #[cfg(test)]

@@ -135,27 +135,6 @@ pub trait Scenario: Send + Sync + 'static {
         1
     }
 
-    /// Returns the reason why the scenario can only run in simulation, if there is one. On
-    /// real processes, nodes share nothing but messages:
-    /// [`drive`](Self::drive) performs only the operations of its own node, and
-    /// [`settle`](Self::settle) is called on each node separately.
-    fn simulated_only(&self) -> Option<&'static str> {
-        None
-    }
-
-    /// Returns whether, on real processes, all tasks of a node must run on
-    /// one thread because the scenario compares state at a single instant. Otherwise a node
-    /// is multi-threaded.
-    fn single_threaded(&self) -> bool {
-        false
-    }
-
-    /// Returns whether the scenario supports a node count other than that of its plan,
-    /// which requires [`boot`](Self::boot) to read the count from the plan.
-    fn takes_any_nodes(&self) -> bool {
-        false
-    }
-
     /// Completes once the healed quorum ([`World::core`]) has converged. Exceeding the
     /// plan's liveness limit gives the outcome "stalled"; an error is a violation.
     fn settle(&self, world: World) -> BoxFuture<'static, Result<(), String>>;
@@ -244,9 +223,6 @@ pub(crate) struct ClosureScenario {
     start_date: Option<Duration>,
     socket_settings: Option<SocketSettings>,
     nodes_min: u32,
-    simulated_only: Option<&'static str>,
-    single_threaded: bool,
-    takes_any_nodes: bool,
     settle: WorldFn,
     checkers: CheckersFn,
     more_checkers: Vec<Box<dyn Fn() -> Box<dyn Checker> + Send + Sync>>,
@@ -275,9 +251,6 @@ impl ScenarioBuilder {
             start_date: None,
             socket_settings: None,
             nodes_min: 1,
-            simulated_only: None,
-            single_threaded: false,
-            takes_any_nodes: false,
             settle: Box::new(|_| Box::pin(ready(Ok(())))),
             checkers: Box::new(standard),
             more_checkers: Vec::new(),
@@ -429,24 +402,6 @@ impl ScenarioBuilder {
         self
     }
 
-    /// See [`Scenario::simulated_only`].
-    pub const fn simulated_only(mut self, reason: &'static str) -> Self {
-        self.0.simulated_only = Some(reason);
-        self
-    }
-
-    /// See [`Scenario::single_threaded`].
-    pub const fn single_threaded(mut self) -> Self {
-        self.0.single_threaded = true;
-        self
-    }
-
-    /// See [`Scenario::takes_any_nodes`].
-    pub const fn takes_any_nodes(mut self) -> Self {
-        self.0.takes_any_nodes = true;
-        self
-    }
-
     /// See [`Scenario::settle`].
     pub fn settle<F>(mut self, settle: impl Fn(World) -> F + Send + Sync + 'static) -> Self
     where
@@ -554,18 +509,6 @@ impl Scenario for ClosureScenario {
 
     fn nodes_min(&self) -> u32 {
         self.nodes_min
-    }
-
-    fn simulated_only(&self) -> Option<&'static str> {
-        self.simulated_only
-    }
-
-    fn single_threaded(&self) -> bool {
-        self.single_threaded
-    }
-
-    fn takes_any_nodes(&self) -> bool {
-        self.takes_any_nodes
     }
 
     fn settle(&self, world: World) -> ResultFuture<String> {

@@ -214,7 +214,7 @@ impl World {
     }
 
     /// Records a note with a typed value; see [`SimRuntime::fact`].
-    pub fn fact(&self, fact: impl fmt::Display + serde::Serialize + Send + Sync + 'static) {
+    pub fn fact(&self, fact: impl fmt::Display + Send + Sync + 'static) {
         self.shared.record_fact(None, fact);
     }
 

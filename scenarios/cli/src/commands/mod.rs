@@ -140,9 +140,6 @@ pub(crate) enum Command {
     Completions(completions::CompletionsArguments),
     /// Generate a manual page: steadfast man | man -l -
     Man(man::ManArguments),
-    /// Run a single node. Started and controlled by `run --world real`.
-    #[command(name = run::NODE, hide = true)]
-    Node,
 }
 
 /// Executes a command and returns its exit code.
@@ -167,7 +164,6 @@ pub(crate) fn execute(command: &Command, catalogue: &Catalogue) -> Result<ExitCo
             completions::completions(arguments, catalogue, &mut output)
         }
         Command::Man(arguments) => man::man(arguments, &mut output),
-        Command::Node => return run::node(catalogue),
     }?;
     output.flush();
     // The exit code of a detected failure takes precedence over that of lost output.

@@ -72,11 +72,11 @@ async fn work(context: Context, Work(duration, number): Work) -> Result<u64, Str
     }
 }
 
-/// Applies a rule to the messages of all nodes. Real processes have no common record of them.
+/// Applies a rule to the messages of all nodes.
+///
+/// Their record belongs to the run, so it survives the crashes of senders and receivers.
 fn check_delivery(context: &Context, rule: impl FnOnce(&Deliveries<ProcessId>) -> Verdict) {
-    if let Some(runtime) = context.runtime().downcast_ref::<SimRuntime>()
-        && runtime.shared_folder().is_none()
-    {
+    if let Some(runtime) = context.runtime().downcast_ref::<SimRuntime>() {
         runtime.enforce(rule(&runtime.shared_state::<Deliveries<ProcessId>>()));
     }
 }
@@ -341,7 +341,6 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         generate_latency(plan);
         plan.episodes = fault_profiles::nodes_and_messages(plan);
     })
-    .takes_any_nodes()
     .boot(boot)
     .drive(await_safety_end)
     .settle(settle)

@@ -300,7 +300,6 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     )
     .plan(plan)
     .nodes_min(3)
-    .takes_any_nodes()
     .boot(boot)
     .accepts(|action| action == "shut down")
     .drive(drive)

@@ -113,7 +113,6 @@ fn boxed_builder(
         .checkers(|| standard_except(&[]))
         .checker(Attributed::<ExpectedEvents>::default)
         .nodes_min(nodes)
-        .simulated_only("its model specifies the exact duration of each operation")
         .ends_with_drive(true)
         .drive_must_end(true)
         .plan(move |plan| {

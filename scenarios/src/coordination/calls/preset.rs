@@ -95,8 +95,7 @@ impl Client {
         let may_access = |_: &&String| !preset.is_strict || guard.is_held();
         for name in names.iter().filter(may_access) {
             let is_accepted = resources.access(&self.runtime, name, token, preset.checks_tokens);
-            // With real processes, the lock may be lost between the check and the access.
-            ensure!(self, is_accepted || !preset.is_strict || !guard.is_held(), TOKEN_ACCEPTED:
+            ensure!(self, is_accepted || !preset.is_strict, TOKEN_ACCEPTED:
                 "the resource {name:?} rejected token {token} of a lock that is still held");
         }
     }

@@ -150,10 +150,8 @@ impl Client {
     fn check_decision(&self, decision: Option<Decision>) {
         let Some(decision) = decision else { return };
         let Decision { value, index } = &decision;
-        // A real process has only the history of its own proposals. `Decisions` sees all of them.
-        let is_partial = self.runtime.shared_folder().is_some();
         self.history(|all: &mut Proposals| {
-            let is_proposed = is_partial || all.possible.get(value).is_some_and(|count| *count > 0);
+            let is_proposed = all.possible.get(value).is_some_and(|count| *count > 0);
             ensure!(self, is_proposed, DECISION_FINAL:
                 "{value:?} was decided at {index}, but no proposal of it can have been chosen");
             let first = all.decision.get_or_insert_with(|| decision.clone());

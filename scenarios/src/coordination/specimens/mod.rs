@@ -194,9 +194,8 @@ fn broken_consensus() -> Vec<Specimen> {
     let consensus = |name, description, bug: ConsensusBug, invariant| {
         let faults = fault_profiles::replicas;
         let body = move |context, name, coordinator| bug.run(coordinator, stream(&context, name));
-        let scenario = builder(name, description, faults, body, |_| async { true })
-            .single_threaded()
-            .checker(Decisions::new);
+        let scenario =
+            builder(name, description, faults, body, |_| async { true }).checker(Decisions::new);
         specimen(scenario.build(), violation("decisions", invariant))
     };
     vec![

@@ -84,7 +84,6 @@ where
             generate_latency(plan);
             set_length_and_faults(plan, faults);
         })
-        .takes_any_nodes()
         .boot(move |node, plan| async move {
             let clients = |coordinator: &Coordinator<SimRuntime>| {
                 let client = |name| {

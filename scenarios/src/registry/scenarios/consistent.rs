@@ -171,7 +171,6 @@ pub(crate) fn builder(
         .plan(|plan| plan.episodes = fault_profiles::replicas(plan))
         .boot(move |node, _plan| boot(node, stores))
         .drive(await_safety_end)
-        .single_threaded()
         .settle(settle)
         .checker(|| Linearizable::new(HISTORY, Register))
 }

@@ -66,12 +66,6 @@ pub(super) async fn converged(world: &World, clients: u64) -> Result<(), TestErr
     for node in world.core() {
         start_sharing(world, node).await;
     }
-    if is_on_processes(world) {
-        // Only the local node is visible here, so wait for the full timeout.
-        world.sleep(CONVERGED_WITHIN).await;
-        audit(world);
-        return Ok(());
-    }
     if let Some(node) = world.core().first() {
         stop_sharing(world, *node).await;
         start_sharing(world, *node).await;
@@ -85,13 +79,6 @@ pub(super) async fn converged(world: &World, clients: u64) -> Result<(), TestErr
         await_agreement(world, || common_view(world).is_some()).await;
     }
     Ok(())
-}
-
-/// Returns whether each node is a separate OS process, whose workload cannot see other
-/// nodes.
-fn is_on_processes(world: &World) -> bool {
-    let mut nodes = world.core().into_iter().filter_map(|node| world.node(node));
-    nodes.any(|node| node.runtime().shared_folder().is_some())
 }
 
 /// Waits up to [`CONVERGED_WITHIN`] for `agreed` to hold. Returns whether it did.

@@ -76,7 +76,7 @@ impl RegistryScenario {
         let mut actions = plan.operations.iter().map(|operation| &operation.action);
         domain.varies_joins = matches!(self.mode, Mode::Local | Mode::Replicated)
             && actions.all(|action| *action != Action::SwitchBackend.name());
-        // Nodes may be real processes, and specimens have resolvers of their own.
+        // Specimens have resolvers of their own.
         domain.knows_remote_claims = false;
         let mut exerciser = Exerciser::new(registry.erased(), runtime.clone(), domain);
         // A custom backend has options that the registry's configuration lacks.

@@ -47,7 +47,6 @@ impl RegistryScenario {
             .accepts(cues::or(Action::is_known))
             .drive(move |world| self.drive(world))
             .settle(move |world| self.settle(world))
-            .single_threaded()
             .checker(Reports::new);
         if self.mode.is_shared() {
             // `Exclusive` reports nothing for nodes that never share a store.

@@ -87,7 +87,6 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         "conformance of tasks, clocks, messages, requests and files to the runtime contract",
     )
     .nodes_min(3)
-    .simulated_only("each case uses all nodes at once")
     .plan(|plan| {
         plan.limits.safety = Duration::from_secs(120);
         plan.episodes = crashes().collect();

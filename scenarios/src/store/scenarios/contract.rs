@@ -111,7 +111,6 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         "store_contract",
         "conformance of the in-memory, Raft and etcd engines to the store contract",
     )
-    .simulated_only("its timeouts are too tight for a loaded machine")
     .plan(|plan| {
         plan.topology.nodes = 1;
         plan.limits.safety = Duration::from_secs(120);

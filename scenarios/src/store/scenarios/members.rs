@@ -144,7 +144,6 @@ pub(crate) fn build(
 ) -> Arc<dyn Scenario> {
     panics::builder(name, description)
         .nodes_min(3)
-        .simulated_only("its driver queries all nodes for the leader before it changes the voters")
         .plan(plan)
         .checker(Recoverable::default)
         .checker(QuorumProgress::confirmations_only)

@@ -28,7 +28,6 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         generate_latency(plan);
         plan.episodes = fault_profiles::outages(plan);
     })
-    .takes_any_nodes()
     .checker(Recoverable::default)
     .boot(|node, plan| async move {
         retry_start(&node, RETRY_DELAY, || {

@@ -159,7 +159,6 @@ pub(crate) fn build(
             generate_latency(plan);
             plan.episodes = fault_profiles::replicas_and_disks(plan);
         })
-        .takes_any_nodes()
         .checker(Recoverable::default)
         .boot(move |node, plan| async move {
             let nodes = plan.topology.nodes.max(NODES);

@@ -152,7 +152,6 @@ pub(crate) fn build(
             plan.episodes = fault_profiles::rolling_restarts(plan);
             restarts(plan, operator);
         })
-        .simulated_only("its driver transfers leadership away from a node before restarting it")
         .checker(Recoverable::default)
         .boot(|node, plan| async move { start_node(node, &plan, clients).await })
         .accepts(|action| action == RETIRE)

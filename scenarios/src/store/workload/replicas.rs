@@ -44,7 +44,6 @@ pub(crate) fn scripted(
         })
         .checker(Recoverable::default)
         .nodes_min(3)
-        .simulated_only("its driver calls every node directly and starts the faults")
         .ends_with_drive(true)
         .drive_must_end(true)
 }

@@ -74,8 +74,6 @@ fn builder(
         .boot(|node, _plan| boot(node))
         .accepts(|action| Step::from_name(action).is_some_and(|step| steps.contains(&step)))
         .drive(move |world| drive(world, focus))
-        // The checks of the programs assume that each poll is atomic.
-        .single_threaded()
         .checker(Outcomes::default)
 }
 

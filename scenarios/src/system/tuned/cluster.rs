@@ -75,7 +75,6 @@ pub(super) fn builder(
     complete: fn(&mut Plan, &mut Rng),
 ) -> ScenarioBuilder {
     panics::builder(name, description)
-        .simulated_only("its driver calls every node directly and starts the faults")
         .ends_with_drive(true)
         .drive_must_end(true)
         .boot(boot)

@@ -44,7 +44,7 @@ const INSPECTION_INTERVAL: Duration = Duration::from_secs(1);
 /// "Promptly" excludes the time for which the old instance's node is paused or slowed. The first
 /// invariant is not checked after clocks have drifted by more than 8% in total. Neither is checked
 /// after a disk is wiped, a live session is revoked, or the supervisor's keys are deleted. The
-/// second needs evidence, so it is not checked on real processes.
+/// second needs evidence.
 #[derive(Debug)]
 pub struct ClusterChildren {
     /// The live processes with the path [`HOST`].

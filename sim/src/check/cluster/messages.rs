@@ -24,8 +24,7 @@ invariants! {
 /// The number of recent requests that are remembered for each sender.
 const HISTORY_MAX: usize = 8_192;
 
-/// Checks the messages that mailboxes accept from other nodes. Needs evidence, so it checks
-/// nothing on real processes.
+/// Checks the messages that mailboxes accept from other nodes. Needs evidence.
 ///
 /// | invariant | violated when | stored key |
 /// |---|---|---|

@@ -36,8 +36,7 @@ struct Running {
     abandoned: Option<u64>,
 }
 
-/// Checks the "no orphans" guarantee for tasks on other nodes. Needs evidence, so it checks
-/// nothing on real processes.
+/// Checks the "no orphans" guarantee for tasks on other nodes. Needs evidence.
 ///
 /// | invariant | violated when | stored key |
 /// |---|---|---|

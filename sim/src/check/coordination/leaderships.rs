@@ -9,7 +9,6 @@ use steadfast::runtime::NodeId;
 use steadfast::store::LeaseId;
 
 use super::input::Input;
-use super::late_losses::LateLosses;
 use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::trace::Record;
 
@@ -63,12 +62,10 @@ enum End {
 /// | only the latest leadership can be resumed | a leadership other than the latest is resumed | `only_the_last_leader_goes_on` |
 /// | only the leader resigns or loses leadership | a session that is not the leader resigns or loses leadership | `only_a_leader_ends` |
 ///
-/// A crash ends the node's leaderships. On [real processes](crate::run::real), a leader may
-/// detect its loss late. Memory is bounded by one leader per election.
+/// A crash ends the node's leaderships. Memory is bounded by one leader per election.
 #[derive(Debug, Default)]
 pub struct Leaderships {
     elections: BTreeMap<Label, Election>,
-    late: LateLosses<(Label, LeaseId)>,
 }
 
 impl Leaderships {
@@ -77,14 +74,12 @@ impl Leaderships {
     pub const fn new() -> Self {
         Self {
             elections: BTreeMap::new(),
-            late: LateLosses::new(),
         }
     }
 
     fn started(
         &mut self,
         name: &Label,
-        time: u64,
         leadership: Leadership,
         start: Start,
         findings: &mut Findings,
@@ -112,13 +107,7 @@ impl Leaderships {
                 term,
             } = other;
             let detail = format!("{subject}, and so does {session} on {node} with {term}");
-            if self.late.is_allowed() {
-                // The overlap is a violation only if the other leader does not emit its loss in time.
-                self.late
-                    .expect((name.clone(), session), node, time, detail);
-            } else {
-                findings.violated(ONE_LEADER, detail);
-            }
+            findings.violated(ONE_LEADER, detail);
         }
         if start == Start::Resumed {
             if election.term.is_some_and(|last| last != term) {
@@ -139,33 +128,20 @@ impl Leaderships {
             election.leader = None;
             return;
         }
-        // A former leader emits its end after its successor's start, if it was taken over or
-        // detected its loss late.
+        // A former leader emits its end after its successor's start, if it was taken over.
         let was_succeeded = election.succeeded.remove(&session);
         if was_succeeded {
             return;
         }
         let how = match end {
             End::Resigned => "resigned",
-            End::Lost => {
-                let was_expected = self.late.resolve(&(name.clone(), session));
-                if was_expected {
-                    return;
-                }
-                "lost"
-            }
+            End::Lost => "lost",
         };
         let detail = format!("{session} {how} {name}, which it does not lead");
         findings.violated(ONLY_LEADER_RESIGNS, detail);
     }
 
-    fn observe_election(
-        &mut self,
-        node: NodeId,
-        time: u64,
-        event: &ElectionEvent,
-        findings: &mut Findings,
-    ) {
+    fn observe_election(&mut self, node: NodeId, event: &ElectionEvent, findings: &mut Findings) {
         use ElectionEvent as E;
         match event {
             E::Elected {
@@ -189,7 +165,7 @@ impl Leaderships {
                 } else {
                     Start::Elected
                 };
-                self.started(election, time, leadership, start, findings);
+                self.started(election, leadership, start, findings);
             }
             E::Resigned {
                 election, session, ..
@@ -224,12 +200,9 @@ impl Checker for Leaderships {
     checker_metadata!(name: "leaderships", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        if let Some(detail) = self.late.observe(record) {
-            findings.violated(ONE_LEADER, detail);
-        }
         match Input::from_record(record) {
             Some(Input::Event(node, CoordinationEvent::Election(event))) => {
-                self.observe_election(node, record.time, event, findings);
+                self.observe_election(node, event, findings);
             }
             Some(Input::NodeReset(node)) => {
                 for election in self.elections.values_mut() {

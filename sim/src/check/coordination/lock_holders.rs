@@ -9,7 +9,6 @@ use steadfast::runtime::NodeId;
 use steadfast::store::LeaseId;
 
 use super::input::Input;
-use super::late_losses::LateLosses;
 use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::trace::Record;
 
@@ -99,12 +98,11 @@ enum End {
 /// | only a held lock is released, lost or downgraded | a lock that is not held is released, lost or downgraded | `only_what_is_held_ends` |
 /// | an ended session holds no locks | a session ends while it holds a lock | `an_ended_session_holds_nothing` |
 ///
-/// A crash releases the node's locks. On [real processes](crate::run::real), a holder may detect
-/// its loss late. Memory is bounded by the current holders and one token per lock.
+/// A crash releases the node's locks. Memory is bounded by the current holders and one token per
+/// lock.
 #[derive(Debug, Default)]
 pub struct LockHolders {
     locks: BTreeMap<(Family, Label), Lock>,
-    late: LateLosses<(Family, Label, FencingToken)>,
 }
 
 impl LockHolders {
@@ -113,7 +111,6 @@ impl LockHolders {
     pub const fn new() -> Self {
         Self {
             locks: BTreeMap::new(),
-            late: LateLosses::new(),
         }
     }
 
@@ -121,33 +118,16 @@ impl LockHolders {
         self.locks.entry((family(kind), lock.clone())).or_default()
     }
 
-    fn granted(
-        &mut self,
-        name: &Label,
-        token: FencingToken,
-        time: u64,
-        hold: Hold,
-        findings: &mut Findings,
-    ) {
+    fn granted(&mut self, name: &Label, token: FencingToken, hold: Hold, findings: &mut Findings) {
         let kind = hold.kind;
         let session = hold.session;
         let node = hold.node;
         let exclusive = matches!(kind, LockKind::Mutex | LockKind::Write);
         let lock = self.locks.entry((family(kind), name.clone())).or_default();
-        let late = &mut self.late;
         let subject = format!("{kind} {name} was granted to {session} on {node} with {token}");
         if let Some(others) = lock.conflict(kind) {
             let detail = format!("{subject}, in conflict with {others}");
-            if late.is_allowed() {
-                // The holders may have lost the lock without having noticed yet. The conflict is a
-                // violation only if one of them does not emit its loss in time.
-                for (token, hold) in std::mem::take(&mut lock.holders) {
-                    let key = (family(kind), name.clone(), token);
-                    late.expect(key, hold.node, time, detail.clone());
-                }
-            } else {
-                findings.violated(COMPATIBLE_MODES, detail);
-            }
+            findings.violated(COMPATIBLE_MODES, detail);
         }
         // Shared holders do not conflict, so their grants may be emitted in any order.
         let before = if exclusive { lock.any } else { lock.exclusive };
@@ -169,11 +149,7 @@ impl LockHolders {
         end: End,
         findings: &mut Findings,
     ) {
-        // A release implies that the lock was held, except for a semaphore, where it is
-        // unknown whose permits were lost.
-        let may_be_late = end == End::Lost || family(kind) == Family::Semaphore;
-        let is_late = may_be_late && self.late.resolve(&(family(kind), name.clone(), token));
-        if self.lock(name, kind).holders.remove(&token).is_none() && !is_late {
+        if self.lock(name, kind).holders.remove(&token).is_none() {
             let how = match end {
                 End::Released => "released",
                 End::Lost => "lost",
@@ -184,13 +160,7 @@ impl LockHolders {
         }
     }
 
-    fn observe_lock(
-        &mut self,
-        node: NodeId,
-        time: u64,
-        event: &LockEvent,
-        findings: &mut Findings,
-    ) {
+    fn observe_lock(&mut self, node: NodeId, event: &LockEvent, findings: &mut Findings) {
         use LockEvent as E;
         match event {
             E::Granted {
@@ -207,7 +177,7 @@ impl LockHolders {
                     session,
                     kind,
                 };
-                self.granted(lock, *token, time, hold, findings);
+                self.granted(lock, *token, hold, findings);
             }
             E::Downgraded {
                 lock, kind, token, ..
@@ -229,7 +199,6 @@ impl LockHolders {
             } => {
                 // A withdrawn request has usually not been granted.
                 self.lock(lock, *kind).holders.remove(token);
-                self.late.resolve(&(family(*kind), lock.clone(), *token));
             }
             E::Requested { .. }
             | E::Queued { .. }
@@ -261,12 +230,9 @@ impl Checker for LockHolders {
     checker_metadata!(name: "lock_holders", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        if let Some(detail) = self.late.observe(record) {
-            findings.violated(COMPATIBLE_MODES, detail);
-        }
         match Input::from_record(record) {
             Some(Input::Event(node, CoordinationEvent::Lock(event))) => {
-                self.observe_lock(node, record.time, event, findings);
+                self.observe_lock(node, event, findings);
             }
             Some(Input::Event(_, CoordinationEvent::Session(event))) => {
                 self.observe_session(event, findings);

@@ -1,8 +1,8 @@
 //! Checkers for coordination. Each builds its own model of ownership from the events that
 //! nodes emit.
 //!
-//! - Locks and elections: `lock_holders`, `leaderships` (both with `late_losses`),
-//!   `observers`, `fencing` and `request_lifecycle`.
+//! - Locks and elections: `lock_holders`, `leaderships`, `observers`, `fencing` and
+//!   `request_lifecycle`.
 //! - Barriers: `barriers`, and `double_barriers` with `generation`.
 //! - Counters and consensus: `counter_bounds`, `counter_facts` and `decisions`.
 //! - `input` selects the relevant records, and `namespaces` runs one checker per store and
@@ -16,7 +16,6 @@ mod double_barriers;
 mod fencing;
 mod generation;
 mod input;
-mod late_losses;
 mod leaderships;
 mod lock_holders;
 mod namespaces;

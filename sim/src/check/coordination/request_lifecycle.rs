@@ -13,9 +13,7 @@ use steadfast::store::LeaseId;
 
 use super::input::Input;
 use crate::check::framework::wording::or_none;
-use crate::check::framework::{
-    Checker, Findings, REAL_SLACK, begins_real_time, checker_metadata, invariants,
-};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::trace::Record;
 
 invariants! {
@@ -28,7 +26,7 @@ invariants! {
         "the result of a request matches its last event";
 }
 
-/// The allowed error of a reported duration in simulation.
+/// The allowed error of a reported duration.
 const SLACK: Duration = Duration::from_millis(2);
 
 /// The result of a request, noted by a workload when the call returns:
@@ -151,9 +149,9 @@ impl Durations {
         Self { elapsed, reported }
     }
 
-    /// Returns whether the two differ by more than 10%, which allows for drift, plus `slack`.
-    fn differ(&self, slack: Duration) -> bool {
-        self.elapsed.abs_diff(self.reported) > self.elapsed.max(self.reported) / 10 + slack
+    /// Returns whether the two differ by more than 10%, which allows for drift, plus [`SLACK`].
+    fn differ(&self) -> bool {
+        self.elapsed.abs_diff(self.reported) > self.elapsed.max(self.reported) / 10 + SLACK
     }
 }
 
@@ -176,8 +174,6 @@ pub struct RequestLifecycle {
     entries: BTreeMap<(Label, LeaseId, FencingToken), State>,
     /// The last event for each name and session.
     last: BTreeMap<(Label, LeaseId), EntryEvent>,
-    /// Whether events may be recorded later than the time that they report.
-    is_real: bool,
 }
 
 impl RequestLifecycle {
@@ -189,7 +185,6 @@ impl RequestLifecycle {
             requested: BTreeMap::new(),
             entries: BTreeMap::new(),
             last: BTreeMap::new(),
-            is_real: false,
         }
     }
 
@@ -313,8 +308,7 @@ impl RequestLifecycle {
             findings.violated(SESSION_LIFECYCLE, detail);
         }
         let times = self.apply(name, session, event, now, findings);
-        let slack = if self.is_real { REAL_SLACK } else { SLACK };
-        if let Some(Durations { elapsed, reported }) = times.filter(|times| times.differ(slack)) {
+        if let Some(Durations { elapsed, reported }) = times.filter(Durations::differ) {
             let detail =
                 format!("{name} of {session} reports {reported:?}, but {elapsed:?} elapsed");
             findings.violated(CORRECT_DURATIONS, detail);
@@ -399,7 +393,6 @@ impl Checker for RequestLifecycle {
         if let Some(result) = record.note().and_then(RequestAnswer::of) {
             return self.check_result(result, findings);
         }
-        self.is_real |= begins_real_time(record);
         let now = record.time;
         match Input::from_record(record) {
             Some(Input::Event(_, CoordinationEvent::Lock(event))) => {

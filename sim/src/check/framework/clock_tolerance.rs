@@ -4,10 +4,6 @@
 //! in world time. With them, the bounds widen only as far as the faults allow: drift scales
 //! a timeout by the clock rate, a slow node lengthens it by its factor, and time spent
 //! paused is added.
-//!
-//! In a run on operating-system processes, a due task runs when the machine schedules it,
-//! and concurrent events on different nodes are ordered only by the clock, so the bounds
-//! are wider.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,20 +12,6 @@ use steadfast::runtime::NodeId;
 
 use crate::fault::{AnyFault, Target};
 use crate::trace::{FaultEvent, NodeEvent, Record, RunEvent, TraceEvent};
-
-/// The note in the first record of a run on operating-system processes.
-pub(crate) const REAL_TIME: &str = "real time: every node is an operating-system process";
-
-/// Allowed lateness of a node on a machine that also runs other programs.
-pub(crate) const REAL_SLACK: Duration = Duration::from_secs(5);
-
-/// Maximum delay between an event and its record, since the thread may be descheduled.
-const REAL_DELAY: Duration = Duration::from_millis(250);
-
-/// Returns whether the record marks a run on real processes.
-pub(crate) fn begins_real_time(record: &Record) -> bool {
-    record.note() == Some(REAL_TIME)
-}
 
 /// Allowed lateness of a fault-free simulated node: the time needed to poll all its tasks.
 pub(crate) const SLACK: Duration = Duration::from_millis(50);
@@ -93,10 +75,6 @@ struct Pauses {
 pub(crate) struct ClockTolerance {
     faults: Vec<ClockFault>,
     pauses: BTreeMap<NodeId, Pauses>,
-    /// Allowed lateness of a fault-free node.
-    slack: Duration,
-    /// Maximum delay between an event and its record.
-    delay: Duration,
 }
 
 impl ClockTolerance {
@@ -105,8 +83,6 @@ impl ClockTolerance {
         Self {
             faults: Vec::new(),
             pauses: BTreeMap::new(),
-            slack: SLACK,
-            delay: Duration::ZERO,
         }
     }
 
@@ -127,10 +103,6 @@ impl ClockTolerance {
                     });
                 }
             }
-            TraceEvent::Run(_) if begins_real_time(record) => {
-                self.slack = REAL_SLACK;
-                self.delay = REAL_DELAY;
-            }
             TraceEvent::Core(_)
             | TraceEvent::Run(_)
             | TraceEvent::Task(_)
@@ -139,17 +111,11 @@ impl ClockTolerance {
         }
     }
 
-    /// Returns `true` in a simulated run, in which no record of another task can come between
-    /// two records of one poll.
-    pub(crate) const fn is_simulated(&self) -> bool {
-        self.delay.is_zero()
-    }
-
     /// Returns the earliest world time at which `local` may have elapsed on the node's
     /// clock since world time `from`, given the faults up to `now`.
     pub(crate) fn earliest(&self, node: NodeId, from: u64, now: u64, local: Duration) -> u64 {
         let Rates { fastest, .. } = self.rates(node, from, now);
-        let elapsed = scaled(local.saturating_sub(self.delay), 1.0 / fastest);
+        let elapsed = scaled(local, 1.0 / fastest);
         from.saturating_add(elapsed).saturating_sub(ROUNDING)
     }
 
@@ -160,7 +126,7 @@ impl ClockTolerance {
         let Rates {
             slowdown, slowest, ..
         } = self.rates(node, from, now);
-        let elapsed = scaled(local.saturating_add(self.slack), slowdown / slowest);
+        let elapsed = scaled(local.saturating_add(SLACK), slowdown / slowest);
         from.saturating_add(elapsed)
             .saturating_add(self.paused_nanos(node, from, now))
             .saturating_add(ROUNDING)
@@ -173,13 +139,11 @@ impl ClockTolerance {
             slowest, fastest, ..
         } = self.rates(node, from, to);
         let world = Duration::from_nanos(to.saturating_sub(from));
-        if slowest == 1.0 && fastest == 1.0 && self.delay.is_zero() {
+        if slowest == 1.0 && fastest == 1.0 {
             return (world, world);
         }
-        let shortest = world.saturating_sub(self.delay);
-        let longest = world + self.delay;
-        let min = scaled(shortest, slowest).saturating_sub(ROUNDING);
-        let max = scaled(longest, fastest).saturating_add(ROUNDING);
+        let min = scaled(world, slowest).saturating_sub(ROUNDING);
+        let max = scaled(world, fastest).saturating_add(ROUNDING);
         (Duration::from_nanos(min), Duration::from_nanos(max))
     }
 

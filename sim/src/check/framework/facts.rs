@@ -3,12 +3,10 @@
 //! [`Record`] is exhaustive and determines the digest, so the trace has only the text of a fact.
 //! The value travels in [`Findings`], which a checker that wraps another passes on.
 
-use std::any::{Any, type_name};
+use std::any::Any;
 use std::fmt::Display;
 use std::panic::AssertUnwindSafe;
 
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use steadfast::Label;
 
 use super::checker::Findings;
@@ -24,40 +22,16 @@ pub(super) struct Attached {
     value: AssertUnwindSafe<Box<dyn Any + Send + Sync>>,
 }
 
-/// A fact on its way from a real process to the controller, which is the same executable.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct EncodedFact {
-    type_name: String,
-    json: String,
-}
-
-impl EncodedFact {
-    pub(crate) fn new<F: Serialize>(fact: &F) -> Self {
-        Self {
-            type_name: type_name::<F>().to_owned(),
-            json: serde_json::to_string(fact).expect("a fact must be serializable as JSON"),
-        }
-    }
-}
-
 impl Findings {
     /// Returns the value of the current record, if that is a [fact](crate::SimRuntime::fact) of
     /// type `F`. A stored trace has no values.
-    ///
-    /// # Panics
-    ///
-    /// Panics on real processes if `F` cannot deserialize its own JSON.
     #[must_use]
-    pub fn fact<F: Clone + DeserializeOwned + 'static>(&self, record: &Record) -> Option<F> {
+    pub fn fact<F: Clone + 'static>(&self, record: &Record) -> Option<F> {
         let Attached { text, value } = self.attached.as_ref()?;
         if !std::ptr::eq(text.as_str(), record.note()?) {
             return None;
         }
-        value.downcast_ref::<F>().cloned().or_else(|| {
-            let fact = value.downcast_ref::<EncodedFact>();
-            let fact = fact.filter(|fact| fact.type_name == type_name::<F>())?;
-            Some(serde_json::from_str(&fact.json).expect("a fact must deserialize its own JSON"))
-        })
+        value.downcast_ref::<F>().cloned()
     }
 
     /// Makes `fact` the current fact, and returns the event of its record. Use it to call a
@@ -80,7 +54,7 @@ impl Findings {
 
     /// Like [`fact`](Self::fact), but parses a note that has no such value. The text formats of
     /// the built-in checkers are public: users write them, and check stored traces.
-    pub(crate) fn fact_or<F: Clone + DeserializeOwned + 'static>(
+    pub(crate) fn fact_or<F: Clone + 'static>(
         &self,
         record: &Record,
         parse: impl FnOnce(&str) -> Option<Result<F, String>>,
@@ -118,14 +92,5 @@ mod tests {
         let parsed = |record| findings.fact_or(record, |_| Some(Ok(0_u32)));
         assert_eq!(parsed(&records[0]), Some(Ok(7)));
         assert_eq!(parsed(&records[1]), Some(Ok(0)));
-    }
-
-    #[test]
-    fn encoded_value_keeps_its_type() {
-        let mut findings = Findings::new();
-        let event = findings.attach_to("seven".into(), Box::new(EncodedFact::new(&7_u32)));
-        let records = trace(1, [(0, event)]);
-        assert_eq!(findings.fact(&records[0]), Some(7_u32));
-        assert_eq!(findings.fact::<u64>(&records[0]), None);
     }
 }

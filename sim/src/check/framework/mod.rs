@@ -21,10 +21,9 @@ pub(crate) mod wording;
 
 pub(crate) use checker::checker_metadata;
 pub use checker::{Checker, Findings};
-pub(crate) use clock_tolerance::{ClockTolerance, REAL_SLACK, REAL_TIME, SLACK, begins_real_time};
+pub(crate) use clock_tolerance::{ClockTolerance, SLACK};
 pub(crate) use deadlines::Deadlines;
 pub use disk_change::{DiskChange, FileVersion, FileVersions};
-pub(crate) use facts::EncodedFact;
 pub use names::Names;
 pub(crate) use names::{ANY_CHECKER, invariants};
 pub(crate) use records::{parse_note, remove_terminated, reset_node, write_note};

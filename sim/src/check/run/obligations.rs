@@ -13,7 +13,7 @@ use steadfast::runtime::NodeId;
 
 use crate::check::framework::{ClockTolerance, Deadlines, Findings, SLACK, invariants};
 use crate::record::Subject;
-use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
+use crate::trace::{NodeEvent, Record, TraceEvent};
 
 invariants! {
     FULFILLED = "every obligation is fulfilled in time";
@@ -223,12 +223,6 @@ impl Ledger {
             record.event
         {
             self.cancel(|debtor| Some(debtor.node()) == record.node);
-        } else if let TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop }) = record.event
-            && self.idle.is_none()
-        {
-            // A run on real processes has no idle phase.
-            self.begin_idle(record.time, Duration::ZERO);
-            self.check(record.index, record.time + 1, findings);
         } else if let Some(entry) = findings.fact(record) {
             self.enter(entry, record);
         }

@@ -304,7 +304,7 @@ fn remedy(bound: &str, plan: &Plan, report: &RunReport) -> Vec<String> {
             "the trace has more than {} records: plan.limits.records_max",
             limits.records_max
         )],
-        Some(StallBound::MergeBuffer | StallBound::WallClock | StallBound::Deadlock) | None => {
+        Some(StallBound::WallClock | StallBound::Deadlock) | None => {
             vec![bound.to_owned()]
         }
     }

@@ -20,8 +20,6 @@ pub(crate) enum StallBound {
     Stop,
     /// The maximum number of trace records.
     Records,
-    /// The capacity of the buffer that merges the events of real nodes.
-    MergeBuffer,
     /// The timeout of the watchdog.
     WallClock,
     /// No task can make progress.
@@ -29,12 +27,11 @@ pub(crate) enum StallBound {
 }
 
 impl StallBound {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 6] = [
         Self::Safety,
         Self::Liveness,
         Self::Stop,
         Self::Records,
-        Self::MergeBuffer,
         Self::WallClock,
         Self::Deadlock,
     ];
@@ -45,7 +42,6 @@ impl StallBound {
             Self::Liveness => "liveness",
             Self::Stop => "stop",
             Self::Records => "records_max",
-            Self::MergeBuffer => "events that wait for a node",
             Self::WallClock => WALL_CLOCK,
             Self::Deadlock => "nothing can run",
         }
@@ -184,8 +180,7 @@ mod tests {
 
     #[test]
     fn stall_bounds_keep_their_stored_names() {
-        let stored = "safety, liveness, stop, records_max, events that wait for a node, \
-                      wall clock, nothing can run";
+        let stored = "safety, liveness, stop, records_max, wall clock, nothing can run";
         assert_eq!(StallBound::ALL.map(StallBound::name).join(", "), stored);
         for bound in StallBound::ALL {
             assert!(Outcome::stalled(bound, Vec::new()).is_stalled_on(bound));

@@ -33,7 +33,7 @@ use super::runtime::ownership::census_run::{
 };
 use super::runtime::ownership::{check_encodings, conclude_findings, observe_pass};
 use super::runtime::{
-    Alarm, Backend, Journal, Reseed, Shared, State, WorldSimulator, crash, install_log_subscriber,
+    Alarm, Journal, Reseed, Shared, State, WorldSimulator, crash, install_log_subscriber,
 };
 use super::scenario::Scenario;
 use crate::check::ownership::CensusRun;
@@ -147,7 +147,7 @@ fn simulate(
         state.panics.are_ignored = scenario.ignores_lost_panics();
         state.journal.ownership.counts.changes = state.annotator.as_ref().map(|_| Vec::new());
         let visible = Arc::new(without_census(plan.clone()));
-        let mut shared = Shared::new(visible, Backend::Simulated(time), state);
+        let mut shared = Shared::new(visible, time, state);
         shared.policy = policy;
         let shared = Arc::new(shared);
         shared.lock().event_queue.set_alarm(Alarm::waker(&shared));

@@ -1,7 +1,7 @@
 //! Tracks the state of each episode and the set of active faults.
 //!
-//! The injector has no side effects. The simulated runtime and the controller of real processes
-//! each apply its results. `pattern` and `event_subject` match events against triggers,
+//! The injector has no side effects. The simulated runtime applies its results.
+//! `pattern` and `event_subject` match events against triggers,
 //! `moments` chooses the system calls and steps at which aimed episodes start, `selection` delays those whose
 //! target a workload chooses, `traffic` finds the links in use, and `node_faults` combines
 //! the active episodes of one node. `calls` adds episodes during the run.

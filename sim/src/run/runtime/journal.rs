@@ -228,11 +228,6 @@ impl Journal {
         matches!(self.stage, Stage::Full)
     }
 
-    /// Returns the outcome, unless the run passed.
-    pub(crate) fn into_outcome(self) -> Option<Outcome> {
-        self.recorded_outcome
-    }
-
     /// Returns the finished run, without its statistics. A `failure` outside the journal takes
     /// precedence over the recorded outcome.
     pub(crate) fn into_run(self, failure: Option<Outcome>) -> Run {

@@ -21,8 +21,7 @@
 //! | `clock` | node clocks, timers, and the clocks of `std::time` |
 //! | `network`, `sockets` | links and messages; the interface to TCP and UDP over those links |
 //! | `disk` | the interfaces to disks: storage, and path-based files |
-//! | `real_node` | the backend of a node that runs as an operating-system process |
-//! | `backend` | the runtime traits, which call either the modules above or `real_node` |
+//! | `backend` | the runtime traits, which call the modules above |
 
 mod annotate;
 mod backend;
@@ -37,7 +36,6 @@ mod network;
 mod node;
 pub(crate) mod ownership;
 mod progress;
-mod real_node;
 #[cfg(not(steadfast_minimal))]
 mod releases;
 mod shared;
@@ -46,7 +44,6 @@ mod state;
 mod task;
 
 pub(crate) use annotate::{Verbosity, annotate_node, collect_annotations, install_log_subscriber};
-pub(crate) use backend::{Backend, WorldSleep};
 pub(crate) use clock::check_std_clocks;
 #[cfg(target_os = "linux")]
 pub(crate) use clock::in_libc;
@@ -69,9 +66,6 @@ pub(crate) use node::{
 };
 pub use node::{SimRuntime, asked_to_end, violate};
 pub use ownership::Census;
-pub(crate) use real_node::{
-    DiskFault, DiskFaults, ForwardingChecker, RealNode, Report, Reporter, machine_time,
-};
 #[cfg(not(steadfast_minimal))]
 pub(crate) use releases::{FailedCall, Failures, Handler, Release, ReleaseLog, Results};
 pub(crate) use shared::Shared;

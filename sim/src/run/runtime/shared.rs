@@ -7,17 +7,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
-use serde::Serialize;
+use madsim::time::TimeHandle;
 use steadfast::runtime::NodeId;
 
-use super::backend::Backend;
-use super::clock::SpinDetector;
+use super::clock::{SimulatedSleep, SpinDetector};
 use super::event_waits::RARE_STEP;
 use super::ownership::census_run::CensusHooks;
 use super::ownership::{Callers, Inspections, Policy};
 use super::state::State;
 use super::task::TokioRuntimes;
-use crate::check::{Debtor, EncodedFact, LedgerEntry, Obligation};
+use crate::check::{Debtor, LedgerEntry, Obligation};
 use crate::plan::{Behaviors, Plan};
 use crate::sync::Mutex;
 
@@ -37,7 +36,8 @@ pub(crate) struct Shared {
     pub(super) callers: Callers,
     /// Whether the run collects annotations, for a check without the lock.
     pub(crate) is_annotated: bool,
-    pub(super) backend: Backend,
+    /// madsim's clock, which no fault affects.
+    pub(super) time: TimeHandle,
     /// The cached time during a task poll, when madsim does not advance it; otherwise 0.
     cached_time: AtomicU64,
     /// The time that a spin has reached, until madsim has caught up with it; otherwise 0.
@@ -47,7 +47,7 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    pub(crate) fn new(plan: Arc<Plan>, backend: Backend, state: State) -> Self {
+    pub(crate) fn new(plan: Arc<Plan>, time: TimeHandle, state: State) -> Self {
         Self {
             plan,
             behaviors: state.behaviors,
@@ -58,17 +58,12 @@ impl Shared {
             inspections: Inspections::default(),
             callers: Callers::default(),
             is_annotated: state.annotator.is_some(),
-            backend,
+            time,
             cached_time: AtomicU64::new(0),
             spin_end: AtomicU64::new(0),
             spins: SpinDetector::new(),
             state: Mutex::new(state),
         }
-    }
-
-    /// Returns `false` on a node that runs as an operating-system process.
-    pub(crate) fn is_simulated(&self) -> bool {
-        self.backend.is_simulated()
     }
 
     /// Returns `true` if the run belongs to a test that has called `check_tasks`.
@@ -81,21 +76,16 @@ impl Shared {
     /// Records the text of a fact as a note, and passes its value to the checkers.
     pub(crate) fn record_fact<F>(&self, node: Option<NodeId>, fact: F)
     where
-        F: Display + Serialize + Send + Sync + 'static,
+        F: Display + Send + Sync + 'static,
     {
         let text = fact.to_string().into();
-        let value: Box<dyn Any + Send + Sync> = if self.backend.is_simulated() {
-            Box::new(fact)
-        } else {
-            Box::new(EncodedFact::new(&fact))
-        };
         let now = self.now();
         let mut state = self.lock();
-        let event = state.journal.findings.attach_to(text, value);
+        let event = state.journal.findings.attach_to(text, Box::new(fact));
         state.record(now, node, event);
     }
 
-    /// Records an obligation, unless its debtor has already ended. A real process cannot know that.
+    /// Records an obligation, unless its debtor has already ended.
     pub(crate) fn owe(&self, node: Option<NodeId>, obligation: Obligation) {
         let has_ended = |debtor| match debtor {
             Debtor::Node(node) => {
@@ -109,25 +99,20 @@ impl Shared {
                 host.is_some_and(|host| host.is_none_or(|host| !host.is_alive(process)))
             }
         };
-        if self.is_simulated() && obligation.debtor.is_some_and(has_ended) {
+        if obligation.debtor.is_some_and(has_ended) {
             self.lock().journal.ledger.count_void();
         } else {
             self.record_fact(node, LedgerEntry::Owed(obligation));
         }
     }
 
-    /// See `EventWaits::next_event`. On real processes, no event completes the wait.
+    /// See `EventWaits::next_event`.
     pub(crate) fn next_event(
         &self,
         events: &[&str],
         node: Option<NodeId>,
         skipped: u32,
     ) -> impl Future<Output = NodeId> + Send + use<> {
-        let events = if self.backend.is_simulated() {
-            events
-        } else {
-            &[]
-        };
         let mut state = self.lock();
         if events.contains(&RARE_STEP) {
             state.injector.moments.count_steps();
@@ -138,6 +123,17 @@ impl Shared {
     /// Returns the simulated time since the start of the run, in nanoseconds.
     pub(crate) fn now(&self) -> u64 {
         self.after_spin(self.poll_start())
+    }
+
+    /// Returns the time of madsim's clock since the start of the run, in nanoseconds.
+    fn elapsed(&self) -> u64 {
+        let elapsed = self.time.elapsed();
+        elapsed.as_secs() * 1_000_000_000 + u64::from(elapsed.subsec_nanos())
+    }
+
+    /// Waits until `deadline`, in nanoseconds since the start of the run.
+    pub(crate) fn sleep_until(self: &Arc<Self>, deadline: u64) -> SimulatedSleep {
+        SimulatedSleep::new(self.clone(), deadline)
     }
 
     /// Like [`now`](Self::now), for the code under test. Advances the time if that code spins.
@@ -153,9 +149,7 @@ impl Shared {
     fn count_read(&self, is_early: bool) -> u64 {
         let poll_start = self.poll_start();
         let now = self.after_spin(poll_start);
-        if self.backend.is_simulated()
-            && let Some(later) = self.spins.on_read(poll_start, now, is_early)
-        {
+        if let Some(later) = self.spins.on_read(poll_start, now, is_early) {
             self.spin_end.store(later, Ordering::Relaxed);
             return later;
         }
@@ -171,7 +165,7 @@ impl Shared {
     pub(super) fn spin_time(&self) -> Duration {
         match self.spin_end.load(Ordering::Relaxed) {
             0 => Duration::ZERO,
-            end => Duration::from_nanos(end.saturating_sub(self.backend.elapsed())),
+            end => Duration::from_nanos(end.saturating_sub(self.elapsed())),
         }
     }
 
@@ -186,7 +180,7 @@ impl Shared {
     /// Returns the simulated time without the spins of the current poll.
     pub(crate) fn poll_start(&self) -> u64 {
         match self.cached_time.load(Ordering::Relaxed) {
-            0 => self.backend.elapsed(),
+            0 => self.elapsed(),
             cached_time => cached_time,
         }
     }
@@ -196,8 +190,7 @@ impl Shared {
     pub(crate) fn cache_time(&self) -> u64 {
         // Plain loads and stores suffice because a run is single-threaded.
         let outer = self.cached_time.load(Ordering::Relaxed);
-        self.cached_time
-            .store(self.backend.elapsed(), Ordering::Relaxed);
+        self.cached_time.store(self.elapsed(), Ordering::Relaxed);
         outer
     }
 

@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::{Args, ValueEnum};
-use steadfast_sim::__private::real::NODES_MAX;
+use clap::Args;
 use steadfast_sim::Scenario;
 use steadfast_sim::sweep::{Seeds, Sweep};
 
@@ -28,7 +27,6 @@ const SEEDS_QUICK: u64 = 3;
 /// Section headings in the help text.
 const RUNS: &str = "Run selection";
 const SPECIMENS: &str = "Specimens";
-const REAL: &str = "Real processes";
 const RESULTS: &str = "Output";
 
 #[derive(Debug, Clone, Args)]
@@ -48,7 +46,7 @@ pub(crate) struct RunArguments {
     /// It runs 12 built-in scenarios and all of your own, and is short even in an unoptimized
     /// build. It cannot be combined with --for, --require-assertions or the other modes of
     /// `run`.
-    #[arg(help_heading = RUNS, long, conflicts_with_all = ["specimens", "guided", "until_stable", "world", "time", "require_assertions"])]
+    #[arg(help_heading = RUNS, long, conflicts_with_all = ["specimens", "guided", "until_stable", "time", "require_assertions"])]
     pub(crate) quick: bool,
     /// Use the seed range that is unique to this date. --seeds is then relative to the
     /// start of that range.
@@ -58,7 +56,7 @@ pub(crate) struct RunArguments {
     #[arg(help_heading = RUNS, long, value_name = "YYYY-MM-DD", conflicts_with = "specimens")]
     date: Option<Date>,
     /// Keep running new seeds for this long, such as 10m or 8h. Running and queued seeds are
-    /// completed. With --world real: the duration of each run.
+    /// completed.
     ///
     /// Without --seeds, a sweep that includes `whole_system` runs at least one seed of every
     /// scenario, and more of the cheaper ones. Among all built-in scenarios, `whole_system` gets by
@@ -86,7 +84,7 @@ pub(crate) struct RunArguments {
     /// built-in scenarios must evaluate every built-in assertion. For a sharded sweep, pass
     /// this option to `merge`.
     #[arg(value_name = "NAME", num_args = 0..=1, require_equals = true)]
-    #[arg(long, conflicts_with_all = ["specimens", "guided", "until_stable", "world"])]
+    #[arg(long, conflicts_with_all = ["specimens", "guided", "until_stable"])]
     pub(crate) require_assertions: Option<Vec<String>>,
     /// Time limit for shrinking each distinct failure after the sweep; 0 disables shrinking
     /// [default: a budget of simulated work]. With --specimens: also shrink one run of each specimen and report
@@ -170,13 +168,11 @@ pub(crate) struct RunArguments {
     #[arg(help_heading = RESULTS, long, value_name = "DIR", conflicts_with = "specimens")]
     out: Option<PathBuf>,
     #[command(flatten)]
-    pub(crate) world: WorldArguments,
-    #[command(flatten)]
     pub(crate) watchdog: WatchdogArguments,
     /// Ignore steadfast.toml.
     ///
     /// That file sets defaults with the keys scenarios, seeds, jobs, watchdog, shrink and out.
-    /// Its seeds do not apply with --for or --world real. With --specimens, only jobs and
+    /// Its seeds do not apply with --for. With --specimens, only jobs and
     /// watchdog apply.
     #[arg(long)]
     no_config: bool,
@@ -210,7 +206,7 @@ impl RunArguments {
             if self.scenarios.is_empty() {
                 self.scenarios = config.scenarios.unwrap_or_default();
             }
-            if self.time.is_none() && self.world.world() == World::Simulated {
+            if self.time.is_none() {
                 self.seeds = self.seeds.or(config.seeds);
             }
             self.shrink = self.shrink.or(config.shrink);
@@ -260,10 +256,10 @@ impl RunArguments {
         self.scenarios.iter().any(|name| is_test_file(name))
     }
 
-    /// Returns whether the arguments select a simulated sweep over seeds.
+    /// Returns whether the arguments select a sweep over seeds.
     pub(crate) fn is_plain_sweep(&self) -> bool {
         let is_guided = self.guided || self.until_stable.is_some();
-        self.world.world() == World::Simulated && !self.specimens && !is_guided
+        !self.specimens && !is_guided
     }
 }
 
@@ -273,35 +269,4 @@ fn parse_time_limit(text: &str) -> Result<Duration, String> {
         return Err("expected a nonzero duration, such as 10m".to_owned());
     }
     Ok(time)
-}
-
-/// The environment that nodes run in.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
-pub(crate) enum World {
-    /// Simulated nodes, in simulated time.
-    #[default]
-    Simulated,
-    /// Local operating-system processes, in real time.
-    Real,
-}
-
-#[derive(Debug, Clone, Copy, Args)]
-pub(crate) struct WorldArguments {
-    /// Run nodes in the simulator, or as local processes that are killed, paused and
-    /// partitioned in real time. Real nodes use only local addresses. [default: simulated]
-    #[arg(help_heading = REAL, long, value_enum, value_name = "WORLD", conflicts_with_all = ["date", "shard", "jobs", "shrink", "journal", "specimens", "guided", "until_stable", "junit", "seconds"])]
-    world: Option<World>,
-    /// With --world real: number of nodes, for scenarios that support a variable number.
-    #[arg(help_heading = REAL, long, value_name = "N", requires = "world", value_parser = clap::value_parser!(u32).range(1..=i64::from(NODES_MAX)))]
-    pub(crate) nodes: Option<u32>,
-    /// With --world real: run in a network namespace, so that partitions and loss apply to
-    /// packets. Requires Linux, `ip` and `nft`.
-    #[arg(help_heading = REAL, long, requires = "world")]
-    pub(crate) namespace: bool,
-}
-
-impl WorldArguments {
-    pub(crate) fn world(&self) -> World {
-        self.world.unwrap_or_default()
-    }
 }

@@ -1,7 +1,7 @@
 //! `steadfast run`: runs scenarios over many seeds.
 //!
-//! It has four modes: [`seeds`], [`guided`], [`specimens`] with its [`comparison`], and
-//! [`real`]. [`arguments`], [`config`] and [`date`] define their options, and [`failures`]
+//! It has three modes: [`seeds`], [`guided`], and [`specimens`] with its [`comparison`].
+//! [`arguments`], [`config`] and [`date`] define their options, and [`failures`]
 //! writes capsules and shrinks failed runs. [`mod@test`] adapts the first mode to test files.
 
 mod arguments;
@@ -11,7 +11,6 @@ mod date;
 mod failures;
 mod guided;
 mod next_steps;
-mod real;
 mod seeds;
 mod specimens;
 pub(super) mod test;
@@ -20,10 +19,8 @@ use crate::catalogue::Catalogue;
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::output::Output;
-use arguments::World;
 
 pub(super) use arguments::RunArguments;
-pub(super) use real::{NODE, node};
 
 pub(super) fn run(
     arguments: &RunArguments,
@@ -33,8 +30,6 @@ pub(super) fn run(
     let arguments = &arguments.resolved(catalogue)?;
     if arguments.has_test_file() {
         test::run(arguments, catalogue, output)
-    } else if arguments.world.world() == World::Real {
-        real::run_real(arguments, catalogue, output)
     } else if arguments.specimens {
         specimens::run_specimens(arguments, catalogue, output)
     } else if arguments.guided || arguments.until_stable.is_some() {

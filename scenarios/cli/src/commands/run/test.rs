@@ -25,16 +25,13 @@ const UNDECIDED_LEAKS: (&str, &str) = (
 );
 
 /// The arguments of `run` that apply only to scenarios.
-const UNSUPPORTED: [&str; 9] = [
+const UNSUPPORTED: [&str; 6] = [
     "compare",
     "guided",
-    "namespace",
-    "nodes",
     "quick",
     "searches",
     "specimens",
     "until_stable",
-    "world",
 ];
 
 /// Adapts an argument of `run` to `test`.

@@ -79,7 +79,6 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     panics::builder("registry_systems", description)
         .plan(plan)
         .nodes_min(NODES)
-        .simulated_only("its final check compares the views of all nodes at a single instant")
         .boot(boot)
         .accepts(Backend::is_known)
         .drive(operate)

@@ -81,7 +81,6 @@ const SUPERVISORS: Preset = Preset {
 pub(crate) fn supervisors() -> Arc<dyn Scenario> {
     (SUPERVISORS.builder())
         .settle(settle)
-        .single_threaded()
         .checker(Supervisors::new)
         .checker(Significance::new)
         .checker(ChildFailures::new)

@@ -8,7 +8,7 @@ use steadfast::event::{CoordinationEvent, ElectionEvent, LockEvent};
 use steadfast::store::{LeaseId, Revision};
 
 use crate::check::fixture::{NONE, Trace, assert_each_violates};
-use crate::check::{Leaderships, LockHolders, Observers, REAL_TIME, standard};
+use crate::check::{Leaderships, LockHolders, Observers, standard};
 use crate::fault::{Fault, Target};
 
 const fn token(token: u64) -> FencingToken {
@@ -135,23 +135,12 @@ fn conflicting_holders_are_reported() {
 }
 
 #[test]
-fn on_real_processes_loss_may_be_late_but_not_missing() {
+fn loss_frees_a_lock_only_if_it_precedes_the_next_grant() {
     let mutex = LockKind::Mutex;
-    let two = || {
-        let first = Trace::new().note(REAL_TIME).granted(mutex, 1, 5);
-        first.on(2, 1).granted(mutex, 2, 6).on(1, 1)
-    };
-    let late = two().after(900).lost(mutex, 1, 5);
-    assert_eq!(locks(late.idle(9_000)), NONE);
-    assert_eq!(locks(two().idle(9_000)), ["holders_fit"]);
-    let released = two().after(900).released(mutex, 1, 5);
-    assert_eq!(locks(released), ["only_what_is_held_ends"]);
-    // A paused holder cannot detect its loss.
-    let paused = two().paused(1).after(9_000).resumed(1).lost(mutex, 1, 5);
-    assert_eq!(locks(paused), NONE);
-    let first = Trace::new().note(REAL_TIME).elected(1, 5);
-    let both = first.on(2, 1).elected(2, 6).idle(9_000);
-    assert_eq!(leaders(both), ["one_leads"]);
+    let in_time = held().lost(mutex, 1, 5).on(2, 1).granted(mutex, 2, 6);
+    assert_eq!(locks(in_time), NONE);
+    let both = held().on(2, 1).granted(mutex, 2, 6);
+    assert_eq!(locks(both.on(1, 1).lost(mutex, 1, 5)), ["holders_fit"]);
 }
 
 #[test]

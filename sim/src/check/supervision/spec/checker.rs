@@ -172,7 +172,7 @@ impl Supervisors {
                 for (id, supervisor) in &mut self.supervisors {
                     if id.node == node {
                         let lifecycle = &mut supervisor.lifecycle;
-                        lifecycle.stop_requested(StopCause::Shutdown, &self.clocks, findings);
+                        lifecycle.stop_requested(StopCause::Shutdown, findings);
                     }
                 }
             }
@@ -187,9 +187,7 @@ impl Supervisors {
 
     fn stop_requested(&mut self, id: ProcessId, cause: StopCause, findings: &mut Findings) {
         if let Some(supervisor) = self.supervisors.get_mut(&id) {
-            supervisor
-                .lifecycle
-                .stop_requested(cause, &self.clocks, findings);
+            supervisor.lifecycle.stop_requested(cause, findings);
         }
     }
 

@@ -96,16 +96,8 @@ impl Lifecycle {
 
     /// Handles a stop request from a caller, the parent or the node. A supervisor that is in
     /// [`Phase::MustStop`] has wrongly waited for it.
-    pub(super) fn stop_requested(
-        &mut self,
-        cause: StopCause,
-        clocks: &ClockTolerance,
-        findings: &mut Findings,
-    ) {
-        // In a real run, another thread may record the request during the supervisor's poll.
-        if clocks.is_simulated() {
-            self.report_missed_stop(", until a stop request", findings);
-        }
+    pub(super) fn stop_requested(&mut self, cause: StopCause, findings: &mut Findings) {
+        self.report_missed_stop(", until a stop request", findings);
         self.allow_stop(cause);
     }
 

@@ -7,7 +7,6 @@ use steadfast::runtime::NodeId;
 use steadfast::supervision::{ChildCount, ChildInfo, ChildKind, ChildStatus, Restart, Strategy};
 
 use crate::check::fixture::{GRACEFUL, NONE, Trace};
-use crate::check::framework::REAL_TIME;
 use crate::check::{
     BackoffRules, ChildRules, LimitRules, SupervisorAnswer, SupervisorCall, SupervisorNote,
     SupervisorRules, Supervisors,
@@ -229,16 +228,6 @@ fn supervisor_that_stops_with_its_last_child_passes() {
     }
     let crashed = second_exits(running()).crashed();
     assert_eq!(violated(crashed.after(5_000).phase(Phase::Stop)), NONE);
-}
-
-#[test]
-fn stop_request_may_precede_the_stop_in_a_real_run() {
-    let exited = || second_exits(one_child_left(Trace::new().note(REAL_TIME)));
-    for requested in stop_requests(exited()) {
-        assert_eq!(violated(requested.after(100).supervisor_stopping()), NONE);
-    }
-    let late = exited().after(6_000).stopping().supervisor_stopping();
-    assert_eq!(violated(late), [STOPS_WITH_LAST_CHILD]);
 }
 
 #[test]

@@ -119,7 +119,7 @@ unsafe fn write_address(address: SocketAddr, buffer: *mut sockaddr, len: *mut so
 
 /// Returns the node on which the caller runs, and whether it simulates the sockets of `std`.
 fn simulated_node() -> Option<(SimRuntime, bool)> {
-    let runtime = SimRuntime::current().filter(|runtime| runtime.0.shared.is_simulated())?;
+    let runtime = SimRuntime::current()?;
     // Code under test never runs under the lock.
     let simulates_std = runtime.0.shared.try_lock()?.sockets.settings.simulates_std;
     Some((runtime, simulates_std))

@@ -149,7 +149,7 @@ fn call(function: &str, scope: Scope<'_>, steps: &[Step]) {
     let Some(shared) = WORLD.with_borrow(Weak::upgrade) else {
         panic!(
             "{call} failed: the caller is not in a simulation; call it from the body, a client or a \
-             host of a simulated test, and schedule the faults of real processes instead"
+             host of a simulated test"
         );
     };
     if shared.lock().journal.is_closed() {

@@ -187,14 +187,6 @@ impl SimRuntime {
         self.shared_state()
     }
 
-    /// Returns a directory shared by all nodes of a run on operating-system processes,
-    /// where nodes cannot share a [`shared_state`](Self::shared_state). It is not part of any
-    /// node's storage. Returns `None` in a simulation.
-    #[must_use]
-    pub fn shared_folder(&self) -> Option<&std::path::Path> {
-        self.0.shared.backend.shared_folder()
-    }
-
     /// Returns path-based access to the node's files.
     #[must_use]
     pub fn files(&self) -> SimFiles {
@@ -222,8 +214,8 @@ impl SimRuntime {
     pub fn instant(&self) -> std::time::Instant {
         let instance = &self.0;
         let now = instance.shared.read_clock();
-        let simulated = instance.shared.backend.instant() + instance.shared.spin_time();
-        if instance.fast_clock(now).is_some() || !instance.shared.is_simulated() {
+        let simulated = instance.shared.time.now_instant() + instance.shared.spin_time();
+        if instance.fast_clock(now).is_some() {
             return simulated;
         }
         let mut state = instance.shared.lock();
@@ -246,11 +238,7 @@ impl SimRuntime {
 
     /// Records the text of `fact` as a [note](Self::note). Checkers receive the value from
     /// [`Findings::fact`](crate::check::Findings::fact).
-    ///
-    /// # Panics
-    ///
-    /// Panics on real processes if the value cannot be serialized as JSON.
-    pub fn fact(&self, fact: impl fmt::Display + serde::Serialize + Send + Sync + 'static) {
+    pub fn fact(&self, fact: impl fmt::Display + Send + Sync + 'static) {
         if self.0.is_alive() {
             self.0.shared.record_fact(Some(self.0.node), fact);
         }
@@ -311,7 +299,7 @@ impl Observer for SimRuntime {
 
     fn fault_point(&self, name: &'static str) -> bool {
         let shared = &self.0.shared;
-        if !self.is_audited() || !self.0.is_alive() {
+        if !self.0.is_alive() {
             return false;
         }
         let now = shared.now();
@@ -322,7 +310,7 @@ impl Observer for SimRuntime {
         if self.0.is_alive() {
             record_assertion(name, condition);
             let shared = &self.0.shared;
-            if condition && shared.is_simulated() {
+            if condition {
                 let now = shared.now();
                 shared
                     .lock()
@@ -332,8 +320,7 @@ impl Observer for SimRuntime {
     }
 
     fn is_audited(&self) -> bool {
-        // The checkers of a real run are in another operating-system process.
-        self.0.shared.is_simulated()
+        true
     }
 
     fn audits_states(&self) -> bool {

@@ -146,9 +146,6 @@ impl Running {
 
     fn on_node(runtime: &SimRuntime, site: Option<Site>, name: Option<Label>) -> Option<Self> {
         let instance = &runtime.0;
-        if !instance.shared.is_simulated() {
-            return None;
-        }
         with_state(instance, |state, now| {
             let mut spawn = new_task(state, instance.node, site);
             if let Some(name) = name {

@@ -173,15 +173,6 @@ pub(crate) fn register_task(
     ordinal
 }
 
-/// Emits the exit event of a task on a node that runs as an operating-system process.
-pub(crate) fn record_task_end(instance: &NodeInstance, ordinal: u64, end: Label) {
-    let now = instance.shared.now();
-    let mut state = instance.shared.lock();
-    state.node_mut(instance.node).tasks.remove(&ordinal);
-    let task = instance.task_id(ordinal);
-    state.record_task(now, instance.node, TaskEvent::Ended { task, end });
-}
-
 /// A wrapper that tracks when its task is polled and records its exit.
 struct SimTask<F, S: Fn() -> bool + Send + 'static> {
     instance: Arc<NodeInstance>,

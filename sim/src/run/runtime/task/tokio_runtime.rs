@@ -26,8 +26,9 @@ use tokio::runtime::{Builder, Handle, Runtime, RuntimeMetrics};
 use super::current::{current, run_on, swap_current};
 use super::library_panics::{self, check_panics};
 use super::park::Parks;
+use crate::run::runtime::clock::SimulatedSleep;
 use crate::run::runtime::ownership::count_library_tasks;
-use crate::run::runtime::{NodeInstance, SimRuntime, WorldSleep, nanoseconds};
+use crate::run::runtime::{NodeInstance, SimRuntime, nanoseconds};
 use crate::sync::Mutex;
 
 const MILLISECOND: u64 = 1_000_000;
@@ -189,10 +190,7 @@ pub(crate) fn start_tokio(instance: &Arc<NodeInstance>) -> bool {
 /// Starts the tokio runtime of an incarnation that runs plain tokio code, if the
 /// `libraries` feature is enabled.
 pub(super) fn start_for_program(instance: &Arc<NodeInstance>) {
-    if cfg!(feature = "libraries")
-        && instance.shared.is_simulated()
-        && instance.shared.behaviors.starts_tokio
-    {
+    if cfg!(feature = "libraries") && instance.shared.behaviors.starts_tokio {
         create(instance);
     }
 }
@@ -305,7 +303,7 @@ struct Driver {
     /// Taken when the driver is dropped.
     runtime: Option<Runtime>,
     parks: Parks,
-    poll_timer: Option<WorldSleep>,
+    poll_timer: Option<SimulatedSleep>,
     /// The number of the runtime's tasks in the census.
     counted: usize,
 }
