@@ -125,7 +125,7 @@
 //! | | [`check`] | checkers that verify invariants over the trace |
 //! | | [`history`] | client histories, the input of the linearizability checker |
 //! | explore | [`sweep`] | parallel runs over many seeds |
-//! | | [`coverage`] | the faults, events and features that runs have reached |
+//! | | [`coverage`] | the protocol phases and events that runs have reached |
 //! | | `strategy` | proptest strategies for plans (feature `proptest`) |
 //! | debug | [`shrink`] | minimization of failing plans |
 //! | | [`mod@explain`] | extraction of the events that led to a failure |

@@ -93,7 +93,7 @@ pub use crate::search::examination::{
 };
 pub use crate::search::kept::{Replayed, check_as_recorded, replay_stored};
 pub use crate::search::{
-    AnnotatedRun, CurvePoint, chance_after, curve, guided, is_same_trace, steepest, try_compare,
+    AnnotatedRun, CurvePoint, chance_after, curve, is_same_trace, steepest, try_compare,
 };
 
 pub fn has_timed_out(outcome: &Outcome) -> bool {

@@ -10,7 +10,7 @@ use crate::sweep::Reachability;
 use crate::{BoxFuture, CapsuleFolder, Scenario, SimRuntime, Test};
 
 pub(crate) mod root {
-    pub use crate::__private::{AnnotatedRun, RUN_NAMES, guided, insta as __insta, isolation};
+    pub use crate::__private::{AnnotatedRun, RUN_NAMES, insta as __insta, isolation};
 
     /// The entry points of earlier releases of `steadfast-host`.
     pub mod __host {

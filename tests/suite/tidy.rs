@@ -198,7 +198,6 @@ const SIM_LAYERS: &[&str] = &[
     "search/capsule",
     "search/comparison",
     "search/coverage",
-    "search/guided",
     "search/sweep",
     "search/examination",
     "search/work",

@@ -42,7 +42,7 @@ impl Kind {
     /// The action that marks a calm plan in older capsules.
     pub(super) const CALM_MARK: &str = "calm";
 
-    /// Returns the kind whose bound is the plan's limit of liveness. Shrinking and guided search may
+    /// Returns the kind whose bound is the plan's limit of liveness. Shrinking may
     /// remove any operation or episode, but keep that limit.
     ///
     /// A stored plan with another limit is calm if it has an operation of that name.

@@ -1,13 +1,8 @@
-//! `steadfast coverage`, `run --guided`, `--until-stable` and `--compare`.
+//! `steadfast coverage` and `run --compare`.
 
 use serde_json::Value;
 
 use crate::harness::Steadfast;
-use crate::transcript::transcripts;
-
-transcripts! {
-    guided_failure_writes_a_replayable_capsule,
-}
 
 #[test]
 fn coverage_lists_faults_phases_and_missing_events() {
@@ -32,35 +27,15 @@ fn coverage_lists_faults_phases_and_missing_events() {
 }
 
 #[test]
-fn guided_sweep_stops_when_coverage_is_stable() {
-    let steadfast = Steadfast::new();
-    let line = "run flapping_agent --guided --until-stable=3 --seeds 0..200";
-    let output = steadfast.exits(0, line);
-    let stable = "stable: the last 3 runs of each scenario found no new coverage";
-    output.assert_stdout_contains(stable);
-    let summary = steadfast.json("run journal --until-stable=10 --format json");
-    let explored = &summary["explored"]["journal"];
-    let stable_runs = explored["runs_without_news"].as_u64();
-    assert!(stable_runs >= Some(10), "{summary}");
-    assert_eq!(summary["seeds"], format!("0..{}", explored["runs"]));
-    let summary = steadfast.json("run flapping_agent --guided --seeds 0..5 --format json");
-    let explored = &summary["explored"]["flapping_agent"];
-    assert_eq!(explored["runs"], 5, "{summary}");
-    assert!(explored["features"].as_u64() > Some(10), "{summary}");
-}
-
-#[test]
-fn specimens_are_compared_across_three_strategies_and_shrunk() {
+fn specimens_are_compared_across_both_strategies_and_shrunk() {
     let steadfast = Steadfast::new();
     let line = "run --specimens unsupervised_spawn --compare --shrink 1s";
     let output = steadfast.exits(0, line);
-    output.assert_stdout_contains("UNIFORM  SWARM  GUIDED");
+    output.assert_stdout_contains("UNIFORM  SWARM");
     let summary = steadfast.json(&format!("{line} --format json"));
-    for strategy in ["uniform", "guided"] {
-        assert_eq!(summary[0][strategy]["hunts"], 9, "{summary}");
-        let runs = summary[0][strategy]["runs"].as_array().unwrap();
-        assert!(!runs.is_empty(), "{summary}");
-    }
+    assert_eq!(summary[0]["uniform"]["hunts"], 9, "{summary}");
+    let runs = summary[0]["uniform"]["runs"].as_array().unwrap();
+    assert!(!runs.is_empty(), "{summary}");
     let size = |when: &str| summary[0]["sizes"][when]["episodes"].as_u64();
     assert!(size("after") <= size("before"), "{summary}");
     steadfast.exits(2, "run --compare");

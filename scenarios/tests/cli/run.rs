@@ -7,7 +7,7 @@ use crate::harness::{CommandOutput, PROGRAM, Steadfast, capture, decode, send_si
 use crate::transcript::transcripts;
 
 transcripts! {
-    guarantees_are_claimed_after_merged_and_guided_sweeps,
+    guarantees_are_claimed_after_a_sweep_and_its_merge,
     most_severe_outcome_determines_the_exit_code,
 }
 

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `capsule` | files that replay one run |
 //! | `comparison` | repeating a failed run to check that it is deterministic |
-//! | `coverage`, `guided` | the features that runs reach, and plans that reach new ones |
+//! | `coverage` | the protocol phases that faults hit, and the events that occur |
 //! | `sweep` | parallel runs over many seeds |
 //! | `examination` | the further runs that find the leaks and orphans of a test |
 //! | `work` | the budget of a search |
@@ -20,7 +20,6 @@ mod comparison;
 pub mod coverage;
 mod curve;
 pub(crate) mod examination;
-pub mod guided;
 pub(crate) mod kept;
 mod nearest;
 pub mod shrink;

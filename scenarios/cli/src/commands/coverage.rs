@@ -8,7 +8,7 @@ use serde::Serialize;
 use steadfast_sim::__private::checks_tasks;
 use steadfast_sim::Outcome;
 use steadfast_sim::coverage::{Cell, Coverage, ProtocolPhase};
-use steadfast_sim::sweep::{Exploration, Seeds};
+use steadfast_sim::sweep::Seeds;
 
 use crate::catalogue::{Catalogue, Entry};
 use crate::error::CommandError;
@@ -75,8 +75,7 @@ pub(super) fn coverage(
     let mut coverage = Coverage::new();
     let mut code = ExitCode::Passed;
     let mut failures = 0;
-    let explored = sweep.stopped_by(interruption.flag()).explore(
-        Exploration::of_seeds(),
+    let swept = sweep.stopped_by(interruption.flag()).cover(
         arguments.seeds,
         |_| bar.inc(1),
         |covered| {
@@ -91,7 +90,7 @@ pub(super) fn coverage(
     if interruption.is_requested() {
         code = code.max(ExitCode::Interrupted);
     }
-    if let Err(error) = explored {
+    if let Err(error) = swept {
         // Still report the coverage collected before the error.
         let error = sweep_error(&error);
         error.print();

@@ -9,7 +9,7 @@ use steadfast_host::__private::Inconclusive;
 use steadfast_sim::__private::host::{MomentCounts, OperationCounts};
 use steadfast_sim::__private::{describe_key, describe_left_out};
 use steadfast_sim::report::FailureReport;
-use steadfast_sim::sweep::{Explored, FaultFigures, ScenarioFigures};
+use steadfast_sim::sweep::{FaultFigures, ScenarioFigures};
 use steadfast_sim::trace::Digest;
 
 use super::failure_groups::{FailureGroup, GROUPS_MAX};
@@ -74,9 +74,6 @@ pub(crate) struct Summary {
     /// Number of planned runs, if the sweep is incomplete.
     #[serde(skip_serializing_if = "Option::is_none")]
     interrupted_of: Option<u64>,
-    /// Coverage reached by guided runs, per scenario.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    explored: Option<BTreeMap<String, Explored>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     assertions_never_held: Vec<String>,
     /// The findings of a test file that do not fail it.
@@ -217,20 +214,11 @@ impl Summary {
             simulated_per_wall_second: per_second(sum.simulated.as_secs_f64()),
             total: sum,
             interrupted_of: options.planned,
-            explored: None,
             warnings: total.findings.warnings,
             notes: total.findings.notes,
             assertions_never_held: options.never_held.clone(),
             inconclusive: options.error == Some(ExitCode::Unknown),
             options,
-        }
-    }
-
-    /// Adds the exploration results of each scenario.
-    pub(crate) fn with_explored(self, explored: BTreeMap<String, Explored>) -> Self {
-        Self {
-            explored: Some(explored),
-            ..self
         }
     }
 
@@ -513,10 +501,6 @@ impl Summary {
                 output.line(format!("  {names}"));
             }
             output.line(format!("  {}", failure.outcome));
-            if self.explored.is_some() {
-                // Its plan may be a mutation, which the seed alone does not reproduce.
-                output.line(format!("  {}", failure.command));
-            }
         }
         let listed: u64 = self.failures.iter().map(|failure| failure.count).sum();
         if let unlisted @ 1.. = (self.total.runs - self.total.passed).saturating_sub(listed) {
@@ -525,7 +509,7 @@ impl Summary {
                 "{runs} failed in other ways: only {GROUPS_MAX} are listed"
             ));
         }
-        if self.has_unreported() && self.explored.is_none() {
+        if self.has_unreported() {
             let program = program();
             output.line(format!(
                 "replay one with: {program} replay SCENARIO --seed SEED"

@@ -251,7 +251,7 @@ async fn drive(world: World) -> Result<(), TestError> {
         replicas.converge().await?;
         replicas.check_data().await?;
     }
-    // A fault that a guided sweep has added or changed could interrupt the repair.
+    // A fault that shrinking has changed could interrupt the repair.
     let generated = episodes(world.plan());
     let actual = &world.plan().episodes;
     if !actual.iter().all(|episode| generated.contains(episode)) {

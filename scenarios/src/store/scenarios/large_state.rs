@@ -142,7 +142,7 @@ async fn drive(world: World) -> Result<(), TestError> {
 /// Waits until the follower reports the progress of its snapshot. The state has at least two
 /// pieces, so the report lasts for over a second on the slow disk.
 async fn expect_progress(replicas: &Replicas<'_>) -> Result<(), TestError> {
-    // With faults that shrinking or a guided sweep has changed, there may be no slow transfer.
+    // With faults that shrinking has changed, there may be no slow transfer.
     let actual = replicas.0.plan();
     if actual.episodes != generated_episodes(actual) {
         return Ok(());

@@ -91,7 +91,7 @@ fn restarts(plan: &mut Plan, operator: Operator) {
 }
 
 /// Returns whether the node of a shutdown crashes and restarts after its grace period, while no
-/// other crash overlaps that period. Shrinking and guided search can move or remove the crashes.
+/// other crash overlaps that period. Shrinking can move or remove the crashes.
 fn is_restarted_alone(plan: &Plan, shutdown: &Operation) -> bool {
     let gone = shutdown.at + GRACE_PERIOD;
     let mut crashes = plan.episodes.iter().filter(|episode| {

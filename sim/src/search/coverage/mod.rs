@@ -1,7 +1,5 @@
-//! Coverage of runs: which faults hit which protocol phases, which events occurred, and
-//! which features the traces have.
+//! Coverage of runs: which faults hit which protocol phases, and which events occurred.
 
-mod features;
 mod node_phases;
 mod protocol_phase;
 mod run_coverage;

@@ -5,15 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use steadfast::runtime::NodeId;
 
-use super::features::Features;
 use super::node_phases::NodePhases;
 use super::protocol_phase::ProtocolPhase;
-use crate::fault::{AnyFault, ExtendedFault, Fault, Target};
+use crate::fault::{Fault, Target};
 use crate::record::PlannedRun;
 use crate::run::isolation::IsolationError;
 use crate::run::{Scenario, Source, Watchdog, run_plan_reseeded, run_watched};
 use crate::search::comparison::repeat_failure;
-use crate::trace::{Capture, EventKind, FaultEvent, NodeEvent, Record, RunEvent, TraceEvent};
+use crate::trace::{Capture, EventKind, FaultEvent, Record, RunEvent, TraceEvent};
 
 /// The coverage of one run, computed from its trace.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,9 +25,6 @@ pub struct RunCoverage {
     pub phases: BTreeSet<ProtocolPhase>,
     /// The names of the event kinds that occurred.
     pub events: BTreeSet<String>,
-    /// The trace's feature IDs, ascending. An ID that no earlier run had indicates new
-    /// coverage.
-    pub features: Vec<u16>,
 }
 
 /// An active episode.
@@ -46,10 +42,8 @@ impl RunCoverage {
     pub fn of(trace: &[Record]) -> Self {
         let mut reader = Reader {
             coverage: Self::default(),
-            features: Features::new(),
             nodes: BTreeMap::new(),
             active: BTreeMap::new(),
-            fault_classes: BTreeMap::new(),
             is_healed: false,
         };
         let mut events = BTreeSet::new();
@@ -60,13 +54,8 @@ impl RunCoverage {
                 None => reader.observe_world(&record.event),
             }
         }
-        let Reader {
-            mut coverage,
-            features,
-            ..
-        } = reader;
+        let mut coverage = reader.coverage;
         coverage.events = events.iter().map(EventKind::to_string).collect();
-        coverage.features = features.into_list();
         coverage
     }
 }
@@ -74,18 +63,13 @@ impl RunCoverage {
 /// The state of a pass over a trace.
 struct Reader {
     coverage: RunCoverage,
-    features: Features,
     nodes: BTreeMap<NodeId, NodePhases>,
     active: BTreeMap<u32, ActiveEpisode>,
-    /// The bit set of active fault classes for each node.
-    fault_classes: BTreeMap<NodeId, u64>,
     is_healed: bool,
 }
 
 impl Reader {
     fn observe_node(&mut self, node: NodeId, event: &TraceEvent) {
-        let faults = self.fault_classes.get(&node).copied().unwrap_or(0);
-        self.features.observe(Some(node), event, faults);
         // These events make up most of a trace and change no phase.
         if matches!(event, TraceEvent::Net(_) | TraceEvent::Task(_)) {
             return;
@@ -95,14 +79,9 @@ impl Reader {
         if !self.is_healed {
             self.coverage.phases.extend(phases.now());
         }
-        if matches!(event, TraceEvent::Node(NodeEvent::Started { .. })) {
-            self.fault_classes
-                .insert(node, faults_on(node, &self.active));
-        }
     }
 
     fn observe_world(&mut self, event: &TraceEvent) {
-        self.features.observe(None, event, 0);
         match event {
             // No fault starts after this point.
             TraceEvent::Run(RunEvent::CoreHealed { .. }) => self.is_healed = true,
@@ -117,12 +96,10 @@ impl Reader {
                     phases: phases_of(target, &self.nodes),
                 };
                 self.active.insert(*episode, begun);
-                self.update_fault_classes();
             }
             TraceEvent::Fault(FaultEvent::Effective { episode }) => self.record_effect(*episode),
             TraceEvent::Fault(FaultEvent::Healed { episode, .. }) => {
                 self.active.remove(episode);
-                self.update_fault_classes();
             }
             TraceEvent::Fault(FaultEvent::Armed { .. })
             | TraceEvent::Core(_)
@@ -150,14 +127,6 @@ impl Reader {
             .map(|phase| (episode, word.to_owned(), phase));
         self.coverage.struck.extend(struck);
     }
-
-    fn update_fault_classes(&mut self) {
-        let fault_classes = self
-            .nodes
-            .keys()
-            .map(|node| (*node, faults_on(*node, &self.active)));
-        self.fault_classes = fault_classes.collect();
-    }
 }
 
 /// Returns the phases of the nodes that a fault targets.
@@ -167,48 +136,6 @@ fn phases_of(target: &Target, nodes: &BTreeMap<NodeId, NodePhases>) -> BTreeSet<
         .iter()
         .filter(|(node, _)| *target == Target::All || named.contains(node));
     struck.flat_map(|(_, phases)| phases.now()).collect()
-}
-
-/// Returns a bit set of the fault classes that are active on a node.
-fn faults_on(node: NodeId, active: &BTreeMap<u32, ActiveEpisode>) -> u64 {
-    let on_node = active.values().filter(|episode_state| {
-        episode_state.target == Target::All || episode_state.target.nodes().contains(&node)
-    });
-    on_node.fold(0, |bits, episode| bits | 1 << fault_class(episode))
-}
-
-/// Returns the class of an episode's fault. The runs of a guided sweep depend on these numbers.
-const fn fault_class(episode: &ActiveEpisode) -> u32 {
-    match episode.fault.decode() {
-        _ if episode.target.is_disk() => 0,
-        AnyFault::TornTail
-        | AnyFault::DiskError { .. }
-        | AnyFault::DiskFull
-        | AnyFault::Extended(
-            ExtendedFault::Corrupt(_)
-            | ExtendedFault::DiskThroughput { .. }
-            | ExtendedFault::FailedWrite
-            | ExtendedFault::FailedSync,
-        ) => 0,
-        AnyFault::Cut { .. } | AnyFault::Drop { .. } | AnyFault::Extended(ExtendedFault::Reset) => {
-            1
-        }
-        AnyFault::Delay(_)
-        | AnyFault::Hold
-        | AnyFault::Duplicate { .. }
-        | AnyFault::Reorder { .. }
-        | AnyFault::Extended(
-            ExtendedFault::LinkBandwidth { .. }
-            | ExtendedFault::UplinkBandwidth { .. }
-            | ExtendedFault::PortDelay { .. }
-            | ExtendedFault::StoreErrors
-            | ExtendedFault::LowLimits
-            | ExtendedFault::FaultPoints,
-        ) => 2,
-        AnyFault::Crash { .. } | AnyFault::Extended(ExtendedFault::Stop | ExtendedFault::Kill) => 3,
-        AnyFault::Pause | AnyFault::Slow { .. } => 4,
-        AnyFault::ClockOffset { .. } | AnyFault::ClockDrift { .. } => 5,
-    }
 }
 
 /// Runs a scenario once in a separate process and computes its coverage there. A failing

@@ -74,14 +74,3 @@ fn total_coverage_lists_uncovered_cells_and_unseen_events() {
     assert!(unseen.contains(&"store.led") && !unseen.contains(&"disk.replace"));
     assert_eq!(coverage.runs(), 3);
 }
-
-#[test]
-fn features_depend_only_on_the_trace() {
-    let features = |run: &Run| RunCoverage::of(&run.trace).features;
-    let calm = features(&run([]));
-    assert!(!calm.is_empty() && calm.is_sorted());
-    assert_eq!(calm, features(&run([])));
-    let struck = features(&run([crash("disk.replace", 1)]));
-    let new = struck.iter().filter(|feature| !calm.contains(feature));
-    assert!(new.count() > 3);
-}

@@ -2,23 +2,24 @@
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 
 use serde::{Deserialize, Serialize};
 
 use super::pool::{Pool, PoolError};
 use super::seeds::Seeds;
+use crate::coverage::{RunCoverage, run_covered};
 use crate::record::{Outcome, PlannedRun};
 use crate::run::isolation::IsolationError;
-use crate::run::{Scenario, Watchdog, error_chain};
+use crate::run::{Scenario, Source, Watchdog, error_chain};
 use crate::sweep::run_seed;
 
 /// A set of scenarios to run with many seeds on a pool of workers.
 pub struct Sweep {
-    pub(super) scenarios: Vec<Arc<dyn Scenario>>,
-    pub(super) workers: usize,
-    pub(super) watchdog: Watchdog,
-    pub(super) stop: Arc<AtomicBool>,
+    scenarios: Vec<Arc<dyn Scenario>>,
+    workers: usize,
+    watchdog: Watchdog,
+    stop: Arc<AtomicBool>,
 }
 
 /// A search for a failing seed: consecutive seeds of one scenario, run until one fails.
@@ -41,6 +42,16 @@ pub struct SeedResult {
     pub seed: u64,
     /// The run, without its trace.
     pub planned: PlannedRun,
+}
+
+/// A run of a sweep, with its coverage.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CoveredResult {
+    /// The run and its seed.
+    pub result: SeedResult,
+    /// The coverage of the run.
+    pub coverage: RunCoverage,
 }
 
 impl Sweep {
@@ -108,8 +119,40 @@ impl Sweep {
             .run(hunts.into_iter(), tick, take)
     }
 
-    pub(super) fn is_stopped(&self) -> bool {
-        self.stop.load(Ordering::Relaxed)
+    /// Runs every scenario with every seed, and collects the coverage of each run. `take` receives
+    /// the results in seed and scenario order, so that a sweep that is stopped early has covered
+    /// every scenario. Otherwise behaves like [`Sweep::run`].
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`PoolError`] if a worker cannot be started or fails.
+    pub fn cover(
+        &self,
+        seeds: Seeds,
+        tick: impl FnMut(&CoveredResult),
+        take: impl FnMut(CoveredResult) -> ControlFlow<()>,
+    ) -> Result<(), PoolError> {
+        let scenarios = self.scenarios.len();
+        let runs = seeds
+            .range()
+            .flat_map(|seed| (0..scenarios).map(move |scenario| (scenario, seed)));
+        let pool = Pool::fork(self.workers, |(scenario, seed)| {
+            self.cover_seed(scenario, seed)
+                .map_err(|error| error_chain(&error))
+        })?;
+        pool.stopped_by(self.stop.clone()).run(runs, tick, take)
+    }
+
+    /// Performs one run of [`Sweep::cover`] in a worker.
+    fn cover_seed(&self, scenario: usize, seed: u64) -> Result<CoveredResult, IsolationError> {
+        let source = Source::Seed(seed);
+        let (planned, coverage) = run_covered(&*self.scenarios[scenario], source, self.watchdog)?;
+        let result = SeedResult {
+            scenario,
+            seed,
+            planned,
+        };
+        Ok(CoveredResult { result, coverage })
     }
 
     /// Performs one search in a worker.

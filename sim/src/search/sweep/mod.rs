@@ -7,19 +7,17 @@
 
 mod driver;
 mod figures;
-mod guided;
 mod pool;
 mod seeds;
 #[cfg(test)]
 mod tests;
 
 pub use figures::{FaultFigures, Figures, ScenarioFigures, SweepDigest};
-pub use guided::{CoveredResult, Exploration, Explored};
 pub(crate) use pool::Pool;
 pub use pool::PoolError;
 pub use seeds::{Seeds, SeedsError};
 
-pub use driver::{Hunt, SeedResult, Sweep};
+pub use driver::{CoveredResult, Hunt, SeedResult, Sweep};
 
 pub use super::comparison::{compare, compare_with_capsule, run_seed};
 pub use crate::record::{PlannedRun, WALL_CLOCK};

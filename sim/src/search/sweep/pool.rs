@@ -129,17 +129,6 @@ where
     pub(crate) fn run(
         mut self,
         jobs: impl Iterator<Item = J>,
-        tick: impl FnMut(&T),
-        take: impl FnMut(T) -> ControlFlow<()>,
-    ) -> Result<(), PoolError> {
-        self.run_batch(jobs, tick, take)
-    }
-
-    /// Runs jobs like [`run`](Self::run), but the pool can be reused unless `take` returned
-    /// `Break`.
-    pub(super) fn run_batch(
-        &mut self,
-        jobs: impl Iterator<Item = J>,
         mut tick: impl FnMut(&T),
         mut take: impl FnMut(T) -> ControlFlow<()>,
     ) -> Result<(), PoolError> {

@@ -44,9 +44,8 @@ pub(crate) struct RunArguments {
     /// the reachability assertions that the runs miss.
     ///
     /// It runs 12 built-in scenarios and all of your own, and is short even in an unoptimized
-    /// build. It cannot be combined with --for, --require-assertions or the other modes of
-    /// `run`.
-    #[arg(help_heading = RUNS, long, conflicts_with_all = ["specimens", "guided", "until_stable", "time", "require_assertions"])]
+    /// build. It cannot be combined with --for, --require-assertions or --specimens.
+    #[arg(help_heading = RUNS, long, conflicts_with_all = ["specimens", "time", "require_assertions"])]
     pub(crate) quick: bool,
     /// Use the seed range that is unique to this date. --seeds is then relative to the
     /// start of that range.
@@ -84,7 +83,7 @@ pub(crate) struct RunArguments {
     /// built-in scenarios must evaluate every built-in assertion. For a sharded sweep, pass
     /// this option to `merge`.
     #[arg(value_name = "NAME", num_args = 0..=1, require_equals = true)]
-    #[arg(long, conflicts_with_all = ["specimens", "guided", "until_stable"])]
+    #[arg(long, conflicts_with = "specimens")]
     pub(crate) require_assertions: Option<Vec<String>>,
     /// Time limit for shrinking each distinct failure after the sweep; 0 disables shrinking
     /// [default: a budget of simulated work]. With --specimens: also shrink one run of each specimen and report
@@ -114,29 +113,10 @@ pub(crate) struct RunArguments {
     /// starting seed.
     #[arg(help_heading = SPECIMENS, long, value_name = "N", default_value_t = 9, value_parser = clap::value_parser!(u64).range(1..=1_000), requires = "specimens")]
     pub(crate) searches: u64,
-    /// With --specimens: also search with uniform plans (no swarm testing) and with
-    /// coverage-guided plans, and compare the number of runs that each strategy needs.
+    /// With --specimens: also search with uniform plans (no swarm testing), and compare the
+    /// number of runs that each strategy needs.
     #[arg(help_heading = SPECIMENS, long, requires = "specimens")]
     pub(crate) compare: bool,
-    /// Use coverage-guided search: prefer mutations of plans that reached new coverage.
-    /// --seeds then sets the first seed and the number of runs per scenario.
-    ///
-    /// Guided sweeps are deterministic, but have not been shown to find more bugs than ordinary
-    /// sweeps in the same CPU time. Replay a guided run from its capsule, because its seed
-    /// gives the original plan.
-    ///
-    /// A mutation rearranges the plan's own faults, and keeps those that the scenario waits
-    /// for. It never makes more faults overlap, or moves a permanent fault to another target.
-    /// No fault becomes longer than the plan's longest of that kind on such a target.
-    ///
-    /// --guided and --until-stable cannot be combined with --for, --shard, --journal or
-    /// --require-assertions.
-    #[arg(help_heading = RUNS, long, conflicts_with_all = ["specimens", "journal", "shard", "time"])]
-    pub(crate) guided: bool,
-    /// Stop a scenario after this many consecutive runs without new coverage [default:
-    /// 200].
-    #[arg(help_heading = RUNS, long, value_name = "RUNS", num_args = 0..=1, require_equals = true, default_missing_value = "200", value_parser = clap::value_parser!(u64).range(1..), conflicts_with_all = ["specimens", "journal", "shard", "time"])]
-    pub(crate) until_stable: Option<u64>,
     /// Output format.
     ///
     /// Results go to standard output, in JSON as a single object. Progress and diagnostics go
@@ -254,12 +234,6 @@ impl RunArguments {
     /// Returns whether a test file is among the scenarios.
     pub(crate) fn has_test_file(&self) -> bool {
         self.scenarios.iter().any(|name| is_test_file(name))
-    }
-
-    /// Returns whether the arguments select a sweep over seeds.
-    pub(crate) fn is_plain_sweep(&self) -> bool {
-        let is_guided = self.guided || self.until_stable.is_some();
-        !self.specimens && !is_guided
     }
 }
 

@@ -34,8 +34,6 @@ pub(super) struct SearchCosts {
 pub(super) struct Alternatives {
     /// Uniform plans, without a per-seed mix of operations and faults.
     uniform: SearchCosts,
-    /// Coverage-guided plans.
-    guided: SearchCosts,
 }
 
 /// The plan size of a run that caught a specimen, before and after shrinking.
@@ -105,7 +103,7 @@ pub(super) fn search_with_alternatives(
 ) -> Result<Vec<Alternatives>, PoolError> {
     let mut alternatives = vec![Alternatives::default(); scenarios.len()];
     let is_caught = |scenario: usize, outcome: &Outcome| expected[scenario].matches(outcome);
-    let bar = counter(2 * searches.len() as u64);
+    let bar = counter(searches.len() as u64);
     let uniform = scenarios.iter().cloned().map(builtins.uniform).collect();
     let mut started = searches.iter();
     let uniform = arguments.sweep(uniform, interruption);
@@ -119,18 +117,6 @@ pub(super) fn search_with_alternatives(
                 let caught = is_caught(search.scenario, outcome);
                 alternatives[search.scenario].uniform.record(runs, caught);
             }
-            ControlFlow::Continue(())
-        },
-    )?;
-    let guided = arguments.sweep(scenarios.to_vec(), interruption);
-    guided.hunt_guided(
-        searches.iter().copied(),
-        |_| bar.inc(1),
-        |covered| {
-            let scenario = covered.result.scenario;
-            let outcome = &covered.result.planned.run.report.outcome;
-            let caught = is_caught(scenario, outcome);
-            alternatives[scenario].guided.record(covered.run, caught);
             ControlFlow::Continue(())
         },
     )?;
@@ -158,7 +144,7 @@ pub(super) fn sizes(
 
 /// Prints the table, with the medians over all specimens as its last row.
 pub(super) fn write(rows: &[Row<'_>], output: &mut Output) {
-    let headings = ["SPECIMEN", "UNIFORM", "SWARM", "GUIDED", "BEFORE", "AFTER"];
+    let headings = ["SPECIMEN", "UNIFORM", "SWARM", "BEFORE", "AFTER"];
     let mut table = Table::new(&headings, 1..headings.len());
     let runs = |costs: Option<&SearchCosts>| cell(costs.map(SearchCosts::median_cost));
     let size = |size: PlanSize| format!("{}+{}", size.episodes, size.operations);
@@ -167,7 +153,6 @@ pub(super) fn write(rows: &[Row<'_>], output: &mut Output) {
             row.name.to_owned(),
             runs(row.alternatives.map(|alternative| &alternative.uniform)),
             runs(Some(&row.swarm)),
-            runs(row.alternatives.map(|alternative| &alternative.guided)),
             row.sizes
                 .map_or_else(String::new, |sizes| size(sizes.before)),
             row.sizes
@@ -189,15 +174,14 @@ pub(super) fn write(rows: &[Row<'_>], output: &mut Output) {
         "median".to_owned(),
         cell(median(alternatives().map(|row| row.uniform.median_cost()))),
         cell(median(rows.iter().map(|row| row.swarm.median_cost()))),
-        cell(median(alternatives().map(|row| row.guided.median_cost()))),
         of_sizes(&|sizes| sizes.before),
         of_sizes(&|sizes| sizes.after),
     ]);
     output.line("");
     output.table(table);
     output.line("");
-    output.line("UNIFORM, SWARM, GUIDED: median number of runs needed to catch the specimen");
-    output.line("with uniform plans, the default swarm plans and coverage-guided plans.");
+    output.line("UNIFORM, SWARM: median number of runs needed to catch the specimen");
+    output.line("with uniform plans and with the default swarm plans.");
     output.line("BEFORE, AFTER: faults+operations of one plan, before and after shrinking.");
 }
 

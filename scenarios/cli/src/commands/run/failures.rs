@@ -27,24 +27,23 @@ use crate::target::annotate;
 /// capsule even beyond this limit.
 const CAPSULES_MAX: u64 = 1_000;
 
-/// The failed runs that have completed before an earlier one, and whether the plan of each is that of
-/// its seed. A sweep delivers its results in order, so an interruption would lose these. Its reorder
-/// buffer bounds their number.
+/// The failed runs that have completed before an earlier one. A sweep delivers its results in
+/// order, so an interruption would lose these. Its reorder buffer bounds their number.
 #[derive(Default)]
-pub(super) struct Overtaking(RefCell<Vec<(SeedResult, bool)>>);
+pub(super) struct Overtaking(RefCell<Vec<SeedResult>>);
 
 impl Overtaking {
-    pub(super) fn completed(&self, result: &SeedResult, is_from_seed: bool) {
+    pub(super) fn completed(&self, result: &SeedResult) {
         if result.planned.run.report.outcome != Outcome::Passed {
-            self.0.borrow_mut().push((result.clone(), is_from_seed));
+            self.0.borrow_mut().push(result.clone());
         }
     }
 
     pub(super) fn delivered(&self, result: &SeedResult) {
-        self.0.borrow_mut().retain(|(other, _)| other != result);
+        self.0.borrow_mut().retain(|other| other != result);
     }
 
-    pub(super) fn into_undelivered(self) -> Vec<(SeedResult, bool)> {
+    pub(super) fn into_undelivered(self) -> Vec<SeedResult> {
         self.0.into_inner()
     }
 }

@@ -1,6 +1,6 @@
 //! `steadfast run`: runs scenarios over many seeds.
 //!
-//! It has three modes: [`seeds`], [`guided`], and [`specimens`] with its [`comparison`].
+//! It has two modes: [`seeds`], and [`specimens`] with its [`comparison`].
 //! [`arguments`], [`config`] and [`date`] define their options, and [`failures`]
 //! writes capsules and shrinks failed runs. [`mod@test`] adapts the first mode to test files.
 
@@ -9,7 +9,6 @@ mod comparison;
 mod config;
 mod date;
 mod failures;
-mod guided;
 mod next_steps;
 mod seeds;
 mod specimens;
@@ -32,8 +31,6 @@ pub(super) fn run(
         test::run(arguments, catalogue, output)
     } else if arguments.specimens {
         specimens::run_specimens(arguments, catalogue, output)
-    } else if arguments.guided || arguments.until_stable.is_some() {
-        guided::run_guided(arguments, catalogue, output)
     } else {
         seeds::run_seeds(arguments, catalogue, output)
     }

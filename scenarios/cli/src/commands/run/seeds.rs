@@ -260,7 +260,8 @@ impl<'a> SeedSweep<'a> {
                 batch.started = Some(cutoff.runs);
                 failure = failure.or(self.add_batch(batch).err());
             }
-            for (result, is_from_seed) in overtaking.into_undelivered() {
+            for result in overtaking.into_undelivered() {
+                let is_from_seed = true;
                 let groups = &self.results.groups;
                 if let Some(failed) = self.failures.record(&result.planned, is_from_seed, groups) {
                     self.results.add_out_of_order(&result, failed);
@@ -302,7 +303,7 @@ impl<'a> SeedSweep<'a> {
             hunts,
             |result| {
                 progress.record(result);
-                overtaking.completed(result, true);
+                overtaking.completed(result);
             },
             |result| {
                 overtaking.delivered(&result);
@@ -386,7 +387,6 @@ impl<'a> SeedSweep<'a> {
             .as_mut()
             .and_then(|operations| operations.take(result.seed));
         self.builder.add_counts(counts.unwrap_or_default());
-        // Only a guided sweep changes the plans of its seeds.
         let is_from_seed = true;
         let failed = self
             .failures

@@ -25,14 +25,7 @@ const UNDECIDED_LEAKS: (&str, &str) = (
 );
 
 /// The arguments of `run` that apply only to scenarios.
-const UNSUPPORTED: [&str; 6] = [
-    "compare",
-    "guided",
-    "quick",
-    "searches",
-    "specimens",
-    "until_stable",
-];
+const UNSUPPORTED: [&str; 4] = ["compare", "quick", "searches", "specimens"];
 
 /// Adapts an argument of `run` to `test`.
 pub(crate) fn adapt(argument: Arg) -> Arg {
@@ -74,7 +67,7 @@ pub(super) fn run(
     catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    if arguments.scenarios.len() > 1 || arguments.quick || !arguments.is_plain_sweep() {
+    if arguments.scenarios.len() > 1 || arguments.quick || arguments.specimens {
         return Err(CommandError::usage(
             "a test file runs alone, as a sweep over seeds",
             "see `test --help` for its options",

@@ -1,7 +1,7 @@
 //! Tests of workers, isolated runs and sweeps.
 
+mod coverage;
 mod driver;
-mod guided;
 mod isolated;
 mod pool;
 mod scripted;
