@@ -22,7 +22,6 @@ mod v23b4237_cluster;
 mod v23b4237_coordination;
 mod v23b4237_errors;
 mod v23b4237_events;
-mod v23b4237_files;
 mod v23b4237_generic;
 mod v23b4237_processes;
 mod v23b4237_readme;

@@ -11,6 +11,7 @@ mod generated_operations;
 mod models;
 mod public_items;
 mod registry_traces;
+mod released_files;
 mod released_runs;
 mod seeds;
 mod stable_traces;

@@ -53,10 +53,10 @@ fn a_capsule_and_a_trace_tell_of_the_same_run() -> Result<(), Box<dyn std::error
     assert_eq!(capsule.digest, Some(digest));
     assert_eq!(digest_of(&records[..256]), capsule.prefix_digests[0]);
     assert_eq!(outcome.key(), capsule.outcome);
-    match outcome {
-        Outcome::Violated(violation) => assert_eq!(violation.invariant, "holders_fit"),
-        other => panic!("{other:?}"),
-    }
+    let Outcome::Violated(violation) = outcome else {
+        panic!("{outcome:?}");
+    };
+    assert_eq!(violation.invariant, "holders_fit");
     assert_eq!(
         capsule.to_text(),
         std::fs::read_to_string(released("capsule.json"))?
