@@ -19,6 +19,7 @@ mod crates;
 mod determinism;
 mod disk;
 mod failures;
+mod greeter;
 mod isolation;
 mod legacy;
 mod libraries;
@@ -28,7 +29,6 @@ mod output;
 mod real_io;
 mod servers;
 mod spinning;
-mod v6771922a;
 mod workload;
 
 use std::io::Write as _;

@@ -1,10 +1,4 @@
-//! Process hosts as a user of the release `6771922a` wrote them. Like the programs in
-//! `tests/compat`, this file is never edited: if it breaks, the change that broke it is wrong.
-
-#![allow(
-    warnings,
-    reason = "users have their own lints, and use names that later releases deprecate"
-)]
+//! A server and a client with arguments, variables and files, across a crash of the server.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
