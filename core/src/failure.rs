@@ -189,15 +189,6 @@ impl<E> Failure<E> {
         Unread { value, transit }
     }
 
-    /// Deprecated alias of [`into_error`](Self::into_error).
-    #[deprecated(note = "renamed to `into_error`")]
-    pub fn give_back(self) -> E
-    where
-        E: Clone,
-    {
-        self.into_error()
-    }
-
     /// Settles the failure by reporting it as an incident.
     pub fn report(self, severity: Severity) {
         self.report_as(severity, |unsettled| match unsettled.peer {

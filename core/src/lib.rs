@@ -162,7 +162,6 @@ pub mod prelude;
 pub mod process;
 #[cfg(not(steadfast_minimal))]
 pub mod registry;
-mod released;
 pub mod runtime;
 #[cfg(not(steadfast_minimal))]
 pub mod status;

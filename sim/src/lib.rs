@@ -149,14 +149,11 @@ pub mod check;
 mod diagnose;
 mod plan;
 mod record;
-mod released;
 mod run;
 mod search;
 mod sync;
 mod testing;
 
-#[doc(hidden)]
-pub use crate::released::root::*;
 pub use diagnose::explain::{Explanation, explain};
 pub use diagnose::{report, view};
 pub use plan::{Key, Limits, Operation, Plan, PlanError, SimulationModel, Topology};
@@ -186,8 +183,6 @@ pub mod explain {
     //! [`explain()`] selects these in linear time.
 
     pub use crate::diagnose::explain::{Explanation, explain};
-    #[doc(hidden)]
-    pub use crate::released::explain::*;
     pub use crate::search::{Nearest, nearest_passing};
 }
 
@@ -282,8 +277,4 @@ pub mod history {
     };
     pub(crate) use crate::record::history::{Entry, Kind, add_event, event_of_note, history_of};
     pub use crate::run::{HistoryRecorder, RecordedCall};
-
-    /// Renamed to [`Invocation`].
-    #[deprecated(note = "renamed to `Invocation`")]
-    pub type Said<'a> = Invocation<'a>;
 }

@@ -4,7 +4,7 @@
 //! Each function in this file calls the method of the same name, which documents it.
 //!
 //! Two kinds of hidden items are elsewhere. Methods of traits cannot be moved, so `Checker`,
-//! `Model`, `Scenario` and `Vocabulary` have hidden methods with defaults. The released methods of
+//! `Model`, `Scenario` and `Vocabulary` have hidden methods with defaults. The methods of
 //! files and sockets through which `steadfast-host` serves system calls are hidden on their types.
 
 use std::ops::Range;

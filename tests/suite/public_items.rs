@@ -24,8 +24,8 @@ use syn::{
 const UPDATE: &str = "UPDATE_PUBLIC_ITEMS";
 const CRATES: [(&str, &str); 2] = [("steadfast", "core"), ("steadfast_sim", "sim")];
 
-/// Modules whose items were released under another path, which remains the canonical one.
-const ALIAS_MODULES: [&str; 3] = ["::prelude::", "::registry::backend::", "::check::builtin::"];
+/// The module that only re-exports items, so that its paths are never the canonical ones.
+const PRELUDE: &str = "::prelude::";
 
 /// Public modules that are not part of the API.
 const INTERNAL_MODULES: [&str; 2] = ["__private", "control"];
@@ -176,7 +176,6 @@ impl Source {
             .join("src");
         let mut source = Self::default();
         source.read_file(&root.join("lib.rs"), &root, Module::new());
-        source.expand_globs();
         let mut impls_of: BTreeMap<_, Vec<usize>> = BTreeMap::new();
         for (index, (module, item)) in source.impls.iter().enumerate() {
             let Type::Path(path) = &*item.self_ty else {
@@ -190,30 +189,6 @@ impl Source {
         }
         source.impls_of = impls_of;
         source
-    }
-
-    /// Replaces each `pub use crate::released::MODULE::*` with the names that it exports.
-    fn expand_globs(&mut self) {
-        let mut expanded = Vec::new();
-        for (module, names) in &mut self.modules {
-            for glob in names.extract_if(.., |named| named.public && named.name == "*") {
-                if let Entry::Use(path) = glob.entry {
-                    expanded.push((module.clone(), path));
-                }
-            }
-        }
-        for (module, path) in expanded {
-            let origin = &path[..path.len() - 1];
-            let exported = self.modules.get(&origin[1..]);
-            let exported = exported.expect("a public glob starts with `crate` and names a module");
-            let exported = exported.iter().filter(|named| named.public);
-            let names = Vec::from_iter(exported.map(|named| Named {
-                name: named.name.clone(),
-                public: true,
-                entry: Entry::Use([origin, std::slice::from_ref(&named.name)].concat()),
-            }));
-            self.modules.entry(module).or_default().extend(names);
-        }
     }
 
     fn read_file(&mut self, file: &Path, folder: &Path, module: Module) {
@@ -385,7 +360,7 @@ impl Source {
                     .skip(1)
                     .zip(self.without_group(&definition.0));
                 let same = parts.take_while(|(part, module)| part == module).count();
-                let is_alias = ALIAS_MODULES.iter().any(|module| path.contains(module));
+                let is_alias = path.contains(PRELUDE);
                 (!is_alias, same, Reverse(path.len()))
             };
             let path = paths.iter().max_by_key(closeness).expect("it has a path");
@@ -474,7 +449,13 @@ fn uses(tree: &UseTree, path: &mut Vec<String>, public: bool, names: &mut Vec<Na
                 .for_each(|tree| uses(tree, path, public, names));
             return;
         }
-        UseTree::Glob(_) => ("*".to_owned(), "*".to_owned()),
+        UseTree::Glob(_) => {
+            assert!(
+                !public,
+                "the list cannot show a public glob: name its items"
+            );
+            return;
+        }
         UseTree::Name(used) => (used.ident.to_string(), used.ident.to_string()),
         UseTree::Rename(used) => (used.ident.to_string(), used.rename.to_string()),
     };

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use steadfast::membership::{Membership, MembershipConfig};
 use steadfast::process::{Context, ExitReason, Node};
+use steadfast::registry::backend::BackendSpec;
 use steadfast::registry::replicated::{Replicated, ReplicatedConfig};
 use steadfast::registry::{
-    BackendConfig, BackendSpec, Keys, Local, MemoryOptions, Metadata, Registration, Registry,
-    RegistryConfig, SwitchOptions,
+    BackendConfig, Keys, Local, MemoryOptions, Metadata, Registration, Registry, RegistryConfig,
+    SwitchOptions,
 };
 use steadfast::runtime::{Clock as _, Identity as _, NodeId};
 use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};

@@ -314,7 +314,7 @@ const LAYERED_DIRECTORIES: [(&str, &[&str]); 5] = [
 ];
 
 /// Modules that export items of every layer.
-const EXPORTING_MODULES: [&str; 2] = ["private", "released"];
+const EXPORTING_MODULES: [&str; 1] = ["private"];
 
 /// Returns whether `path` is `module` or inside it. Segments are separated by `/`.
 fn is_within(path: &str, module: &str) -> bool {
@@ -746,20 +746,16 @@ fn scenarios_discard_no_result() {
 }
 
 #[test]
-fn hidden_items_are_private_or_released() {
+fn hidden_items_are_in_the_private_module() {
     let allowed_files = [
-        "/released.rs",
-        // The released methods through which process hosts serve system calls.
+        // The methods through which process hosts serve system calls.
         "sim/src/run/runtime/disk/files.rs",
         "sim/src/run/runtime/sockets/tcp.rs",
         "sim/src/run/runtime/sockets/udp.rs",
     ];
     let allowed_items = [
         "pub mod ",
-        "pub use __private::",
-        "pub use crate::released::",
         "pub use minimal::",
-        "pub use released::",
         // A method of a trait.
         "fn ",
     ];
@@ -773,10 +769,7 @@ fn hidden_items_are_private_or_released() {
             let item = code.find(|(_, code)| !code.starts_with("#["));
             let item = item.map_or("", |(_, item)| item);
             if !allowed_items.iter().any(|start| item.starts_with(start)) {
-                violations.push(format!(
-                    "{}:{line}: export it from private.rs, or from released.rs if a release had it",
-                    source.path
-                ));
+                violations.push(format!("{}:{line}: export it from private.rs", source.path));
             }
         }
     }

@@ -102,8 +102,6 @@ mod tether;
 mod timers;
 mod watch;
 
-#[doc(hidden)]
-pub use crate::released::actor::*;
 pub use address::ActorRef;
 pub use checkpoint::{Checkpoint, CheckpointStore};
 pub use context::{ActorContext, Resumed};

@@ -66,17 +66,3 @@ pub use queue::ReleaseError;
 #[cfg(all(unix, feature = "control"))]
 pub(crate) use session::GRACE_MAX;
 pub use session::{CloseError, Session, SessionError, SessionOptions};
-
-/// The old name of [`DoubleBarrierGuard`].
-#[deprecated(note = "renamed to `DoubleBarrierGuard`")]
-pub type Inside<R> = DoubleBarrierGuard<R>;
-/// The old name of [`LeaderChange`].
-#[deprecated(note = "renamed to `LeaderChange`")]
-pub type Sighting = LeaderChange;
-/// The old name of [`PermitRequest`].
-#[deprecated(note = "renamed to `PermitRequest`")]
-pub type Share = PermitRequest;
-
-/// Renamed to [`LeaderObserver`].
-#[deprecated(note = "renamed to `LeaderObserver`")]
-pub type Observer<R> = LeaderObserver<R>;

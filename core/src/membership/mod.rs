@@ -73,11 +73,3 @@ pub use subscription::{MemberChange, MembershipSubscription};
 #[cfg(fuzzing)]
 pub(crate) use wire::Packet;
 pub(crate) use wire::{ENVELOPE_LEN, Envelope, OpenError};
-
-/// Renamed to [`MembershipSubscription`].
-#[deprecated(note = "renamed to `MembershipSubscription`")]
-pub type Subscription<R> = MembershipSubscription<R>;
-
-/// Renamed to [`MembershipConfigError`]. A deprecated alias would hide its variants from imports.
-#[doc(no_inline)]
-pub use self::MembershipConfigError as ConfigError;

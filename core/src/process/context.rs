@@ -326,19 +326,6 @@ impl<R: Runtime> Context<R> {
         })
     }
 
-    /// Deprecated alias of [`track_failure`](Self::track_failure).
-    ///
-    /// # Errors
-    ///
-    /// Returns the error of `result` as a failure.
-    #[deprecated(note = "renamed to `track_failure`")]
-    pub fn deliver<T, E>(&self, result: Result<T, E>) -> Result<T, Failure<E>>
-    where
-        E: Error + 'static,
-    {
-        self.track_failure(result)
-    }
-
     /// Makes an abnormal exit of this process fail a stop of the node that is under way.
     pub(crate) fn require_finish(&self) {
         self.control.set_must_finish(true);

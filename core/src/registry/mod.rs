@@ -1,7 +1,8 @@
 //! The process registry: names for processes, in scopes, with metadata.
 //!
 //! A [`Registry`] registers processes under names, like Erlang's `global`, and in groups,
-//! like `pg`. All operations are delegated to its [`Backend`], which determines where the
+//! like `pg`. All operations are delegated to its [`Backend`](backend::Backend), which determines
+//! where the
 //! registrations are stored: on one node, replicated, or in a consistent store. When a
 //! process exits, its names are removed before its links, monitors and supervisor are
 //! notified, so that its successor can register them immediately.
@@ -142,6 +143,3 @@ pub use facade::{
 pub(crate) use facade::{ClusterLiveness, Liveness, Peers, create};
 pub use local::{Local, MemoryOptions};
 pub use watch::{Notice, Snapshot};
-
-#[doc(hidden)]
-pub use crate::released::registry::*;

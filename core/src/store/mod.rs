@@ -94,8 +94,6 @@ mod transaction;
 mod watch;
 mod watchers;
 
-#[doc(hidden)]
-pub use crate::released::store::*;
 pub(crate) use budgets::Class;
 pub use bytes::{Key, Value};
 pub(crate) use engine::EngineKind;

@@ -8,9 +8,9 @@ use super::budgets::Budgets;
 use super::{
     Change, Changes, CompactError, Done, Engine, Entry, Granted, Key, KeyRange, LeaseError,
     LeaseId, LeaseInfo, Limits, Operation, Pending, Read, ReadError, Reading, Revision, Revoked,
-    TransactError, Transacted, Transaction, Unavailable, Usage, Watch, WatchError, WatchFrom,
-    WatchSource,
+    TransactError, Transacted, Transaction, Unavailable, Watch, WatchError, WatchFrom, WatchSource,
 };
+use crate::store::engine::Usage;
 
 #[derive(Debug, Clone)]
 struct Prefix(Arc<str>);

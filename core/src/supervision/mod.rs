@@ -179,8 +179,3 @@ pub use policy::{
 pub use supervisor::{DynamicSupervisor, Supervisor};
 pub use supervisor_spec::{DynamicSupervisorSpec, SupervisorInit, SupervisorSpec};
 pub use tree::Tree;
-
-/// Former name of [`SupervisorCallError`]. It is a re-export because variants cannot be
-/// imported through a deprecated type alias.
-#[doc(no_inline)]
-pub use self::SupervisorCallError as CallError;

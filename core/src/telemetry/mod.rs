@@ -82,8 +82,6 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
-pub use crate::released::telemetry::*;
 pub(crate) use actors::CallOutcome;
 #[cfg(feature = "raft")]
 pub(crate) use engine_log::without_engine_log;

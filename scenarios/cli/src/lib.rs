@@ -44,9 +44,8 @@ use std::sync::Arc;
 
 use steadfast_sim::Scenario;
 
-// Released paths.
-#[doc(hidden)]
-pub use __private::{Builtins, command_line_with};
+use __private::{Builtins, command_line_with};
+
 pub use specimen::{CaughtBy, Specimen};
 
 /// Runs the command line with the given scenarios and specimens, whose names must be unique.

@@ -53,7 +53,6 @@ mod platform;
 #[path = "unsupported.rs"]
 mod platform;
 mod process;
-mod released;
 pub mod servers;
 mod workload;
 
@@ -63,8 +62,6 @@ use steadfast_sim::__private::with_processes;
 use steadfast_sim::Test;
 
 pub use process::Process;
-#[doc(hidden)]
-pub use released::*;
 pub use workload::{Client, Host, Workload, WorkloadError};
 
 /// Adds operating-system processes to a simulated [`Test`].

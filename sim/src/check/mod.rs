@@ -102,6 +102,3 @@ pub use framework::{Checker, Findings};
 pub(crate) use run::{CONVERGENCE_CHECK, Debtor, Ledger, LedgerEntry, ObligationCounts};
 pub use run::{NoteChecker, Obligation};
 pub use standard::standard;
-
-#[doc(hidden)]
-pub use crate::released::check::*;

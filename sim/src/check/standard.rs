@@ -1,13 +1,16 @@
 //! The checkers that every scenario uses.
 
-use super::process::Shutdown;
+use super::Checker;
 #[cfg(not(steadfast_minimal))]
-use super::{
+use super::builtin::{
     Answers, Barriers, ChildOrder, ClusterChildren, Conflicts, DoubleBarriers, Fencing, Handover,
     Holders, Leaderships, LockHolders, Membership, NoDeadHolders, RaftLogs, RaftTerms, Refusals,
-    RemoteMessages, RemoteTasks, RestartBudget, Watchers, coordination::PerNamespace,
+    RemoteMessages, RemoteTasks, RestartBudget, Watchers,
 };
-use super::{Checker, Claims, ErrorAccounting, Exits, Liveness, Orphans};
+use super::builtin::{Claims, ErrorAccounting, Exits, Liveness, Orphans};
+#[cfg(not(steadfast_minimal))]
+use super::coordination::PerNamespace;
+use super::process::Shutdown;
 
 /// Returns the checkers for Steadfast's guarantees, in a fixed order.
 ///

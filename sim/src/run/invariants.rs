@@ -1,6 +1,6 @@
 //! The invariants that a run checks itself, with one module for each checker key.
 
-use crate::check::Names;
+use crate::check::framework::Names;
 
 /// The names of these checkers and their invariants.
 pub const RUN_NAMES: &[Names] = &[

@@ -70,13 +70,6 @@ impl World {
         self.shared.shared_state.get()
     }
 
-    /// Renamed to [`shared_state`](Self::shared_state).
-    #[deprecated(note = "renamed to `shared_state`")]
-    #[must_use]
-    pub fn board<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
-        self.shared_state()
-    }
-
     /// Returns the plan of the run.
     #[must_use]
     pub fn plan(&self) -> &Arc<Plan> {

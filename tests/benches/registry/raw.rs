@@ -7,7 +7,8 @@ use std::sync::RwLock;
 use foldhash::quality::FixedState;
 use steadfast::Label;
 use steadfast::process::ProcessId;
-use steadfast::registry::{EntryParts, Metadata, RegistryEntry, RegistryKey};
+use steadfast::registry::backend::EntryParts;
+use steadfast::registry::{Metadata, RegistryEntry, RegistryKey};
 
 use crate::fixture::process;
 use crate::names::{Name, SCOPE};

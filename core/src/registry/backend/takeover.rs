@@ -40,9 +40,9 @@ pub struct BackendSnapshot {
 /// During a switch, its driver starts while the old backend is still active. The calls
 /// occur in this order: [`stand_by`](Self::stand_by) before the driver starts,
 /// [`claim`](Self::claim) once changes are blocked, then
-/// [`Backend::import`](crate::registry::Backend::import) and
+/// [`Backend::import`](crate::registry::backend::Backend::import) and
 /// [`take_charge`](Self::take_charge) atomically. A failed switch ends with
-/// [`Backend::retire`](crate::registry::Backend::retire), which releases all reservations.
+/// [`Backend::retire`](crate::registry::backend::Backend::retire), which releases all reservations.
 /// A registry's initial backend is active from the start.
 pub trait PrepareTakeover: Send + Sync {
     /// Puts the backend on standby while a backend of kind `active_kind` is active. It must

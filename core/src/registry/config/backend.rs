@@ -139,7 +139,7 @@ impl BackendConfig {
     }
 
     /// Returns the backend kind, as reported by
-    /// [`Backend::kind`](crate::registry::Backend::kind).
+    /// [`Backend::kind`](crate::registry::backend::Backend::kind).
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {

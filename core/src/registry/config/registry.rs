@@ -126,7 +126,7 @@ pub enum RegistryConfigError {
         /// The field.
         field: Label,
     },
-    /// A scope name violates a constraint of [`Key`](crate::registry::Key).
+    /// A scope name violates a constraint of [`Key`](crate::registry::RegistryKey).
     #[error("scope {scope:?} cannot be opened")]
     Scope {
         /// The scope.

@@ -514,16 +514,6 @@ impl<R: Runtime> Registry<R> {
         self.shared.drain(self.limit).finished().await
     }
 
-    /// Renamed to [`drain`](Self::drain).
-    ///
-    /// # Errors
-    ///
-    /// Returns the errors of [`drain`](Self::drain).
-    #[deprecated(note = "renamed to `drain`")]
-    pub async fn hand_over(&self) -> Result<usize, RegistryError> {
-        self.drain().await
-    }
-
     /// Stops every local process registered in a scope, then closes the scope. Other scopes
     /// are unaffected. Useful for cleaning up after a test or a tenant.
     ///

@@ -139,13 +139,6 @@ impl ReplicatedConfig {
         self
     }
 
-    /// Renamed to [`sync_timing`](Self::sync_timing).
-    #[must_use]
-    #[deprecated(note = "renamed to `sync_timing`")]
-    pub const fn rhythm(self, sync_interval: Duration, answer_limit: Duration) -> Self {
-        self.sync_timing(sync_interval, answer_limit)
-    }
-
     /// Sets the limits of the change log, in steps and bytes.
     #[must_use]
     pub const fn log(mut self, steps_max: usize, bytes_max: usize) -> Self {

@@ -48,7 +48,3 @@ pub use shared_replica::Replicated;
 pub(super) use shared_replica::clustered;
 #[cfg(fuzzing)]
 pub(crate) use wire::Codec;
-
-/// Renamed to [`MemberUpdate`]. A deprecated alias would hide its variants from imports.
-#[doc(no_inline)]
-pub use self::MemberUpdate as MemberNews;

@@ -182,7 +182,7 @@ impl Readers {
     }
 }
 
-/// Implements the [`Backend`](crate::registry::Backend) methods that read registrations,
+/// Implements the [`Backend`](crate::registry::backend::Backend) methods that read registrations,
 /// for a backend with `self.shared.readers` and a table in `self.shared.lock()`.
 macro_rules! table_reads {
     ($($table:ident).+) => {

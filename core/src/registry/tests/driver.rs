@@ -9,8 +9,9 @@ use super::faulty_backend::FaultyBackend;
 use super::fixture::{Fixture, Kind, WITHIN, drain, on_faulty_backend};
 use super::mock_host::process_on;
 use crate::process::ProcessId;
+use crate::registry::backend::BackendSpec;
 use crate::registry::data::{Cause, Key, Query, Registration, RegistryChange};
-use crate::registry::{BackendSpec, Notice, Registry, RegistryConfig, SwitchError};
+use crate::registry::{Notice, Registry, RegistryConfig, SwitchError};
 use crate::supervision::ChildSpec;
 use crate::testing::{TestRuntime, millis};
 

@@ -9,14 +9,13 @@ use super::mock_host::Seeded;
 use crate::event::HealthStatus;
 use crate::label::Label;
 use crate::process::ProcessId;
+use crate::registry::backend::{Answer, Backend, BackendSnapshot, BackendSpec, SharedHost};
 use crate::registry::data::{
     EntryParts, Key, Keys, Metadata, Query, Registered, Registration, RegistryChange,
     RegistryEntry, RegistryError, Removal, Update, Updated, Value,
 };
 use crate::registry::local::MemoryOptions;
-use crate::registry::{
-    Answer, Backend, BackendHealth, BackendSnapshot, BackendSpec, BackendStats, Local, SharedHost,
-};
+use crate::registry::{BackendHealth, BackendStats, Local};
 use crate::testing::TestRuntime;
 
 type Response<T> = Answer<Result<T, RegistryError>>;

@@ -6,11 +6,12 @@ use std::sync::{Arc, MutexGuard};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
+use crate::registry::Local;
+use crate::registry::backend::{Answer, Backend, Host, SharedHost};
 use crate::registry::data::{
     EntryParts, Key, Keys, Metadata, Registration, RegistryChange, RegistryEntry,
 };
 use crate::registry::local::MemoryOptions;
-use crate::registry::{Answer, Backend, Host, Local, SharedHost};
 use crate::runtime::{Entropy, EntropyStream, Incarnation, NodeId};
 use crate::sync::Mutex;
 pub(crate) use crate::testing::process;

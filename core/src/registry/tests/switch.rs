@@ -13,11 +13,12 @@ use super::mock_host::{local_backends, named, process, ready};
 use crate::Label;
 use crate::event::RegistryEvent;
 use crate::process::{FullPolicy, mailbox};
+use crate::registry::backend::Backend;
 use crate::registry::data::{Keys, Metadata, Registration, RegistryError, Removal, Value};
 use crate::registry::facade::ActiveBackend;
 use crate::registry::local::MemoryOptions;
 use crate::registry::replicated::{Replicated, ReplicatedConfig};
-use crate::registry::{Backend, Registry, SwitchError, SwitchOptions};
+use crate::registry::{Registry, SwitchError, SwitchOptions};
 use crate::runtime::{Clock, timeout};
 use crate::testing::millis;
 

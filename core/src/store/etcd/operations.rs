@@ -13,10 +13,11 @@ use super::watch::EtcdWatch;
 use super::wire::{Call, WireError, WireEvent, WireRefusal};
 use crate::runtime::{Clock, Timestamp, timeout};
 use crate::store::budgets::Budgets;
+use crate::store::engine::Usage;
 use crate::store::{
     CompactError, Engine, Granted, KeyRange, LeaseError, LeaseId, LeaseInfo, Limits, Operation,
     Pending, Read, ReadError, Reading, Revision, Revoked, TransactError, Transacted, Transaction,
-    Unavailable, Usage, Watch, WatchError, WatchFrom,
+    Unavailable, Watch, WatchError, WatchFrom,
 };
 
 macro_rules! failures {

@@ -98,13 +98,6 @@ impl EtcdOptions {
         self.watch_patience = watch_patience;
         self
     }
-
-    /// Renamed to [`watch_timeout`](Self::watch_timeout).
-    #[deprecated(note = "renamed to `watch_timeout`")]
-    #[must_use]
-    pub const fn watch_patience(self, watch_patience: Duration) -> Self {
-        self.watch_timeout(watch_patience)
-    }
 }
 
 /// A store backed by an etcd cluster.

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::store::engine::Usage;
 use crate::store::{
     Changes, Granted, KeyRange, LeaseId, LeaseInfo, Read, Reading, Revision, Transacted,
-    Transaction, Usage,
+    Transaction,
 };
 
 /// The future of a member's response.

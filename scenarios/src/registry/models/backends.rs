@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use steadfast::Label;
 use steadfast::membership::Member;
 use steadfast::process::{Context, Node, ProcessId, ProcessSpec, Signal};
+use steadfast::registry::backend::BackendSpec;
 use steadfast::registry::consistent::ConsistentConfig;
 use steadfast::registry::replicated::{ManualFeed, MemberUpdate, Replicated, ReplicatedConfig};
 use steadfast::registry::{
-    BackendConfig, BackendSpec, Registered, Registration, Registry, RegistryConfig, RegistryError,
-    SwitchOptions,
+    BackendConfig, Registered, Registration, Registry, RegistryConfig, RegistryError, SwitchOptions,
 };
 use steadfast::runtime::{Identity as _, NodeId};
 use steadfast_sim::{Scenario, World};

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use steadfast::event::HealthStatus;
 use steadfast::process::{Context, ProcessId, ProcessSpec};
+use steadfast::registry::backend::BackendSpec;
 use steadfast::registry::consistent::{Consistent, ConsistentConfig, OnLoss};
 use steadfast::registry::{
-    BackendConfig, BackendSpec, FailOver, Handle, Keys, Metadata, MonitorConfig, Registration,
-    Registry, RegistryConfig, RegistryError, Removal, SwitchError, SwitchOptions, Update,
+    BackendConfig, FailOver, Handle, Keys, Metadata, MonitorConfig, Registration, Registry,
+    RegistryConfig, RegistryError, Removal, SwitchError, SwitchOptions, Update,
 };
 use steadfast::store::{KeyRange, Read, Store};
 use steadfast::supervision::{SupervisorRef, Tree};

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use steadfast::Label;
 use steadfast::process::{Context, ProcessId};
+use steadfast::registry::backend::{Answer, Backend, BackendSnapshot, Host as _};
 use steadfast::registry::replicated::{Claim, OnConflict, ReplicatedConfig, Resolver};
 use steadfast::registry::{
-    Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, Host as _, Keys, MetadataUpdate,
-    MetadataValue, Query, Registered, Registration, Registry, RegistryEntry, RegistryError,
-    RegistryKey, Removal, Update, Updated,
+    BackendHealth, BackendStats, Keys, MetadataUpdate, MetadataValue, Query, Registered,
+    Registration, Registry, RegistryEntry, RegistryError, RegistryKey, Removal, Update, Updated,
 };
 use steadfast::runtime::NodeId;
 use steadfast::supervision::ChildSpec;

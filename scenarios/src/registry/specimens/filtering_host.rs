@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use steadfast::Label;
 use steadfast::event::RegistryEvent;
 use steadfast::process::{ExitReason, ProcessId};
-use steadfast::registry::{Host, RegistryChange, RegistryKey, SharedHost};
+use steadfast::registry::backend::{Host, SharedHost};
+use steadfast::registry::{RegistryChange, RegistryKey};
 use steadfast::runtime::{Incarnation, NodeId};
 
 use super::bug::RegistryBug;

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use steadfast::process::ProcessId;
-use steadfast::registry::{Cause, EntryParts, Query, RegistryChange, RegistryEntry, RegistryKey};
+use steadfast::registry::backend::EntryParts;
+use steadfast::registry::{Cause, Query, RegistryChange, RegistryEntry, RegistryKey};
 use steadfast::runtime::NodeId;
 
 use super::bug::RegistryBug;

@@ -5,9 +5,10 @@ use std::sync::atomic::AtomicBool;
 
 use steadfast::membership::{Membership, MembershipConfig};
 use steadfast::process::Node;
+use steadfast::registry::Registry;
+use steadfast::registry::backend::{BackendSpec, SharedHost};
 use steadfast::registry::consistent::Consistent;
 use steadfast::registry::replicated::{Replicated, ReplicatedConfig};
-use steadfast::registry::{BackendSpec, Registry, SharedHost};
 use steadfast::runtime::NodeId;
 use steadfast::store::{RaftOptions, RaftStore};
 use steadfast::supervision::ChildSpec;

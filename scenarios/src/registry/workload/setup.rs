@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use steadfast::process::Node;
+use steadfast::registry::backend::SharedHost;
 use steadfast::registry::consistent::ConsistentConfig;
 use steadfast::registry::replicated::{OnConflict, ReplicatedConfig};
 use steadfast::registry::{
-    BackendConfig, FailOver, Local, MemoryOptions, MonitorConfig, RegistryConfig, SharedHost,
+    BackendConfig, FailOver, Local, MemoryOptions, MonitorConfig, RegistryConfig,
 };
 use steadfast_sim::SimRuntime;
 

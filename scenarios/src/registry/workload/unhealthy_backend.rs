@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use steadfast::Label;
 use steadfast::event::HealthStatus;
 use steadfast::process::ProcessId;
+use steadfast::registry::backend::{Answer, Backend, BackendSnapshot};
 use steadfast::registry::{
-    Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, Keys, Local, MetadataValue,
-    Query, Registered, Registration, RegistryEntry, RegistryError, RegistryKey, Removal, Update,
-    Updated,
+    BackendHealth, BackendStats, Keys, Local, MetadataValue, Query, Registered, Registration,
+    RegistryEntry, RegistryError, RegistryKey, Removal, Update, Updated,
 };
 
 use crate::common::forward;

@@ -6,8 +6,9 @@ use steadfast::membership::Member;
 use steadfast::process::ExitReason;
 use steadfast::runtime::{Incarnation, NodeId};
 
+use crate::check::builtin::{RemoteMessages, RemoteTasks};
 use crate::check::fixture::Trace;
-use crate::check::{Findings, RemoteMessages, RemoteTasks, Subject};
+use crate::check::{Findings, Subject};
 
 const SENDER: Member = Member {
     node: NodeId(1),

@@ -4,7 +4,7 @@ use steadfast::event::{Event, MembershipEvent};
 use steadfast::membership::Member;
 use steadfast::runtime::{Incarnation, NodeId};
 
-use crate::check::Membership;
+use crate::check::builtin::Membership;
 use crate::check::fixture::Trace;
 use crate::fault::{Fault, Target};
 use crate::trace::Phase;

@@ -91,11 +91,3 @@ pub(super) const NAMES: &[Names] = &[Names::new(
         super::consistency::ALL_INVARIANTS,
     ],
 )];
-
-/// Renamed to [`WithInitialState`].
-#[deprecated(note = "renamed to `WithInitialState`")]
-pub type Beginning<M> = WithInitialState<M>;
-
-/// Renamed to [`CheckResult`].
-#[deprecated(note = "renamed to `CheckResult`")]
-pub type Judgement = CheckResult;

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use steadfast::event::{Event, LogEntry, LogPosition, StoreEvent};
 use steadfast::runtime::{Incarnation, NodeId};
 
+use crate::check::Checker;
+use crate::check::builtin::{RaftLogs, RaftTerms};
 use crate::check::fixture::Trace;
-use crate::check::{Checker, RaftLogs, RaftTerms};
 use crate::fault::{Corruption, ExtendedFault, Target};
 use crate::trace::{NodeEvent, TraceEvent};
 

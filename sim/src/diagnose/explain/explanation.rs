@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use steadfast::Label;
 
 use super::relevance::{NAMED, Ranked};
-use crate::check::Claims;
+use crate::check::builtin::Claims;
 use crate::history::{Kind, history_of};
 use crate::trace::annotation::ProgramNames;
 use crate::trace::render::{Domain, Domains, Options, Renderer, domain, rounded};

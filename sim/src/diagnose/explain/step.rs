@@ -7,7 +7,7 @@ use steadfast::event::{Event, FailureEvent, StoreEvent};
 
 use super::relevance::Ranked;
 use super::subject::{Kind, Subject, subjects};
-use crate::check::Claims;
+use crate::check::builtin::Claims;
 use crate::trace::{FaultEvent, Record, RunEvent, TraceEvent};
 
 /// Prefix of notes that state an expectation. They describe the test, not the system.

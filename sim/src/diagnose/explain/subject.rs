@@ -10,7 +10,7 @@ use steadfast::process::ProcessId;
 use steadfast::registry::RegistryKey;
 use steadfast::runtime::NodeId;
 
-use crate::check::Claims;
+use crate::check::builtin::Claims;
 use crate::history::history_of;
 use crate::record;
 use crate::trace::subject::subject as supervisor_and_child;

@@ -3,7 +3,8 @@
 //! Traces, capsules and JSON store keys, which never change. Reports print these names instead.
 
 use super::generated_names::HIGHER_LAYERS;
-use crate::check::{self, ANY_CHECKER, Names};
+use crate::check::framework::Names;
+use crate::check::{ANY_CHECKER, catalogue};
 
 /// The checker whose invariants are defined by workloads, so that not all are declared.
 const CLAIMS: &str = "claims";
@@ -33,7 +34,7 @@ pub fn describe_key(key: &str) -> Option<String> {
 
 /// Returns the names of all built-in checkers, including those of runs, process hosts and scenarios.
 pub fn all_names() -> impl Iterator<Item = &'static Names> {
-    check::names().chain(HIGHER_LAYERS)
+    catalogue::names().chain(HIGHER_LAYERS)
 }
 
 fn checker_names(checker: &str) -> Option<&'static Names> {

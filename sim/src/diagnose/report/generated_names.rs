@@ -3,7 +3,7 @@
 //! Reports cannot import those layers, and are formatted from stored keys alone: a merged journal
 //! or a [`FailureReport`](super::FailureReport) has no scenario that could supply the names.
 
-use crate::check::Names;
+use crate::check::framework::Names;
 
 #[rustfmt::skip]
 // The rest of this file is generated. See CONTRIBUTING.md.

@@ -34,7 +34,3 @@ pub use diagram::Diagram;
 pub use html::{EVENTS_MAX, html};
 pub use mermaid::mermaid;
 pub use perfetto::perfetto;
-
-/// Renamed to [`Diagram`].
-#[deprecated(note = "renamed to `Diagram`")]
-pub type Picture<'a> = Diagram<'a>;

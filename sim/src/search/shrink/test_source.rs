@@ -1,6 +1,6 @@
 //! Generates the source code of regression tests.
 
-use crate::report::describe_key;
+use crate::diagnose::report::description::describe_key;
 use crate::sweep::PlannedRun;
 
 /// Returns the source of a test file that replays a failed run. The test fails until the

@@ -194,12 +194,6 @@ impl<S: Send + Sync + 'static> Clients<S> {
         self
     }
 
-    /// Renamed to [`timeout`](Self::timeout).
-    #[deprecated(note = "renamed to `timeout`")]
-    pub const fn patience(self, limit: Duration) -> Self {
-        self.timeout(limit)
-    }
-
     /// Replaces the checker of the history.
     #[cfg(not(steadfast_minimal))]
     pub(in crate::testing) fn checked_by<C: crate::check::Checker + 'static>(

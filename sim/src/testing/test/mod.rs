@@ -653,12 +653,6 @@ impl Test {
         self
     }
 
-    /// Renamed to [`check_determinism`](Self::check_determinism).
-    #[deprecated(note = "renamed to `check_determinism`")]
-    pub fn twice(self) -> Self {
-        self.check_determinism()
-    }
-
     /// Adds a stored run to replay before the seeds. `capsule` is the text of a capsule,
     /// which a test writes when it fails:
     ///

@@ -68,14 +68,6 @@ impl Test {
         self.trace(seed, |_world| async { Ok(()) })
     }
 
-    /// Renamed to [`event_log`](Self::event_log).
-    #[deprecated(note = "renamed to `event_log`")]
-    #[must_use]
-    #[track_caller]
-    pub fn story(self, seed: u64) -> String {
-        self.event_log(seed)
-    }
-
     /// Runs one seed and returns its event log, one line per event, for use with
     /// [`assert_trace_snapshot!`](crate::assert_trace_snapshot).
     ///

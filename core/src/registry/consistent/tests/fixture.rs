@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use crate::process::{Node, ProcessId, ProcessSpec};
+use crate::registry::backend::BackendSpec;
 use crate::registry::consistent::encoding::{DecodedKey, KeyLayout, Row, encoded};
 use crate::registry::consistent::{Consistent, ConsistentConfig};
 use crate::registry::data::{Key, Keys, Metadata, Query, Registration, RegistryError};
 pub(super) use crate::registry::tests::fixture::{LIMIT, WITHIN};
 use crate::registry::tests::mock_host::process_on;
 use crate::registry::{
-    BackendConfig, BackendSpec, Notice, Registry, RegistryConfig, RegistrySubscription,
-    SwitchError, SwitchOptions, Switched,
+    BackendConfig, Notice, Registry, RegistryConfig, RegistrySubscription, SwitchError,
+    SwitchOptions, Switched,
 };
 use crate::runtime::Clock;
 use crate::store::{LocalOptions, LocalStore, Read, Store};

@@ -1,7 +1,7 @@
 //! Tests of the rules for registering, updating and removing entries.
 
 use crate::event::HealthStatus;
-use crate::registry::Backend;
+use crate::registry::backend::Backend;
 use crate::registry::data::{Handle, Metadata, Query, RegistryChange, RegistryError};
 use crate::registry::local::MemoryOptions;
 use crate::registry::tests::mock_host::{

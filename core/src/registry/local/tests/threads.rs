@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
-use crate::registry::Backend;
+use crate::registry::backend::Backend;
 use crate::registry::data::{Key, Metadata, RegistryError, Removal, Update, Value};
 use crate::registry::local::MemoryOptions;
 use crate::registry::tests::mock_host::{

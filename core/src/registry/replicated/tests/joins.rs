@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::network::{Network, SCOPE};
 use crate::membership::Member;
-use crate::registry::Backend as _;
+use crate::registry::backend::Backend as _;
 use crate::registry::data::{Key, Keys, Query, Registration, RegistryError};
 use crate::registry::replicated::effect::Effect;
 use crate::registry::replicated::replica::Replica;

@@ -8,9 +8,10 @@ use etcd_client::{
 };
 
 use super::errors::unexpected;
+use crate::store::engine::Usage;
 use crate::store::etcd::wire::WireError;
 use crate::store::{
-    Change, Changes, Done, Entry, LeaseId, LeaseInfo, Reading, Revision, Transacted, Usage,
+    Change, Changes, Done, Entry, LeaseId, LeaseInfo, Reading, Revision, Transacted,
 };
 
 /// Converts a number that is never negative.

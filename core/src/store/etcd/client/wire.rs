@@ -11,9 +11,10 @@ use super::errors::{Failure, classify, is_auth_disabled, is_unread, not_connecte
 use super::login::{Login, LoginFailure};
 use super::{request, response, watch};
 use crate::store::clock::AnyClock;
+use crate::store::engine::Usage;
 use crate::store::etcd::wire::{Call, Wire, WireError, WireRefusal, WireWatch};
 use crate::store::{
-    Granted, KeyRange, LeaseId, LeaseInfo, Read, Reading, Revision, Transacted, Transaction, Usage,
+    Granted, KeyRange, LeaseId, LeaseInfo, Read, Reading, Revision, Transacted, Transaction,
 };
 
 /// The maximum response size, in bytes.

@@ -12,10 +12,11 @@ use std::time::Duration;
 
 use steadfast::event::HealthStatus;
 use steadfast::process::{Context, Node, ProcessId, ProcessSpec};
+use steadfast::registry::backend::BackendSpec;
 use steadfast::registry::consistent::{Consistent, ConsistentConfig, OnLoss};
 use steadfast::registry::replicated::{MemberUpdate, Replicated};
 use steadfast::registry::{
-    BackendSpec, Metadata, MetadataValue, Registry, RegistryConfig, SwitchError, SwitchOptions,
+    Metadata, MetadataValue, Registry, RegistryConfig, SwitchError, SwitchOptions,
 };
 use steadfast::runtime::timeout;
 use steadfast::store::{Limits, Store};

@@ -5,9 +5,10 @@ use std::pin::pin;
 use std::time::Duration;
 
 use steadfast::process::ProcessId;
+use steadfast::registry::backend::BackendSpec;
 use steadfast::registry::{
-    BackendSpec, Handle, Keys, Metadata, Registration, Registry, RegistryEntry, RegistryError,
-    RegistryKey, Removal, SwitchError, SwitchOptions,
+    Handle, Keys, Metadata, Registration, Registry, RegistryEntry, RegistryError, RegistryKey,
+    Removal, SwitchError, SwitchOptions,
 };
 use steadfast::runtime::timeout;
 use steadfast_sim::__private::notes::Reading;

@@ -4,8 +4,9 @@ use steadfast::event::{BarrierEvent, CoordinationEvent};
 
 use steadfast::store::{LeaseId, Revision};
 
+use crate::check::builtin::{Barriers, DoubleBarriers};
+use crate::check::coordination::Leaving;
 use crate::check::fixture::{NONE, Trace};
-use crate::check::{Barriers, DoubleBarriers, Leaving};
 
 const GENERATION: Revision = Revision(7);
 const EARLY_ENTRY: [&str; 1] = ["nobody_passes_before_all_are_there"];

@@ -1,6 +1,6 @@
 //! Tests of the bounds of counters.
 
-use crate::check::CounterBounds;
+use crate::check::builtin::CounterBounds;
 use crate::check::fixture::{NONE, Trace};
 
 /// Builds a history: `a+2` adds, `a=` succeeds, `a!` fails, `a?` is unknown, `a<` reads, and

@@ -5,7 +5,7 @@ use std::time::Duration;
 use steadfast::event::ConsensusEvent;
 use steadfast::store::Revision;
 
-use crate::check::Decisions;
+use crate::check::builtin::Decisions;
 use crate::check::fixture::{NONE, Trace};
 
 impl Trace {

@@ -6,8 +6,8 @@ use steadfast::coordination::{FencingToken, LockKind, SessionEnd};
 use steadfast::event::{CoordinationEvent, CounterEvent, LockEvent};
 use steadfast::store::{LeaseId, Revision};
 
+use crate::check::builtin::{CounterFacts, RequestLifecycle};
 use crate::check::fixture::{NONE, Trace};
-use crate::check::{CounterFacts, RequestLifecycle};
 
 /// Checks a script with one word per event. A number advances the time by that many
 /// milliseconds, and any other word is the noted result of a call. A grant reports a wait of

@@ -7,8 +7,9 @@ use steadfast::coordination::{FencingToken, LockKind, LossCause, SessionEnd};
 use steadfast::event::{CoordinationEvent, ElectionEvent, LockEvent};
 use steadfast::store::{LeaseId, Revision};
 
+use crate::check::builtin::{Leaderships, LockHolders, Observers};
 use crate::check::fixture::{NONE, Trace, assert_each_violates};
-use crate::check::{Leaderships, LockHolders, Observers, standard};
+use crate::check::standard;
 use crate::fault::{Fault, Target};
 
 const fn token(token: u64) -> FencingToken {

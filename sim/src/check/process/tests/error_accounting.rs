@@ -2,7 +2,7 @@
 
 use steadfast::failure::{Settlement, Severity};
 
-use crate::check::ErrorAccounting;
+use crate::check::builtin::ErrorAccounting;
 use crate::check::fixture::Trace;
 use crate::trace::Phase;
 

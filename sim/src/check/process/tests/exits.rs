@@ -3,7 +3,7 @@
 use steadfast::process::ExitReason;
 use steadfast::supervision::Strategy;
 
-use crate::check::Exits;
+use crate::check::builtin::Exits;
 use crate::check::fixture::{NORMAL, Trace};
 use crate::fault::{Fault, Target};
 

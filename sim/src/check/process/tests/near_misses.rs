@@ -7,8 +7,9 @@ use steadfast::failure::{Settlement, Severity};
 use steadfast::process::ExitReason;
 use steadfast::supervision::Strategy;
 
+use crate::check::Checker;
+use crate::check::builtin::{ErrorAccounting, Orphans};
 use crate::check::fixture::{GRACEFUL, NORMAL, Trace};
-use crate::check::{Checker, ErrorAccounting, Orphans};
 
 /// Asserts that the traces pass if they are `valid`, and otherwise violate `invariant` first. Each
 /// continues with `end`.

@@ -5,7 +5,7 @@ use steadfast::process::ExitReason;
 use steadfast::runtime::{Incarnation, NodeId};
 use steadfast::supervision::Strategy;
 
-use crate::check::Orphans;
+use crate::check::builtin::Orphans;
 use crate::check::fixture::{GRACEFUL, NORMAL, Trace, assert_each_violates};
 use crate::fault::{Fault, Target};
 

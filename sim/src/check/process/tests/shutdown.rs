@@ -3,7 +3,7 @@
 use steadfast::process::ExitReason;
 use steadfast::supervision::{ShutdownPolicy, Strategy};
 
-use crate::check::Shutdown;
+use crate::check::builtin::Shutdown;
 use crate::check::fixture::{GRACEFUL, Trace};
 use crate::fault::{Fault, Target};
 use crate::trace::Phase;

@@ -2,8 +2,9 @@
 
 use steadfast::process::{ExitReason, ProcessId};
 
+use crate::check::builtin::Signals;
 use crate::check::fixture::Trace;
-use crate::check::{SignalNote, Signals, ToldSignal};
+use crate::check::process::{SignalNote, ToldSignal};
 use crate::trace::Phase;
 
 fn violated(trace: Trace) -> Vec<String> {

@@ -3,7 +3,7 @@
 use steadfast::process::ExitReason;
 
 use super::fixture::{NAMES, pid, tier};
-use crate::check::Agreement;
+use crate::check::builtin::Agreement;
 use crate::check::fixture::Trace;
 use crate::trace::Phase;
 

@@ -6,7 +6,7 @@ use steadfast::registry::{Cause, Condition, Keys, Metadata, RegistryKey, Rule};
 use steadfast::runtime::NodeId;
 
 use crate::check::fixture::Trace;
-use crate::check::{Asked, Reading, Row};
+use crate::check::registry::{Asked, Reading, Row};
 use crate::trace::fixture::note;
 pub(super) use crate::trace::fixture::pid;
 

@@ -3,7 +3,7 @@
 use steadfast::registry::{Cause, Keys, Metadata, RegistryKey};
 
 use super::fixture::{pid, tier};
-use crate::check::Holders;
+use crate::check::builtin::Holders;
 use crate::check::fixture::{Trace, assert_each_violates};
 
 fn violated(trace: Trace) -> Vec<String> {

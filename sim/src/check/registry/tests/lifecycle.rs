@@ -5,8 +5,8 @@ use steadfast::registry::Cause;
 use steadfast::supervision::Strategy;
 
 use super::fixture::{NAMES, key, pid};
+use crate::check::builtin::{Handover, NoDeadHolders, Refusals, Reports};
 use crate::check::fixture::{NORMAL, Trace};
-use crate::check::{Handover, NoDeadHolders, Refusals, Reports};
 
 fn dead_holders(trace: Trace) -> Vec<String> {
     trace.violated(&mut NoDeadHolders::new())

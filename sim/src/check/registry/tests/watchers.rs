@@ -4,8 +4,9 @@ use steadfast::process::ProcessId;
 use steadfast::registry::{Cause, Metadata};
 
 use super::fixture::{NAMES, pid, row, second_tier, tier};
+use crate::check::builtin::Watchers;
 use crate::check::fixture::Trace;
-use crate::check::{Asked, Heard, Reading, Row, Watchers};
+use crate::check::registry::{Asked, Heard, Reading, Row};
 
 fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut Watchers::new())

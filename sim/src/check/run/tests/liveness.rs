@@ -1,6 +1,6 @@
 //! Tests of the checker of phases.
 
-use crate::check::Liveness;
+use crate::check::builtin::Liveness;
 use crate::check::fixture::Trace;
 use crate::trace::Phase::{self, Boot, Safety, Stop};
 

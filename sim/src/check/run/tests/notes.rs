@@ -1,7 +1,8 @@
 //! Tests of the checkers of notes.
 
+use crate::check::builtin::Claims;
 use crate::check::fixture::Trace;
-use crate::check::{Claims, Findings, NoteChecker};
+use crate::check::{Findings, NoteChecker};
 
 #[test]
 fn failed_claim_is_split_into_invariant_and_detail() {

@@ -4,8 +4,9 @@ use steadfast::event::{BootEvent, Event, HealthStatus};
 use steadfast::process::ExitReason;
 use steadfast::supervision::{Restart, Strategy};
 
+use crate::check::builtin::Boots;
 use crate::check::fixture::Trace;
-use crate::check::{BootNote, Boots, ServiceRules};
+use crate::check::supervision::{BootNote, ServiceRules};
 
 fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut Boots::new())

@@ -4,7 +4,7 @@ use steadfast::failure::Severity;
 use steadfast::process::ExitReason;
 use steadfast::supervision::Restart;
 
-use crate::check::ChildFailures;
+use crate::check::builtin::ChildFailures;
 use crate::check::fixture::{GRACEFUL, Trace};
 
 fn violated(trace: Trace) -> Vec<String> {

@@ -3,7 +3,7 @@
 use steadfast::process::ExitReason;
 use steadfast::supervision::{Restart, Strategy};
 
-use crate::check::ChildOrder;
+use crate::check::builtin::ChildOrder;
 use crate::check::fixture::{GRACEFUL, Trace, assert_each_violates};
 
 fn violated(trace: Trace) -> Vec<String> {

@@ -3,7 +3,7 @@
 use steadfast::process::ExitReason;
 use steadfast::supervision::Restart;
 
-use crate::check::RestartBudget;
+use crate::check::builtin::RestartBudget;
 use crate::check::fixture::Trace;
 use crate::fault::{Fault, Target};
 

@@ -6,7 +6,7 @@ use steadfast::event::SupervisionEvent;
 use steadfast::process::ExitReason;
 use steadfast::supervision::{AutoShutdown, Restart, Strategy};
 
-use crate::check::Significance;
+use crate::check::builtin::Significance;
 use crate::check::fixture::{GRACEFUL, Trace};
 
 const ENDS: &str = "significant_children_end_their_supervisor";

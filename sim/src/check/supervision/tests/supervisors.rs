@@ -6,10 +6,11 @@ use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::NodeId;
 use steadfast::supervision::{ChildCount, ChildInfo, ChildKind, ChildStatus, Restart, Strategy};
 
+use crate::check::builtin::Supervisors;
 use crate::check::fixture::{GRACEFUL, NONE, Trace};
-use crate::check::{
+use crate::check::supervision::{
     BackoffRules, ChildRules, LimitRules, SupervisorAnswer, SupervisorCall, SupervisorNote,
-    SupervisorRules, Supervisors,
+    SupervisorRules,
 };
 use crate::fault::{Fault, Target};
 use crate::trace::Phase;

@@ -180,13 +180,6 @@ impl SimRuntime {
         self.0.shared.shared_state.get()
     }
 
-    /// Renamed to [`shared_state`](Self::shared_state).
-    #[deprecated(note = "renamed to `shared_state`")]
-    #[must_use]
-    pub fn board<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
-        self.shared_state()
-    }
-
     /// Returns path-based access to the node's files.
     #[must_use]
     pub fn files(&self) -> SimFiles {

@@ -27,8 +27,6 @@ mod tcp;
 mod tests;
 mod udp;
 
-#[doc(hidden)]
-pub use crate::released::sockets::*;
 pub use crate::run::net::address::address;
 pub use crate::run::net::settings::SocketSettings;
 pub(crate) use inspect::{connection_peer, socket_waits};
