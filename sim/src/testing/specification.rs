@@ -214,7 +214,8 @@ impl Specification {
         let duration = self.duration.unwrap_or_else(|| Limits::default().safety);
         let swarms = settings.swarms.iter();
         let (ttl, is_fixed) = (self.recommended.ttl, self.duration.is_some());
-        let mut reach = (swarms.filter_map(|swarm| swarm.reach(ttl, duration, is_fixed))).max();
+        let reaches = swarms.filter_map(|swarm| swarm.reach(ttl, duration, is_fixed));
+        let mut reach = reaches.max();
         if settings.has_recommended_faults() {
             reach = reach.max(settings.duration.map(Recommended::reach));
         }

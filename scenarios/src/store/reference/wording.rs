@@ -76,7 +76,9 @@ impl Display for Call {
                 Some(revision) => write!(f, "get {} at r{revision}", read.keys),
                 None => write!(f, "get {}", read.keys),
             },
-            Self::Change(txn) if txn.conditions.is_empty() => f.write_str(&listed(&txn.then)),
+            Self::Change(change) if change.conditions.is_empty() => {
+                f.write_str(&listed(&change.then))
+            }
             Self::Change(change) => {
                 let keys = listed(change.conditions.iter().map(|test| &test.keys));
                 let [then, otherwise] = [&change.then, &change.otherwise].map(listed);

@@ -1,5 +1,7 @@
 //! Generated enums with skipped variants and fields, through each use of the default encoding.
 
+use std::fmt;
+
 use serde::Serializer;
 use serde::de::{EnumAccess, Error, VariantAccess as _, Visitor};
 use serde::ser::SerializeStructVariant as _;
@@ -126,7 +128,7 @@ enum Identifier {
 impl<'de> Visitor<'de> for &Enum {
     type Value = Variant;
 
-    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an enum")
     }
 

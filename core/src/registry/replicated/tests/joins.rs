@@ -90,8 +90,9 @@ fn name_registered_while_a_snapshot_is_applied_is_resolved_as_a_conflict() {
 fn departing() -> Network {
     let mut network = joining();
     network.heal_and_settle();
-    let (down, now) = (MemberUpdate::Down(network.member(1)), network.now);
+    let down = MemberUpdate::Down(network.member(1));
     network.crash(1);
+    let now = network.now;
     network.try_on(2, |replica| replica.update_members(down, now));
     assert!(advance(&mut network, 2));
     network

@@ -139,7 +139,8 @@ fn first_nonempty(seed: u64, draw: impl Fn(u64) -> Vec<Episode>) -> Option<Vec<E
 
 #[cfg(test)]
 mod tests {
-    use super::{Phase::*, schedule};
+    use super::Phase::{AtSteps, Mix, Solo};
+    use super::schedule;
 
     #[test]
     fn each_solo_runs_once_before_the_cycle_begins() {

@@ -158,6 +158,8 @@ impl Entry {
     }
 }
 
+type Requester = (LeaseId, LockKind);
+
 #[derive(Default)]
 pub(super) struct Section {
     entries: Vec<Entry>,
@@ -167,7 +169,7 @@ pub(super) struct Section {
     /// a closed last entry is removed before the section is rendered.
     open: BTreeMap<EntryKey, usize>,
     /// The positions of the lock requests without a token. A session can have several.
-    unqueued: Vec<((LeaseId, LockKind), usize)>,
+    unqueued: Vec<(Requester, usize)>,
     /// The largest number of simultaneous holders, which the separate entries would hide.
     holders_max: usize,
     /// The session whose refusal is the latest step.
