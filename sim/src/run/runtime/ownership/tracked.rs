@@ -55,7 +55,11 @@ pub fn on_pending_timer(remaining: impl FnOnce() -> Duration) {
 
 /// Notes that the running code has logged a warning or an error.
 pub(crate) fn on_warning(runtime: &SimRuntime, text: &str) {
-    if let Some(number) = current_task() {
+    // A checker runs under the lock, within the poll of a task. Its warnings are not that task's.
+    let is_from_checker = runtime.0.shared.try_lock().is_none();
+    if let Some(number) = current_task()
+        && !is_from_checker
+    {
         send(
             Some(&runtime.0),
             number,
@@ -100,9 +104,9 @@ pub(super) fn with_state<T>(
         return None;
     }
     let now = instance.shared.now();
-    // The simulator itself may drop a task or a handle while it holds the lock.
-    let mut state = instance.shared.try_lock()?;
-    Some(update(&mut state, now))
+    // No task or destructor of the program runs under the lock, so this thread does not hold it. The
+    // watchdog's thread can, briefly, and the event must not be lost then.
+    Some(update(&mut instance.shared.lock(), now))
 }
 
 /// Reports an event of a task on a node, or else of one in this process.
