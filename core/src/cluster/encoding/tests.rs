@@ -114,5 +114,6 @@ fn only_the_first_value_of_a_type_is_checked_for_shifts() {
         encode_checked(&Counted { number }, 0).unwrap();
         DECODED.load(Ordering::Relaxed)
     });
+    assert!(first > 0, "the first value was not decoded");
     assert_eq!(first, second);
 }
