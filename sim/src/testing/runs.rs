@@ -1,6 +1,5 @@
 //! The runs of one test: stored plans, then seeds, up to the first failure.
 
-use std::backtrace::Backtrace;
 use std::ops::ControlFlow;
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -21,7 +20,9 @@ use super::test_id::TestId;
 use super::ways::Purpose;
 use crate::record::Outcome;
 use crate::run::Scenario;
-use crate::run::isolation::{Monitor, RelayError, Separation, notify, relay_with_digest};
+use crate::run::isolation::{
+    Monitor, PROPTEST, RelayError, Separation, case_generator, notify, relay_with_digest,
+};
 use crate::run::os::OperationLog;
 use crate::run::runtime::check_std_clocks;
 use crate::run::runtime::ownership::{Policy, Site, is_orphan};
@@ -139,7 +140,7 @@ impl Runs {
             }
             // Skip the panic hook: proptest prints the message of the minimal case, and the
             // intermediate ones are noise.
-            Ok(Ok(TestResult::Failed(text))) if is_in_property() => {
+            Ok(Ok(TestResult::Failed(text))) if case_generator() == Some(PROPTEST) => {
                 resume_unwind(Box::new(format!("\n{text}\n")))
             }
             Ok(Ok(TestResult::Failed(text))) => panic!("\n{text}\n"),
@@ -471,11 +472,4 @@ impl Runs {
             watchdog,
         }
     }
-}
-
-/// Returns whether the test is called by proptest, which calls it repeatedly while
-/// shrinking.
-fn is_in_property() -> bool {
-    let callers = Backtrace::force_capture().to_string();
-    callers.contains("proptest::test_runner")
 }

@@ -13,7 +13,7 @@ use crate::fault::Start;
 use crate::fault::names::describe_left_out;
 use crate::fault::{ExtendedFault, Fault};
 use crate::record::{PlannedRun, RunReport};
-use crate::run::isolation::{Separation, has_case_generator, is_echo};
+use crate::run::isolation::{Separation, case_generator, is_echo};
 use crate::run::os::{self, MomentCounts, RunCounts};
 
 /// The number of calls from which an operation that never succeeds gets a warning.
@@ -240,7 +240,7 @@ pub(super) fn warn_if_not_isolated(name: &str, checks_tasks: bool) -> bool {
             "{name} runs on threads, where `.check_tasks()` finds orphans and swallowed errors, but counts no leaks"
         ));
     }
-    if !has_case_generator() {
+    if case_generator().is_none() {
         warn(&format!(
             "{name} runs on threads instead of processes, because a second execution of the test \
              does not make the same call: statics are not reset, orphans need `.check_tasks()`, and \

@@ -41,7 +41,8 @@ pub use real_io::warn_once;
 pub(crate) use real_io::{Monitor, RealIo, depend_on, hint, unmonitored};
 pub use relay::{OTHER_ENVIRONMENT, RelayError, Separation, relay};
 pub(crate) use relay::{
-    has_case_generator, is_echo, notify, print_note, relay_with_digest, test_name, with_environment,
+    PROPTEST, case_generator, is_echo, notify, print_note, relay_with_digest, test_name,
+    with_environment,
 };
 
 pub use super::os::Stopwatch;

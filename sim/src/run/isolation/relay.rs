@@ -47,8 +47,11 @@ const QUERY: u8 = u8::MAX;
 /// with this byte, and there is no response.
 const NOTICE: u8 = u8::MAX - 1;
 
+/// The runner of proptest, as it appears in backtraces.
+pub(crate) const PROPTEST: &str = "proptest::test_runner";
+
 /// Libraries that generate random test cases, as they appear in backtraces.
-const CASE_GENERATORS: [&str; 4] = ["proptest::", "quickcheck::", "bolero", "arbtest::"];
+const CASE_GENERATORS: [&str; 4] = [PROPTEST, "quickcheck::", "bolero", "arbtest::"];
 
 /// The maximum time to wait for an inner process's output after its exit.
 const EXIT_MAX: Duration = Duration::from_secs(5);
@@ -225,18 +228,18 @@ pub(crate) fn print_note(text: &str) {
     }
 }
 
-/// Returns `true` if a library that generates random cases has called the test.
-pub(crate) fn has_case_generator() -> bool {
+/// Returns the library that has called the test with a random case, if one has.
+pub(crate) fn case_generator() -> Option<&'static str> {
     let callers = Backtrace::force_capture().to_string();
     CASE_GENERATORS
-        .iter()
-        .any(|generator| callers.contains(generator))
+        .into_iter()
+        .find(|generator| callers.contains(generator))
 }
 
 /// Returns whether this thread's test is known to differ between executions.
 fn varies() -> bool {
     VARIES.get().unwrap_or_else(|| {
-        let varies = has_case_generator();
+        let varies = case_generator().is_some();
         VARIES.set(Some(varies));
         varies
     })
