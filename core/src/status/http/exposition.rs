@@ -1,8 +1,9 @@
 //! Metrics in the text formats of OpenMetrics and Prometheus.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::sync::atomic::AtomicU64;
 
+use prometheus_client::encoding::prometheus_text;
 use prometheus_client::encoding::text::{encode_eof, encode_registry};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -38,7 +39,7 @@ impl Format {
     pub(super) const fn content_type(self) -> &'static str {
         match self {
             Self::OpenMetrics => "application/openmetrics-text; version=1.0.0; charset=utf-8",
-            Self::Prometheus => "text/plain; version=0.0.4; charset=utf-8",
+            Self::Prometheus => prometheus_text::CONTENT_TYPE,
         }
     }
 }
@@ -54,37 +55,17 @@ pub(super) fn write(
     events: Option<&Metrics>,
     format: Format,
 ) -> Result<String, fmt::Error> {
+    let encode = match format {
+        Format::OpenMetrics => encode_registry,
+        Format::Prometheus => prometheus_text::encode,
+    };
     let mut text = String::new();
     if let Some(events) = events {
-        encode_registry(&mut text, events.registry())?;
+        encode(&mut text, events.registry())?;
     }
-    encode_registry(&mut text, &registry(status))?;
-    match format {
-        Format::OpenMetrics => encode_eof(&mut text).map(|()| text),
-        Format::Prometheus => to_prometheus(&text),
-    }
-}
-
-/// Converts OpenMetrics to the Prometheus format, in which `HELP` and `TYPE` lines have the
-/// suffix of their samples and there is no type `info`.
-fn to_prometheus(open_metrics: &str) -> Result<String, fmt::Error> {
-    let mut text = String::new();
-    let mut help = "";
-    for line in open_metrics.lines() {
-        let comment = |prefix| line.strip_prefix(prefix)?.split_once(' ');
-        if let Some((_, description)) = comment("# HELP ") {
-            help = description;
-        } else if let Some((name, kind)) = comment("# TYPE ") {
-            let (suffix, kind) = match kind {
-                "counter" => ("_total", kind),
-                "info" => ("_info", "gauge"),
-                _ => ("", kind),
-            };
-            writeln!(text, "# HELP {name}{suffix} {help}")?;
-            writeln!(text, "# TYPE {name}{suffix} {kind}")?;
-        } else {
-            writeln!(text, "{line}")?;
-        }
+    encode(&mut text, &registry(status))?;
+    if format == Format::OpenMetrics {
+        encode_eof(&mut text)?;
     }
     Ok(text)
 }
