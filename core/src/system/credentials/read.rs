@@ -2,6 +2,9 @@
 
 use std::path::Path;
 
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+
 use super::EtcdTlsFiles;
 use super::source::{file, secret};
 use crate::store::etcd::{EtcdCluster, EtcdTls};
@@ -32,9 +35,12 @@ pub(in crate::system) fn cluster(
 }
 
 fn tls(files: &EtcdTlsFiles) -> Result<EtcdTls, String> {
-    let mut tls = EtcdTls::new(pem(&files.authority, "CERTIFICATE")?);
+    let read_certificate = |path| pem::<CertificateDer<'static>>(path, "certificate");
+    let mut tls = EtcdTls::new(read_certificate(&files.authority)?);
     if let (Some(certificate), Some(key)) = (&files.certificate, &files.key) {
-        tls = tls.identity(pem(certificate, "CERTIFICATE")?, pem(key, "PRIVATE KEY")?);
+        let certificate = read_certificate(certificate)?;
+        let key = pem::<PrivateKeyDer<'static>>(key, "private key")?;
+        tls = tls.identity(certificate, key);
     }
     if let Some(domain) = &files.domain {
         tls = tls.domain(domain);
@@ -42,14 +48,14 @@ fn tls(files: &EtcdTlsFiles) -> Result<EtcdTls, String> {
     Ok(tls)
 }
 
-/// Reads a file that must have a PEM section of the kind `label`. The client would report a wrong
-/// file only as a failure to connect.
-fn pem(path: &Path, label: &str) -> Result<Vec<u8>, String> {
+/// Reads a file that must have a PEM section of the type `T`, whose name is `kind`. The client
+/// would report a wrong file only as a failure to connect.
+fn pem<T: PemObject>(path: &Path, kind: &str) -> Result<Vec<u8>, String> {
     let bytes = file(path)?;
-    if String::from_utf8_lossy(&bytes).contains(&format!("{label}-----")) {
+    // The parser's error is discarded, because it can quote a line of a key.
+    if T::from_pem_slice(&bytes).is_ok() {
         return Ok(bytes);
     }
-    let kind = label.to_lowercase();
     Err(format!(
         "refers to the file {path:?}, which has no {kind} in PEM format"
     ))
@@ -98,11 +104,15 @@ mod tests {
             std::fs::write(&path, contents).unwrap();
             assert_eq!(error_of(&password), format!("{prefix} {problem}"));
         }
-        std::fs::write(&path, "-----BEGIN CERTIFICATE-----").unwrap();
         let tls =
             format!("[etcd_tls]\nauthority = {path:?}\ncertificate = {path:?}\nkey = {path:?}");
-        let error = error_of(&tls);
-        let expected = "has no private key in PEM format";
-        assert!(error.ends_with(expected), "{error}");
+        let truncated = "-----BEGIN CERTIFICATE-----\nAAAA\n";
+        let complete = format!("{truncated}-----END CERTIFICATE-----\n");
+        for (contents, missing) in [(truncated, "certificate"), (&complete, "private key")] {
+            std::fs::write(&path, contents).unwrap();
+            let error = error_of(&tls);
+            let expected = format!("has no {missing} in PEM format");
+            assert!(error.ends_with(&expected), "{error}");
+        }
     }
 }
