@@ -20,11 +20,8 @@ pub(crate) fn program_name() -> String {
 
 /// Quotes `word` for a shell, if necessary.
 pub(crate) fn shell_quote(word: &str) -> String {
-    let is_plain = |char: char| char.is_ascii_alphanumeric() || "_-./=:,@%+".contains(char);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
+    let quoted = shlex::Quoter::new().allow_nul(true).quote(word);
+    quoted.expect("only a NUL byte can fail").into_owned()
 }
 
 /// Returns the command line that runs `subcommand` on a capsule.
@@ -52,7 +49,7 @@ mod tests {
     fn words_with_spaces_and_quotes_are_quoted() {
         assert_eq!(shell_quote("capsules/a-1.json"), "capsules/a-1.json");
         assert_eq!(shell_quote("my caps/a.json"), "'my caps/a.json'");
-        assert_eq!(shell_quote("it's"), r"'it'\''s'");
+        assert_eq!(shell_quote("it's"), r#""it's""#);
         assert_eq!(shell_quote(""), "''");
     }
 }

@@ -138,12 +138,9 @@ fn split(word: &str, is_nextest: bool) -> (&str, Option<&str>) {
 }
 
 /// Quotes a word for a POSIX shell, if necessary.
-pub(crate) fn quoted(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./,@+:".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
+fn quoted(word: &str) -> String {
+    let quoted = shlex::Quoter::new().allow_nul(true).quote(word);
+    quoted.expect("only a NUL byte can fail").into_owned()
 }
 
 #[cfg(test)]
