@@ -29,6 +29,7 @@ mod catalogue;
 mod commands;
 mod error;
 mod exit_code;
+mod input;
 mod interruption;
 mod model;
 mod options;

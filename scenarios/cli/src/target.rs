@@ -1,8 +1,6 @@
 //! The target of `replay`, `trace` and similar commands: a seed, capsule, plan or trace
 //! file.
 
-use std::fs::File;
-use std::io::BufReader;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -18,6 +16,7 @@ use steadfast_sim::{Capsule, CapsuleError, Run, RunReport, Scenario, SimulationM
 use crate::capsules::current_build;
 use crate::catalogue::Catalogue;
 use crate::error::CommandError;
+use crate::input::open_input;
 use crate::output::note;
 use crate::test_file::is_test_file;
 
@@ -170,8 +169,8 @@ fn is_of_this_build(path: &Path, stored: &StoredRun) -> Result<bool, CommandErro
 /// Returns the first bytes of a file's decoded text.
 fn read_prefix(path: &Path) -> Vec<u8> {
     // Read errors are reported later, when the file is read as a capsule.
-    let prefix = File::open(path)
-        .and_then(DecodedText::new)
+    let prefix = open_input(path)
+        .map(DecodedText::new)
         .and_then(|mut text| Ok(text.peek(TRACE_FILE_PREFIX.len())?.to_vec()));
     prefix.unwrap_or_default()
 }
@@ -230,10 +229,9 @@ pub(crate) fn annotate(
 /// Reads a trace file.
 pub(crate) fn read_trace(path: &Path) -> Result<TraceFile, CommandError> {
     let named = |error: &dyn std::fmt::Display| format!("trace file {}: {error}", path.display());
-    let file = File::open(path)
+    let file = open_input(path)
         .map_err(|error| CommandError::usage(named(&error), "pass a readable file"))?;
-    file::read(BufReader::new(file))
-        .map_err(|error| CommandError::usage(named(&error), error.remedy()))
+    file::read(file).map_err(|error| CommandError::usage(named(&error), error.remedy()))
 }
 
 /// Returns the run that a trace file records.

@@ -34,7 +34,6 @@ const DECODERS: &[fn(&[u8])] = &[
 
 fuzz_target!(|input: &[u8]| dispatch(input, DECODERS));
 
-/// A small gzip file can contain a large history.
 fn limits() -> HistoryLimits {
     HistoryLimits {
         file_bytes: 1 << 20,

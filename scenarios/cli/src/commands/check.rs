@@ -1,7 +1,6 @@
 //! `steadfast check`: checks a recorded history against a model.
 
-use std::fs::File;
-use std::io::{self, BufRead, BufReader};
+use std::io::{self, BufRead};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
@@ -20,6 +19,7 @@ use steadfast_sim::history::{
 
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
+use crate::input::open_input;
 use crate::model::{DeliveryName, IsolationName, Model, ModelName};
 use crate::options::Format;
 use crate::output::Output;
@@ -42,8 +42,9 @@ A history is a list of events in real-time order. Supported formats:
              {\"process\":0,\"type\":\"ok\",\"time\":340}
            If Jepsen's f field replaces op, Jepsen's conventions apply.
 
-The file may be gzip-compressed, be encoded as UTF-8 or UTF-16, and use any line
-endings. Other fields and nemesis events are ignored.
+The file may be UTF-8, or UTF-16 with a byte-order mark, and use any line endings. If
+its name ends with .gz, it is decompressed.
+Other fields and nemesis events are ignored.
 
 Event types: invoke; ok (the operation took effect, and value is its result); fail (it
 did not and never will); info (indeterminate: it may take effect at any later time, or
@@ -487,15 +488,14 @@ fn open(path: &Path) -> Result<Box<dyn BufRead>, CommandError> {
     let opened = if path.is_dir() {
         Err(io::ErrorKind::IsADirectory.into())
     } else {
-        File::open(path)
+        open_input(path)
     };
-    match opened {
-        Ok(file) => Ok(Box::new(BufReader::new(file))),
-        Err(error) => Err(CommandError::usage(
+    opened.map_err(|error| {
+        CommandError::usage(
             format!("history {}: {error}", path.display()),
             "pass a readable file, or - for standard input",
-        )),
-    }
+        )
+    })
 }
 
 fn unreadable(path: &Path, error: &HistoryError) -> CommandError {

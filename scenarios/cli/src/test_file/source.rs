@@ -83,7 +83,7 @@ impl<'a> Source<'a> {
             return Err(unreadable(io::Error::other("it is not a regular file")));
         }
         let mut bytes = Vec::new();
-        let decoded = File::open(path).and_then(DecodedText::new);
+        let decoded = File::open(path).map(DecodedText::new);
         let read = decoded.and_then(|text| text.take(LEN_MAX + 1).read_to_end(&mut bytes));
         if read.map_err(unreadable)? as u64 > LEN_MAX {
             return Err(CommandError::usage(

@@ -51,7 +51,7 @@ pub enum EventError {
     },
     /// The line is not valid text.
     #[error(
-        "neither UTF-8 nor UTF-16 text: save the file as UTF-8, or convert it by \
+        "neither UTF-8 nor UTF-16 text: decompress the file, save it as UTF-8, or convert it by \
          `iconv -f WINDOWS-1252 -t UTF-8`"
     )]
     NotText,

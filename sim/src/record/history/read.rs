@@ -82,7 +82,7 @@ impl<V: Vocabulary> HistoryFile<V> {
         vocabulary: &V,
         limits: HistoryLimits,
     ) -> Result<Self, HistoryError> {
-        let mut scanner = Scanner::new(input, limits)?;
+        let mut scanner = Scanner::new(input, limits);
         let format = match format {
             Some(format) => format,
             None => detect(&mut scanner)?,

@@ -32,10 +32,9 @@ pub(super) struct Scanner<'a> {
 }
 
 impl<'a> Scanner<'a> {
-    pub(super) fn new(input: impl Read + 'a, limits: HistoryLimits) -> Result<Self, HistoryError> {
-        let input = DecodedText::new(input).map_err(|error| HistoryError::Io { line: 1, error })?;
-        Ok(Self {
-            input,
+    pub(super) fn new(input: impl Read + 'a, limits: HistoryLimits) -> Self {
+        Self {
+            input: DecodedText::new(input),
             limits,
             line: 1,
             column: 1,
@@ -43,7 +42,7 @@ impl<'a> Scanner<'a> {
             enclosing: None,
             text: Vec::new(),
             begin: (1, 1),
-        })
+        }
     }
 
     /// Returns the number of lines read.

@@ -247,7 +247,7 @@ pub(super) fn read_bounded(path: &Path) -> Result<Vec<u8>, CapsuleError> {
     };
     let file = File::open(path).map_err(failed)?;
     let mut bytes = Vec::new();
-    let text = DecodedText::new(file).map_err(failed)?;
+    let text = DecodedText::new(file);
     text.take(Capsule::BYTES_MAX + 1)
         .read_to_end(&mut bytes)
         .map_err(failed)?;

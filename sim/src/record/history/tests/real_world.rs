@@ -266,22 +266,6 @@ fn json_add_results_are_amounts_only_with_jepsen_field_names() {
 }
 
 #[test]
-fn size_limit_applies_after_decompression() {
-    let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    std::io::Write::write_all(&mut packed, CLEAN.repeat(3_000).as_bytes()).unwrap();
-    let packed = packed.finish().unwrap();
-    let limits = HistoryLimits {
-        file_bytes: 10_000,
-        ..HistoryLimits::default()
-    };
-    assert!(packed.len() < 10_000);
-    let result = read(&packed[..], None, &Register, limits);
-    let message = result.map(drop).unwrap_err().to_string();
-    let end = "larger than the limit of 10000 bytes";
-    assert!(message.ends_with(end), "{message}");
-}
-
-#[test]
 fn empty_string_means_missing_in_kv_but_not_in_exact_kv() {
     let history = |lines: &[&str]| {
         let text = lines.join("\n");

@@ -16,8 +16,7 @@ use crate::trace::{Clocks, Digest, Record, VectorClock, digest_of};
 ///
 /// Returns a [`TraceFileError`] for the first problem in the file.
 pub fn read<R: BufRead>(input: R) -> Result<TraceFile, TraceFileError> {
-    let input =
-        DecodedText::new(input).map_err(|source| TraceFileError::Read { line: 1, source })?;
+    let input = DecodedText::new(input);
     let mut lines = Lines { input, line: 0 };
     let header = lines.header()?;
     let mut records = Vec::new();
