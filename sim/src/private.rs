@@ -137,13 +137,12 @@ pub fn results(reachability: &Reachability) -> impl Iterator<Item = (String, boo
 }
 
 // For `steadfast-scenarios`, which collects the names of invariants, attributes failures to
-// objects and faults, checks histories and disks, waits for events and stops whole systems.
+// objects and faults, checks disks, waits for events and stops whole systems.
 // `steadfast-host` also declares `Names`.
 
 pub use crate::check::catalogue::names;
 pub use crate::check::framework::{DiskChange, FileVersion, FileVersions, Names};
 pub use crate::diagnose::explain::objects;
-pub use crate::record::history::HistoryEvent;
 pub use crate::run::RUN_NAMES;
 
 /// The notes that the built-in scenarios write for the built-in checkers.

@@ -242,7 +242,7 @@ pub fn build_directory(executable: &Path) -> Option<PathBuf> {
 }
 
 /// The fact that a run has no verdict unless a checker finds a violation.
-#[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
+#[derive(Debug, Clone)]
 pub struct NoVerdict {
     /// The invariant that must hold for a verdict.
     pub invariant: String,

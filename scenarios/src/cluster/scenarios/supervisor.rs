@@ -61,7 +61,7 @@ impl Message for Request {
 }
 
 /// An event in the life of the child with this name.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum ChildFact {
     Created(Label),
     Starts(Label, FencingToken),

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
 use steadfast::Label;
 use steadfast::event::{Event, FailureEvent};
 use steadfast_sim::World;
@@ -17,7 +16,7 @@ invariants! {
 }
 
 /// A step of the client.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone)]
 pub(super) enum Step {
     /// An operation with this action and value starts, which resets the event counts.
     Operation(Label, u64),

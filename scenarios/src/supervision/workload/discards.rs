@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::ProcessId;
 use steadfast_sim::check::{Checker, Findings};
@@ -16,7 +15,7 @@ invariants! {
 }
 
 /// The number of messages that the only mailbox of a process has discarded.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone)]
 pub(crate) struct Discarded(pub(crate) ProcessId, pub(crate) u64);
 
 impl fmt::Display for Discarded {

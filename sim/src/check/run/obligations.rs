@@ -75,7 +75,7 @@ const QUIET: Duration = Duration::from_secs(2);
 ///     Ok(())
 /// });
 /// ```
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone)]
 #[must_use = "an obligation has no effect until it is passed to `owe`"]
 pub struct Obligation {
     what: Label,
@@ -84,7 +84,7 @@ pub struct Obligation {
 }
 
 /// The party whose end releases it from an obligation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Debtor {
     Node(NodeId),
     Process(ProcessId),
@@ -133,7 +133,7 @@ impl Obligation {
 }
 
 /// A fact that changes the ledger.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone)]
 pub(crate) enum LedgerEntry {
     Owed(Obligation),
     Fulfilled(Label),

@@ -1,12 +1,11 @@
 //! The format-independent representation of an event.
 
-use serde::{Deserialize, Serialize};
 use steadfast::Label;
 
 use super::value::Value;
 
 /// The type of an event.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Invoke,
     Ok,
@@ -30,7 +29,7 @@ impl Kind {
 }
 
 /// A parsed event.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub(crate) process: Label,
     pub(crate) kind: Kind,

@@ -22,7 +22,7 @@ pub(crate) use entry::{Entry, Kind};
 pub use error::{EventError, HistoryError};
 pub use format::Format;
 pub use log::{Completion, History};
-pub use note::HistoryEvent;
+pub(crate) use note::HistoryEvent;
 pub(crate) use note::{event_of_note, history_of};
 pub use operation::{Moment, Operation, Outcome};
 pub(crate) use read::add_event;

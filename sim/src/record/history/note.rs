@@ -5,10 +5,9 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
 use steadfast::Label;
 
-use super::entry::{Entry, Kind};
+use super::entry::Entry;
 use super::format::Line;
 use super::json;
 
@@ -16,20 +15,11 @@ use super::json;
 const PREFIX: &str = "history ";
 
 /// The fact that a [`HistoryRecorder`](crate::history::HistoryRecorder) records.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct HistoryEvent {
+#[derive(Debug, Clone)]
+pub(crate) struct HistoryEvent {
     pub(crate) history: Label,
     pub(crate) entry: Entry,
     pub(crate) error: Option<Label>,
-}
-
-impl HistoryEvent {
-    /// Returns whether the event is the success of an operation.
-    #[must_use]
-    pub fn is_ok(&self) -> bool {
-        self.entry.kind == Kind::Ok
-    }
 }
 
 impl fmt::Display for HistoryEvent {

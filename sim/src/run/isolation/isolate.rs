@@ -105,7 +105,7 @@ enum Unsent {
 
 /// Returns whether this process is single-threaded, and can therefore fork.
 #[must_use]
-pub fn is_single_threaded() -> bool {
+pub(super) fn is_single_threaded() -> bool {
     // Isolation by fork is unavailable if threads cannot be counted.
     threads::count().is_ok_and(|threads| threads == 1)
 }

@@ -33,10 +33,8 @@ mod threads;
 pub use child::ForkError;
 pub(crate) use child::{Child, fork, on_lone_thread};
 pub(crate) use external_kill::{is_external_signal, take_external_kill};
-pub use isolate::{Ending, IsolationError, is_single_threaded, isolate, on_fresh_thread};
+pub use isolate::{Ending, IsolationError, isolate, on_fresh_thread};
 pub(crate) use isolate::{STACK_BYTES, isolate_with};
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-pub use libc_sockets::resolver::replace_getaddrinfo;
 pub use real_io::warn_once;
 pub(crate) use real_io::{Monitor, RealIo, depend_on, hint, unmonitored};
 pub use relay::{OTHER_ENVIRONMENT, RelayError, Separation, relay};

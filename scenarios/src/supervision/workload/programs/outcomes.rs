@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
 use steadfast::Label;
 use steadfast::event::{Event, FailureEvent, ProcessEvent};
 use steadfast::failure::{FailureId, Settlement};
@@ -27,7 +26,7 @@ crate::common::invariants! {
         "a task's result follows its exit, and has its exit reason";
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone)]
 pub(super) enum Fact {
     /// The body of a process is being polled.
     Acts(ProcessId, Act),
@@ -37,7 +36,7 @@ pub(super) enum Fact {
     Returned(ExitReason),
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone)]
 pub(super) enum Act {
     Traps(bool),
     Links(ProcessId),

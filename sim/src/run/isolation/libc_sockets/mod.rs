@@ -7,7 +7,7 @@
 #![expect(unsafe_code, reason = "defines and calls functions of the C library")]
 
 mod options;
-pub(super) mod resolver;
+mod resolver;
 mod transfer;
 
 use std::backtrace::Backtrace;

@@ -3,7 +3,7 @@
 use std::ffi::{CStr, c_int, c_void};
 use std::net::IpAddr;
 use std::ptr::null_mut;
-use std::sync::atomic::{AtomicPtr, Ordering};
+use std::sync::atomic::AtomicPtr;
 
 use nix::libc::{self, addrinfo};
 
@@ -16,11 +16,6 @@ use crate::sockets::lookup;
 type Getaddrinfo = unsafe extern "C" fn(Text, Text, *const addrinfo, *mut *mut addrinfo) -> c_int;
 
 static NEXT: AtomicPtr<c_void> = AtomicPtr::new(null_mut());
-
-/// Makes `getaddrinfo` call `replacement` instead of the C library in this process.
-pub fn replace_getaddrinfo(replacement: Getaddrinfo) {
-    NEXT.store(replacement as *mut c_void, Ordering::Relaxed);
-}
 
 /// Returns the addresses of a name in the simulation, or `None` if the machine is to resolve it.
 fn simulated_addresses(name: &CStr, flags: c_int) -> Option<Vec<IpAddr>> {
