@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures_util::future::select;
 use steadfast_sim::__private::host;
-use steadfast_sim::{SimRuntime, SimulationModel};
+use steadfast_sim::SimRuntime;
 
 use super::history::Role;
 use super::phases::{POLL_INTERVAL, current, finish_step, until};
@@ -75,11 +75,6 @@ pub(super) fn next_start(
         *starts += 1;
         *starts
     });
-    // A further variable could change the runs that release 0.1.4 has stored.
-    let is_legacy = steadfast_sim::__private::tokio::model(runtime) < SimulationModel::V3;
-    if start == 1 && is_legacy {
-        return process.clone();
-    }
     Arc::new(Process::clone(process).env(INCARNATION, start.to_string()))
 }
 

@@ -1,4 +1,4 @@
-//! A capsule of format 2 replays under the kernel of release 0.1.4.
+//! Details of paths, descriptors and `/proc` that programs probe for.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _};
@@ -6,14 +6,12 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::process::Command;
 use std::thread::sleep;
-use std::time::Duration;
 
 use nix::libc;
-use steadfast_host::{Process, ProcessHosts as _};
+use steadfast_host::Process;
 
-use super::{Checked, SECOND, assert_fails, read_capsule};
+use super::{Checked, SECOND, as_client};
 
-/// Fails with the list of the later features that it finds.
 fn probe() -> Checked {
     fs::create_dir("/a")?;
     fs::write("/a/file", "text")?;
@@ -48,23 +46,13 @@ fn probe() -> Checked {
         ("zombies", has_zombie),
         ("maps", fs::exists("/proc/self/maps")?),
     ];
-    let found = features.into_iter().filter(|(_, is_found)| *is_found);
-    let names = Vec::from_iter(found.map(|(name, _)| name));
-    Err(format!("found [{}]", names.join(" ")).into())
+    for (name, is_found) in features {
+        assert!(is_found, "{name}");
+    }
+    Ok(())
 }
 
 #[test]
-fn capsule_of_format_2_lacks_the_later_features() {
-    let test = || {
-        steadfast_sim::test("legacy")
-            .seeds(0..1)
-            .shrink(Duration::ZERO)
-            .process_host("server", Process::new(probe))
-            .process_client("client", Process::command("sleep").args(["2"]))
-    };
-    let all = "found [reopening handles names renames refresh zombies maps]";
-    let report = assert_fails(test(), &[all]);
-    let mut capsule: serde_json::Value = serde_json::from_str(&read_capsule(&report)).unwrap();
-    capsule["format_version"] = 2.into();
-    assert_fails(test().replay(&capsule.to_string()), &["found []"]);
+fn paths_descriptors_and_proc_behave_as_on_linux() {
+    as_client(Process::new(probe)).run_programs();
 }

@@ -5,10 +5,9 @@ use std::cmp::Ordering;
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
-use steadfast_sim::__private::host::{printable, record_output, without_controls};
+use steadfast_sim::__private::host::{printable, record_output};
 
 use super::call::Call;
-use super::legacy::Feature;
 use super::lines::{Line, Lines, Origin};
 use super::time::{self, SECOND};
 use super::{Kernel, census};
@@ -52,7 +51,7 @@ impl Console {
     pub(super) fn note(&self, kernel: &Kernel, text: &str) {
         kernel
             .runtime
-            .note(format!("[{}] {}", kernel.program.name, clean(kernel, text)));
+            .note(format!("[{}] {}", kernel.program.name, printable(text)));
     }
 
     /// Records the unfinished lines.
@@ -110,9 +109,7 @@ impl Console {
             self.lines_in_second.set(0);
         }
         let mut lines = self.lines[stream as usize].borrow_mut();
-        if kernel.machine.has(Feature::UnmixedValues)
-            && let Ok(registers) = call.thread.tracee.registers()
-        {
+        if let Ok(registers) = call.thread.tracee.registers() {
             let origin = Origin {
                 process: kernel.id,
                 stack: registers.rsp,
@@ -143,7 +140,7 @@ impl Console {
             census::on_line(kernel, part);
             if stream == Stream::Errors {
                 let mut lines = self.last_errors.borrow_mut();
-                lines.push_back(clean(kernel, part));
+                lines.push_back(printable(part));
                 if lines.len() > ERROR_LINES {
                     lines.pop_front();
                 }
@@ -157,21 +154,12 @@ impl Console {
         let earlier = self.lines_in_second.get();
         self.lines_in_second.set(earlier + 1);
         match earlier.cmp(&RECORDED_MAX) {
-            Ordering::Less => record_output(&kernel.runtime, name, &clean(kernel, line)),
+            Ordering::Less => record_output(&kernel.runtime, name, &printable(line)),
             Ordering::Equal => kernel.runtime.note(format!(
                 "{name} has printed {RECORDED_MAX} lines in this second; the rest are omitted"
             )),
             Ordering::Greater => {}
         }
-    }
-}
-
-/// Returns a program's text as the trace has it.
-fn clean(kernel: &Kernel, text: &str) -> String {
-    if kernel.machine.has(Feature::EscapedText) {
-        printable(text)
-    } else {
-        without_controls(text)
     }
 }
 

@@ -7,11 +7,10 @@
 use nix::libc::{self, ENOSYS, EPERM};
 use syscalls::Sysno;
 
-use super::legacy::Feature;
 use super::program::Program;
 use crate::platform::tracer::Refusal;
 
-/// Each call has the error that [`dispatch`](super::dispatch) returns under earlier models.
+/// The calls and their errors. They never reach [`dispatch`](super::dispatch).
 const REFUSED: &[(i64, i32)] = &[
     (libc::SYS_bpf, ENOSYS),
     (libc::SYS_clone3, ENOSYS),
@@ -40,9 +39,6 @@ const REFUSED: &[(i64, i32)] = &[
 
 /// Returns the calls that fail in the filter of a program.
 pub(super) fn refused_calls(program: &Program) -> Vec<Refusal> {
-    if !program.machine.has(Feature::FilteredRefusals) {
-        return Vec::new();
-    }
     let refusal = |&(number, error): &(i64, i32)| {
         let name = Sysno::from(number as i32).name();
         let error = *program.process.failing_calls.get(name).unwrap_or(&error);

@@ -18,7 +18,6 @@ use super::epoll::Epoll;
 use super::file::File;
 use super::image::Installed;
 use super::inotify::{self, Watcher};
-use super::legacy::Feature;
 use super::locks::{self, Owner};
 use super::pipe::{self, Counter, Pipe};
 use super::signal::SignalReader;
@@ -516,7 +515,7 @@ pub(super) fn ioctl(call: Call<'_>, descriptor: i32, request: u64, address: u64)
     let is_terminal = matches!(
         description.object,
         Object::Device(Device::Output(Stream::Assertions))
-    ) && call.kernel.machine.has(Feature::AssertionTerminal);
+    );
     match request {
         // C libraries flush each line to a terminal, so no assertion is left in their buffers.
         libc::TCGETS if is_terminal => call.memory.write(address, &[0; TERMIOS_LEN])?,

@@ -1,10 +1,9 @@
-//! The table of supported system calls.
+//! The table of supported system calls, apart from those that [`container`](super::container) refuses.
 
 use nix::errno::Errno;
 use nix::libc::{self, AT_EMPTY_PATH, AT_SYMLINK_NOFOLLOW, F_OK};
 
 use super::call::{Call, Failure, Outcome, fail, unsupported};
-use super::legacy::Feature;
 use super::paths::At;
 use super::time::Layout;
 use super::{
@@ -50,7 +49,6 @@ pub(super) async fn dispatch(call: Call<'_>, request: SystemCall) -> Outcome {
         libc::SYS_sendmmsg => io::each_message(call, arguments, async |header, flags| io::sendmsg(call, a, header, flags).await).await,
 
         // Asynchronous I/O
-        libc::SYS_io_setup if !kernel.machine.has(Feature::AsynchronousIo) => fail(Errno::ENOSYS),
         libc::SYS_io_setup => aio::setup(call, a as u32, b),
         libc::SYS_io_destroy => aio::destroy(call, a),
         libc::SYS_io_submit => aio::submit(call, a, b as i64, c).await,
@@ -270,27 +268,19 @@ pub(super) async fn dispatch(call: Call<'_>, request: SystemCall) -> Outcome {
         | libc::SYS_sched_get_priority_min | libc::SYS_sched_get_priority_max => Ok(0),
 
         // The default policy needs no privilege. Threads with explicit attributes set it.
-        libc::SYS_sched_setscheduler
-            if b as i32 == libc::SCHED_OTHER && kernel.machine.has(Feature::DefaultPolicy) => Ok(0),
+        libc::SYS_sched_setscheduler if b as i32 == libc::SCHED_OTHER => Ok(0),
 
         // Calls that a kernel may lack, and whose callers must fall back to others
-        libc::SYS_bpf | libc::SYS_capget | libc::SYS_capset | libc::SYS_clone3
-        | libc::SYS_copy_file_range | libc::SYS_fanotify_init | libc::SYS_fchmodat2
-        | libc::SYS_futex_waitv | libc::SYS_get_mempolicy | libc::SYS_getcpu
-        | libc::SYS_io_uring_setup | libc::SYS_ioprio_get | SYS_IO_PGETEVENTS
-        | libc::SYS_ioprio_set | libc::SYS_keyctl
-        | libc::SYS_landlock_create_ruleset | libc::SYS_mbind | libc::SYS_memfd_create
-        | libc::SYS_mincore | libc::SYS_mseal | libc::SYS_name_to_handle_at | libc::SYS_openat2
-        | libc::SYS_perf_event_open | libc::SYS_pidfd_getfd | libc::SYS_pidfd_open
-        | libc::SYS_pidfd_send_signal | libc::SYS_pkey_alloc | libc::SYS_preadv2
-        | libc::SYS_process_madvise | libc::SYS_process_vm_readv | libc::SYS_pwritev2
+        libc::SYS_capget | libc::SYS_capset | libc::SYS_copy_file_range | libc::SYS_getcpu
+        | libc::SYS_ioprio_get | SYS_IO_PGETEVENTS | libc::SYS_ioprio_set
+        | libc::SYS_landlock_create_ruleset | libc::SYS_memfd_create | libc::SYS_mincore
+        | libc::SYS_openat2 | libc::SYS_pidfd_open | libc::SYS_pidfd_send_signal
+        | libc::SYS_pkey_alloc | libc::SYS_preadv2 | libc::SYS_process_vm_readv | libc::SYS_pwritev2
         | libc::SYS_rseq | libc::SYS_sched_getattr | libc::SYS_seccomp
-        | libc::SYS_set_mempolicy | libc::SYS_timer_create | libc::SYS_userfaultfd => fail(Errno::ENOSYS),
+        | libc::SYS_timer_create => fail(Errno::ENOSYS),
 
         // Calls that need a privilege, or a feature of the file system
-        libc::SYS_chroot | libc::SYS_clock_settime | libc::SYS_mount | libc::SYS_ptrace
-        | libc::SYS_sched_setscheduler | libc::SYS_setgroups | libc::SYS_sethostname
-        | libc::SYS_setns | libc::SYS_settimeofday | libc::SYS_unshare => fail(Errno::EPERM),
+        libc::SYS_ptrace | libc::SYS_sched_setscheduler | libc::SYS_setgroups => fail(Errno::EPERM),
         libc::SYS_splice => fail(Errno::EINVAL),
         libc::SYS_setxattr..=libc::SYS_fremovexattr => fail(Errno::EOPNOTSUPP),
 

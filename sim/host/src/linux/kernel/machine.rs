@@ -6,14 +6,13 @@ use std::rc::{Rc, Weak};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use steadfast::runtime::Identity as _;
-use steadfast_sim::{SimRuntime, SimulationModel};
+use steadfast_sim::SimRuntime;
 
 use super::Kernel;
 use super::descriptor::{Description, Pollers};
 use super::family::Zombie;
 use super::futex::Futexes;
 use super::inotify::Watchers;
-use super::legacy::Feature;
 use super::local::Names;
 use super::locks::Locks;
 use super::mapping::SharedMemory;
@@ -55,7 +54,6 @@ pub(super) struct PersistentState {
 /// One incarnation of a node.
 pub(super) struct Machine {
     pub(super) runtime: SimRuntime,
-    model: SimulationModel,
     /// Whether faults can be aimed at its calls.
     pub(super) has_moments: bool,
     persistent_state: Arc<Mutex<PersistentState>>,
@@ -99,7 +97,6 @@ impl Machine {
         steadfast_sim::__private::host::set_inventory(runtime, super::census::inventory);
         Self {
             runtime: runtime.clone(),
-            model: steadfast_sim::__private::tokio::model(runtime),
             has_moments: steadfast_sim::__private::host::has_moments(runtime),
             persistent_state: runtime.shared_state(),
             processes: RefCell::default(),
@@ -115,10 +112,6 @@ impl Machine {
             anonymous_inodes: Cell::new(0),
             growth: Cell::new(0),
         }
-    }
-
-    pub(super) fn has(&self, feature: Feature) -> bool {
-        self.model >= feature.since()
     }
 
     pub(super) fn persistent_state(&self) -> MutexGuard<'_, PersistentState> {

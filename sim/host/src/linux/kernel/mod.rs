@@ -32,7 +32,6 @@ mod image;
 mod inotify;
 mod interfaces;
 mod io;
-mod legacy;
 mod lines;
 mod links;
 mod local;

@@ -17,7 +17,6 @@ use super::descriptor::{self, Description, Object};
 use super::device::Device;
 use super::file::{self, File};
 use super::image::{Installed, Node};
-use super::legacy::Feature;
 use super::plain::{is_within, plain};
 use super::{Kernel, hints, inotify, links, metadata, pipe, procfs};
 use crate::workload::Stream;
@@ -121,7 +120,7 @@ fn normalize_from(
     whole.reserve(bytes.len() + 1);
     let mut components = path.components().peekable();
     while let Some(component) = components.next() {
-        if component.as_os_str().len() > NAME_MAX && kernel.machine.has(Feature::NameLimit) {
+        if component.as_os_str().len() > NAME_MAX {
             return Err(Errno::ENAMETOOLONG);
         } else if component == Component::ParentDir {
             whole = canonical_directory(kernel, whole)?;
@@ -234,32 +233,20 @@ pub(super) fn changeable(kernel: &Kernel, path: &Path) -> Outcome<Option<u64>> {
 
 pub(super) async fn open(call: Call<'_>, at: At, flags: i32, mode: u32) -> Outcome {
     let kernel = call.kernel;
-    let reopens = kernel.machine.has(Feature::Reopening);
     let is_handle = flags & libc::O_PATH != 0;
-    let flags = if !is_handle {
-        flags
-    } else if kernel.machine.has(Feature::PathHandles) {
-        flags & PATH_FLAGS
-    } else {
-        flags & !libc::O_PATH
-    };
+    let flags = if is_handle { flags & PATH_FLAGS } else { flags };
     let has = |flag: i32| flags & flag == flag;
     let is_exclusive = has(libc::O_CREAT | libc::O_EXCL);
     let follow = Follow::when(!has(libc::O_NOFOLLOW) && !is_exclusive);
     let mut path = at.resolve(call, follow)?;
     if has(libc::O_TMPFILE) {
         return fail(Errno::EOPNOTSUPP);
-    } else if follow == Follow::Always && reopens {
+    } else if follow == Follow::Always {
         path = behind_descriptor(kernel, path);
     }
     let object = match Place::locate(kernel, &path, follow) {
         Place::Open(description) => {
-            let reopened = if reopens {
-                reopen(call, &description, flags).await?
-            } else {
-                None
-            };
-            match reopened {
+            match reopen(call, &description, flags).await? {
                 Some(object) => object,
                 // The new descriptor is a duplicate.
                 None => return descriptor::add(kernel, description, flags, 0),
@@ -430,9 +417,8 @@ pub(super) async fn rename(call: Call<'_>, from: At, to: At, flags: u32) -> Outc
 async fn rename_on_disk(kernel: &Kernel, from: &Path, to: &Path) -> Outcome<()> {
     let files = kernel.runtime.files();
     let inode = |path| files.peek(path).map(|(inode, _)| inode);
-    let is_tracked = kernel.machine.has(Feature::RenameTracking);
     // The inode whose paths have yet to be updated. A rename onto one of its own links moves nothing.
-    let mut pending = inode(from).filter(|moved| is_tracked && Some(*moved) != inode(to));
+    let mut pending = inode(from).filter(|moved| Some(*moved) != inode(to));
     let mut renaming = pin!(files.rename(from, to));
     let follow = |path: &mut PathBuf| {
         if let Ok(rest) = path.strip_prefix(from) {

@@ -17,7 +17,6 @@ use super::family::Zombie;
 use super::file::File;
 use super::identity::{MEMORY, RELEASE, USER};
 use super::image::{Installed, Node};
-use super::legacy::Feature;
 use super::metadata::installed_inode;
 use super::paths::{Follow, Place};
 use super::thread::Thread;
@@ -89,7 +88,6 @@ pub(super) fn find(kernel: &Kernel, path: &Path, follow: Follow) -> Option<Place
 pub(super) fn refresh(kernel: &Kernel, file: &Installed) -> nix::Result<()> {
     if let Node::Generated(contents) = &file.node
         && file.path.starts_with("/proc")
-        && kernel.machine.has(Feature::ProcRefresh)
     {
         let Some(Entry::File(bytes)) = look_up(kernel, &file.path) else {
             return Err(Errno::ESRCH);
@@ -170,9 +168,6 @@ fn look_up(kernel: &Kernel, path: &Path) -> Option<Entry> {
 }
 
 fn zombies(kernel: &Kernel) -> Vec<Zombie> {
-    if !kernel.machine.has(Feature::ProcZombies) {
-        return Vec::new();
-    }
     kernel.machine.zombies.borrow().clone()
 }
 
@@ -222,7 +217,7 @@ fn of_thread(process: &Kernel, thread: &Thread, names: &[&str]) -> Option<Entry>
             ));
         }
         ["limits"] => limits(process),
-        ["maps"] if process.machine.has(Feature::ProcMaps) => memory_map(process, thread)?,
+        ["maps"] => memory_map(process, thread)?,
         ["mountinfo"] => MOUNT_DETAILS.to_owned(),
         ["mounts"] => MOUNTS.to_owned(),
         ["root"] => return Some(Entry::Link("/".into())),

@@ -24,7 +24,6 @@ use super::console::Console;
 use super::hints::Hints;
 use super::identity::USER;
 use super::image::{Image, OWN_EXECUTABLE};
-use super::legacy::Feature;
 use super::machine::Machine;
 use super::signal::ThreadSignals;
 use super::stop::Stopping;
@@ -298,9 +297,6 @@ fn copy(kernel: &Kernel, real: &Path, path: &Path) -> io::Result<()> {
 }
 
 async fn remove_lock_files(runtime: &SimRuntime, process: &Process) {
-    if steadfast_sim::__private::tokio::model(runtime) < Feature::LockRemoval.since() {
-        return;
-    }
     for path in process.lock_files.iter().map(Path::new) {
         if runtime.files().peek(path).is_some() {
             // If the disk fails, the program finds the file and decides for itself.

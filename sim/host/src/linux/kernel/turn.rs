@@ -18,7 +18,6 @@ use super::calibration::{Calibration, Verdict};
 use super::call::{Call, Failure, Outcome};
 use super::descriptor::{Description, Object};
 use super::dispatch::dispatch;
-use super::legacy::Feature;
 use super::plain::is_within;
 use super::program::Program;
 use super::report::Spin;
@@ -199,7 +198,7 @@ fn divert(call: Call<'_>, request: SystemCall) -> Outcome<bool> {
 async fn perform(call: Call<'_>, request: SystemCall, pace: &mut Pace) -> Outcome<Completion> {
     // Earlier, the C library's many uses of `cpuid` would each stop the thread.
     let has_called = std::mem::replace(&mut call.kernel.executable.borrow_mut().has_called, true);
-    if !has_called && call.kernel.machine.has(Feature::HiddenRandomness) {
+    if !has_called {
         call.thread.tracee.hide_hardware_randomness();
         if call.kernel.program.process.is_from_test_file {
             trap_own_cpuid();
@@ -293,11 +292,7 @@ fn resume(call: Call<'_>, calibration: &mut Calibration) -> Outcome<Turn> {
     let now = time::now(kernel);
     clocks.times[Clock::Monotonic as usize].store(now.monotonic, Relaxed);
     clocks.times[Clock::Wall as usize].store(now.wall, Relaxed);
-    let first_observed = kernel
-        .machine
-        .has(Feature::Calibration)
-        .then(|| calibration.first_reading());
-    let readings = Readings::set(&clocks.readings, 0, first_observed);
+    let readings = Readings::set(&clocks.readings, 0, Some(calibration.first_reading()));
     if kernel.shares_memory.get() {
         kernel.runtime.files().expect_mapped_writes();
     }
