@@ -4,13 +4,12 @@ use std::io;
 use std::panic::Location;
 
 use steadfast_sim::__private::host::hint;
-use steadfast_sim::__private::tokio::{behaviors, portable_path};
+use steadfast_sim::__private::tokio::portable_path;
 use steadfast_sim::SimRuntime;
 
-/// Returns `true` on a simulated node, unless the run replays a capsule of
-/// `SimulationModel::V1`.
-pub(crate) fn follows_tokio() -> bool {
-    SimRuntime::current().is_some_and(|node| behaviors(&node).follows_tokio)
+/// Returns `true` on a simulated node.
+pub(crate) fn is_simulated() -> bool {
+    SimRuntime::current().is_some()
 }
 
 /// A call of an operation that the simulator does not implement. An `async fn` cannot track its

@@ -13,8 +13,6 @@ use steadfast::runtime::{Identity as _, Incarnation, NodeId};
 use steadfast_sim::__private::tokio::asked_to_end;
 use steadfast_sim::SimRuntime;
 
-use crate::node::follows_tokio;
-
 /// A signal that ends a simulated program.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Shutdown {
@@ -43,8 +41,6 @@ fn with_delivery<T>(node: &SimRuntime, work: impl FnOnce(&mut Delivery) -> T) ->
 /// Registers a listener and returns a future that completes when `signal` is delivered. As
 /// on tokio, a listener does not receive a signal that was delivered before it was created.
 fn listen(node: SimRuntime, signal: Shutdown) -> impl Future<Output = ()> + Send + Sync {
-    // Model V1 delivers the request to every listener, even a late one.
-    let is_exact = follows_tokio();
     let is_late = with_delivery(&node, |delivery| {
         if signal == Shutdown::Terminate && !delivery.is_delivered {
             delivery.signal = signal;
@@ -57,7 +53,7 @@ fn listen(node: SimRuntime, signal: Shutdown) -> impl Future<Output = ()> + Send
             delivery.is_delivered |= delivery.signal == signal;
             delivery.signal == signal && !is_late
         });
-        if is_exact && !receives {
+        if !receives {
             pending::<()>().await;
         }
     }
@@ -93,7 +89,7 @@ pub mod unix {
     use steadfast_sim::SimRuntime;
     pub use tokio::signal::unix::SignalKind;
 
-    use super::{Shutdown, follows_tokio, listen};
+    use super::{Shutdown, listen};
 
     /// Creates a listener for signals of the given kind.
     ///
@@ -104,11 +100,9 @@ pub mod unix {
         let Some(node) = SimRuntime::current() else {
             return tokio::signal::unix::signal(kind).map(|signal| Signal(Source::System(signal)));
         };
-        // Model V1 delivers the shutdown request as each of these signals too.
-        let others = [SignalKind::quit(), SignalKind::hangup()];
         let shutdown = if kind == SignalKind::terminate() {
             Some(Shutdown::Terminate)
-        } else if kind == SignalKind::interrupt() || (!follows_tokio() && others.contains(&kind)) {
+        } else if kind == SignalKind::interrupt() {
             Some(Shutdown::Interrupt)
         } else {
             None

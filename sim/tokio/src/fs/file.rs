@@ -14,7 +14,7 @@ use steadfast_sim::files::SimFile;
 use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
 
 use super::{CHUNK, FileTimes, Metadata, OpenOptions};
-use crate::node::{UnsupportedCall, follows_tokio, refuse, unsupported};
+use crate::node::{UnsupportedCall, refuse, unsupported};
 
 const NO_DESCRIPTOR: &str = "its files have no file descriptors";
 
@@ -432,17 +432,10 @@ impl AsyncWrite for File {
         context: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        // Under model V1, a write takes only the first part, as the default method does.
-        let count = if self.is_write_vectored() {
-            parts.len()
-        } else {
-            1
-        };
         match &mut self.0 {
             Inner::Real(file) => Pin::new(file).poll_write_vectored(context, parts),
             Inner::Simulated(file) => {
-                let parts = parts.iter().filter(|part| !part.is_empty()).take(count);
-                let bytes = parts.flat_map(|part| part.iter().copied());
+                let bytes = parts.iter().flat_map(|part| part.iter().copied());
                 file.poll_write(context, &bytes.take(CHUNK).collect::<Vec<_>>())
             }
         }
@@ -451,7 +444,7 @@ impl AsyncWrite for File {
     fn is_write_vectored(&self) -> bool {
         match &self.0 {
             Inner::Real(file) => file.is_write_vectored(),
-            Inner::Simulated(_) => follows_tokio(),
+            Inner::Simulated(_) => true,
         }
     }
 

@@ -62,7 +62,7 @@ const CHUNK: usize = 1 << 16;
 /// Adds a hint to an error from creating a file or directory in a missing directory. The
 /// usual cause is that `std::fs` or `tempfile` created the directory on the real disk.
 fn explain_missing_parent(error: io::Error) -> io::Error {
-    if error.kind() != io::ErrorKind::NotFound || !crate::node::follows_tokio() {
+    if error.kind() != io::ErrorKind::NotFound || SimRuntime::current().is_none() {
         return error;
     }
     let text = format!(

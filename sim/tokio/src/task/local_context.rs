@@ -7,7 +7,7 @@ use std::cell::RefCell;
 
 use tokio::task::{Id, try_id};
 
-use crate::node::follows_tokio;
+use crate::node::is_simulated;
 
 thread_local! {
     static SCOPES: RefCell<Vec<Kind>> = const { RefCell::new(Vec::new()) };
@@ -57,7 +57,7 @@ impl Drop for Scope {
 #[track_caller]
 pub(super) fn check_spawn_local() {
     assert!(
-        !follows_tokio() || is_in(Kind::Running) || is_in(Kind::Entered(try_id())),
+        !is_simulated() || is_in(Kind::Running) || is_in(Kind::Entered(try_id())),
         "`spawn_local` called from outside of a `task::LocalSet`: as on tokio, run the calling \
          future with `LocalSet::run_until`, or use `tokio::spawn`"
     );
@@ -67,7 +67,7 @@ pub(super) fn check_spawn_local() {
 #[track_caller]
 pub(super) fn check_block_in_place() {
     assert!(
-        !follows_tokio() || !is_in(Kind::Running),
+        !is_simulated() || !is_in(Kind::Running),
         "can call blocking only when running on the multi-threaded runtime: as on tokio, \
          `block_in_place` cannot be called inside a `LocalSet`; use `spawn_blocking`"
     );

@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use steadfast::runtime::Clock as _;
-use steadfast_sim::__private::tokio::behaviors;
 use steadfast_sim::SimRuntime;
 
 /// Pauses the clock, so that it advances only when the runtime is idle. Has no effect on a
@@ -33,9 +32,6 @@ pub async fn advance(duration: Duration) {
     let Some(node) = SimRuntime::current() else {
         return tokio::time::advance(duration).await;
     };
-    if !behaviors(&node).follows_tokio {
-        return super::sleep(duration).await;
-    }
     let start = node.now();
     node.sleep(duration.saturating_sub(TICK)).await;
     // Simulated time advances with each poll, so a few yields cover the last tick.
