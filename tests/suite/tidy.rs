@@ -160,7 +160,6 @@ const SIM_LAYERS: &[&str] = &[
     "plan/fault",
     "plan/event",
     "plan/definition",
-    "plan/behaviors",
     "plan/premises",
     "record/decode",
     "record/syntax",

@@ -11,7 +11,7 @@ use steadfast_sim::report::FailureReport;
 use steadfast_sim::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 use steadfast_sim::trace::Digest;
 use steadfast_sim::trace::file::{self, DecodedText, TraceFile};
-use steadfast_sim::{Capsule, CapsuleError, Run, RunReport, Scenario, SimulationModel};
+use steadfast_sim::{Capsule, CapsuleError, Run, RunReport, Scenario};
 
 use crate::capsules::current_build;
 use crate::catalogue::Catalogue;
@@ -42,11 +42,6 @@ pub(crate) enum Target {
 }
 
 impl Target {
-    /// Returns the model to run under: a capsule's own, or else the latest.
-    pub(crate) fn model(&self) -> SimulationModel {
-        self.stored().map(StoredRun::model).unwrap_or_default()
-    }
-
     pub(crate) fn stored(&self) -> Option<&StoredRun> {
         match self {
             Self::Stored { stored, .. } => Some(stored),
@@ -155,7 +150,11 @@ fn is_of_this_build(path: &Path, stored: &StoredRun) -> Result<bool, CommandErro
     let Some(capsule) = &stored.capsule else {
         return Ok(false);
     };
-    let Some(mismatch) = stored.other_build(path, &current_build()?) else {
+    let mismatch = if let Some(remark) = stored.earlier_simulator() {
+        format!("{}: {remark}", path.display())
+    } else if let Some(mismatch) = stored.other_build(path, &current_build()?) {
+        mismatch.to_string()
+    } else {
         return Ok(true);
     };
     note(&format!(

@@ -116,6 +116,44 @@ fn released_files_are_still_readable() {
 }
 
 #[test]
+fn capsule_of_each_earlier_format_finds_its_bug_but_is_no_exact_replay() {
+    if is_packaged() {
+        return;
+    }
+    let replay = |commit: &str| {
+        let capsule = repository(&format!("released/{commit}/capsule.json"));
+        let output = Steadfast::new().exits(10, &format!("replay {capsule}"));
+        output.assert_stdout_contains("double_grant seed 0: violated");
+        output
+    };
+    for (commit, format) in [
+        ("fa4f1cb", 1),
+        ("6771922a", 2),
+        ("fe92937e", 3),
+        ("38e21f36", 4),
+    ] {
+        let parts = ["not an exact replay", &format!("of format {format}.")];
+        replay(commit).assert_stderr_has_all(&parts);
+    }
+    let current = replay("698daaa1");
+    assert!(
+        !current.stderr.contains("not an exact replay"),
+        "{current:?}"
+    );
+}
+
+#[test]
+fn earlier_format_disables_the_digest_check_even_for_this_build() {
+    let steadfast = Steadfast::new();
+    let mut capsule = capsule(&steadfast);
+    capsule["format_version"] = json!(4);
+    capsule["digest"] = json!("1".repeat(32));
+    steadfast.write("earlier.json", capsule.to_string());
+    let output = steadfast.exits(10, "replay earlier.json");
+    output.assert_stderr_contains("earlier.json: not an exact replay");
+}
+
+#[test]
 fn files_are_read_in_any_supported_encoding() {
     if is_packaged() {
         return;

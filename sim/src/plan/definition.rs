@@ -54,44 +54,6 @@ pub struct Plan {
     pub limits: Limits,
 }
 
-/// The version of the simulator's model of disks, sockets and clocks.
-///
-/// A model that allows more outcomes makes the same plan run differently. A
-/// [`Capsule`](crate::Capsule) therefore replays under the model that recorded it. Seeds and
-/// plans without a capsule run under the default, which is the latest.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub enum SimulationModel {
-    /// Directory entries are durable at once, unsynced writes persist in order, every crash
-    /// resets connections, and clock faults do not affect the clocks of `std::time`.
-    ///
-    /// Syncing a file also makes its name durable. Writes are visible at once, every change needs
-    /// free space, a failed sync concerns only its own handle, and `read_dir` is sorted.
-    V1,
-    /// The seed chooses among the outcomes that Linux allows for crashes, unsynced data and
-    /// reads from sockets, and clock faults affect every clock of a node.
-    ///
-    /// An ext4 disk only orders the changes to directories, and makes the name of a synced file
-    /// durable. Only `Ext4Flushing` has writeback, and no amount of writes causes it.
-    V2,
-    /// An ext4 disk has a journal, delayed allocation and `auto_da_alloc`. An idle tokio runtime
-    /// without timers is rarely polled.
-    ///
-    /// The journal commits new blocks and replacements together with their data.
-    V3,
-    /// Each fault point counts its own visits, and the digest omits source locations. On process
-    /// hosts, the calls that containers refuse fail without ending a thread's turn. An ext4 disk
-    /// has `dioread_nolock`, and the metadata of an open file includes its last write.
-    V4,
-    /// Buffer sizes have an effect, and accepted connections inherit all options. Datagrams can be
-    /// multicast or broadcast. Connections to different peers can share an ephemeral port, and
-    /// `getaddrinfo` resolves simulated hosts. Sockets reject more of the addresses that Linux
-    /// rejects, and `TCP_USER_TIMEOUT` is exact. A spin on the monotonic clock ends sooner. A census
-    /// run waits after its last repetitions.
-    #[default]
-    V5,
-}
-
 /// One step of a scenario's workload. The scenario defines the meaning of the action.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -7,10 +7,8 @@
 //! | `fault` | faults, their targets and triggers, and random fault generation |
 //! | `event` | the events that a run can record and that a trigger can wait for |
 //! | `definition` | [`Plan`] and its validation |
-//! | `behaviors` | the differences between the versions of the model |
 //! | `premises` | the parts of a plan that a test specifies |
 
-mod behaviors;
 mod definition;
 pub(crate) mod event;
 pub(crate) mod fault;
@@ -18,8 +16,7 @@ mod key;
 mod premises;
 mod topology;
 
-pub(crate) use behaviors::Behaviors;
-pub use definition::{Limits, Operation, Plan, PlanError, SimulationModel};
+pub use definition::{Limits, Operation, Plan, PlanError};
 pub use key::Key;
 pub use premises::Premises;
 pub use topology::Topology;

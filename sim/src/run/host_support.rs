@@ -39,7 +39,7 @@ pub use super::runtime::{asked_to_end, has_moments, is_fault_due, reach_moment, 
 pub use crate::check::ownership::{Holding, LastUse, Member, Resource, Sink};
 pub use crate::run::isolation::external_kill::record_external_kill;
 pub use crate::run::isolation::{call_site, warn_once};
-pub use crate::trace::render::text::{printable, without_controls};
+pub use crate::trace::render::text::printable;
 
 /// Spawns a task that stands for a thread of the node's program. It ends with the node at
 /// the latest. A panic ends the run.
@@ -133,8 +133,7 @@ pub fn report_process(runtime: &SimRuntime, name: &str, problem: ProcessProblem,
         ProcessProblem::UnexaminedTasks => (Problem::UnexaminedTasks, "tasks", checks_tasks),
     };
     let is_stopping = state.progress.is_stopping || state.node(node).program.is_stopping;
-    // Stored capsules keep their results.
-    if applies && runtime.0.is_alive() && !is_stopping && state.behaviors.examines_processes {
+    if applies && runtime.0.is_alive() && !is_stopping {
         report(&mut state, problem, &Site::within(name, part), node, detail);
     }
 }

@@ -11,7 +11,7 @@ use super::driver::run_plan_reseeded;
 use super::runtime::{Reseed, SimRuntime};
 use super::scenario::{ScenarioBuilder, TestError};
 use super::world::World;
-use crate::plan::{Plan, SimulationModel};
+use crate::plan::Plan;
 use crate::record::{Outcome, PlannedRun, Run, RunReport};
 use crate::sync::Mutex;
 use crate::trace::{Capture, Record};
@@ -49,7 +49,7 @@ impl ScenarioBuilder {
 
     /// Runs the scenario on a fresh thread and captures the whole trace.
     pub(crate) fn run(&self, plan: &Plan) -> Run {
-        self.run_with(plan, SimulationModel::default(), None)
+        self.run_with(plan, None)
     }
 
     /// Like [`run`](Self::run), and asserts that the run passes.
@@ -60,16 +60,10 @@ impl ScenarioBuilder {
         run
     }
 
-    /// Like [`run`](Self::run), under a model and optionally with a switch to another seed.
-    pub(crate) fn run_with(
-        &self,
-        plan: &Plan,
-        model: SimulationModel,
-        reseed: Option<Reseed>,
-    ) -> Run {
+    /// Like [`run`](Self::run), optionally with a switch to another seed.
+    pub(crate) fn run_with(&self, plan: &Plan, reseed: Option<Reseed>) -> Run {
         std::thread::scope(|scope| {
-            let thread =
-                scope.spawn(|| run_plan_reseeded(&self.0, plan, Capture::All, model, reseed).0);
+            let thread = scope.spawn(|| run_plan_reseeded(&self.0, plan, Capture::All, reseed).0);
             thread.join().expect("a run does not panic")
         })
     }

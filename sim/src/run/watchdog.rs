@@ -18,7 +18,7 @@ use super::os::{Budget, SharedList, held_assertions, publish_counts};
 use super::runtime::{Reseed, Verbosity, collect_annotations};
 use super::scenario::Scenario;
 use crate::explain::explain;
-use crate::plan::{Plan, SimulationModel};
+use crate::plan::Plan;
 use crate::record::{Outcome, PlannedRun, Run, RunReport, StallBound};
 use crate::report::explanation_lines_max;
 use crate::trace::Capture;
@@ -74,7 +74,6 @@ pub struct Watchdog {
     /// Whether the limit counts from the run's last progress in simulated time.
     pub(crate) is_extensible: bool,
     pub(crate) separation: Separation,
-    pub(crate) model: SimulationModel,
     /// Whether the output of a run in its own process is discarded.
     pub(crate) is_silent: bool,
 }
@@ -98,16 +97,8 @@ impl Watchdog {
             limit,
             is_extensible: false,
             separation: Separation::Process,
-            model: SimulationModel::V5,
             is_silent: false,
         }
-    }
-
-    /// Runs under `model` instead of the latest one, to replay a
-    /// [capsule](crate::Capsule::model) of an earlier release.
-    #[must_use]
-    pub const fn with_model(self, model: SimulationModel) -> Self {
-        Self { model, ..self }
     }
 
     pub(crate) const fn with_separation(self, separation: Separation) -> Self {
@@ -145,7 +136,7 @@ pub fn run_isolated(
     keep: Keep,
     watchdog: Watchdog,
 ) -> Result<PlannedRun, IsolationError> {
-    let work = || run_on_this_thread(scenario, source, watchdog.model, None, keep);
+    let work = || run_on_this_thread(scenario, source, None, keep);
     run_in_isolation(scenario, source, watchdog, work)
 }
 
@@ -158,7 +149,7 @@ pub(crate) fn run_reseeded(
     watchdog: Watchdog,
 ) -> Result<PlannedRun, IsolationError> {
     let source = Source::Plan(plan);
-    let work = || run_on_this_thread(scenario, source, watchdog.model, reseed, keep);
+    let work = || run_on_this_thread(scenario, source, reseed, keep);
     run_in_isolation(scenario, source, watchdog, work)
 }
 
@@ -172,7 +163,7 @@ pub(crate) fn run_annotated(
 ) -> Result<(PlannedRun, Vec<Annotation>), IsolationError> {
     let source = Source::Plan(plan);
     let list = Arc::new(SharedList::new().map_err(IsolationError::Pipe)?);
-    let run = || run_on_this_thread(scenario, source, watchdog.model, None, Keep::Trace);
+    let run = || run_on_this_thread(scenario, source, None, Keep::Trace);
     let work = || collect_annotations(list.clone(), verbosity, run);
     let planned = run_in_isolation(scenario, source, watchdog, work)?;
     let mut annotations = list.read().map_err(IsolationError::Pipe)?;
@@ -192,7 +183,7 @@ pub(crate) fn run_reaching(
 ) -> Result<(PlannedRun, Vec<String>), IsolationError> {
     let source = Source::Plan(plan);
     let work = || {
-        let planned = run_on_this_thread(scenario, source, watchdog.model, None, Keep::Report);
+        let planned = run_on_this_thread(scenario, source, None, Keep::Report);
         (planned, held_assertions())
     };
     Ok(run_watched(scenario, source, watchdog, work)?.unwrap_or_else(|lost| (*lost, Vec::new())))
@@ -283,7 +274,6 @@ fn discard_output() -> io::Result<()> {
 fn run_on_this_thread(
     scenario: &dyn Scenario,
     source: Source<'_>,
-    model: SimulationModel,
     reseed: Option<Reseed>,
     keep: Keep,
 ) -> PlannedRun {
@@ -293,7 +283,7 @@ fn run_on_this_thread(
         // The last lines of the event log may be far apart in the trace.
         Keep::Tail(_) | Keep::Trace => Capture::All,
     };
-    let (mut run, moments) = run_plan_reseeded(scenario, &plan, capture, model, reseed);
+    let (mut run, moments) = run_plan_reseeded(scenario, &plan, capture, reseed);
     moments.name_in(&mut plan);
     publish_counts(plan.seed, moments.counts());
     if let Keep::Tail(lines) = keep {

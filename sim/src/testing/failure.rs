@@ -115,8 +115,7 @@ fn write_files(
 ) -> Vec<String> {
     let written = FailureDirectory::open(failure.id).and_then(|directory| {
         let build = Build::current()?;
-        let capsule = Capsule::new(build, planned.plan.clone(), &planned.run)
-            .with_model(failure.watchdog.model);
+        let capsule = Capsule::new(build, planned.plan.clone(), &planned.run);
         let traced = replay.map_or(planned, |replay| &replay.planned);
         let original = failure
             .stored

@@ -255,8 +255,7 @@ impl Runs {
                 Replayed::Failed { planned, remarks } => {
                     let is_shrunk = stored.is_shrunk()
                         && PlanSize::of(&stored.plan) == PlanSize::of(&planned.plan);
-                    let mut failure =
-                        self.failure(*planned, None, watchdog.with_model(stored.model()));
+                    let mut failure = self.failure(*planned, None, watchdog);
                     if is_shrunk {
                         failure.shrink = Some(Duration::ZERO);
                     }

@@ -9,13 +9,10 @@ use similar::TextDiff;
 use super::Test;
 use super::runs::{Checks, Prepared, Runs};
 use super::ways::{Drive, Purpose, RunOptions, Way, assert_not_empty, boxed};
-use crate::fault::{Episode, Fault};
-use crate::plan::SimulationModel;
 use crate::record::Outcome;
 use crate::run::runtime::Verbosity;
 use crate::run::{Scenario, TestError, World, run_annotated};
 use crate::search::AnnotatedRun;
-use crate::search::kept::plan_of_seed;
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 use crate::trace::StableTrace;
 use crate::trace::annotation::{Annotation, ProgramEvent};
@@ -343,13 +340,8 @@ impl Way for EventLog {
         test.refuse(&format!("the trace of seed {seed}"), &unused);
         let unused = [("shows", shows.is_some() && stable.is_some())];
         test.refuse("a stable trace", &unused);
-        // Stored snapshots of these forms depend on the schedule, and therefore on the model.
-        let model = match stable {
-            Some(_) => SimulationModel::V3,
-            None => exact_snapshot_model(&*test.scenario, seed),
-        };
         let (stored, seeds) = test.with_fixed_seeds(stored, range);
-        let mut runs = test.into_runs(Checks {
+        let runs = test.into_runs(Checks {
             stored,
             seeds,
             jobs,
@@ -357,9 +349,8 @@ impl Way for EventLog {
             check_determinism,
             watchdog,
         });
-        runs.watchdog = runs.watchdog.with_model(model);
         runs.check(|watchdog| {
-            let (planned, watchdog) = traced_run(&runs, seed, watchdog)?;
+            let planned = traced_run(&runs, seed, watchdog)?;
             let result = runs.run(watchdog, Some(&planned))?;
             Ok(result.with_output(|| match (&stable, shows) {
                 (Some(stable), _) => repeatable(&runs, || {
@@ -372,12 +363,8 @@ impl Way for EventLog {
     }
 }
 
-/// Runs one seed with its trace, and also returns the watchdog with the model of that run.
-fn traced_run(
-    runs: &Runs,
-    seed: u64,
-    watchdog: Watchdog,
-) -> Result<(PlannedRun, Watchdog), String> {
+/// Runs one seed with its trace.
+fn traced_run(runs: &Runs, seed: u64, watchdog: Watchdog) -> Result<PlannedRun, String> {
     let planned = run_isolated(
         &*runs.test.scenario,
         Source::Seed(seed),
@@ -385,16 +372,10 @@ fn traced_run(
         watchdog,
     )
     .map_err(|error| error.to_string())?;
-    // `exact_snapshot_model` cannot see the crashes of calls.
-    let crash = Fault::Crash { wipe_disk: false }.word();
-    let mut episodes = planned.run.report.episodes.iter();
-    if watchdog.model == SimulationModel::V1 && episodes.any(|episode| episode.fault == crash) {
-        return traced_run(runs, seed, watchdog.with_model(SimulationModel::V3));
-    }
     if runs.needs_logs(&planned) {
         return traced_run(runs, seed, watchdog);
     }
-    Ok((planned, watchdog))
+    Ok(planned)
 }
 
 fn stable_text(
@@ -442,20 +423,6 @@ fn check_logs(stable: &StableTrace, replay: &AnnotatedRun) -> Result<(), String>
     match missing.first() {
         Some(target) => Err(format!("no event has the target {target:?}")),
         None => Ok(()),
-    }
-}
-
-/// Returns the model for a snapshot in the exact form, where any new decision would shift
-/// every timestamp. It is the first model, unless the plan has a fault whose effect differs
-/// between the models.
-fn exact_snapshot_model(scenario: &dyn Scenario, seed: u64) -> SimulationModel {
-    let differs = |episode: &Episode| {
-        episode.fault.is_clock() || matches!(episode.fault, Fault::Crash { .. })
-    };
-    // If the plan cannot be generated, the run reports why.
-    match plan_of_seed(scenario, seed) {
-        Some(plan) if !plan.episodes.iter().any(differs) => SimulationModel::V1,
-        Some(_) | None => SimulationModel::V3,
     }
 }
 
@@ -526,10 +493,7 @@ macro_rules! assert_behavior {
 /// it and accept it with `cargo insta review` or by renaming it. With `INSTA_UPDATE=no`,
 /// nothing is written.
 ///
-/// So that upgrading Steadfast does not shift its timestamps, the exact form runs under
-/// `SimulationModel::V1`, or `V3` if the run has a crash or a clock fault. `V1` does not split
-/// socket reads or delay file writes, so the run can differ from the one that `run` performs for
-/// the same seed.
+/// A release that changes the simulator can change the exact form. Its upgrade steps then say so.
 ///
 /// # Panics
 ///

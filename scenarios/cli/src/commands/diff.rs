@@ -75,7 +75,6 @@ pub(super) fn diff(
 
 /// Runs the target, or reads it if it is a trace file.
 fn load_side(name: &str, target: &Target, watchdog: Watchdog) -> Result<Side, CommandError> {
-    let watchdog = watchdog.with_model(target.model());
     let planned = match target.source() {
         Some((scenario, source)) => run_once(scenario, source, Keep::Trace, watchdog)?,
         None => recorded_run(read_trace(Path::new(name))?),
@@ -108,12 +107,8 @@ fn nearest(
             "pass a second file, or the scenario and seed from its first line",
         ));
     };
-    let found = nearest_passing(
-        scenario,
-        &failed.planned,
-        watchdog.with_model(target.model()),
-    )
-    .map_err(|error| CommandError::internal("cannot execute a run", &error))?;
+    let found = nearest_passing(scenario, &failed.planned, watchdog)
+        .map_err(|error| CommandError::internal("cannot execute a run", &error))?;
     let Some(found) = found else {
         return Err(CommandError::usage(
             format!(

@@ -67,7 +67,7 @@ pub(super) fn replay(
         return reseed(arguments, &target, after, output);
     }
     let (scenario, source) = target.runnable(&arguments.target)?;
-    let watchdog = arguments.watchdog.build().with_model(target.model());
+    let watchdog = arguments.watchdog.build();
     let (mut first, mut difference) = run_twice(arguments, || {
         run_once(scenario, source, Keep::Trace, watchdog)
     })?;
@@ -241,8 +241,7 @@ fn report_neighbour(
     watchdog: Watchdog,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    let capsule = Capsule::new(current_build()?, planned.plan.clone(), &planned.run)
-        .with_model(stored.model());
+    let capsule = Capsule::new(current_build()?, planned.plan.clone(), &planned.run);
     let original = stored.original().unwrap_or(&stored.plan).clone();
     let origin = CapsuleOrigin::new(scenario, original, planned, watchdog);
     let written = open_folder(Path::new("capsules")).and_then(|folder| {
@@ -410,7 +409,7 @@ fn reseed(
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
     let (scenario, source) = target.runnable(&arguments.target)?;
-    let watchdog = arguments.watchdog.build().with_model(target.model());
+    let watchdog = arguments.watchdog.build();
     let failed = |error| CommandError::internal("cannot execute a run", &error);
     let first = run_isolated(scenario, source, Keep::Trace, watchdog).map_err(failed)?;
     require_trace(&first)?;

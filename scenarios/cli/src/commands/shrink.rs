@@ -47,7 +47,7 @@ pub(super) fn shrink(
     let target = Target::resolve(catalogue, &arguments.target, arguments.seed, true)?;
     let (scenario, source) = target.runnable(&arguments.target)?;
     let folder = open_folder(&arguments.out)?;
-    let watchdog = arguments.watchdog.build().with_model(target.model());
+    let watchdog = arguments.watchdog.build();
     let failed = failed_run(scenario, source, watchdog)?;
     let outcome = &failed.run.report.outcome;
     if *outcome == Outcome::Passed {
@@ -65,7 +65,7 @@ pub(super) fn shrink(
     let shrunk = shrink_run(scenario, &failed, limits, watchdog)
         .map_err(|error| CommandError::internal("cannot execute a run", &error))?;
     let PlannedRun { plan, run } = &shrunk.planned;
-    let capsule = Capsule::new(current_build()?, plan.clone(), run).with_model(target.model());
+    let capsule = Capsule::new(current_build()?, plan.clone(), run);
     // A capsule that is shrunk again keeps the plan that first failed.
     let original = target
         .stored()

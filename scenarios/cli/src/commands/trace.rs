@@ -290,7 +290,7 @@ fn load<'a>(target: &Target, arguments: &'a TraceArguments) -> Result<Selection<
     let Some((scenario, source)) = target.source() else {
         return Selection::new(read_trace(Path::new(&arguments.target))?, arguments);
     };
-    let watchdog = arguments.watchdog.build().with_model(target.model());
+    let watchdog = arguments.watchdog.build();
     let planned = run_once(scenario, source, Keep::Trace, watchdog)?;
     let is_whole_page = arguments.format == TraceFormat::Html && arguments.filter().is_none();
     let annotated = is_whole_page

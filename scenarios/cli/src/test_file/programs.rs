@@ -290,7 +290,7 @@ impl Program<'_> {
         };
         Ok(Some(process.file_system(
             match member.table.file_system.0 {
-                Disk::Ext4 => FileSystem::Ext4Flushing,
+                Disk::Ext4 => FileSystem::Ext4,
                 Disk::Posix => FileSystem::Posix,
             },
         )))

@@ -212,8 +212,8 @@ fn ext4_loses_only_recent_changes() {
         let process = Process::new(main)
             .file("mapped", [0; 8_192])
             .file_system(file_system);
-        let test = test().duration(40 * SECOND).process_host("server", process);
-        let log = test.crash("server", 36 * SECOND..37 * SECOND).event_log(0);
+        let test = test().duration(45 * SECOND).process_host("server", process);
+        let log = test.crash("server", 41 * SECOND..42 * SECOND).event_log(0);
         log.rsplit("[server] ").next().unwrap().to_owned()
     };
     assert_contains(&second_start(FileSystem::Ext4), &["Some([1]) [1, 0]"]);
@@ -222,9 +222,10 @@ fn ext4_loses_only_recent_changes() {
 
 #[test]
 fn ext4_keeps_the_data_of_a_replacement_but_not_of_a_new_file() {
+    // The pause lets the writeback of the replacements finish before the commit.
     let script = "test -e new && { echo $(cat renamed truncated open new); exit; }
         for to in renamed new; do echo $to > next; mv next $to; done
-        echo truncated > truncated; exec 3> open; echo open >&3; sync .; sleep 100";
+        echo truncated > truncated; exec 3> open; echo open >&3; sleep 0.1; sync .; sleep 100";
     let process = on_ext4(Process::command("sh").args(["-c", script]));
     let files = ["renamed", "truncated", "open"].into_iter();
     let process = files.fold(process, |process, path| process.file(path, "old"));

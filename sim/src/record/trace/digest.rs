@@ -11,8 +11,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// The digest of a trace. Two runs with the same digest had the same events at the same
 /// times in the same order. Formatted as 32 hexadecimal digits.
 ///
-/// Since `SimulationModel::V4`, it omits source locations, so moving code does not change it. A
-/// location inside a network message still counts.
+/// It omits source locations, so moving code does not change it. A location inside a network
+/// message still counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Digest(pub u128);
 

@@ -25,7 +25,7 @@ pub enum Capture {
 ///
 /// The digest is a hash over the records in order, each encoded with its length,
 /// index, time and node, so that no two different traces are hashed as the same bytes.
-/// The traces of [`SimulationModel::V4`](crate::SimulationModel::V4) are hashed without their source locations.
+/// Source locations are omitted after the marker record with which every run starts.
 pub struct Recorder {
     hasher: Xxh3,
     encoder: Encoder,

@@ -14,15 +14,6 @@ pub enum FileSystem {
     /// seconds or at a sync. Unsynced data follows after 35 to 40 seconds, or 5 if it replaces a
     /// file by a rename or after a truncation. Until then, a crash can leave zeros in its place.
     Ext4,
-    /// The same as [`Ext4`](Self::Ext4). They differ only before `SimulationModel::V3`, where
-    /// this one alone makes changes durable without a sync.
-    Ext4Flushing,
-}
-
-impl FileSystem {
-    pub(super) const fn is_journaled(self) -> bool {
-        matches!(self, Self::Ext4 | Self::Ext4Flushing)
-    }
 }
 
 /// Options for opening a file, named as in [`std::fs::OpenOptions`].

@@ -19,7 +19,7 @@ use steadfast::runtime::FileName;
 use self::file_content::{Crashed, FileContent, Survivors};
 use self::file_tree::FileTree;
 use crate::check::framework::FileVersions;
-use crate::plan::{Behaviors, Key};
+use crate::plan::Key;
 use crate::trace::annotation::{OnExt4, Remainder};
 
 pub(crate) use corruption::corrupt_file;
@@ -52,7 +52,7 @@ pub(crate) struct LossDetails {
     /// The number of lost bytes that reports show, which excludes unchanged pages.
     pub(crate) changed_len: u64,
     pub(crate) remainder: Remainder,
-    /// Whether ext4 could lose the data, unless it is a file of `Storage` or the model has no journal.
+    /// Whether ext4 could lose the data, unless it is a file of `Storage`.
     pub(crate) on_ext4: Option<OnExt4>,
 }
 
@@ -87,13 +87,13 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    pub(crate) const fn new(behaviors: Behaviors) -> Self {
+    pub(crate) const fn new() -> Self {
         Self {
             has_failed: false,
             waiting: Vec::new(),
             files: BTreeMap::new(),
             lists: BTreeMap::new(),
-            tree: FileTree::new(behaviors),
+            tree: FileTree::new(),
             busy_until: 0,
             damages: 0,
         }
@@ -148,14 +148,14 @@ impl Disk {
     }
 
     /// Discards unsynced changes, as in a crash. With a `torn` key, a pseudorandom prefix
-    /// of the changes survives, and its last append may be partial. From
-    /// `SimulationModel::V2` on, any subset of appended pages may survive instead. The
-    /// path-based file system has more outcomes; see [`FileTree::crash`].
+    /// of the changes survives, and its last append may be partial. Any subset of appended
+    /// pages may survive instead. The path-based file system has more outcomes; see
+    /// [`FileTree::crash`].
     pub(crate) fn crash(&mut self, torn: Option<Key>, report: LossReport) -> Vec<Loss> {
         let mut losses = Vec::new();
         for (name, file) in &mut self.files {
             // A replacement or removal is atomic, and ordered with the appends around it.
-            let reorders = self.tree.behaviors.reorders_writes && file.content.has_only_appends();
+            let reorders = file.content.has_only_appends();
             let survivors = match torn.map(|key| key.with_text(name.as_str())) {
                 None => Survivors::Nothing,
                 Some(key) if reorders && key.with_text("order").chance(0.6) => {
@@ -212,7 +212,7 @@ mod tests {
 
     /// Returns an empty disk, and a name for the file of a test.
     fn empty_disk(name: &str) -> (Disk, FileName) {
-        let disk = Disk::new(crate::SimulationModel::V2.into());
+        let disk = Disk::new();
         (disk, FileName::new(name).unwrap())
     }
 

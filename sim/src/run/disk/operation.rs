@@ -105,9 +105,8 @@ impl Operation<'_> {
             call.kind,
             StorageOperation::Append | StorageOperation::Replace
         );
-        let allocates = call.allocates || !self.disk.tree.behaviors.has_exact_file_errors;
         self.disk.tree.at(self.now);
-        let result = if changes && allocates && self.is_full() {
+        let result = if changes && call.allocates && self.is_full() {
             self.annotate_fault(call, Errno::ENOSPC.desc());
             Err(Errno::ENOSPC)
         } else {

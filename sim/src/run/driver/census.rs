@@ -169,10 +169,8 @@ impl Director<'_> {
             .await?;
         let end = self.shared.now();
         self.update(|run| run.late.push(end));
-        if self.shared.behaviors.waits_after_repetitions {
-            let fallen = self.survey(|survey| survey.fallen(&peaks));
-            self.update(|run| run.fallen = fallen);
-        }
+        let fallen = self.survey(|survey| survey.fallen(&peaks));
+        self.update(|run| run.fallen = fallen);
         Ok(())
     }
 
@@ -190,10 +188,6 @@ impl Director<'_> {
             level_runs: LATE_LEVEL,
             events_max: Some(events_max / 2),
         };
-        // Earlier simulation models have no further waits, and their capsules must replay unchanged.
-        if !self.shared.behaviors.waits_after_repetitions {
-            return self.repeat(series, record).await.map(|()| start);
-        }
         // Temporary members would keep the count rising for the whole series, so try a short one first.
         if self.survey(|survey| survey.has_mixed_group()) {
             series.runs_max = LATE_LEVEL;

@@ -211,9 +211,7 @@ impl<'a> Director<'a> {
         let now = self.shared.now();
         let ids = {
             let mut state = self.shared.lock();
-            if state.behaviors.omits_locations {
-                state.journal.omit_locations(now);
-            }
+            state.journal.omit_locations(now);
             if !self.scenario.controls_faults() {
                 let run_start = 0;
                 arm_episodes(&mut state, now, run_start);
@@ -295,9 +293,6 @@ impl<'a> Director<'a> {
     /// Checks that no program of a test is down with an error. If a program has yet to
     /// recover, first heals all faults and waits for it. Otherwise leaves the trace as it is.
     async fn recovery(&self) -> Result<(), Aborted> {
-        if !self.shared.behaviors.manages_programs {
-            return Ok(());
-        }
         let mut deadline = None;
         let calls_end = self.after(RECOVERY_CALLS_MAX).as_nanos();
         let mut refused_since = u64::MAX;
@@ -715,9 +710,6 @@ async fn stop_node(
 
 /// Describes the first program that is down with an error and will not start again.
 fn outage(state: &State) -> Option<String> {
-    if !state.behaviors.manages_programs {
-        return None;
-    }
     let node = failed(state)?;
     Some(describe_outage(state, node))
 }

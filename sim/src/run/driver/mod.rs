@@ -37,7 +37,7 @@ use super::runtime::{
 };
 use super::scenario::Scenario;
 use crate::check::ownership::CensusRun;
-use crate::plan::{Behaviors, Plan, SimulationModel};
+use crate::plan::Plan;
 use crate::record::{Outcome, Run, StallBound, Violation};
 use crate::run::injector::Moments;
 use crate::run::invariants;
@@ -64,7 +64,7 @@ type Slot = RefCell<Option<Arc<Shared>>>;
 /// violation by the checker "plan".
 #[must_use]
 pub fn run_plan(scenario: &dyn Scenario, plan: &Plan, capture: Capture) -> Run {
-    run_plan_reseeded(scenario, plan, capture, SimulationModel::default(), None).0
+    run_plan_reseeded(scenario, plan, capture, None).0
 }
 
 /// Runs a plan like [`run_plan`], optionally switching to another seed partway through. Also
@@ -74,7 +74,6 @@ pub(crate) fn run_plan_reseeded(
     scenario: &dyn Scenario,
     plan: &Plan,
     capture: Capture,
-    model: SimulationModel,
     reseed: Option<Reseed>,
 ) -> (Run, Moments) {
     if let Err(error) = plan.validate() {
@@ -85,7 +84,7 @@ pub(crate) fn run_plan_reseeded(
     }
     let _quiet = Quiet::new();
     let slot = Slot::default();
-    let simulated = catch(|| simulate(scenario, plan, capture, model, reseed, &slot));
+    let simulated = catch(|| simulate(scenario, plan, capture, reseed, &slot));
     let shared = slot.take();
     let cleared = catch(|| {
         if let Some(shared) = &shared {
@@ -108,7 +107,6 @@ fn simulate(
     scenario: &dyn Scenario,
     plan: &Plan,
     capture: Capture,
-    model: SimulationModel,
     reseed: Option<Reseed>,
     slot: &Slot,
 ) {
@@ -135,12 +133,8 @@ fn simulate(
     nodes.push(runtime.create_node().name("workload").build().id());
     runtime.block_on(async {
         let time = TimeHandle::current();
-        let socket_settings = scenario.socket_settings();
-        let mut behaviors = Behaviors::from(model);
-        // The releases with earlier models had no such settings, so none of their runs changes.
-        behaviors.has_full_sockets |= socket_settings.is_some();
-        let mut state = State::new(plan, behaviors, journal, &time, &nodes);
-        state.sockets.settings = socket_settings.unwrap_or_default();
+        let mut state = State::new(plan, journal, &time, &nodes);
+        state.sockets.settings = scenario.socket_settings().unwrap_or_default();
         state.reseed = reseed;
         state.injector.protected = protected_host(plan);
         state.start_date = scenario.start_date();

@@ -19,15 +19,13 @@ pub(super) fn stop_limit(instance: &NodeInstance) -> Duration {
     let limit = instance.shared.plan.limits.stop;
     let state = instance.shared.lock();
     let program = &state.node(instance.node).program;
-    // Snapshots and the capsules of the first model keep their traces.
+    // A snapshot must not depend on the system's limit.
     let is_snapshot = program
         .service
         .as_ref()
         .is_some_and(|service| service.recovered == Recovered::Immediately);
     match &program.system {
-        Some(system) if !is_snapshot && state.behaviors.manages_programs => {
-            limit.min(system.stop_limit())
-        }
+        Some(system) if !is_snapshot => limit.min(system.stop_limit()),
         Some(_) | None => limit,
     }
 }
@@ -122,11 +120,7 @@ fn watched_system(
     let program = &state.node(node).program;
     let service = program.service.as_ref()?;
     let is_tolerated = service.may_fail || service.recovered != Recovered::BootedAndRunning;
-    if is_tolerated
-        || program.has_given_up
-        || program.is_stopping
-        || !state.behaviors.manages_programs
-    {
+    if is_tolerated || program.has_given_up || program.is_stopping {
         return None;
     }
     let instance = state.node(node).instance.clone()?;

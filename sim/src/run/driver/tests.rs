@@ -58,7 +58,7 @@ fn run_passes_through_its_phases_and_finishes() {
 
 #[test]
 fn reseeded_run_diverges_only_after_the_switch() {
-    let run = |reseed| gossip().run_with(&plan(3), Default::default(), reseed);
+    let run = |reseed| gossip().run_with(&plan(3), reseed);
     let half = Duration::from_millis(500);
     let whole = run(None);
     let [one, again, other] = [0, 0, 1].map(|number| run(Some(Reseed::new(half, number))));

@@ -209,7 +209,6 @@ impl OwnedSocket {
                 OnceLock::new(),
             ),
         };
-        socket.require_full()?;
         socket.register();
         Ok(Self { socket, descriptor })
     }
@@ -223,7 +222,6 @@ impl OwnedSocket {
         if !IS_SUPPORTED {
             return Err(io::Error::new(io::ErrorKind::Unsupported, UNSUPPORTED));
         }
-        self.require_full()?;
         Ok(self.descriptor.take().unwrap_or_else(|| self.open()))
     }
 

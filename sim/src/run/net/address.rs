@@ -61,7 +61,7 @@ impl Sockets {
         let Some(host) = self.names.get(name).copied().or(numbered) else {
             // Names ignore case, and a final dot marks one as complete.
             let normalized = name.trim_end_matches('.').to_ascii_lowercase();
-            if normalized != name && self.behaviors.has_full_sockets {
+            if normalized != name {
                 return self.lookup(&normalized);
             }
             let names = self.host_names().join(", ");

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use steadfast::runtime::NodeId;
 
 use super::options::{Options, SocketOption};
-use crate::plan::{Behaviors, Key};
+use crate::plan::Key;
 
 const ANY_V4: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 const ANY_V6: IpAddr = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
@@ -39,22 +39,21 @@ impl Binding {
 
     /// Returns whether the socket receives packets for `address`. As on Linux by default, `[::]` covers
     /// both address families and `0.0.0.0` covers only IPv4.
-    pub(super) fn covers(self, behaviors: Behaviors, address: IpAddr) -> bool {
+    pub(super) fn covers(self, address: IpAddr) -> bool {
         self.ip == address
             || self.ip == ANY_V6 && (address.is_ipv6() || !self.is_only_v6)
-            || self.ip == ANY_V4 && (address.is_ipv4() || !behaviors.separates_families)
+            || self.ip == ANY_V4 && address.is_ipv4()
     }
 
-    pub(super) fn overlaps(self, behaviors: Behaviors, other: Self) -> bool {
-        self.port == other.port
-            && (self.covers(behaviors, other.ip) || other.covers(behaviors, self.ip))
+    pub(super) fn overlaps(self, other: Self) -> bool {
+        self.port == other.port && (self.covers(other.ip) || other.covers(self.ip))
     }
 
     /// Returns whether two sockets that do not listen exclude each other.
-    pub(super) fn conflicts(self, behaviors: Behaviors, other: Self) -> bool {
+    pub(super) fn conflicts(self, other: Self) -> bool {
         let is_shared =
             self.reuses_address && other.reuses_address || self.reuses_port && other.reuses_port;
-        self.overlaps(behaviors, other) && !is_shared
+        self.overlaps(other) && !is_shared
     }
 
     /// Ranks the sockets that could receive a packet. The most specific one wins, and then the latest,
@@ -74,25 +73,21 @@ impl Binding {
 
 /// Returns the bindings that receive packets for `to`, either exactly or by wildcard.
 pub(super) fn bound_at<T>(
-    behaviors: Behaviors,
     bindings: &BTreeMap<Binding, T>,
     to: SocketAddr,
 ) -> impl Iterator<Item = Binding> {
     let address = match to.ip().to_canonical() {
         // As a destination, a wildcard means the loopback address.
-        ANY_V4 if behaviors.separates_families => Ipv4Addr::LOCALHOST.into(),
-        ANY_V6 if behaviors.separates_families => Ipv6Addr::LOCALHOST.into(),
+        ANY_V4 => Ipv4Addr::LOCALHOST.into(),
+        ANY_V6 => Ipv6Addr::LOCALHOST.into(),
         address @ (IpAddr::V4(_) | IpAddr::V6(_)) => address,
     };
-    on_port(bindings, to.port()).filter(move |bound| bound.covers(behaviors, address))
+    on_port(bindings, to.port()).filter(move |bound| bound.covers(address))
 }
 
 /// Returns `address` as a socket bound to `bound` reports it: an IPv6 socket reports IPv4
 /// addresses in their mapped form, such as `::ffff:10.0.0.1`.
-pub(crate) fn reported(behaviors: Behaviors, bound: Binding, address: SocketAddr) -> SocketAddr {
-    if !behaviors.separates_families {
-        return address;
-    }
+pub(crate) fn reported(bound: Binding, address: SocketAddr) -> SocketAddr {
     let ip = match address.ip().to_canonical() {
         IpAddr::V4(ip) if bound.ip.is_ipv6() => ip.to_ipv6_mapped().into(),
         ip @ (IpAddr::V4(_) | IpAddr::V6(_)) => ip,

@@ -203,8 +203,6 @@ pub(crate) struct Connection {
     keepalive: Option<Keepalive>,
     pub(crate) timeouts: PeerTimeouts,
     pub(super) buffers: Buffers,
-    /// Whether `TCP_USER_TIMEOUT` has a timer of its own, instead of waiting for a retransmission.
-    pub(super) has_exact_timeout: bool,
     /// The time since which data has waited for the peer to open its window.
     blocked_since: Option<u64>,
     /// The error that aborted the connection, until it is reported to the program.
@@ -549,7 +547,7 @@ impl Connection {
     /// Returns the time at which `TCP_USER_TIMEOUT` ends a wait for the peer.
     fn give_up_at(&self) -> Option<u64> {
         let silence = self.timeouts.silence?;
-        let applies = self.has_exact_timeout && self.retransmit_at.is_some();
+        let applies = self.retransmit_at.is_some();
         applies.then(|| self.blocked_since.unwrap_or(self.progress_at) + silence)
     }
 

@@ -71,7 +71,7 @@ impl Kernel<'_> {
             opening: 0,
             ready: VecDeque::new(),
             arrivals: 0,
-            waiting: Waiters::new(self.sockets.behaviors),
+            waiting: Waiters::default(),
         };
         self.sockets.host(host).listeners.insert(bound, listener);
         Ok(bound)
@@ -88,8 +88,7 @@ impl Kernel<'_> {
     pub(crate) fn configure(&mut self, id: EndpointId, options: &Options) {
         let buffers = self.sockets.buffers(options);
         let timeouts = options.peer_timeouts();
-        let keeps_alive =
-            options.is_on(SocketOption::KeepAlive) && self.sockets.behaviors.has_keepalive;
+        let keeps_alive = options.is_on(SocketOption::KeepAlive);
         let Some(end) = self.sockets.end(id) else {
             return;
         };
@@ -173,11 +172,7 @@ impl Kernel<'_> {
         (task, program): (Label, Option<Label>),
     ) -> io::Result<EndpointId> {
         let sockets = &self.sockets;
-        let listens = |node| {
-            bound_at(sockets.behaviors, &sockets.of(node).listeners, to)
-                .next()
-                .is_some()
-        };
+        let listens = |node| bound_at(&sockets.of(node).listeners, to).next().is_some();
         let peer_host = self.sockets.host_at(host, to, listens)?;
         let ip = match from {
             Some(from) if !from.ip().is_unspecified() => {
@@ -195,8 +190,7 @@ impl Kernel<'_> {
         let buffers = self.sockets.buffers(options);
         let (hosts, addresses) = ((host, peer_host), (SocketAddr::new(ip, port), to));
         let connection = Connection::connecting(self.now, variation);
-        let behaviors = self.sockets.behaviors;
-        let mut end = Endpoint::new(number, hosts, addresses, connection, behaviors, self.now);
+        let mut end = Endpoint::new(number, hosts, addresses, connection, self.now);
         end.task = task;
         end.program = program;
         end.owns_port = true;
@@ -210,7 +204,7 @@ impl Kernel<'_> {
     fn variation(&self, local: (NodeId, u16), remote: (NodeId, u16)) -> TcpVariation {
         let (local_host, local_port) = local;
         let (remote_host, remote_port) = remote;
-        if !self.sockets.behaviors.varies_streams || local_host == remote_host {
+        if local_host == remote_host {
             return TcpVariation::NONE;
         }
         let coordinates = [
@@ -225,7 +219,6 @@ impl Kernel<'_> {
 
     fn insert(&mut self, buffers: Buffers, mut end: Endpoint) -> EndpointId {
         end.connection.buffers = buffers;
-        end.connection.has_exact_timeout = self.sockets.behaviors.has_full_sockets;
         let number = end.number;
         let slot = self.sockets.ends.insert(end) as u32;
         EndpointId { slot, number }
@@ -393,8 +386,7 @@ impl Kernel<'_> {
         local: SocketAddr,
         segment: &Segment,
     ) {
-        let behaviors = self.sockets.behaviors;
-        let listeners = bound_at(behaviors, &self.sockets.of(host).listeners, local);
+        let listeners = bound_at(&self.sockets.of(host).listeners, local);
         let Some(bound) = listeners.max_by_key(|bound| bound.rank(self.seed, from, remote)) else {
             let no_endpoint = EndpointId {
                 slot: u32::MAX,
@@ -415,19 +407,9 @@ impl Kernel<'_> {
         listener.opening += 1;
         let buffers = listener.buffers;
         let variation = self.variation((host, local.port()), (from, remote.port()));
-        let addresses = (
-            reported(behaviors, bound, local),
-            reported(behaviors, bound, remote),
-        );
+        let addresses = (reported(bound, local), reported(bound, remote));
         let connection = Connection::accepting(self.now, segment, variation);
-        let mut end = Endpoint::new(
-            number,
-            (host, from),
-            addresses,
-            connection,
-            behaviors,
-            self.now,
-        );
+        let mut end = Endpoint::new(number, (host, from), addresses, connection, self.now);
         end.peer = Some(peer);
         end.listener = Some(bound);
         let id = self.insert(buffers, end);
@@ -447,22 +429,18 @@ impl Kernel<'_> {
     }
 
     /// Handles a crash. The seed chooses between a killed process, whose sockets the
-    /// operating system closes, and a power failure, which sends nothing. Under model V1,
-    /// peers are sent resets.
+    /// operating system closes, and a power failure, which sends nothing.
     pub(crate) fn crash(&mut self, host: NodeId, incarnation: u32) {
         let key = Key::new(self.seed, "killed")
             .with(u64::from(host.0))
             .with(u64::from(incarnation));
-        if !self.sockets.behaviors.varies_crashes {
-            self.exit(host, Exit::Killed);
-        } else if !self.sockets.is_concluded && key.chance(0.5) {
+        if !self.sockets.is_concluded && key.chance(0.5) {
             self.exit(host, Exit::Killed);
             self.sockets.host(host).vacancy = Vacancy::AfterProgramCrash;
             return;
-        } else {
-            self.emit(SocketEvent::Crashed(host, CrashKind::PowerFailure));
-            self.unbind(host);
         }
+        self.emit(SocketEvent::Crashed(host, CrashKind::PowerFailure));
+        self.unbind(host);
         let sockets = std::mem::take(self.sockets.host(host));
         self.sockets.host(host).last_port = sockets.last_port;
         for id in self.select(|end| end.host == host) {
@@ -485,14 +463,6 @@ impl Kernel<'_> {
         self.release_matching(Close::Reset, |end| {
             end.host == host && end.listener.is_some()
         });
-        if !self.sockets.behaviors.varies_crashes {
-            let close = match exit {
-                Exit::Orderly => Close::Graceful,
-                Exit::Killed => Close::Reset,
-            };
-            self.release_matching(close, |end| end.host == host);
-            return;
-        }
         for id in self.select(|end| end.host == host && !end.connection.is_released()) {
             if let Some(end) = self.sockets.end(id) {
                 end.is_orphan = is_killed;

@@ -43,7 +43,7 @@ impl Sockets {
     /// Checks that a socket that is bound to `from` can reach `to`.
     pub(super) fn check_route(&self, host: NodeId, from: IpAddr, to: IpAddr) -> Result<(), Errno> {
         let (from, to) = (from.to_canonical(), to.to_canonical());
-        if from.is_unspecified() || !self.behaviors.has_full_sockets {
+        if from.is_unspecified() {
             return Ok(());
         }
         if from.is_ipv4() != to.is_ipv4() {
@@ -85,12 +85,7 @@ impl Sockets {
         mut new: Binding,
         is_taken: impl Fn(&HostSockets, u16) -> bool,
     ) -> io::Result<Binding> {
-        let exhausted = if self.behaviors.has_full_sockets {
-            Errno::EADDRINUSE
-        } else {
-            Errno::EADDRNOTAVAIL
-        };
-        new.port = self.free_port(host, is_taken).ok_or(exhausted)?;
+        new.port = self.free_port(host, is_taken).ok_or(Errno::EADDRINUSE)?;
         Ok(new)
     }
 
@@ -106,14 +101,13 @@ impl Sockets {
         if new.port == 0 {
             return self.with_free_port(host, new, HostSockets::is_tcp_port_taken);
         }
-        let behaviors = self.behaviors;
         let sockets = self.of(host);
         // `SO_REUSEADDR` does not apply to a listener.
         let excludes = |listener: Binding| {
-            new.overlaps(behaviors, listener) && !(new.reuses_port && listener.reuses_port)
+            new.overlaps(listener) && !(new.reuses_port && listener.reuses_port)
         };
         if on_port(&sockets.listeners, new.port).any(excludes)
-            || on_port(&sockets.reserved, new.port).any(|other| new.conflicts(behaviors, other))
+            || on_port(&sockets.reserved, new.port).any(|other| new.conflicts(other))
         {
             return Err(Errno::EADDRINUSE.into());
         }
@@ -128,16 +122,10 @@ impl Sockets {
         options: &Options,
     ) -> io::Result<Binding> {
         let new = self.tcp_binding(host, address, options)?;
-        if !self.behaviors.reserves_ports {
-            return Ok(new);
-        }
         // This includes closed connections in `TIME_WAIT`.
         let holds_port = |(_, end): (usize, &Endpoint)| {
             (end.host, end.local.port()) == (host, address.port())
-                && new.overlaps(
-                    self.behaviors,
-                    Binding::new(end.local, 0, &Options::default()),
-                )
+                && new.overlaps(Binding::new(end.local, 0, &Options::default()))
         };
         if !new.reuses_address && !new.reuses_port && self.ends.iter().any(holds_port) {
             return Err(Errno::EADDRINUSE.into());
@@ -155,7 +143,7 @@ impl Sockets {
     ) -> io::Result<u16> {
         if port == 0 {
             let mut free = self.free_port(host, HostSockets::is_tcp_port_taken);
-            if free.is_none() && self.behaviors.has_full_sockets {
+            if free.is_none() {
                 // A connection is identified by both of its addresses.
                 free = self.free_port(host, |sockets, port| {
                     let peers = sockets.ports.get(&port);
@@ -186,14 +174,14 @@ impl Sockets {
         address: SocketAddr,
         options: &Options,
     ) -> io::Result<Binding> {
-        if !is_group(address.ip()) || !self.behaviors.has_full_sockets {
+        if !is_group(address.ip()) {
             self.check_bindable(host, address)?;
         }
         let new = Binding::new(address, self.next_number(), options);
         if new.port == 0 {
             return self.with_free_port(host, new, |sockets, port| has_port(&sockets.udp, port));
         }
-        if on_port(&self.of(host).udp, new.port).any(|other| new.conflicts(self.behaviors, other)) {
+        if on_port(&self.of(host).udp, new.port).any(|other| new.conflicts(other)) {
             return Err(Errno::EADDRINUSE.into());
         }
         Ok(new)

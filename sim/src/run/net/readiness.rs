@@ -2,8 +2,6 @@
 
 use std::task::Waker;
 
-use crate::plan::Behaviors;
-
 /// A snapshot of a socket's readiness, from which a process host implements `poll` and
 /// `epoll`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -26,23 +24,15 @@ pub struct Readiness {
 }
 
 /// Tasks waiting for the same socket event.
+#[derive(Default)]
 pub(crate) struct Waiters {
     wakers: Vec<Waker>,
-    /// When full, the oldest is woken and evicted, and its task polls again. This bounds the stale
-    /// entries of tasks that have ended. More waiting tasks than this evict each other endlessly.
-    max: usize,
 }
 
 impl Waiters {
-    pub(super) const fn new(behaviors: Behaviors) -> Self {
-        let max = if behaviors.has_full_sockets {
-            16_384
-        } else {
-            64
-        };
-        let wakers = Vec::new();
-        Self { wakers, max }
-    }
+    /// When full, the oldest is woken and evicted, and its task polls again. This bounds the stale
+    /// entries of tasks that have ended. More waiting tasks than this evict each other endlessly.
+    const MAX: usize = 16_384;
 
     /// Registers `waker`.
     pub(crate) fn add(&mut self, waker: &Waker, wakers: &mut Vec<Waker>) {
@@ -50,7 +40,7 @@ impl Waiters {
         if self.wakers.iter().any(is_known) || waker.will_wake(Waker::noop()) {
             return;
         }
-        if self.wakers.len() == self.max {
+        if self.wakers.len() == Self::MAX {
             wakers.push(self.wakers.remove(0));
         }
         self.wakers.push(waker.clone());

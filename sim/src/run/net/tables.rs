@@ -17,7 +17,6 @@ use super::readiness::Waiters;
 use super::settings::SocketSettings;
 use super::udp::BoundUdp;
 use crate::check::ownership::ConnectionStatus;
-use crate::plan::Behaviors;
 
 /// The sockets of all hosts.
 pub(crate) struct Sockets {
@@ -27,7 +26,6 @@ pub(crate) struct Sockets {
     pub(crate) ends: Slab<Endpoint>,
     /// The number of sockets created, used to assign unique numbers.
     created: u64,
-    pub(crate) behaviors: Behaviors,
     pub(crate) settings: SocketSettings,
     /// Whether the run has concluded, after which the end of a program sends nothing.
     pub(crate) is_concluded: bool,
@@ -123,7 +121,6 @@ impl Endpoint {
         (host, peer_host): (NodeId, NodeId),
         (local, remote): (SocketAddr, SocketAddr),
         connection: Connection,
-        behaviors: Behaviors,
         now: u64,
     ) -> Self {
         Self {
@@ -143,8 +140,8 @@ impl Endpoint {
             is_orphan: false,
             is_reset_by_fault: false,
             listener: None,
-            readers: Waiters::new(behaviors),
-            writers: Waiters::new(behaviors),
+            readers: Waiters::default(),
+            writers: Waiters::default(),
             timer: None,
             arrival: 0,
         }
@@ -152,7 +149,7 @@ impl Endpoint {
 }
 
 impl Sockets {
-    pub(crate) fn new(hosts: usize, behaviors: Behaviors) -> Self {
+    pub(crate) fn new(hosts: usize) -> Self {
         Self {
             names: BTreeMap::new(),
             hosts: std::iter::repeat_with(HostSockets::default)
@@ -160,7 +157,6 @@ impl Sockets {
                 .collect(),
             ends: Slab::new(),
             created: 0,
-            behaviors,
             settings: SocketSettings::default(),
             is_concluded: false,
             events: VecDeque::new(),
@@ -199,9 +195,6 @@ impl Sockets {
     /// Returns the buffers of a stream with these options.
     pub(super) fn buffers(&self, options: &Options) -> Buffers {
         let default = self.settings.tcp;
-        if !self.behaviors.has_full_sockets {
-            return default;
-        }
         Buffers {
             send: options.size_or(SocketOption::SendBuffer, default.send),
             receive: options.size_or(SocketOption::ReceiveBuffer, default.receive),

@@ -299,8 +299,9 @@ fn options_decide_when_a_silent_peer_is_given_up() {
         }
         wire.run_for((seconds - 1) * SECOND);
         assert!(wire.end(0).is_open(), "{seconds}");
-        // Retransmissions back off, and the limit is checked at the next one.
-        wire.run_for(if has_data { seconds } else { 2 } * SECOND);
+        // Retransmissions back off, and the default limit is checked only at the next one.
+        let is_exact = silence.is_some() || !has_data;
+        wire.run_for(if is_exact { 2 } else { seconds } * SECOND);
         assert_eq!(wire.end(0).take_error(), Some(Errno::ETIMEDOUT));
     }
 }

@@ -137,7 +137,7 @@ impl Sockets {
             len: 0,
             error: None,
             arrivals: 0,
-            readers: Waiters::new(self.behaviors),
+            readers: Waiters::default(),
         };
         self.host(host).udp.insert(bound, socket);
         Ok(bound)
@@ -160,18 +160,17 @@ impl Sockets {
     }
 
     fn route(&mut self, host: NodeId, bound: Binding, to: SocketAddr) -> io::Result<Route> {
-        let behaviors = self.behaviors;
         let ip = to.ip().to_canonical();
-        if behaviors.separates_families && bound.ip.is_ipv4() && ip.is_ipv6() {
+        if bound.ip.is_ipv4() && ip.is_ipv6() {
             return Err(Errno::EAFNOSUPPORT.into());
         }
         self.check_route(host, bound.ip, ip)?;
         if bound.is_only_v6 && ip.is_ipv4() {
             return Err(Errno::ENETUNREACH.into());
         }
-        let has_groups = behaviors.has_full_sockets && (ip.is_ipv4() || self.settings.has_ipv6);
+        let has_groups = ip.is_ipv4() || self.settings.has_ipv6;
         if !is_group(ip) || !has_groups {
-            let listens = |node| bound_at(behaviors, &self.of(node).udp, to).next().is_some();
+            let listens = |node| bound_at(&self.of(node).udp, to).next().is_some();
             return self.host_at(host, to, listens).map(Route::Host);
         }
         let options = &self.udp(host, bound)?.options;
@@ -187,8 +186,7 @@ impl Sockets {
 
     /// Returns the source address of a datagram.
     fn source(&self, host: NodeId, route: Route, to: IpAddr) -> IpAddr {
-        let is_loopback = to.is_loopback()
-            || self.behaviors.separates_families && to.to_canonical().is_loopback();
+        let is_loopback = to.to_canonical().is_loopback();
         match route {
             // A node could not reply to the workload at a loopback address.
             Route::Host(peer) if peer == host && is_loopback => to,
@@ -242,7 +240,7 @@ impl Kernel<'_> {
             Some(to) => (self.sockets.route(host, bound, to)?, to),
             None => socket.peer.ok_or(Errno::EDESTADDRREQ)?,
         };
-        if to.port() == 0 && self.sockets.behaviors.has_full_sockets {
+        if to.port() == 0 {
             return Err(Errno::EINVAL.into());
         }
         if bytes.len() > LEN_MAX {
@@ -288,14 +286,12 @@ impl Kernel<'_> {
             bytes,
             group_on,
         } = datagram;
-        let behaviors = self.sockets.behaviors;
         let udp = &self.sockets.of(host).udp;
-        if group_on.is_none() && bound_at(behaviors, udp, to).next().is_none() {
+        if group_on.is_none() && bound_at(udp, to).next().is_none() {
             self.transmit(host, sender, SocketPacket::Unreachable { from, to });
             return Err(DropCause::PortClosed);
         }
-        let accepting =
-            bound_at(behaviors, udp, to).filter(|bound| udp[bound].accepts(sender, from));
+        let accepting = bound_at(udp, to).filter(|bound| udp[bound].accepts(sender, from));
         let rank = |bound: &Binding| {
             (
                 udp[bound].peer.is_some(),
@@ -319,9 +315,7 @@ impl Kernel<'_> {
             let Ok(socket) = self.sockets.udp(host, bound) else {
                 continue;
             };
-            let from = socket
-                .peer_addr()
-                .unwrap_or(reported(behaviors, bound, from));
+            let from = socket.peer_addr().unwrap_or(reported(bound, from));
             if socket.push(Received { from, bytes }, default_size, self.wakers) {
                 result = Ok(());
             }
@@ -332,8 +326,7 @@ impl Kernel<'_> {
     /// Processes a port-unreachable notification. Only a connected socket reports it.
     pub(crate) fn receive_unreachable(&mut self, host: NodeId, from: SocketAddr, to: SocketAddr) {
         let udp = &self.sockets.of(host).udp;
-        let sender = bound_at(self.sockets.behaviors, udp, from)
-            .find(|bound| udp[bound].peer_addr() == Some(to));
+        let sender = bound_at(udp, from).find(|bound| udp[bound].peer_addr() == Some(to));
         if let Some(bound) = sender
             && let Ok(socket) = self.sockets.udp(host, bound)
         {

@@ -18,7 +18,7 @@ pub(crate) struct TcpVariation {
 }
 
 impl TcpVariation {
-    /// The behavior of connections within a host, and of all connections under model V1.
+    /// The behavior of connections within a host.
     pub(crate) const NONE: Self = Self {
         segment_max: Connection::SEGMENT_MAX,
         retransmit_max: SECOND,

@@ -79,8 +79,6 @@ pub mod tokio_support {
     pub use super::ownership::{
         TaskOwner, TimeoutStart, Tracked, on_pending_timer, on_timer, own_waker, timed_out, track,
     };
-    pub use super::task::{
-        Interest, SimulatedFuture, behaviors, model, panic_is_seen, poll_host, spawn,
-    };
+    pub use super::task::{Interest, SimulatedFuture, panic_is_seen, poll_host, spawn};
     pub use crate::run::call_site::portable_path;
 }

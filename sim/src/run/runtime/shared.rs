@@ -17,7 +17,7 @@ use super::ownership::{Callers, Inspections, Policy};
 use super::state::State;
 use super::task::TokioRuntimes;
 use crate::check::{Debtor, LedgerEntry, Obligation};
-use crate::plan::{Behaviors, Plan};
+use crate::plan::Plan;
 use crate::sync::Mutex;
 
 /// A simulated world. Its mutable state is behind one lock, which is never held while code
@@ -25,7 +25,6 @@ use crate::sync::Mutex;
 /// because madsim calls back.
 pub(crate) struct Shared {
     pub(crate) plan: Arc<Plan>,
-    pub(crate) behaviors: Behaviors,
     pub(crate) shared_state: TypeMap,
     /// The tokio runtimes of the incarnations that started one.
     pub(crate) tokio: TokioRuntimes,
@@ -50,7 +49,6 @@ impl Shared {
     pub(crate) fn new(plan: Arc<Plan>, time: TimeHandle, state: State) -> Self {
         Self {
             plan,
-            behaviors: state.behaviors,
             shared_state: TypeMap::default(),
             tokio: TokioRuntimes::default(),
             policy: None,
@@ -138,7 +136,7 @@ impl Shared {
 
     /// Like [`now`](Self::now), for the code under test. Advances the time if that code spins.
     pub(crate) fn read_clock(&self) -> u64 {
-        self.count_read(self.behaviors.detects_spins_early)
+        self.count_read(true)
     }
 
     /// The same, for the wall clock of `std::time`.

@@ -25,7 +25,7 @@ use super::node::{NodeInstance, Program, SimRuntime};
 use super::ownership::{annotate_counts, on_event};
 use super::progress::{Panics, Progress, TaskPanic};
 use super::task::{LiveTask, LocationLabels, describe_workload, live_tasks};
-use crate::plan::{Behaviors, Key, Plan};
+use crate::plan::{Key, Plan};
 use crate::record::{Outcome, StallBound};
 use crate::run::disk::Disk;
 use crate::run::injector::{Injector, NodeFaults, Transition};
@@ -94,19 +94,12 @@ pub(crate) struct State {
     pub(crate) seed: u64,
     /// The time of the wall clocks at the start, unless it is the default.
     pub(crate) start_date: Option<Duration>,
-    pub(crate) behaviors: Behaviors,
     /// The pending switch to another seed.
     pub(crate) reseed: Option<Reseed>,
 }
 
 impl State {
-    pub(crate) fn new(
-        plan: &Plan,
-        behaviors: Behaviors,
-        journal: Journal,
-        time: &TimeHandle,
-        ids: &[MadsimId],
-    ) -> Self {
+    pub(crate) fn new(plan: &Plan, journal: Journal, time: &TimeHandle, ids: &[MadsimId]) -> Self {
         let node = |madsim: &MadsimId| NodeState {
             instance: None,
             processes: None,
@@ -116,7 +109,7 @@ impl State {
             tasks: BTreeMap::new(),
             tasks_started: 0,
             booting: false,
-            disk: Disk::new(behaviors),
+            disk: Disk::new(),
             clock_waiting: Vec::new(),
             faults: NodeFaults::default(),
             points_reached: BTreeMap::new(),
@@ -130,7 +123,7 @@ impl State {
             event_queue: EventQueue::new(time),
             nodes: ids.iter().map(node).collect(),
             links: Links::new(plan),
-            sockets: Sockets::new(ids.len(), behaviors),
+            sockets: Sockets::new(ids.len()),
             injector: Injector::new(plan),
             event_waits: EventWaits::default(),
             clock: NodeClock::new(0, 0),
@@ -145,7 +138,6 @@ impl State {
             wakeups: Wakeups::default(),
             start_date: None,
             seed: plan.seed,
-            behaviors,
             reseed: None,
         }
     }

@@ -1,7 +1,4 @@
 //! The capsule format and its parser.
-//!
-//! The format version implies the [`SimulationModel`] under which a capsule replays. The model
-//! cannot be a field of [`Plan`], which is an exhaustive public struct.
 
 use std::fs::File;
 use std::io::Read;
@@ -12,7 +9,7 @@ use serde_json::Value;
 
 use super::error::CapsuleError;
 use super::origin::CapsuleOrigin;
-use crate::plan::{Plan, SimulationModel};
+use crate::plan::Plan;
 use crate::record::{Build, DecodedText, Run};
 use crate::trace::Digest;
 
@@ -74,7 +71,8 @@ struct Envelope {
 }
 
 impl Capsule {
-    /// The format version that this build reads and writes.
+    /// The format version that this build writes. It also reads all earlier ones, but cannot
+    /// replay them exactly, because their simulators had other disks, sockets and clocks.
     pub const FORMAT_VERSION: u32 = 5;
 
     /// The maximum number of capsules per scenario and seed in a directory.
@@ -95,32 +93,6 @@ impl Capsule {
             plan,
             prefix_digests: run.prefix_digests.clone(),
         }
-    }
-
-    /// Returns the model that the run was recorded under. Pass it to
-    /// [`Watchdog::with_model`](crate::sweep::Watchdog::with_model) to replay the run.
-    #[must_use]
-    pub const fn model(&self) -> SimulationModel {
-        match self.format_version {
-            1 => SimulationModel::V1,
-            2 => SimulationModel::V2,
-            3 => SimulationModel::V3,
-            4 => SimulationModel::V4,
-            _ => SimulationModel::V5,
-        }
-    }
-
-    /// Marks the run as recorded under `model`, which the format version implies.
-    #[must_use]
-    pub const fn with_model(mut self, model: SimulationModel) -> Self {
-        self.format_version = match model {
-            SimulationModel::V1 => 1,
-            SimulationModel::V2 => 2,
-            SimulationModel::V3 => 3,
-            SimulationModel::V4 => 4,
-            SimulationModel::V5 => 5,
-        };
-        self
     }
 
     /// Returns whether this build reads capsules with the given `format_version`.
@@ -188,8 +160,7 @@ impl Capsule {
         self.to_text_with(None)
     }
 
-    /// Serializes the capsule with its origin. Format 1 has no such section, so that the
-    /// release that introduced it can read the file.
+    /// Serializes the capsule with its origin.
     pub(crate) fn to_text_with(&self, origin: Option<&CapsuleOrigin>) -> String {
         #[derive(Serialize)]
         struct Sections<'a> {
@@ -200,11 +171,7 @@ impl Capsule {
         }
         let sections = Sections {
             capsule: self,
-            origin: if self.format_version > 1 {
-                origin
-            } else {
-                None
-            },
+            origin,
         };
         let mut text = serde_json::to_string_pretty(&sections)
             .expect("a capsule serializes to JSON because all map keys are strings");

@@ -12,7 +12,7 @@ use super::file::{
     read_bounded, take_reaches,
 };
 use super::origin::CapsuleOrigin;
-use crate::plan::{Plan, SimulationModel};
+use crate::plan::Plan;
 use crate::record::{Build, Outcome};
 use crate::run::Scenario;
 
@@ -81,13 +81,14 @@ impl StoredRun {
         Ok(stored)
     }
 
-    /// Returns the model to run under: a capsule's own, or else the latest.
+    /// Returns a remark if an earlier simulator has recorded the capsule. Its plan may then run
+    /// differently, like that of a kept failure after an edit.
     #[must_use]
-    pub fn model(&self) -> SimulationModel {
-        self.capsule
-            .as_ref()
-            .map(Capsule::model)
-            .unwrap_or_default()
+    pub fn earlier_simulator(&self) -> Option<String> {
+        let version = self.capsule.as_ref()?.format_version;
+        (version < Capsule::FORMAT_VERSION).then(|| {
+            format!("not an exact replay: an earlier simulator has recorded this capsule of format {version}")
+        })
     }
 
     /// Returns the plan that first failed, if it is known.

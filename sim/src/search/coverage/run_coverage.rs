@@ -151,7 +151,7 @@ pub fn run_covered(
 ) -> Result<(PlannedRun, RunCoverage), IsolationError> {
     let ending = run_watched(scenario, source, watchdog, || {
         let plan = source.plan(scenario);
-        let (mut run, _) = run_plan_reseeded(scenario, &plan, Capture::All, watchdog.model, None);
+        let (mut run, _) = run_plan_reseeded(scenario, &plan, Capture::All, None);
         let coverage = RunCoverage::of(&run.trace);
         run.trace = Vec::new();
         (PlannedRun { plan, run }, coverage)

@@ -40,7 +40,8 @@ pub enum Replayed {
     Passed {
         /// The runs that passed.
         reports: Vec<RunReport>,
-        /// For a kept failure, the runs that were tried and the inputs that have changed.
+        /// For a kept failure, the runs that were tried and the inputs that have changed. It also
+        /// states if the replay is not exact.
         note: Option<String>,
         /// The reasons why the bug may remain.
         warnings: Vec<String>,
@@ -66,7 +67,6 @@ pub fn replay_stored(
     stored: &StoredRun,
     watchdog: Watchdog,
 ) -> Result<Replayed, IsolationError> {
-    let watchdog = watchdog.with_model(stored.model());
     check_as_recorded(scenario, stored);
     let mut plan = stored.plan.clone();
     let (mut first, mut held) = run_reaching(scenario, &plan, watchdog)?;
@@ -80,7 +80,7 @@ pub fn replay_stored(
         let remarks = remark.into_iter().chain(stored.mismatch_with(scenario));
         Ok(Replayed::Failed {
             planned: Box::new(repeated),
-            remarks: remarks.collect(),
+            remarks: remarks.chain(stored.earlier_simulator()).collect(),
         })
     };
     if first.run.report.outcome != Outcome::Passed {
@@ -100,7 +100,7 @@ pub fn replay_stored(
     let Some(capsule) = stored.failure().filter(|_| !is_repeated) else {
         return Ok(Replayed::Passed {
             reports,
-            note: None,
+            note: stored.earlier_simulator(),
             warnings: Vec::new(),
         });
     };
@@ -298,11 +298,14 @@ impl Search<'_> {
             [] => "no recorded input has changed".to_owned(),
             ref inputs => format!("changed since its recording: {}", inputs.join(", ")),
         };
-        let note = format!(
+        let mut note = format!(
             "the kept failure of {name} occurs neither in its plan nor in {} nearby runs, with other \
              task schedules and fault times; {changed}",
             self.reports.len() - 1
         );
+        if let Some(remark) = self.stored.earlier_simulator() {
+            note += &format!("; {remark}");
+        }
         let warnings = doubts
             .iter()
             .map(|doubt| format!("the kept failure of {name} passed, but {doubt}"));

@@ -218,8 +218,7 @@ impl<S: Send + Sync + 'static> ClientState<S> {
     /// Records an indeterminate result, and returns its error.
     fn unknown(&mut self, call: RecordedCall, error: String) -> String {
         call.unknown_with(&error);
-        let behaviors = self.world.shared().behaviors;
-        if !self.driver.reuses_connections && behaviors.reconnects_clients {
+        if !self.driver.reuses_connections {
             self.connected = None;
         }
         error

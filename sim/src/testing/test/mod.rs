@@ -584,9 +584,6 @@ impl Test {
     }
 
     /// Sets the addresses, ports and buffers of all sockets.
-    ///
-    /// A snapshot of a trace runs under an earlier [model](crate::SimulationModel). With this call, it
-    /// too has the sockets of `V5`, such as multicast.
     pub fn sockets(mut self, settings: crate::sockets::SocketSettings) -> Self {
         self.scenario = self.scenario.sockets(settings);
         self

@@ -71,10 +71,6 @@ impl Test {
     /// Runs one seed and returns its event log, one line per event, for use with
     /// [`assert_trace_snapshot!`](crate::assert_trace_snapshot).
     ///
-    /// Unless the test is [`stable`](Self::stable) or its plan has a crash or a clock fault, it
-    /// runs under [`SimulationModel::V1`](crate::SimulationModel::V1), so that upgrades do not
-    /// shift its timestamps.
-    ///
     /// # Panics
     ///
     /// Panics under the same conditions as [`Test::run`].

@@ -10,7 +10,6 @@ use steadfast::runtime::{Clock as _, NodeId, Observer as _};
 
 use super::{after, assert_contains, crash, failure, note, output_of};
 use crate::fault::{Episode, Start, Target, Trigger};
-use crate::plan::SimulationModel;
 use crate::run::host_support::record_external_kill;
 use crate::run::isolation::Separation;
 use crate::run::{Scenario, ScenarioBuilder, TestError, World};
@@ -73,8 +72,9 @@ fn warnings(scenario: &dyn Scenario, text: &str) -> String {
 
 /// Converts a capsule to format 1, which has no origin.
 fn in_format_1(capsule: &str) -> String {
-    let capsule: Capsule = serde_json::from_str(capsule).unwrap();
-    capsule.with_model(SimulationModel::V1).to_text()
+    let mut capsule: Capsule = serde_json::from_str(capsule).unwrap();
+    capsule.format_version = 1;
+    capsule.to_text()
 }
 
 /// Returns a scenario without faults, so that only the capsule can make it fail.
@@ -116,17 +116,24 @@ fn kept_failure_warns_only_if_its_events_no_longer_occur() {
 }
 
 #[test]
-fn format_1_capsule_runs_under_its_model_and_is_rewritten_in_format_1() {
+fn failure_of_a_format_1_capsule_is_not_exact_and_is_written_in_the_current_format() {
     let capsule = in_format_1(&shrunk_capsule());
     let test = test("kept").seeds(0..1).replay(&capsule);
-    let text = test.failure(|world| async move {
-        let model = world.shared().lock().behaviors.model;
-        Err(format!("model {model:?}").into())
-    });
-    assert_contains(&text, &["model V1"]);
+    let text = test.failure(|_| async { Err("the bug remains".into()) });
+    assert_contains(&text, &["the bug remains", "not an exact replay"]);
     let rewritten: Value = serde_json::from_str(&capsule_of(&text)).unwrap();
-    assert_eq!(rewritten["format_version"], 1);
-    assert_eq!(rewritten.get("origin"), None);
+    assert_eq!(rewritten["format_version"], Capsule::FORMAT_VERSION);
+}
+
+#[test]
+fn pass_of_a_capsule_is_called_inexact_only_in_an_earlier_format() {
+    let capsule = shrunk_capsule();
+    for (text, is_earlier) in [(in_format_1(&capsule), true), (capsule, false)] {
+        let Replayed::Passed { note, .. } = replayed(&*fixed_scenario(), &text) else {
+            panic!("the replay has failed");
+        };
+        assert_eq!(note.unwrap().contains("not an exact replay"), is_earlier);
+    }
 }
 
 /// Adds a program whose next start fails after a crash between its two steps.

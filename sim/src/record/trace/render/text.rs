@@ -26,8 +26,7 @@ pub fn printable(text: &str) -> String {
 
 /// Removes colors, and replaces other control characters with spaces. The digests of stored
 /// capsules depend on the result, so it must not change.
-#[must_use]
-pub fn without_controls(text: &str) -> String {
+fn without_controls(text: &str) -> String {
     let mut parts = text.split("\x1b[");
     let first = parts.next();
     let after_color = parts.map(|part| {

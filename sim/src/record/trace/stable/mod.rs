@@ -49,8 +49,7 @@ const RACING_DOMAINS: [Domain; 4] = [
 /// are omitted, and nodes, sessions, tokens and revisions are renumbered.
 ///
 /// This form does not name lock holders, and can depend on the seed. The renumbering also changes
-/// words such as `n1` or `r5` in your own text. A test with this form runs under
-/// `SimulationModel::V3`.
+/// words such as `n1` or `r5` in your own text.
 ///
 /// ```no_run
 /// # use steadfast::SystemBuilder;

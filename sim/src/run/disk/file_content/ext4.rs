@@ -143,12 +143,7 @@ impl FileContent {
     /// Makes a pseudorandom part of the data durable, as after early writeback: that in new blocks
     /// before `end`, and that in existing ones before `in_place_end`. Returns whether the durable
     /// contents changed.
-    pub(super) fn write_back_ordered(
-        &mut self,
-        key: Key,
-        end: SyncPoint,
-        in_place_end: SyncPoint,
-    ) -> bool {
+    fn write_back_ordered(&mut self, key: Key, end: SyncPoint, in_place_end: SyncPoint) -> bool {
         let before = self.durable.as_deref().map(copy);
         self.fix_offsets();
         if key.with_text("allocation").chance(0.5) {

@@ -29,8 +29,7 @@ pub(crate) enum Survivors {
     /// A pseudorandom subset, as after writeback in arbitrary order.
     Subset(Key),
     /// A pseudorandom part that ext4 allows, given the point after the first uncommitted change.
-    Ordered(Key, Option<SyncPoint>),
-    /// The same with `dioread_nolock`, where new blocks can survive as unwritten extents.
+    /// New blocks can survive as unwritten extents.
     Unwritten(Key, Option<SyncPoint>),
 }
 
@@ -430,10 +429,6 @@ impl FileContent {
             Survivors::Nothing => false,
             Survivors::Prefix(key) => self.tear(key) > 0,
             Survivors::Subset(key) => self.write_back(key),
-            Survivors::Ordered(key, uncommitted) => {
-                let end = self.committed_end(uncommitted);
-                self.write_back_ordered(key, end, end)
-            }
             Survivors::Unwritten(key, uncommitted) => {
                 self.write_back_unwritten(key, self.committed_end(uncommitted))
             }

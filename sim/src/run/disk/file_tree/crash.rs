@@ -45,9 +45,8 @@ impl FileTree {
             let inode = entry.inode();
             let uncommitted = first_uncommitted.get(&inode).copied();
             let survivors = match ordered.map(|key| key.with_text(&name)) {
-                Some(key) if self.has_unwritten_extents() => Survivors::Unwritten(key, uncommitted),
-                Some(key) => Survivors::Ordered(key, uncommitted),
-                None => self.unordered_survivors(unordered, &name),
+                Some(key) => Survivors::Unwritten(key, uncommitted),
+                None => unordered_survivors(unordered, &name),
             };
             let crashed = entry
                 .content()
@@ -80,30 +79,18 @@ impl FileTree {
         inodes
     }
 
-    /// Chooses the survivors among the changes to a file, or to all directories for `/`.
-    fn unordered_survivors(&self, torn: Option<Key>, name: &str) -> Survivors {
-        let reorders = self.behaviors.reorders_writes;
-        match torn.map(|key| key.with_text(name)) {
-            None => Survivors::Nothing,
-            // Prefixes are rare among all subsets, but are the most common outcome on Linux.
-            Some(key) if reorders && key.with_text("order").chance(0.6) => Survivors::Subset(key),
-            Some(key) => Survivors::Prefix(key),
-        }
-    }
-
     /// Discards the unsynced changes to directories, except those that `torn` selects.
     fn crash_names(
         &mut self,
         torn: Option<Key>,
         unsynced_files: BTreeMap<PathBuf, Vec<u8>>,
     ) -> Crash {
-        let survivors = self.unordered_survivors(torn, "/");
+        let survivors = unordered_survivors(torn, "/");
         let unsynced = self.log.unsynced();
-        let is_journaled = self.file_system.is_journaled();
         let recovered = self.log.crash(|index| match survivors {
-            Survivors::Nothing | Survivors::Ordered(..) | Survivors::Unwritten(..) => false,
-            Survivors::Subset(key) if !is_journaled => key.with(index).chance(0.5),
-            Survivors::Subset(key) | Survivors::Prefix(key) => index < key.below(unsynced + 1),
+            Survivors::Nothing | Survivors::Unwritten(..) => false,
+            Survivors::Subset(key) => key.with(index).chance(0.5),
+            Survivors::Prefix(key) => index < key.below(unsynced + 1),
         });
         if let Some(end) = recovered.end {
             // ext4 would have kept a change only together with all earlier records.
@@ -114,8 +101,7 @@ impl FileTree {
         let uncommitted = Uncommitted::new(uncommitted.map(|(_, change)| change));
         let before = std::mem::replace(&mut self.names, recovered.names);
         if self.serves_processes {
-            let uncommitted = self.has_journal().then_some(&uncommitted);
-            self.undone_changes = undone::describe(&before, &self.names, uncommitted);
+            self.undone_changes = undone::describe(&before, &self.names, &uncommitted);
         }
         self.undone.extend(before.keys().cloned());
         self.undone.retain(|path| !self.names.contains_key(path));
@@ -128,11 +114,7 @@ impl FileTree {
             before,
             unsynced_files,
             // A new name that survives without its data also counts as torn.
-            torn_paths: if self.behaviors.reorders_writes {
-                recovered.created
-            } else {
-                BTreeSet::new()
-            },
+            torn_paths: recovered.created,
             uncommitted,
         }
     }
@@ -172,7 +154,7 @@ impl FileTree {
                 path: path.display().to_string(),
                 changed_len,
                 remainder,
-                on_ext4: self.has_journal().then_some(on_ext4),
+                on_ext4: Some(on_ext4),
             }
         });
         Some(Loss {
@@ -200,6 +182,16 @@ impl FileTree {
             }
         }
         files
+    }
+}
+
+/// Chooses the survivors among the changes to a file, or to all directories for `/`.
+fn unordered_survivors(torn: Option<Key>, name: &str) -> Survivors {
+    match torn.map(|key| key.with_text(name)) {
+        None => Survivors::Nothing,
+        // Prefixes are rare among all subsets, but are the most common outcome on Linux.
+        Some(key) if key.with_text("order").chance(0.6) => Survivors::Subset(key),
+        Some(key) => Survivors::Prefix(key),
     }
 }
 

@@ -8,7 +8,7 @@
 //!
 //! A replacement, by rename or by truncation, starts writeback at once. That records the new blocks
 //! as *unwritten extents*, which read as zeros, and records the data when the device has written it.
-//! A commit does not wait for the second record, except under `SimulationModel::V3`.
+//! A commit does not wait for the second record.
 //!
 //! A POSIX disk keeps a journal too. Its commits make nothing durable, and only determine whether
 //! ext4 could have lost a change.
@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Weak};
 
-use super::{Entry, FileTree, SyncPoint};
+use super::{Entry, FileSystem, FileTree, SyncPoint};
 use crate::plan::Key;
 
 /// The default of the mount option `commit`, in nanoseconds.
@@ -160,39 +160,25 @@ impl Journal {
 }
 
 impl FileTree {
-    pub(super) fn has_journal(&self) -> bool {
-        self.behaviors.has_journal
-    }
-
-    pub(super) fn has_unwritten_extents(&self) -> bool {
-        self.behaviors.has_unwritten_extents
-    }
-
     /// Returns whether commits make changes durable.
-    pub(super) fn is_ext4(&self) -> bool {
-        self.has_journal() && self.file_system.is_journaled()
+    pub(super) const fn is_ext4(&self) -> bool {
+        matches!(self.file_system, FileSystem::Ext4)
     }
 
     pub(super) fn record(&mut self, entry: &Entry, step: Step) {
-        if self.has_journal() {
-            self.journal.running.push_back(Record {
-                time: self.journal.now,
-                entry: entry.clone(),
-                step,
-            });
-        }
+        self.journal.running.push_back(Record {
+            time: self.journal.now,
+            entry: entry.clone(),
+            step,
+        });
     }
 
     /// Starts the writeback of a file that replaces earlier data, as `auto_da_alloc` does.
     pub(super) fn order_data(&mut self, entry: &Entry) {
-        if self.has_journal()
-            && let Ok(mut content) = entry.content()
-        {
+        if let Ok(mut content) = entry.content() {
             content.collect_mapped(0..usize::MAX);
             let point = content.begin_sync();
-            if !self.has_unwritten_extents() && content.has_changes() {
-                self.record(entry, Step::Data(point));
-            } else if content.has_delayed_blocks() {
+            if content.has_delayed_blocks() {
                 self.record(entry, Step::Allocation(point));
                 self.journal.in_flight.push_back(Record {
                     time: self.journal.now.saturating_add(WRITEBACK_TIME),
@@ -217,7 +203,7 @@ impl FileTree {
     pub(crate) fn order_data_on_close(&mut self, entry: &Entry, handle: &Arc<()>) {
         let handle = Arc::downgrade(handle);
         let is_known = |known: &Truncation| known.handle.ptr_eq(&handle);
-        if self.has_journal() && !self.journal.truncated.iter().any(is_known) {
+        if !self.journal.truncated.iter().any(is_known) {
             let entry = entry.clone();
             self.journal.truncated.push(Truncation { entry, handle });
         }

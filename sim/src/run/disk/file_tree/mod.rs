@@ -25,7 +25,6 @@ use self::paths::is_root;
 use self::writeback::Writeback;
 use super::file_content::{FileContent, SyncPoint};
 use super::flags::{FileSystem, OpenFlags};
-use crate::plan::Behaviors;
 use crate::sync::Mutex;
 
 pub(crate) use self::background::Write;
@@ -106,8 +105,7 @@ pub(crate) struct TreePoint {
 /// The file system of one node, as seen by programs. The root directory `/` always exists.
 ///
 /// Syncing a file makes its contents durable, and syncing a directory makes its entries
-/// durable. Under `SimulationModel::V1`, either sync also covers the file's name and all
-/// earlier changes to any directory. On ext4, the [`journal`] makes further changes durable.
+/// durable. On ext4, the [`journal`] makes further changes durable.
 #[derive(Debug)]
 pub(crate) struct FileTree {
     /// The entries visible to operations.
@@ -127,7 +125,6 @@ pub(crate) struct FileTree {
     last_id: u64,
     /// The number of files created.
     files: u64,
-    pub(crate) behaviors: Behaviors,
     pub(crate) file_system: FileSystem,
     /// Whether operating-system processes use the disk. The trace then names their failed calls,
     /// and the changes that a crash undoes.
@@ -139,7 +136,7 @@ pub(crate) struct FileTree {
 }
 
 impl FileTree {
-    pub(crate) const fn new(behaviors: Behaviors) -> Self {
+    pub(crate) const fn new() -> Self {
         Self {
             names: BTreeMap::new(),
             log: EntryLog::new(),
@@ -151,7 +148,6 @@ impl FileTree {
             undone: BTreeSet::new(),
             last_id: ROOT,
             files: 0,
-            behaviors,
             file_system: FileSystem::Posix,
             serves_processes: false,
             undone_changes: Vec::new(),
@@ -174,7 +170,7 @@ impl FileTree {
 
     /// Returns whether `path` disappeared in a crash because a directory was not synced.
     pub(crate) fn is_undone(&self, path: &Path) -> bool {
-        self.behaviors.reorders_writes && self.undone.contains(path)
+        self.undone.contains(path)
     }
 
     /// Returns the entry at an [absolute] path.
@@ -392,9 +388,9 @@ impl FileTree {
 
     /// Starts a sync that covers the changes so far.
     pub(crate) fn begin_sync(&self, path: &Path, entry: &Entry) -> TreePoint {
-        let is_journaled_file = self.file_system.is_journaled() && !entry.is_folder();
+        let is_journaled_file = self.is_ext4() && !entry.is_folder();
         TreePoint {
-            log_position: if is_journaled_file || !self.behaviors.reorders_writes {
+            log_position: if is_journaled_file {
                 self.log.end_of(path, entry)
             } else {
                 self.log.end()
@@ -417,7 +413,7 @@ impl FileTree {
         range: Option<Range<usize>>,
     ) -> u64 {
         self.commit(point.journal_position);
-        if self.file_system.is_journaled() || !self.behaviors.reorders_writes {
+        if self.is_ext4() {
             self.log.sync_all(point.log_position);
         } else if let Some(folder) = entry.folder() {
             self.log.sync_folder(folder, point.log_position);

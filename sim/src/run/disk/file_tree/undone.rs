@@ -39,14 +39,7 @@ impl Uncommitted {
 
 /// Returns one sentence for each difference between the entries before and after a crash. The
 /// contents of a directory that was itself affected are omitted.
-///
-/// The sentences are part of the trace, so those of a model without a journal, which has no
-/// `uncommitted`, mention neither replacements nor ext4.
-pub(super) fn describe(
-    before: &Names,
-    after: &Names,
-    uncommitted: Option<&Uncommitted>,
-) -> Vec<String> {
+pub(super) fn describe(before: &Names, after: &Names, uncommitted: &Uncommitted) -> Vec<String> {
     let inode = |names: &Names, path: &Path| names.get(path).map(Entry::inode);
     let is_unchanged = |path: &Path| inode(before, path) == inode(after, path);
     let is_topmost = |path: &Path| !is_unchanged(path) && path.parent().is_some_and(is_unchanged);
@@ -54,7 +47,7 @@ pub(super) fn describe(
     let new_paths = changed_paths(before, is_unchanged);
     let mut changes = Vec::new();
     for (path, entry) in before.iter().filter(|(path, _)| is_topmost(path)) {
-        let is_replacement = uncommitted.is_some() && after.contains_key(path);
+        let is_replacement = after.contains_key(path);
         let new = path.display();
         let change = match old_paths.get(&entry.inode()) {
             Some(old) if is_replacement => format!("replacement of {new} by {}", old.display()),
@@ -75,11 +68,12 @@ pub(super) fn describe(
         .iter()
         .take(DESCRIBED_MAX)
         .map(|(change, path, entry)| {
-            let remark = match uncommitted.map(|all| all.contains(path, entry)) {
-                Some(true) => OnExt4::Possible.remark(),
-                Some(false) => OnExt4::Impossible.remark(),
-                None => "",
+            let on_ext4 = if uncommitted.contains(path, entry) {
+                OnExt4::Possible
+            } else {
+                OnExt4::Impossible
             };
+            let remark = on_ext4.remark();
             let directory = path.parent().unwrap_or(path).display();
             let text =
                 format!("the {change}{remark}, because the directory {directory} was not synced");

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};
 
 use super::journal::COMMIT_INTERVAL;
-use super::{Entry, FileContent, FileSystem, FileTree, SyncPoint};
+use super::{Entry, FileContent, FileTree, SyncPoint};
 use crate::sync::Mutex;
 
 /// The default of `vm.dirty_writeback_centisecs`, in nanoseconds.
@@ -110,9 +110,6 @@ impl FileTree {
         let Entry::File(number, content) = file else {
             return;
         };
-        if !self.has_journal() {
-            return;
-        }
         if self.writeback.dirty_len >= DIRTY_MAX {
             self.write_back_all();
         }
@@ -136,41 +133,26 @@ impl FileTree {
 
     /// Makes the changes durable that have expired at `now`, if the file system does that.
     pub(crate) fn write_back(&mut self, now: u64) {
-        if self.has_journal() {
-            self.apply_due_writes(now);
-            self.advance_journal(now);
-        }
+        self.apply_due_writes(now);
+        self.advance_journal(now);
         let end = self.writeback.interval_end;
         if now < end {
             return;
         }
         self.writeback.interval_end = (now - now % INTERVAL).saturating_add(INTERVAL);
-        if !self.has_journal() && self.file_system != FileSystem::Ext4Flushing {
-            return;
-        }
         // The disk has not been accessed since `end`.
-        self.apply_due_writes(now);
         let point = self.begin_disk_sync();
         // Only here are the changes through mappings known that no call has read.
-        if self.has_journal() && point.len >= DIRTY_MAX as u64 {
+        if point.len >= DIRTY_MAX as u64 {
             return self.write_back_all();
         }
         // New blocks are reachable only after the commit that follows their writeback.
-        let commit = if self.has_unwritten_extents() {
-            COMMIT_INTERVAL
-        } else {
-            0
-        };
-        let due = end.saturating_add(EXPIRY + commit);
+        let due = end.saturating_add(EXPIRY + COMMIT_INTERVAL);
         self.writeback.waiting.push_back((due, point));
         while let Some((_, point)) = self.writeback.waiting.pop_front_if(|(due, _)| *due <= now) {
-            if self.has_journal() {
-                // The journal has committed the records of these changes long ago.
-                for (entry, point) in &point.files {
-                    self.store_data(entry, *point);
-                }
-            } else {
-                self.finish_disk_sync(&point);
+            // The journal has committed the records of these changes long ago.
+            for (entry, point) in &point.files {
+                self.store_data(entry, *point);
             }
         }
     }

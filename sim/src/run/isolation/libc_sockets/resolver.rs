@@ -20,9 +20,6 @@ static NEXT: AtomicPtr<c_void> = AtomicPtr::new(null_mut());
 /// Returns the addresses of a name in the simulation, or `None` if the machine is to resolve it.
 fn simulated_addresses(name: &CStr, flags: c_int) -> Option<Vec<IpAddr>> {
     let (runtime, simulates_std) = simulated_node()?;
-    if !runtime.0.shared.behaviors.has_full_sockets {
-        return None;
-    }
     let name = name.to_string_lossy();
     if flags & libc::AI_NUMERICHOST != 0 {
         return Some(name.parse().into_iter().collect());

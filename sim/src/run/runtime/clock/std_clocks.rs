@@ -1,7 +1,7 @@
 //! The values of `SystemTime` and `std::time::Instant` inside a simulation.
 //!
-//! Code on a node reads the node's clocks. The simulator's own code, and all code under model
-//! V1, reads madsim's clocks, which no fault affects.
+//! Code on a node reads the node's clocks. The simulator's own code reads madsim's clocks, which
+//! no fault affects.
 
 #![expect(
     clippy::disallowed_types,
@@ -68,9 +68,6 @@ fn read_on_node(clock: StdClock) -> Option<Duration> {
     }
     // Code under test never runs under the lock, so a locked world is reading the time itself.
     let state = &mut *instance.shared.try_lock()?;
-    if !state.behaviors.has_node_clocks {
-        return None;
-    }
     let node = &state.nodes[instance.node.0 as usize - 1];
     let (reading, offsets) = match clock {
         StdClock::Wall => (node.clock.wall(now), &node.faults.offset[..]),
@@ -117,8 +114,7 @@ mod tests {
 
     use super::*;
     use crate::fault::{Episode, Fault, Target};
-    use crate::plan::SimulationModel;
-    use crate::record::{Outcome, Run};
+    use crate::record::Run;
     use crate::run::scenario::ScenarioBuilder;
     use crate::run::script::script;
 
@@ -133,10 +129,8 @@ mod tests {
         plan
     }
 
-    fn run(script: &ScenarioBuilder, faults: &[Fault], model: SimulationModel) -> Run {
-        let run = script.run_with(&plan(faults), model, None);
-        assert_eq!(run.report.outcome, Outcome::Passed);
-        run
+    fn run(script: &ScenarioBuilder, faults: &[Fault]) -> Run {
+        script.run_passing(&plan(faults))
     }
 
     /// Returns a script that checks how many milliseconds pass on the wall clock and on the
@@ -169,24 +163,17 @@ mod tests {
                 assert_eq!(tokio::time::Instant::now().into_std(), runtime.instant());
             }
         });
-        run(&script, &[OFFSET, DRIFT], SimulationModel::V2);
+        run(&script, &[OFFSET, DRIFT]);
     }
 
     #[test]
     #[cfg(target_os = "linux")]
     fn reading_the_standard_clocks_makes_an_offset_effective_without_changing_the_trace() {
-        let read = run(&measuring((64_000, 4_000)), &[OFFSET], SimulationModel::V2);
+        let read = run(&measuring((64_000, 4_000)), &[OFFSET]);
         let sleeper = script().process(|context| async move { context.sleep(4 * SECOND).await });
-        let unread = run(&sleeper, &[OFFSET], SimulationModel::V2);
+        let unread = run(&sleeper, &[OFFSET]);
         assert!(read.report.episodes[0].effective && !unread.report.episodes[0].effective);
         assert_eq!(read.report.digest, unread.report.digest);
-    }
-
-    #[test]
-    fn model_v1_keeps_clock_faults_from_the_standard_clocks() {
-        // The sleep takes 1 second, and then 3 seconds at one and a half times the rate.
-        let script = measuring((3_000, 3_000));
-        run(&script, &[OFFSET, DRIFT], SimulationModel::V1);
     }
 
     #[test]

@@ -79,7 +79,7 @@ impl SimFiles {
     /// Returns the same errors as `open(2)` on Linux.
     pub async fn open(&self, path: &Path, flags: OpenFlags) -> io::Result<SimFile> {
         // `absolute` would turn it into the root. It is the `parent` of a bare file name.
-        if path.as_os_str().is_empty() && self.0.0.shared.behaviors.has_exact_file_errors {
+        if path.as_os_str().is_empty() {
             return Err(Errno::ENOENT.into());
         }
         let path = absolute(path);
@@ -216,9 +216,8 @@ impl SimFiles {
     /// Returns the same errors as `opendir(3)` on Linux.
     pub async fn list_unordered(&self, path: &Path) -> io::Result<Vec<(OsString, FileStatus)>> {
         let mut entries = self.list(path).await?;
-        if let Some(key) = self.key("directory order") {
-            entries.sort_by_cached_key(|(name, _)| key.with_text(&name.to_string_lossy()).bits());
-        }
+        let key = self.key("directory order");
+        entries.sort_by_cached_key(|(name, _)| key.with_text(&name.to_string_lossy()).bits());
         Ok(entries)
     }
 
@@ -340,13 +339,11 @@ impl SimFiles {
         self.0.with_tree(|tree| tree.serves_processes = true);
     }
 
-    /// Returns this node's key for a decision, or `None` under `SimulationModel::V1`,
-    /// which does not make it.
-    fn key(&self, decision: &str) -> Option<Key> {
+    /// Returns this node's key for a decision.
+    fn key(&self, decision: &str) -> Key {
         let instance = &self.0.0;
         let state = instance.shared.lock();
-        let key = Key::new(state.seed, decision).with(u64::from(instance.node.0));
-        state.behaviors.varies_files.then_some(key)
+        Key::new(state.seed, decision).with(u64::from(instance.node.0))
     }
 
     /// Performs an operation, which takes effect immediately, and then waits for the disk's
@@ -375,11 +372,8 @@ impl SimFile {
     #[must_use]
     pub fn status(&self) -> FileStatus {
         let runtime = &self.files.0;
-        let completes_writes = runtime.0.shared.behaviors.status_completes_writes;
         runtime.with_tree(|tree| {
-            if completes_writes {
-                tree.complete_writes(self.handle);
-            }
+            tree.complete_writes(self.handle);
             FileStatus::from(&self.entry)
         })
     }
@@ -468,18 +462,19 @@ impl SimFile {
             if start.saturating_add(data.len()) > FILE_MAX {
                 return Err(Errno::EFBIG);
             }
-            let key = key.map(|key| key.with(self.handle).with(start as u64));
+            let key = key.with(self.handle).with(start as u64);
             // The system call of a process is complete when it returns.
-            match key.filter(|key| !tree.serves_processes && key.with(0).chance(0.5)) {
-                Some(key) => tree.background.submit(Write {
+            if !tree.serves_processes && key.with(0).chance(0.5) {
+                tree.background.submit(Write {
                     handle: self.handle,
                     _open: self.open.clone(),
                     entry: self.entry.clone(),
                     at,
                     data: data.to_vec(),
                     due: now + key.with(1).below(BACKGROUND_MAX),
-                }),
-                None => tree.write(&self.entry, at, data),
+                });
+            } else {
+                tree.write(&self.entry, at, data);
             }
             Ok((data.len() as u64, (start + data.len()) as u64))
         };
@@ -599,12 +594,11 @@ impl SimFile {
         runtime.wait_for_transfer(len).await;
         // The sync takes effect when it completes, as in `Storage::sync`.
         runtime.wait_for_latency(SYNC_TIME, &text, None).await;
-        let shares_failures = runtime.0.shared.behaviors.has_exact_file_errors;
         let mut has_reached_disk = false;
         let finish = |tree: &mut FileTree| {
             has_reached_disk = true;
             let len = tree.finish_partial_sync(&self.entry, point, range);
-            if self.take_failures() && shares_failures {
+            if self.take_failures() {
                 return Err(Errno::EIO);
             }
             Ok((len, ()))

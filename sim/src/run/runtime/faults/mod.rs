@@ -162,12 +162,9 @@ fn end_program(
 
 /// Crashes a machine on which no program runs. Returns whether it has lost data.
 fn crash_idle_machine(state: &mut State, now: u64, node: NodeId, wipe_disk: bool) -> bool {
-    let mut has_lost = false;
-    if state.behaviors.crashes_idle_machines {
-        // A program that was killed or has stopped may have left data in the page cache.
-        let no_incarnation = 0;
-        has_lost = lose_page_cache(state, now, node, no_incarnation);
-    }
+    // A program that was killed or has stopped may have left data in the page cache.
+    let no_incarnation = 0;
+    let mut has_lost = lose_page_cache(state, now, node, no_incarnation);
     if wipe_disk {
         has_lost |= state.node_mut(node).disk.wipe();
     }

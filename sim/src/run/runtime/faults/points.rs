@@ -28,14 +28,8 @@ pub(crate) fn fault_point(state: &mut State, now: u64, node: NodeId, name: &'sta
     let owner = PREFIXES.iter().find(|(prefix, _)| name.starts_with(prefix));
     let fault = owner.map_or(ExtendedFault::FaultPoints, |(_, fault)| *fault);
     let is_limit = fault == ExtendedFault::LowLimits;
-    // Under the earlier models, all points of that time share one counter.
-    let counter = if state.behaviors.counts_each_point || is_limit {
-        name
-    } else {
-        ""
-    };
     let node_state = state.node_mut(node);
-    let visits = node_state.points_reached.entry(counter).or_default();
+    let visits = node_state.points_reached.entry(name).or_default();
     *visits += 1;
     let visit = *visits;
     let fires = |points: &&FaultPoints| {

@@ -9,7 +9,7 @@ use steadfast::runtime::NodeId;
 
 use crate::check::ObligationCounts;
 use crate::check::ownership::{Finding, Group, Problem, REPEATS_MIN, Site, Suspicion};
-use crate::plan::{Plan, SimulationModel};
+use crate::plan::Plan;
 use crate::record::{Origin, Outcome, Syntax, Violation};
 use crate::run::invariants::program;
 use crate::run::os::SharedList;
@@ -46,7 +46,7 @@ pub(crate) enum Observation {
         failure: Option<String>,
         omission: Option<String>,
     },
-    /// That run had this plan and the latest model, and has passed although a leak would fail it.
+    /// That run had this plan, and has passed although a leak would fail it.
     CensusPassed(Box<Plan>),
 }
 
@@ -165,7 +165,6 @@ pub(crate) fn observe_pass(shared: &Shared, plan: &Plan) {
     let state = shared.lock();
     let is_reusable = state.journal.outcome().is_none()
         && !state.journal.is_full()
-        && state.behaviors.model == SimulationModel::default()
         && state.journal.ownership.is_repeating();
     drop(state);
     if is_reusable && (shared.policy.as_ref()).is_some_and(|policy| policy.denies_findings()) {

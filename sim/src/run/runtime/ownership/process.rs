@@ -229,10 +229,6 @@ impl ProcessTasks {
     pub fn receive(&mut self, thread: i32, bytes: &[u8]) -> Option<i64> {
         let message = postcard::from_bytes(bytes).ok()?;
         let instance = self.runtime.0.clone();
-        // Stored capsules keep their results. The failure makes the process send nothing more.
-        if !instance.shared.behaviors.examines_processes {
-            return None;
-        }
         with_state(&instance, |state, now| {
             match message {
                 Message::Spawned { task, site, parent } => {

@@ -249,10 +249,6 @@ pub(super) fn poll_and_inspect(
     }
     let mut description = descriptions.join(" or ");
     description.extend(place.map(|place| format!(" {place}")));
-    // Stored capsules keep the verdicts that backtraces have decided.
-    if !state.behaviors.observes_waits {
-        observed.clone_from(&operations);
-    }
     Wait {
         observed,
         guessed: operations,

@@ -88,23 +88,10 @@ impl Socket {
         self.settings.lock().options.clone()
     }
 
-    fn has_full_sockets(&self) -> bool {
-        self.runtime.0.shared.behaviors.has_full_sockets
-    }
-
-    /// Fails an operation under the earlier models, whose runs may have taken a fallback.
-    pub(crate) fn require_full(&self) -> io::Result<()> {
-        if self.has_full_sockets() {
-            return Ok(());
-        }
-        let text = "this operation on a socket needs `SimulationModel::V5`; for a snapshot, add `.sockets(SocketSettings::default())` to the test";
-        Err(io::Error::new(io::ErrorKind::Unsupported, text))
-    }
-
     fn check_family(&self, address: SocketAddr) -> Result<(), Errno> {
         match (self.is_ipv6, address.is_ipv6()) {
-            (false, true) if self.has_full_sockets() => Err(Errno::EAFNOSUPPORT),
-            (true, false) if self.has_full_sockets() => Err(Errno::EINVAL),
+            (false, true) => Err(Errno::EAFNOSUPPORT),
+            (true, false) => Err(Errno::EINVAL),
             _ => Ok(()),
         }
     }
@@ -121,7 +108,7 @@ impl Socket {
     /// Binds the socket. Port 0 selects a free port.
     pub fn bind(&self, address: SocketAddr) -> io::Result<()> {
         self.check_family(address)?;
-        if self.role.get().is_some() || self.reserved().is_some() && self.has_full_sockets() {
+        if self.role.get().is_some() || self.reserved().is_some() {
             return Err(Errno::EINVAL.into());
         }
         if self.protocol == Protocol::Udp {
@@ -158,11 +145,7 @@ impl Socket {
             return Poll::Ready(Err(Errno::EINVAL.into()));
         };
         let (stream, peer) = ready!(listener.poll_accept(context))?;
-        let mut options = self.options();
-        if !self.has_full_sockets() {
-            let inherited = SocketOption::KeepAlive;
-            options = Options::with(inherited, options.is_on(inherited));
-        }
+        let options = self.options();
         let socket = Self::new(&self.runtime, Protocol::Tcp, self.is_ipv6);
         socket.assume(Role::Stream(stream))?;
         socket.update(|own| *own = options);
@@ -306,9 +289,7 @@ impl Socket {
     ) -> Poll<io::Result<Ready>> {
         let is_readable = interest.is_readable() && self.poll_readable(context)?.is_ready();
         let is_writable = interest.is_writable() && self.poll_writable(context)?.is_ready();
-        let details = if !self.has_full_sockets() {
-            Readiness::default()
-        } else if interest.is_error() {
+        let details = if interest.is_error() {
             self.watch(context)
         } else {
             self.readiness()
@@ -391,18 +372,8 @@ impl Socket {
     }
 
     /// Sets an option.
-    pub fn set_option(&self, option: SocketOption, mut value: u32) -> io::Result<()> {
-        if option == SocketOption::ReusePort {
-            self.require_full()?;
-        }
-        // Earlier models stored any value for the options that they had.
-        let was_stored = matches!(
-            option,
-            SocketOption::SendBuffer | SocketOption::ReceiveBuffer | SocketOption::Ttl
-        );
-        if self.has_full_sockets() || !was_stored {
-            value = option.accept(value)?;
-        }
+    pub fn set_option(&self, option: SocketOption, value: u32) -> io::Result<()> {
+        let value = option.accept(value)?;
         if option == SocketOption::OnlyV6 && self.local_addr()?.port() != 0 {
             return Err(Errno::EINVAL.into());
         }
@@ -417,16 +388,13 @@ impl Socket {
     }
 
     /// Sets `SO_LINGER`, in whole seconds. A close cannot block, so only zero has an effect.
-    pub fn set_linger(&self, mut linger: Option<Duration>) {
-        if self.has_full_sockets() {
-            linger = linger.map(|time| Duration::from_secs(time.as_secs()));
-        }
+    pub fn set_linger(&self, linger: Option<Duration>) {
+        let linger = linger.map(|time| Duration::from_secs(time.as_secs()));
         self.update(|options| options.linger = linger);
     }
 
     /// Joins a multicast group.
     pub fn join(&self, group: IpAddr, interface: InterfaceId) -> io::Result<()> {
-        self.require_full()?;
         if group.is_ipv6() && !self.is_ipv6 {
             return Err(Errno::ENOPROTOOPT.into());
         }

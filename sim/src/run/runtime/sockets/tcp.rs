@@ -340,7 +340,7 @@ impl TcpStream {
                 return Some(Err(crashed()));
             };
             let is_connecting = !end.connection.is_open() && !end.connection.is_broken();
-            let written = if is_connecting && state.behaviors.has_full_sockets {
+            let written = if is_connecting {
                 None
             } else {
                 end.connection.write(parts)
@@ -430,9 +430,8 @@ impl TcpStream {
     /// Returns an error if the connection is not established yet or the node has crashed.
     pub fn shutdown(&self) -> io::Result<()> {
         with_kernel(&self.runtime, |kernel| {
-            let behaviors = kernel.sockets.behaviors;
             let end = kernel.sockets.end(self.end).ok_or_else(crashed)?;
-            if end.connection.is_broken() && behaviors.ignores_late_shutdown {
+            if end.connection.is_broken() {
                 return Ok(());
             }
             end.connection.end_writing()?;
@@ -466,9 +465,7 @@ impl TcpStream {
     /// retransmissions.
     pub(crate) fn set_peer_timeouts(&self, timeouts: PeerTimeouts) {
         with_kernel(&self.runtime, |kernel| {
-            if kernel.sockets.behaviors.has_peer_timeouts
-                && let Some(end) = kernel.sockets.end(self.end)
-            {
+            if let Some(end) = kernel.sockets.end(self.end) {
                 end.connection.timeouts = timeouts;
             }
         });
@@ -478,9 +475,7 @@ impl TcpStream {
     /// peer then times out after 2 hours and 11 minutes.
     pub fn set_keepalive(&self, is_on: bool) {
         with_kernel(&self.runtime, |kernel| {
-            if kernel.sockets.behaviors.has_keepalive
-                && let Some(end) = kernel.sockets.end(self.end)
-            {
+            if let Some(end) = kernel.sockets.end(self.end) {
                 end.connection.set_keepalive(kernel.now, is_on);
                 kernel.flush(self.end);
             }

@@ -35,9 +35,7 @@ pub(crate) use current::{current, run_on, swap_current, wake_on};
 pub(crate) use library_panics::on_unwind;
 pub(crate) use live_tasks::{WakerId, describe_workload, io_waits, live_tasks, polled_tasks};
 pub(crate) use tokio_runtime::{TokioRuntime, TokioRuntimes, start_tokio, with_libraries};
-pub use tokio_task::{
-    Interest, SimulatedFuture, behaviors, model, panic_is_seen, poll_host, spawn,
-};
+pub use tokio_task::{Interest, SimulatedFuture, panic_is_seen, poll_host, spawn};
 
 /// A running task.
 #[derive(Debug, Clone)]

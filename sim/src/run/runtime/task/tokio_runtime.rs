@@ -190,7 +190,7 @@ pub(crate) fn start_tokio(instance: &Arc<NodeInstance>) -> bool {
 /// Starts the tokio runtime of an incarnation that runs plain tokio code, if the
 /// `libraries` feature is enabled.
 pub(super) fn start_for_program(instance: &Arc<NodeInstance>) {
-    if cfg!(feature = "libraries") && instance.shared.behaviors.starts_tokio {
+    if cfg!(feature = "libraries") {
         create(instance);
     }
 }
@@ -317,9 +317,7 @@ impl Driver {
         if metrics.global_queue_depth() > 0 {
             tokio_runtime.active.store(now, Ordering::Relaxed);
         }
-        // The number of polls affects the schedule, which earlier models must keep.
-        let may_be_dormant = tokio_runtime.idle_time(now) >= DORMANT_AFTER
-            && instance.shared.behaviors.has_dormant_tokio;
+        let may_be_dormant = tokio_runtime.idle_time(now) >= DORMANT_AFTER;
         // `run_on` would mark the node as active, so it would never become idle.
         swap_current(&mut self.current);
         let poll_start = &tokio_runtime.poll_start;
@@ -399,31 +397,38 @@ impl Drop for Driver {
 mod tests {
     use super::*;
     use crate::plan::Plan;
-    use crate::plan::SimulationModel;
     use crate::run::runtime::clock::std_clock_reads;
     use crate::run::script::script;
 
     /// Returns the number of times that an idle runtime reads the clock in four seconds.
-    fn idle_clock_reads(model: SimulationModel) -> u64 {
+    fn idle_clock_reads(has_timer: bool) -> u64 {
         let reads = Arc::new(Mutex::new(None));
         let result = reads.clone();
         let script = script().process(move |context| {
             let reads = reads.clone();
             async move {
                 context.runtime().start_tokio();
+                if has_timer {
+                    let started = context.runtime().0.tokio.get().expect("it has started");
+                    #[expect(
+                        clippy::disallowed_methods,
+                        reason = "a library sets a timer of the real tokio"
+                    )]
+                    let wait = async { tokio::time::sleep(Duration::from_secs(60)).await };
+                    drop(started.handle.spawn(wait));
+                }
                 let before = std_clock_reads();
                 context.sleep(Duration::from_secs(4)).await;
                 *reads.lock() = Some(std_clock_reads() - before);
             }
         });
-        script.run_with(&Plan::new("script", 1, 1), model, None);
+        script.run(&Plan::new("script", 1, 1));
         result.lock().take().expect("the process has finished")
     }
 
     #[test]
     fn idle_runtime_without_a_timer_becomes_dormant() {
-        let polled = idle_clock_reads(SimulationModel::V2);
-        let dormant = idle_clock_reads(SimulationModel::V3);
+        let [polled, dormant] = [true, false].map(idle_clock_reads);
         assert!(dormant * 10 < polled, "{dormant} reads, against {polled}");
     }
 }

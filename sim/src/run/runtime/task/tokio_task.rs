@@ -22,7 +22,6 @@ use tokio::task::{Id, LocalSet};
 
 use super::start_detached;
 use super::tokio_runtime::start_for_program;
-use crate::plan::{Behaviors, SimulationModel};
 use crate::run::panic::{payload_text, unseen_panic};
 use crate::run::runtime::SimRuntime;
 use crate::trace::conventions::tokio_task_name;
@@ -82,18 +81,6 @@ pub fn poll_host(runtime: &SimRuntime) -> Poll<()> {
         return Poll::Pending;
     }
     Poll::Ready(())
-}
-
-/// Returns the model that the node runs under.
-#[must_use]
-pub fn model(runtime: &SimRuntime) -> SimulationModel {
-    behaviors(runtime).model
-}
-
-/// Returns the behaviors of that model.
-#[must_use]
-pub fn behaviors(runtime: &SimRuntime) -> Behaviors {
-    runtime.0.shared.behaviors
 }
 
 /// State shared between a task and its future.

@@ -74,22 +74,13 @@ fn path(name: char) -> PathBuf {
 
 /// Runs a program on a disk that has durable files of `o`s with these lengths.
 fn run(file_system: FileSystem, files: &[(char, usize)], program: &[Op]) -> FileTree {
-    run_under(SimulationModel::V4, file_system, files, program)
-}
-
-fn run_under(
-    model: SimulationModel,
-    file_system: FileSystem,
-    files: &[(char, usize)],
-    program: &[Op],
-) -> FileTree {
-    // This model has no journal, so the files leave nothing to commit.
-    let mut tree = FileTree::new(SimulationModel::V1.into());
+    let mut tree = FileTree::new();
     tree.file_system = file_system;
     for (name, len) in files {
         tree.install(&path(*name), Some(&vec![b'o'; *len])).unwrap();
     }
-    tree.behaviors = model.into();
+    // These files are durable, so they must leave nothing to commit.
+    tree.journal = Journal::new();
     let mut now = 0;
     let mut open = Arc::new(());
     for op in program {
@@ -156,24 +147,23 @@ impl Litmus {
         text.split("; ").map(Op::parse).collect()
     }
 
-    fn states(&self, key: &str, model: SimulationModel) -> Vec<String> {
-        let earlier = self.field("v3").filter(|_| model == SimulationModel::V3);
-        let states = earlier.or(self.field(key)).unwrap().split(" | ");
+    fn states(&self, key: &str) -> Vec<String> {
+        let states = self.field(key).unwrap().split(" | ");
         states.map(|state| state.replace('-', "")).collect()
     }
 
-    fn crash(&self, model: SimulationModel, program: &[Op], torn: Option<Key>) -> String {
+    fn crash(&self, program: &[Op], torn: Option<Key>) -> String {
         let files = self.field("files").unwrap_or_default().split_whitespace();
         let files = Vec::from_iter(files.map(|file| (letter(&file[..1]), number(&file[2..]))));
-        let mut tree = run_under(model, FileSystem::Ext4, &files, program);
+        let mut tree = run(FileSystem::Ext4, &files, program);
         tree.crash(torn, Detailed);
         state(&tree)
     }
 
-    fn torn_states(&self, model: SimulationModel, program: &[Op]) -> BTreeSet<String> {
+    fn torn_states(&self, program: &[Op]) -> BTreeSet<String> {
         let keys = (0..SEEDS).map(|seed| Some(Key::new(seed, "crash").with(program.len() as u64)));
         let keys = keys.chain([None]);
-        keys.map(|torn| self.crash(model, program, torn)).collect()
+        keys.map(|torn| self.crash(program, torn)).collect()
     }
 }
 
@@ -181,13 +171,11 @@ impl Litmus {
 fn torn_crashes_leave_exactly_the_listed_states() {
     for litmus in Litmus::with("torn") {
         let program = litmus.program();
-        for model in [SimulationModel::V3, SimulationModel::V4] {
-            let found: BTreeSet<_> = (1..=program.len())
-                .flat_map(|end| litmus.torn_states(model, &program[..end]))
-                .collect();
-            let allowed = litmus.states("torn", model).into_iter().collect();
-            assert_eq!(found, allowed, "{model:?}\n{}", litmus.0);
-        }
+        let found: BTreeSet<_> = (1..=program.len())
+            .flat_map(|end| litmus.torn_states(&program[..end]))
+            .collect();
+        let allowed = litmus.states("torn").into_iter().collect();
+        assert_eq!(found, allowed, "{}", litmus.0);
     }
 }
 
@@ -195,27 +183,23 @@ fn torn_crashes_leave_exactly_the_listed_states() {
 fn plain_crash_keeps_what_commits_and_writeback_have_stored() {
     for litmus in Litmus::with("plain") {
         let program = litmus.program();
-        for model in [SimulationModel::V3, SimulationModel::V4] {
-            let states = litmus.states("plain", model);
-            let found = litmus.crash(model, &program, None);
-            assert_eq!(found, states[0], "{model:?}\n{}", litmus.0);
-            for state in &states[1..] {
-                let torn = litmus.torn_states(model, &program);
-                assert!(torn.contains(state), "{}", litmus.0);
-            }
+        let states = litmus.states("plain");
+        let found = litmus.crash(&program, None);
+        assert_eq!(found, states[0], "{}", litmus.0);
+        for state in &states[1..] {
+            let torn = litmus.torn_states(&program);
+            assert!(torn.contains(state), "{}", litmus.0);
         }
     }
 }
 
 #[test]
 fn commits_and_writeback_come_exactly_at_their_intervals() {
-    for file_system in [FileSystem::Ext4, FileSystem::Ext4Flushing] {
-        for (second, expected) in [(4, ""), (5, "f="), (39, "f="), (40, "f=2a")] {
-            let program = [Create('f'), Append('f', 'a', 2), Wait(second)];
-            let mut tree = run(file_system, &[], &program);
-            tree.crash(None, Detailed);
-            assert_eq!(state(&tree), expected, "{second}");
-        }
+    for (second, expected) in [(4, ""), (5, "f="), (39, "f="), (40, "f=2a")] {
+        let program = [Create('f'), Append('f', 'a', 2), Wait(second)];
+        let mut tree = run(FileSystem::Ext4, &[], &program);
+        tree.crash(None, Detailed);
+        assert_eq!(state(&tree), expected, "{second}");
     }
 }
 
@@ -249,20 +233,6 @@ fn posix_disk_reports_whether_ext4_allows_a_loss() {
             .collect();
         assert_eq!(found, [(Some(*on_ext4), *remainder)], "{start:?} {rest:?}");
     }
-}
-
-#[test]
-fn second_model_has_no_journal() {
-    let mut tree = v2();
-    tree.file_system = FileSystem::Ext4Flushing;
-    write(&mut tree, "/f", b"o");
-    sync(&mut tree, "/f");
-    write(&mut tree, "/t", b"a");
-    rename(&mut tree, "/t", "/f");
-    sync(&mut tree, "/");
-    write(&mut tree, "/g", b"a");
-    tree.at(34 * SECOND).crash(None, Detailed);
-    assert_eq!(state(&tree), "f=");
 }
 
 /// Random programs reach combinations of truncations, commits and writeback that no table lists.

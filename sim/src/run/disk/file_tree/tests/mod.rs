@@ -9,7 +9,7 @@ use steadfast::runtime::FileName;
 
 use super::crash::trace_name;
 use super::*;
-use crate::plan::{Key, SimulationModel};
+use crate::plan::Key;
 use crate::run::disk::LossReport::Detailed;
 
 const WRITE: OpenFlags = OpenFlags {
@@ -41,11 +41,20 @@ fn read(tree: &FileTree, path: &str) -> Option<String> {
 }
 
 #[test]
-fn v1_sync_of_the_file_or_its_directory_makes_a_rename_durable() {
-    for synced in [None, Some("/state"), Some("/")] {
-        let mut tree = v1_with_replacement();
+fn rename_is_durable_after_a_sync_of_its_directory_or_on_ext4_of_its_file() {
+    let cases = [
+        (FileSystem::Posix, None, false),
+        (FileSystem::Posix, Some("/state"), false),
+        (FileSystem::Posix, Some("/"), true),
+        (FileSystem::Ext4, None, false),
+        (FileSystem::Ext4, Some("/state"), true),
+        (FileSystem::Ext4, Some("/"), true),
+    ];
+    for (file_system, synced, is_durable) in cases {
+        let mut tree = with_replacement(file_system);
         sync(&mut tree, "/new");
-        tree.rename(Path::new("/new"), Path::new("/state")).unwrap();
+        sync(&mut tree, "/");
+        rename(&mut tree, "/new", "/state");
         assert_eq!(read(&tree, "/state").unwrap(), "new");
         if let Some(synced) = synced {
             sync(&mut tree, synced);
@@ -53,38 +62,42 @@ fn v1_sync_of_the_file_or_its_directory_makes_a_rename_durable() {
         let losses = tree.crash(None, Detailed);
         let state = read(&tree, "/state").unwrap();
         let new = read(&tree, "/new");
-        match synced {
-            None => {
-                assert_eq!((state.as_str(), new.as_deref()), ("old", Some("new")));
-                assert_eq!((losses[0].file.as_str(), losses[0].len), ("state", 3));
-            }
-            Some(_) => {
-                assert_eq!((state.as_str(), new), ("new", None));
-                assert!(losses.is_empty());
-            }
+        if is_durable {
+            assert_eq!((state.as_str(), new), ("new", None));
+            assert!(losses.is_empty());
+        } else {
+            assert_eq!((state.as_str(), new.as_deref()), ("old", Some("new")));
+            assert_eq!((losses[0].file.as_str(), losses[0].len), ("state", 3));
         }
     }
 }
 
 #[test]
-fn v1_torn_crash_may_keep_a_rename_without_the_data() {
+fn torn_crash_may_keep_a_rename_without_the_data() {
     let mut seen = BTreeSet::new();
-    for seed in 0..200 {
-        let mut tree = v1_with_replacement();
-        tree.rename(Path::new("/new"), Path::new("/state")).unwrap();
+    for seed in 0..2_000 {
+        let mut tree = with_replacement(FileSystem::Posix);
+        rename(&mut tree, "/new", "/state");
         tree.crash(Some(Key::new(seed, "crash")), Detailed);
-        seen.insert(read(&tree, "/state").unwrap());
+        // The length can survive without the data.
+        seen.insert(
+            read(&tree, "/state")
+                .unwrap()
+                .trim_end_matches('\0')
+                .to_owned(),
+        );
     }
     let seen: Vec<_> = seen.iter().map(String::as_str).collect();
     assert_eq!(seen, ["", "n", "ne", "new", "old"]);
 }
 
 #[test]
-fn v1_entries_become_durable_in_order() {
-    let mut tree = v1();
+fn entries_become_durable_in_order_on_ext4() {
+    let mut tree = FileTree::new();
+    tree.file_system = FileSystem::Ext4;
     write(&mut tree, "/log", b"1");
     sync(&mut tree, "/log");
-    tree.rename(Path::new("/log"), Path::new("/log.1")).unwrap();
+    rename(&mut tree, "/log", "/log.1");
     write(&mut tree, "/log", b"2");
     sync(&mut tree, "/log");
     tree.crash(None, Detailed);
@@ -92,21 +105,15 @@ fn v1_entries_become_durable_in_order() {
     assert_eq!(read(&tree, "/log").as_deref(), Some("2"));
 }
 
-fn v1() -> FileTree {
-    FileTree::new(SimulationModel::V1.into())
-}
-
-/// Returns a tree with `old` in the synced file `/state`, and `new` in the unsynced file `/new`.
-fn v1_with_replacement() -> FileTree {
-    let mut tree = v1();
+/// Returns a tree with `old` in the durable file `/state`, and `new` in the unsynced file `/new`.
+fn with_replacement(file_system: FileSystem) -> FileTree {
+    let mut tree = FileTree::new();
+    tree.file_system = file_system;
     write(&mut tree, "/state", b"old");
     sync(&mut tree, "/state");
+    sync(&mut tree, "/");
     write(&mut tree, "/new", b"new");
     tree
-}
-
-fn v2() -> FileTree {
-    FileTree::new(SimulationModel::V2.into())
 }
 
 fn rename(tree: &mut FileTree, from: &str, to: &str) {
@@ -120,7 +127,7 @@ fn paths(tree: &FileTree) -> String {
 /// Returns the distinct states that torn crashes leave after `prepare`.
 fn outcomes<T: Ord>(prepare: impl Fn(&mut FileTree), state: impl Fn(&FileTree) -> T) -> Vec<T> {
     let states = (0..300).map(|seed| {
-        let mut tree = v2();
+        let mut tree = FileTree::new();
         prepare(&mut tree);
         tree.crash(Some(Key::new(seed, "crash")), Detailed);
         state(&tree)
@@ -138,7 +145,7 @@ fn entry_survives_only_if_every_directory_on_its_path_is_synced() {
         (&["/", "/a"], "/a /a/file /b"),
     ];
     for (synced, expected) in cases {
-        let mut tree = v2();
+        let mut tree = FileTree::new();
         for folder in ["/a", "/b"] {
             tree.create_folder(Path::new(folder)).unwrap();
             write(&mut tree, &format!("{folder}/file"), b"x");
@@ -153,7 +160,7 @@ fn entry_survives_only_if_every_directory_on_its_path_is_synced() {
 
 #[test]
 fn directory_sync_covers_only_changes_made_before_it_started() {
-    let mut tree = v2();
+    let mut tree = FileTree::new();
     let root = Entry::Folder(ROOT);
     write(&mut tree, "/early", b"");
     let point = tree.begin_sync(Path::new("/"), &root);
@@ -165,7 +172,7 @@ fn directory_sync_covers_only_changes_made_before_it_started() {
 
 #[test]
 fn synced_entries_follow_a_renamed_directory() {
-    let mut tree = v2();
+    let mut tree = FileTree::new();
     tree.create_folder(Path::new("/old")).unwrap();
     write(&mut tree, "/old/file", b"");
     sync(&mut tree, "/");
@@ -236,7 +243,7 @@ fn torn_crash_never_mixes_data_from_before_and_after_a_truncation() {
 
 #[test]
 fn renamed_directory_keeps_its_contents() {
-    let mut tree = v1();
+    let mut tree = FileTree::new();
     tree.create_folders(Path::new("/a/b")).unwrap();
     write(&mut tree, "/a/b/file", b"x");
     tree.rename(Path::new("/a"), Path::new("/c")).unwrap();
@@ -251,7 +258,7 @@ fn renamed_directory_keeps_its_contents() {
 
 #[test]
 fn errors_match_linux() {
-    let mut tree = v1();
+    let mut tree = FileTree::new();
     let read_only = OpenFlags {
         read: true,
         ..OpenFlags::default()

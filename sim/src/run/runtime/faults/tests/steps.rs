@@ -9,7 +9,7 @@ use steadfast::supervision::{Strategy, Supervisor, SupervisorSpec};
 use super::observed::chatter;
 use super::{CRASH, episode, link, ms, plan, runtime, seeded};
 use crate::fault::{Aim, Choice, Episode, ExtendedFault, FaultKind, Swarm, Target};
-use crate::plan::{Plan, SimulationModel};
+use crate::plan::Plan;
 use crate::record::Run;
 use crate::run::run_plan_reseeded;
 use crate::run::script::script;
@@ -46,9 +46,8 @@ fn run_procedure(mut plan: Plan) -> (Run, Plan) {
         }
         Ok(())
     });
-    let model = SimulationModel::default();
     let scenario = scenario.build();
-    let simulate = || run_plan_reseeded(&*scenario, &plan, Capture::All, model, None);
+    let simulate = || run_plan_reseeded(&*scenario, &plan, Capture::All, None);
     let (run, moments) = std::thread::scope(|scope| scope.spawn(simulate).join().unwrap());
     moments.name_in(&mut plan);
     (run, plan)

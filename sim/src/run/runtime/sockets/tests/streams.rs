@@ -11,7 +11,7 @@ use steadfast::process::Context;
 use steadfast::runtime::{Clock, Identity, NodeId};
 
 use crate::fault::{Delay, Episode, Fault, Target};
-use crate::plan::{Plan, SimulationModel};
+use crate::plan::Plan;
 use crate::record::{Outcome, Run};
 use crate::run::runtime::SimRuntime;
 use crate::run::script::script;
@@ -100,10 +100,6 @@ fn plan_with(nodes: u32, fault: Fault, node: u32, time: Range<Duration>) -> Plan
 
 /// Sends a request to node 1 every 100 ms; returns the response times and the final error.
 fn responses(plan: &Plan) -> (Vec<Duration>, Option<ErrorKind>, Run) {
-    responses_under(SimulationModel::default(), plan)
-}
-
-fn responses_under(model: SimulationModel, plan: &Plan) -> (Vec<Duration>, Option<ErrorKind>, Run) {
     #[derive(Default)]
     struct Responses {
         times: Vec<Duration>,
@@ -135,7 +131,7 @@ fn responses_under(model: SimulationModel, plan: &Plan) -> (Vec<Duration>, Optio
             Ok(())
         }
     });
-    let run = scenario.run_with(plan, model, None);
+    let run = scenario.run(plan);
     let Responses { times, error } = std::mem::take(&mut *seen.lock().unwrap());
     (times, error, run)
 }
@@ -200,10 +196,16 @@ fn loss_duplication_and_reordering_only_delay_a_stream() {
 }
 
 #[test]
-fn under_model_v1_a_crash_resets_a_stream_and_a_pause_does_not() {
+fn crash_ends_a_stream_and_a_pause_does_not() {
     let crashed = plan_with(1, CRASH, 1, SECOND..2 * SECOND);
-    let (times, error, _) = responses_under(SimulationModel::V1, &crashed);
-    assert_eq!(error, Some(ErrorKind::ConnectionReset));
+    let (times, error, _) = responses(&crashed);
+    // A killed program closes the stream, and a machine that has lost power resets it later.
+    let endings = [
+        ErrorKind::UnexpectedEof,
+        ErrorKind::BrokenPipe,
+        ErrorKind::ConnectionReset,
+    ];
+    assert!(endings.map(Some).contains(&error), "{error:?}");
     assert!(times.iter().all(|time| *time <= SECOND + SECOND / 100));
 
     let paused = plan_with(1, Fault::Pause, 1, SECOND..2 * SECOND);
