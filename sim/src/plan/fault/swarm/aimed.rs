@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use super::config::Swarm;
 use super::fault_kind::FaultKind;
-use super::generator::{Generator, choose_weighted, log_uniform};
+use super::generator::Generator;
+use super::sampling::{choose_weighted, log_uniform};
 use crate::fault::{Aim, Choice, Episode, ExtendedFault, ExtendedFaultKind, Fault, Target};
 use crate::plan::key::Key;
 

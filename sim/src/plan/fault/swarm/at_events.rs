@@ -2,7 +2,8 @@
 
 use super::event_pattern::EventPattern;
 use super::fault_kind::FaultKind;
-use super::generator::{Generator, choose_weighted, extra_indexes, one_of};
+use super::generator::{Generator, extra_indexes};
+use super::sampling::{choose_weighted, one_of};
 use crate::fault::{Episode, Fault, Start, Target};
 use crate::plan::key::Key;
 

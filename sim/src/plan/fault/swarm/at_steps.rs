@@ -5,7 +5,8 @@ use std::time::Duration;
 use super::at_events::{fault_and_target, target_of};
 use super::config::Swarm;
 use super::fault_kind::FaultKind;
-use super::generator::{Generator, choose_weighted, extra_indexes};
+use super::generator::{Generator, extra_indexes};
+use super::sampling::choose_weighted;
 use crate::fault::{
     Aim, Choice, Episode, ExtendedFault, ExtendedFaultKind, Fault, Start, Target, Trigger,
 };

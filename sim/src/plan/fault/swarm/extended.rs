@@ -1,7 +1,8 @@
 //! Extended faults in a swarm.
 
 use super::fault_kind::FaultKind;
-use super::generator::{Generator, extra_indexes, one_of};
+use super::generator::{Generator, extra_indexes};
+use super::sampling::one_of;
 use crate::fault::{Corruption, Episode, ExtendedFault, ExtendedFaultKind, Fault, Start, Target};
 use crate::plan::key::Key;
 

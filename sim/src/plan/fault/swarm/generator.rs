@@ -11,6 +11,7 @@ use super::at_steps::at_steps;
 use super::config::Swarm;
 use super::extended::extended;
 use super::fault_kind::FaultKind;
+use super::sampling::{choose_weighted, log_uniform, one_of, signed, uniform};
 use super::sequences::sequences;
 use crate::fault::{Delay, Episode, Fault, Start, Target};
 use crate::plan::key::Key;
@@ -305,48 +306,8 @@ impl<'a> Generator<'a> {
     }
 }
 
-/// Samples one of `items`, with a probability proportional to its weight.
-pub(super) fn choose_weighted<T: Clone>(key: Key, items: &[(T, u32)]) -> T {
-    let total = items.iter().map(|(_, weight)| u64::from(*weight)).sum();
-    let mut left = key.below(total);
-    for (item, weight) in items {
-        match left.checked_sub(u64::from(*weight)) {
-            Some(rest) => left = rest,
-            None => return item.clone(),
-        }
-    }
-    unreachable!("the number is below the sum of all weights")
-}
-
-fn uniform(key: Key, lower: Duration, upper: Duration) -> Duration {
-    let span = upper.saturating_sub(lower);
-    lower + span.mul_f64(key.unit())
-}
-
-/// Samples a log-uniform duration.
-pub(super) fn log_uniform(key: Key, lower: Duration, upper: Duration) -> Duration {
-    let lower = lower.max(Duration::from_nanos(1));
-    if upper <= lower {
-        return lower;
-    }
-    let ratio = upper.as_secs_f64() / lower.as_secs_f64();
-    lower.mul_f64(ratio.powf(key.unit())).min(upper)
-}
-
-/// Samples a number with a random sign and a log-uniform magnitude.
-fn signed(key: Key, lower: u32, upper: u32) -> i64 {
-    let size = f64::from(lower) * (f64::from(upper) / f64::from(lower)).powf(key.unit());
-    let size = size as i64;
-    if key.with(1).chance(0.5) { size } else { -size }
-}
-
 /// Samples the indexes of additional episodes: from none to twice the `average`.
 pub(super) fn extra_indexes(key: Key, average: f64) -> Range<u64> {
     let count = (2.0 * average * key.unit()).round() as u64;
     0..count.min(Swarm::EPISODES_MAX as u64)
-}
-
-/// Samples one of `items`, which must not be empty.
-pub(super) fn one_of<T>(key: Key, items: &[T]) -> &T {
-    &items[key.below(items.len() as u64) as usize]
 }

@@ -8,6 +8,7 @@ mod event_pattern;
 mod extended;
 mod fault_kind;
 mod generator;
+mod sampling;
 mod sequences;
 mod shapes;
 mod solo;

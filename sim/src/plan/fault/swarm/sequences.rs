@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use super::fault_kind::FaultKind;
-use super::generator::{Generator, extra_indexes, log_uniform, one_of};
+use super::generator::{Generator, extra_indexes};
+use super::sampling::{log_uniform, one_of};
 use crate::fault::{Episode, Target};
 use crate::plan::key::Key;
 

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use super::config::Swarm;
 use super::fault_kind::FaultKind::{self, Cut, Hold, Pause};
-use super::generator::{Generator, log_uniform, one_of};
+use super::generator::Generator;
+use super::sampling::{log_uniform, one_of};
 use crate::plan::fault::{Episode, Start, Target, Timing, Trigger};
 use crate::plan::key::Key;
 use crate::plan::topology::Topology;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use super::super::generator::one_of;
+use super::super::sampling::one_of;
 use super::{Shape, Shapes};
 use crate::fault::{
     Aim, Choice, Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind, Start, Target,
