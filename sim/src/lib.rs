@@ -193,12 +193,9 @@ pub mod fault {
     //! [`Test::crash`](crate::Test::crash) for a fault at a fixed time. Build an [`Episode`] only for
     //! another target, or to start a fault at an event.
     //!
-    //! | | With parameters, for one episode | Without, for a [`Swarm`] |
-    //! |---|---|---|
-    //! | The original faults | [`Fault`] | [`FaultKind`] |
-    //! | The faults that were added later | [`ExtendedFault`] | [`ExtendedFaultKind`] |
+    //! A [`Fault`] has its parameters, for one episode. A [`FaultKind`] has none, for a [`Swarm`].
     //!
-    //! A *partition* is [`Fault::Cut`], and a graceful *restart* is [`ExtendedFault::Stop`]. Episodes
+    //! A *partition* is [`Fault::Cut`], and a graceful *restart* is [`Fault::Stop`]. Episodes
     //! with the same start begin in the order of the plan.
     //!
     //! # Faults as calls
@@ -223,11 +220,10 @@ pub mod fault {
     //! crash or pause a client. It also panics outside a simulation.
 
     pub(crate) use crate::plan::fault::{
-        Aim, AnyFault, Choice, Placeholders, describe_node, names, split_event, swarm,
+        Aim, Choice, Placeholders, describe_node, names, split_event, swarm,
     };
     pub use crate::plan::fault::{
-        Corruption, Delay, Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind, Start,
-        Swarm, Target, Trigger,
+        Corruption, Delay, Episode, Fault, FaultKind, Start, Swarm, Target, Trigger,
     };
     pub use crate::run::runtime::calls::{
         crash, hold, partition, partition_oneway, pause, release, repair, repair_oneway, restart,

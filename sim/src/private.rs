@@ -84,6 +84,7 @@ pub use crate::diagnose::explain::{Divergence, parting, story_between};
 pub use crate::diagnose::report::description::{all_names, describe_key};
 pub use crate::fault::names::{describe_left_out, kind_of};
 pub use crate::fault::swarm::{Shapes, Turn};
+pub use crate::plan::fault::FAULTS;
 pub use crate::record::LostRun;
 pub use crate::run::runtime::ownership::census_run::is_census;
 pub use crate::run::{UnknownAction, check_actions};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use steadfast::process::Node;
 use steadfast::store::RaftOptions;
-use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
+use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
 use crate::fixture::{
@@ -72,9 +72,9 @@ fn follower_with_slow_syncs_catches_up_while_writes_continue() {
 #[test]
 fn follower_whose_disk_is_slower_than_the_writes_is_reported() {
     let bytes_per_second = 50_000;
-    let slow = ExtendedFault::DiskThroughput { bytes_per_second };
+    let slow = Fault::DiskThroughput { bytes_per_second };
     let incidents = Incidents::default().with(FALLING_BEHIND);
     let third = Target::Node(NODES[2]);
-    slow_follower("raft_falling_behind", slow.into(), third, incidents)
+    slow_follower("raft_falling_behind", slow, third, incidents)
         .run(|world| async move { write_until(&world, SECOND * 25).await });
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 use steadfast::store::RaftOptions;
-use steadfast_sim::fault::{Episode, ExtendedFault, Target};
+use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{TestError, World};
 
 use crate::fixture::{
@@ -122,7 +122,7 @@ fn append_does_not_time_out_if_a_fault_point_makes_it_large() {
         plan.topology.delay_min = DELAY;
         plan.topology.delay_max = DELAY;
         let time = Duration::ZERO..plan.limits.safety;
-        let points = Episode::during(ExtendedFault::FaultPoints.into(), Target::All, time);
+        let points = Episode::during(Fault::FaultPoints, Target::All, time);
         plan.episodes.push(points);
     });
     test.run(async |world| {

@@ -8,7 +8,7 @@ use steadfast::process::Node;
 use steadfast::runtime::{Clock as _, FileName, Identity as _, NodeId, Storage as _};
 use steadfast::store::KeyRange;
 use steadfast::{StoreSettings, System, SystemConfig, SystemError};
-use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
+use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
 use crate::fixture::{
@@ -80,10 +80,10 @@ async fn fill(system: &System, count: u8, len: usize) -> Result<(), TestError> {
 }
 
 /// Returns the episodes that restart a node and throttle it for `time`.
-fn restart(node: NodeId, wipe_disk: bool, throttle: ExtendedFault, time: Duration) -> Vec<Episode> {
+fn restart(node: NodeId, wipe_disk: bool, throttle: Fault, time: Duration) -> Vec<Episode> {
     let crash = Fault::Crash { wipe_disk };
     vec![
-        on_note(FAIL, throttle.into(), Target::Node(node), time),
+        on_note(FAIL, throttle, Target::Node(node), time),
         on_note(FAIL, crash, Target::Node(node), SECOND / 10),
     ]
 }
@@ -93,7 +93,7 @@ fn join_that_makes_progress_outlasts_the_start_limit() {
     let limit = SECOND * 3;
     // The transfer of 2 MiB takes over 8 s, and that of each piece of 128 KiB about 0.5 s.
     let bytes_per_second = 250_000;
-    let slow = ExtendedFault::LinkBandwidth { bytes_per_second };
+    let slow = Fault::LinkBandwidth { bytes_per_second };
     // Neither of the two nodes can wait for the other's transfer.
     let joiners = [NodeId(4), NodeId(5)];
     let rejoin = move |joiner| restart(joiner, true, slow, SECOND * 50);
@@ -144,14 +144,14 @@ fn each_stopping_leader_has_a_successor_until_the_quorum_ends() {
 #[test]
 fn start_waits_until_a_lagging_node_has_caught_up() {
     let bytes_per_second = 250_000;
-    let slow = ExtendedFault::LinkBandwidth { bytes_per_second };
+    let slow = Fault::LinkBandwidth { bytes_per_second };
     let third = || Target::Node(NODES[2]);
     systems("raft_slow_catch_up", 3, |config| {
         config.snapshot_bytes = Some(1 << 20);
     })
     .faults(move |_| {
         vec![
-            on_note(FAIL, slow.into(), third(), SECOND * 50),
+            on_note(FAIL, slow, third(), SECOND * 50),
             on_note(FAIL, CRASH, third(), SECOND * 3),
         ]
     })
@@ -175,7 +175,7 @@ fn start_waits_until_a_lagging_node_has_caught_up() {
 fn open_slowly(name: &'static str, open: Duration, limit: Duration) {
     // Reading the log would take over two minutes, so it completes when the episode ends.
     let bytes_per_second = 1_000;
-    let slow = ExtendedFault::DiskThroughput { bytes_per_second };
+    let slow = Fault::DiskThroughput { bytes_per_second };
     bare_systems(name, 1, |config| config.start_limit = limit)
         .plan(move |plan| plan.limits.safety = open * 2)
         .faults(move |_| restart(NODES[0], false, slow, open))

@@ -6,9 +6,7 @@
 use std::time::Duration;
 
 use steadfast_sim::__private::start_earlier;
-use steadfast_sim::fault::{
-    Episode, ExtendedFault, Fault, FaultKind, Start, Swarm, Target, Trigger,
-};
+use steadfast_sim::fault::{Episode, Fault, FaultKind, Start, Swarm, Target, Trigger};
 use steadfast_sim::{Plan, SimRuntime};
 
 use super::on_event;
@@ -74,7 +72,7 @@ const LOW_LIMITS_MAX: Duration = Duration::from_secs(10);
 /// during a part of it in one in five.
 pub(crate) fn with_points(mut episodes: Vec<Episode>, plan: &Plan) -> Vec<Episode> {
     if Rng::new(plan.seed, "fault points").chance(1.0 / 3.0) {
-        let points = ExtendedFault::FaultPoints.into();
+        let points = Fault::FaultPoints;
         let time = Duration::ZERO..plan.limits.safety;
         episodes.push(Episode::during(points, Target::All, time));
     }
@@ -84,11 +82,7 @@ pub(crate) fn with_points(mut episodes: Vec<Episode>, plan: &Plan) -> Vec<Episod
         let longest = (plan.limits.safety / 2).min(LOW_LIMITS_MAX);
         let start = rng.time(Duration::ZERO, longest);
         let time = start..start + longest;
-        episodes.push(Episode::during(
-            ExtendedFault::LowLimits.into(),
-            Target::All,
-            time,
-        ));
+        episodes.push(Episode::during(Fault::LowLimits, Target::All, time));
     }
     episodes
 }
@@ -101,7 +95,7 @@ pub(crate) fn has_low_limits(runtime: &SimRuntime) -> bool {
 
 pub(crate) fn lowers_limits(plan: &Plan) -> bool {
     let mut episodes = plan.episodes.iter();
-    episodes.any(|episode| episode.fault == ExtendedFault::LowLimits.into())
+    episodes.any(|episode| episode.fault == Fault::LowLimits)
 }
 
 /// Clock drift and slow nodes, for scenarios that need every node to stay responsive.

@@ -11,7 +11,7 @@ use std::time::Duration;
 use steadfast::membership::Member;
 use steadfast::runtime::NodeId;
 use steadfast_sim::Plan;
-use steadfast_sim::fault::{Episode, ExtendedFault, Start, Target, Trigger};
+use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
 
 use super::notes::{Note, Topic};
 use super::settings::{Deployment, Engine, Settings};
@@ -93,7 +93,7 @@ pub(super) fn stops(plan: &Plan, rng: &mut Rng) -> Vec<Episode> {
         let downtime = Duration::from_millis(rng.one_of(&[10, 300, 1_000, 15_000]));
         let longest = Duration::from_secs(if target == Target::All { 15 } else { 1 });
         let note = format!("{STEP} {step}.");
-        let stop = ExtendedFault::Stop.into();
+        let stop = Fault::Stop;
         on_note(&note, stop, target, downtime.min(longest))
     });
     stops.collect()
@@ -106,9 +106,7 @@ pub(super) fn steps(plan: &Plan) -> impl Iterator<Item = (u32, &str)> {
         Start::On {
             event: Trigger::Note(note),
             ..
-        } if note.starts_with(STEP) && episode.fault == ExtendedFault::Stop.into() => {
-            Some((index, &**note))
-        }
+        } if note.starts_with(STEP) && episode.fault == Fault::Stop => Some((index, &**note)),
         Start::On { .. } | Start::At(_) => None,
     })
 }

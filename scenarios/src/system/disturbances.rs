@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use steadfast::event::{Event, LogEntry, LogPosition, StoreEvent};
 use steadfast::runtime::NodeId;
 use steadfast_sim::__private::is_disruptive;
-use steadfast_sim::fault::{ExtendedFault, Fault};
+use steadfast_sim::fault::Fault;
 use steadfast_sim::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
 
 use super::notes::Note;
@@ -169,7 +169,7 @@ impl Disturbances {
             } if is_disruptive(*fault) && !self.planned.contains(episode) => {
                 // A pause counts as effective too late, and a crash also keeps a stopped node down.
                 if *fault == Fault::Pause || ends_program(*fault) {
-                    let is_stop = *fault == ExtendedFault::Stop.into();
+                    let is_stop = *fault == Fault::Stop;
                     let cause = [Cause::Accident, Cause::Restart][usize::from(is_stop)];
                     self.active.insert(*episode);
                     self.add(cause, target.nodes());

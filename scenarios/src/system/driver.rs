@@ -7,7 +7,7 @@ use futures_util::future::{join, join_all};
 use steadfast::System;
 use steadfast::runtime::NodeId;
 use steadfast_sim::__private::RARE_STEP;
-use steadfast_sim::fault::{ExtendedFault, Start};
+use steadfast_sim::fault::{Fault, Start};
 use steadfast_sim::{Plan, TestError, World};
 
 use super::caller::{self, CALL_MAX, CHANGE_IN_EFFECT, Call};
@@ -56,7 +56,7 @@ const REJECTIONS_MAX: Duration = Duration::from_secs(45);
 
 /// Returns the time by which the faults have ended, except those that a late event triggers.
 pub(super) fn faults_end(plan: &Plan) -> Duration {
-    let points = ExtendedFault::FaultPoints.into();
+    let points = Fault::FaultPoints;
     let steps = || {
         calm::steps(plan)
             .map(|step| step.0)
@@ -273,7 +273,7 @@ async fn pace(world: &World) {
 /// so a plan that has them runs at most `calls_max`.
 fn has_room(world: &World, calls_max: u64) -> bool {
     let mut faults = world.plan().episodes.iter().map(|episode| episode.fault);
-    !faults.any(|fault| fault == ExtendedFault::FaultPoints.into())
+    !faults.any(|fault| fault == Fault::FaultPoints)
         || world.shared_state::<Mutex<Ledger>>().lock().running_calls < calls_max
 }
 

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use steadfast_sim::fault::{Episode, ExtendedFault, Target};
+use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Plan, World};
 
 use super::caller::{self, CALL_MAX, Call};
@@ -25,7 +25,7 @@ pub(super) const LENGTH_MAX: Duration = STOP_MAX.saturating_add(QUIET_MAX).satur
 
 /// Returns the last stop. No node returns in time to help another.
 pub(super) fn last_stop() -> Episode {
-    on_note(LAST_STOP, ExtendedFault::Stop.into(), Target::All, STOP_MAX)
+    on_note(LAST_STOP, Fault::Stop, Target::All, STOP_MAX)
 }
 
 /// Returns the index of that episode, unless the store cannot survive it or shrinking has removed it.

@@ -4,9 +4,7 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 use steadfast_sim::Plan;
-use steadfast_sim::fault::{
-    Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind, Start, Swarm, Target,
-};
+use steadfast_sim::fault::{Episode, Fault, FaultKind, Start, Swarm, Target};
 
 use super::calm::{CALM_PHASE, Kind};
 use super::operations::{CALM, Needs};
@@ -69,9 +67,9 @@ pub(super) fn generate(plan: &mut Plan) {
     }
     plan.limits.safety = driver::length_max(plan);
     if rng.chance(0.5) {
-        let fault = ExtendedFault::FaultPoints;
+        let fault = Fault::FaultPoints;
         let time = Duration::ZERO..plan.limits.safety;
-        let points = Episode::during(fault.into(), Target::All, time);
+        let points = Episode::during(fault, Target::All, time);
         plan.episodes.push(points);
     }
     if settings.engine != Engine::Memory {
@@ -108,8 +106,7 @@ fn add_long_pause(plan: &mut Plan) {
 
 /// Returns whether a fault ends the program of a node.
 pub(super) fn ends_program(fault: Fault) -> bool {
-    matches!(fault, Fault::Crash { .. })
-        || [ExtendedFault::Stop.into(), ExtendedFault::Kill.into()].contains(&fault)
+    matches!(fault, Fault::Crash { .. }) || [Fault::Stop, Fault::Kill].contains(&fault)
 }
 
 fn add_calm_phase(plan: &mut Plan, count: u64, rng: &mut Rng) {
@@ -141,7 +138,7 @@ fn add_one_accident(plan: &mut Plan, count: u64, rng: &mut Rng) {
     let mut actions = operations::names();
     actions.retain(|name| operations::needs(name) != Needs::Cluster || CALM.contains(name));
     plan.operations = rng.operations(count, BUSY_UNTIL, nodes, &actions, u32::MAX.into());
-    let fault = rng.one_of(&[CRASH, Fault::Pause, CUT, ExtendedFault::StoreErrors.into()]);
+    let fault = rng.one_of(&[CRASH, Fault::Pause, CUT, Fault::StoreErrors]);
     let node = Target::Node(rng.node(nodes));
     let at = rng.time(BUSY_UNTIL / 8, BUSY_UNTIL / 2);
     let until = rng.time(at, BUSY_UNTIL);
@@ -181,7 +178,7 @@ fn add_accidents(plan: &mut Plan, count: u64, rng: &mut Rng) {
 /// Adds deployments, stops of the whole cluster, crashes during the first start, and restarts at events.
 fn add_restarts(plan: &mut Plan, rng: &mut Rng) {
     let settings = Settings::generate(plan);
-    let stop = Fault::from(ExtendedFault::Stop);
+    let stop = Fault::Stop;
     let second = Duration::from_secs(1);
     let mut episodes = Vec::new();
     let mut add = |fault, target, at: Duration, rng: &mut Rng| {
@@ -245,7 +242,7 @@ fn add_backlogs(plan: &mut Plan) {
         } else {
             0.2
         };
-        if episode.fault != ExtendedFault::Stop.into() || !rng.chance(probability) {
+        if episode.fault != Fault::Stop || !rng.chance(probability) {
             continue;
         }
         for node in plan.topology.ids() {
@@ -262,7 +259,7 @@ fn add_deletions(plan: &mut Plan) {
         let (Start::At(at), Some(duration)) = (&episode.start, episode.duration) else {
             continue;
         };
-        if episode.fault != ExtendedFault::StoreErrors.into() || rng.chance(0.5) {
+        if episode.fault != Fault::StoreErrors || rng.chance(0.5) {
             continue;
         }
         for _ in 0..8 {
@@ -279,7 +276,7 @@ fn add_revocation(plan: &mut Plan, rng: &mut Rng) {
     let at = rng.time(BUSY_UNTIL / 4, BUSY_UNTIL * 3 / 4);
     let lagging = rng.node(plan.topology.nodes);
     let operator = rng.node(plan.topology.nodes);
-    let errors = ExtendedFault::StoreErrors.into();
+    let errors = Fault::StoreErrors;
     let lag = at..at + BUSY_UNTIL / 4;
     plan.episodes
         .push(Episode::during(errors, Target::Node(lagging), lag));
@@ -343,7 +340,7 @@ fn gather_operations(plan: &mut Plan, rng: &mut Rng) {
 }
 
 fn swarm(plan: &Plan, rng: &mut Rng) -> Swarm {
-    use ExtendedFaultKind::{Kill, LowLimits, Stop, StoreErrors};
+    use FaultKind::{Kill, LowLimits, Stop, StoreErrors};
     let stalls = [FaultKind::Pause, FaultKind::Slow];
     let accidents = Swarm::of(FaultKind::MESSAGES)
         .and(&stalls)

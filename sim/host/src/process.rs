@@ -51,7 +51,7 @@ pub(crate) struct Prepared {
 ///
 /// When the process exits, its descendants are killed. No process outlives the test, even if
 /// the test is killed. A crash runs no destructor, and the next start has fresh statics. It
-/// loses unsynced data, which `ExtendedFault::Kill` keeps. The signal at the end of the run
+/// loses unsynced data, which `Fault::Kill` keeps. The signal at the end of the run
 /// goes to the whole process group.
 ///
 /// # Failures

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Test;
 use crate::fault::FaultKind::{Cut, Pause};
 use crate::fault::swarm::{Holder, Takeover};
-use crate::fault::{Episode, ExtendedFaultKind, Fault, FaultKind, Start, Swarm};
+use crate::fault::{Episode, Fault, FaultKind, Start, Swarm};
 use crate::plan::{Key, Plan};
 use crate::run::runtime::supports_clock_faults;
 
@@ -105,7 +105,7 @@ impl Recommended {
 
     /// Returns a shape, a solo or a random mix.
     fn mix(self, plan: &Plan) -> Vec<Episode> {
-        use ExtendedFaultKind::{Kill, Reset, Stop, StoreErrors};
+        use FaultKind::{Kill, Reset, Stop, StoreErrors};
         let scales: &[u32] = match self.ttl {
             _ if self.is_workload_spread => &[1],
             Some(_) => &SYSTEM_SCALES,
@@ -162,7 +162,7 @@ fn faults_end(duration: Duration) -> Duration {
 }
 
 /// Returns faults that start in the first half of `duration`, so that later calls observe their effects.
-fn swarm(duration: Duration, extended: &[ExtendedFaultKind]) -> Swarm {
+fn swarm(duration: Duration, extended: &[FaultKind]) -> Swarm {
     Swarm::of(FaultKind::MESSAGES)
         .and(FaultKind::NODES)
         .and(FaultKind::CLOCKS)
@@ -178,7 +178,7 @@ fn swarm(duration: Duration, extended: &[ExtendedFaultKind]) -> Swarm {
 /// Adds the default faults of an upgrade. Its restarts already give its runs a shape.
 #[cfg(not(steadfast_minimal))]
 pub(super) fn add_upgrade_faults(plan: &mut Plan) {
-    use ExtendedFaultKind::{Kill, Stop, StoreErrors};
+    use FaultKind::{Kill, Stop, StoreErrors};
     let swarm = swarm(plan.limits.safety, &[Stop, Stop, Kill, StoreErrors]);
     let mut episodes = swarm.draw(plan.seed, &plan.topology);
     bound_clocks(&mut episodes, LEASE_DRIFT_PPM, supports_clock_faults());

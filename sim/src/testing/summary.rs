@@ -9,9 +9,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::clients::{CountsByName, OperationCounts};
-use crate::fault::Start;
 use crate::fault::names::describe_left_out;
-use crate::fault::{ExtendedFault, Fault};
+use crate::fault::{Fault, Start};
 use crate::record::{PlannedRun, RunReport};
 use crate::run::isolation::{Separation, case_generator, is_echo};
 use crate::run::os::{self, MomentCounts, RunCounts};
@@ -291,10 +290,7 @@ impl fmt::Display for Summary {
             write!(f, "\n{line}")?;
         }
         // Only these faults hit moments. A `RunReport` has just the names of its faults.
-        let hitting = [
-            Fault::Crash { wipe_disk: false },
-            ExtendedFault::Kill.into(),
-        ];
+        let hitting = [Fault::Crash { wipe_disk: false }, Fault::Kill];
         let has_hit = hitting
             .iter()
             .any(|fault| self.effective.contains_key(fault.word()));

@@ -10,7 +10,7 @@ use steadfast::process::ExitReason;
 use steadfast::runtime::NodeId;
 use steadfast::store::{LeaseId, Operation, Store, Transaction};
 use steadfast::{System, SystemBuilder};
-use steadfast_sim::fault::{ExtendedFault, Target};
+use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::{Test, TestError, World};
 
 use super::actors::is_reported;
@@ -26,7 +26,7 @@ pub(super) fn release() -> u32 {
 pub(super) fn with_deployments(test: Test, nodes: &'static [u32]) -> Test {
     let restart = |(count, node): (u32, &u32)| {
         let target = Target::Node(NodeId(*node));
-        on_note(count, ExtendedFault::Stop.into(), target, SECOND * 2)
+        on_note(count, Fault::Stop, target, SECOND * 2)
     };
     test.end_early()
         .faults(move |_| (1..).zip(nodes).map(restart).collect())

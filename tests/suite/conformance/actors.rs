@@ -16,7 +16,7 @@ use steadfast::cluster::{ChildLocation, Cluster, Interruption, ReceiverError, Re
 use steadfast::runtime::NodeId;
 use steadfast::supervision::{ChildSpec, Restart};
 use steadfast::{System, SystemBuilder};
-use steadfast_sim::fault::{ExtendedFault, Target};
+use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::{Test, TestError, World};
 
 use super::actor_replies::failure_of;
@@ -255,7 +255,7 @@ pub(super) fn short_lived() -> ActorType<Account> {
 fn delayed_activation_does_not_start_an_actor_that_has_run_and_stopped() {
     const MILLISECOND: Duration = Duration::from_millis(1);
     // Each episode draws its own error rates, so that many together fail every request.
-    let errors = ExtendedFault::StoreErrors.into();
+    let errors = Fault::StoreErrors;
     let errors = on_note(1, errors, Target::Node(NodeId(1)), MILLISECOND * 2);
     cluster("stale_activation", 10, ActorType::new)
         .faults(move |_| vec![errors.clone(); 32])

@@ -14,7 +14,7 @@ use steadfast::cluster::{
 use steadfast::process::{ExitReason, Reply};
 use steadfast::runtime::{Identity as _, NodeId};
 use steadfast::{Context, System, SystemBuilder, SystemConfig};
-use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Start, Target, Trigger};
+use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
 use steadfast_sim::{SimRuntime, Test, TestError, World, test};
 
 use super::actors::{Account, READ};
@@ -468,7 +468,7 @@ fn children_are_rebalanced_after_a_rolling_restart() {
     let restart = |node| {
         let at = SECOND * (4 + 3 * node);
         let target = Target::Node(NodeId(node));
-        Episode::during(ExtendedFault::Stop.into(), target, at..at + SECOND)
+        Episode::during(Fault::Stop, target, at..at + SECOND)
     };
     let test = short("rolling_restart", 25).faults(move |_| (1..=3).map(restart).collect());
     test.system(spread).run(async |world| {

@@ -1,12 +1,10 @@
 //! `steadfast list`: lists scenarios, specimens and faults, or invariants.
 
 use std::io::{self, IsTerminal as _};
-use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
-use steadfast_sim::__private::{all_names, describe_key};
-use steadfast_sim::fault::{Corruption, Delay, ExtendedFault, Fault};
+use steadfast_sim::__private::{FAULTS, all_names, describe_key};
 use terminal_size::terminal_size_of;
 
 use crate::catalogue::{Catalogue, Entry};
@@ -148,11 +146,8 @@ fn listing(catalogue: &Catalogue) -> Listing {
         scenarios,
         specimens,
         faults: (FAULTS.iter())
-            .map(|fault| (fault.word(), describe_fault(fault)))
+            .map(|(fault, description)| (fault.word(), *description))
             .chain(DISK_FAULTS)
-            .chain(
-                EXTENDED_FAULTS.map(|(fault, description)| (fault.to_fault().word(), description)),
-            )
             .map(|(name, description)| Item {
                 name,
                 description,
@@ -225,155 +220,8 @@ fn section(output: &mut Output, heading: &str, items: &[&Item]) {
     output.table(table);
 }
 
-/// One fault of each kind.
-const FAULTS: [Fault; 17] = [
-    Fault::Drop { probability: 0.5 },
-    Fault::Delay(Delay::Uniform {
-        min: Duration::ZERO,
-        max: Duration::ZERO,
-    }),
-    Fault::Delay(Delay::Exponential {
-        mean: Duration::ZERO,
-    }),
-    Fault::Delay(Delay::Bimodal {
-        fast: Duration::ZERO,
-        slow: Duration::ZERO,
-        slow_probability: 0.5,
-    }),
-    Fault::Duplicate { probability: 0.5 },
-    Fault::Reorder {
-        probability: 0.5,
-        window: Duration::ZERO,
-    },
-    Fault::Hold,
-    Fault::Cut { in_flight: true },
-    Fault::Crash { wipe_disk: false },
-    Fault::Crash { wipe_disk: true },
-    Fault::Pause,
-    Fault::Slow { factor: 2.0 },
-    Fault::ClockOffset { offset_ms: 0 },
-    Fault::ClockDrift { rate_ppm: 0 },
-    Fault::TornTail,
-    Fault::DiskError { probability: 0.5 },
-    Fault::DiskFull,
-];
-
 /// Names and one-line descriptions of message faults when they are applied to a disk.
 const DISK_FAULTS: [(&str, &str); 2] = [
     ("disk_stall", "disk operations block until the fault ends"),
     ("disk_delay", "disk operations are delayed"),
 ];
-
-/// One extended fault of each kind, with its one-line description.
-const EXTENDED_FAULTS: [(ExtendedFault, &str); 16] = [
-    (
-        ExtendedFault::Corrupt(Corruption::FlipBit),
-        "one bit of synced data is inverted",
-    ),
-    (
-        ExtendedFault::Corrupt(Corruption::ZeroPage),
-        "one page of synced data is zeroed",
-    ),
-    (
-        ExtendedFault::Corrupt(Corruption::Truncate),
-        "a synced file loses its end",
-    ),
-    (
-        ExtendedFault::Corrupt(Corruption::RemoveFile),
-        "a synced file disappears",
-    ),
-    (
-        ExtendedFault::LinkBandwidth {
-            bytes_per_second: 1,
-        },
-        "messages queue for a slow link",
-    ),
-    (
-        ExtendedFault::UplinkBandwidth {
-            bytes_per_second: 1,
-        },
-        "all messages of a node queue for one slow uplink",
-    ),
-    (
-        ExtendedFault::DiskThroughput {
-            bytes_per_second: 1,
-        },
-        "disk operations take time in proportion to their size",
-    ),
-    (
-        ExtendedFault::Stop,
-        "the program stops gracefully and starts again",
-    ),
-    (
-        ExtendedFault::Kill,
-        "the program is killed, and its unsynced data stays in the page cache",
-    ),
-    (
-        ExtendedFault::StoreErrors,
-        "requests to the store fail or have an unknown outcome",
-    ),
-    (
-        ExtendedFault::FaultPoints,
-        "code takes its rare paths, such as those of full batches",
-    ),
-    (
-        ExtendedFault::Reset,
-        "TCP connections are reset while both ends stay up",
-    ),
-    (
-        ExtendedFault::FailedWrite,
-        "writes to files fail, and then the node crashes",
-    ),
-    (
-        ExtendedFault::FailedSync,
-        "syncs fail, and then the node crashes",
-    ),
-    (
-        ExtendedFault::PortDelay { milliseconds: 1 },
-        "the data for some ports is delayed, so that protocols race",
-    ),
-    (
-        ExtendedFault::LowLimits,
-        "the library's budgets and time limits shrink, so that it refuses requests",
-    ),
-];
-
-/// Returns a one-line description of a fault.
-const fn describe_fault(fault: &Fault) -> &'static str {
-    match fault {
-        Fault::Drop { .. } => "messages are lost",
-        Fault::Delay(Delay::Uniform { .. }) => "messages are delayed, with a uniform distribution",
-        Fault::Delay(Delay::Exponential { .. }) => {
-            "messages are delayed, with an exponential distribution"
-        }
-        Fault::Delay(Delay::Bimodal { .. }) => "most messages are fast, some are slow",
-        Fault::Duplicate { .. } => "messages arrive twice",
-        Fault::Reorder { .. } => "messages are reordered",
-        Fault::Hold => "messages are held, then all released in order",
-        Fault::Cut { .. } => "a one-way or two-way network partition",
-        Fault::Crash { wipe_disk: false } => "the node crashes and loses unsynced data",
-        Fault::Crash { wipe_disk: true } => "the node crashes and loses its disk",
-        Fault::Pause => "the node is paused",
-        Fault::Slow { .. } => "timers fire late and messages are sent late",
-        Fault::ClockOffset { .. } => "the wall clock jumps",
-        Fault::ClockDrift { .. } => "the clocks run faster or slower",
-        Fault::TornTail => "part of an unsynced write survives a crash",
-        Fault::DiskError { .. } => "disk operations fail",
-        Fault::DiskFull => "the disk is full",
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_fault_has_a_unique_name_and_description() {
-        let mut names = FAULTS.map(|fault| fault.word());
-        names.sort_unstable();
-        assert!(names.windows(2).all(|pair| pair[0] != pair[1]));
-        let mut descriptions = FAULTS.map(|fault| describe_fault(&fault));
-        descriptions.sort_unstable();
-        assert!(descriptions.windows(2).all(|pair| pair[0] != pair[1]));
-    }
-}

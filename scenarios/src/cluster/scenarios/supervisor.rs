@@ -13,7 +13,7 @@ use steadfast::process::{Node, ProcessSpec, Reply};
 use steadfast::runtime::{Clock as _, Entropy as _, Identity as _};
 use steadfast::{Context, Label, System, SystemConfig, SystemError};
 use steadfast_sim::check::{Checker, Findings};
-use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Start, Target};
+use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::trace::Record;
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
@@ -243,7 +243,7 @@ fn plan(plan: &mut Plan) {
             let at = rng.time(earliest, earliest + TIMEOUT * 2);
             let node = rng.one_of(&Vec::from_iter(plan.topology.ids()));
             let time = at..at + rng.time(TIMEOUT / 20, TIMEOUT * 2);
-            let stop = Episode::during(ExtendedFault::Stop.into(), Target::Node(node), time);
+            let stop = Episode::during(Fault::Stop, Target::Node(node), time);
             plan.episodes.push(stop);
         }
     }

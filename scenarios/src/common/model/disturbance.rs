@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use steadfast::process::{ProcessId, ProcessSpec};
 use steadfast::runtime::NodeId;
 use steadfast_sim::__private::RARE_STEP;
-use steadfast_sim::fault::{ExtendedFaultKind, FaultKind, Swarm};
+use steadfast_sim::fault::{FaultKind, Swarm};
 use steadfast_sim::{Plan, World};
 
 use super::expected_events::Step;
@@ -36,7 +36,7 @@ pub(super) fn draw(plan: &mut Plan) {
     if variant <= 1 {
         // A crash would also end the client, and with it every obligation.
         let swarm = Swarm::of(&[FaultKind::Pause]).intensity(1.0).on_steps(2.0);
-        let swarm = swarm.extended(1.0, &[ExtendedFaultKind::LowLimits]);
+        let swarm = swarm.extended(1.0, &[FaultKind::LowLimits]);
         let swarm = swarm
             .between(ms(0), span(&mut rng))
             .lengths(ms(50), ms(20_000));

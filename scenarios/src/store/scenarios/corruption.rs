@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 use steadfast::store::RaftOptions;
-use steadfast_sim::fault::{Corruption, Delay, Episode, ExtendedFault, Fault, Target};
+use steadfast_sim::fault::{Corruption, Delay, Episode, Fault, Target};
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
 use crate::common::Rng;
@@ -108,7 +108,7 @@ impl Round {
         } else {
             &restart
         };
-        let damage = ExtendedFault::Corrupt(corruption).into();
+        let damage = Fault::Corrupt(corruption);
         episodes.push(damage_cue.starts(damage, damaged, down_time));
 
         if rng.chance(0.75) {
@@ -151,14 +151,10 @@ impl Round {
             .iter()
             .filter(|episode| starts.contains(&episode.start))
             .all(|episode| {
-                let targets_damaged_node = episode.target.nodes() == [self.damaged];
-                match episode.fault.extended() {
-                    Some(ExtendedFault::Corrupt(corruption)) => {
-                        targets_damaged_node && tolerated.contains(&corruption)
-                    }
-                    Some(_) => targets_damaged_node,
-                    None => true,
-                }
+                let Fault::Corrupt(corruption) = episode.fault else {
+                    return true;
+                };
+                episode.target.nodes() == [self.damaged] && tolerated.contains(&corruption)
             })
     }
 
@@ -197,8 +193,8 @@ fn final_episodes(plan: &Plan) -> Vec<Episode> {
     let mut episodes = Vec::new();
     for node in VOTERS {
         for _ in 0..FINAL_DAMAGE {
-            let corrupt = ExtendedFault::Corrupt(rng.one_of(Corruption::ALL));
-            episodes.push(damage.starts(corrupt.into(), node, time));
+            let corrupt = Fault::Corrupt(rng.one_of(Corruption::ALL));
+            episodes.push(damage.starts(corrupt, node, time));
         }
         episodes.push(restart.starts(CRASH, node, time));
     }

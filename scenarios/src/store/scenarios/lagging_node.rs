@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 use steadfast::store::RaftOptions;
-use steadfast_sim::fault::ExtendedFault;
+use steadfast_sim::fault::Fault;
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
 use crate::common::Rng;
@@ -49,10 +49,10 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 fn plan(plan: &mut Plan) {
     let [lag, crash] = cues(plan);
     let bytes_per_second = Rng::new(plan.seed, "disk").between(100_000, 1_000_000);
-    let slow = ExtendedFault::DiskThroughput { bytes_per_second };
+    let slow = Fault::DiskThroughput { bytes_per_second };
     let episodes = vec![
         lag.starts(CUT, LAGGING, LAG),
-        lag.starts(slow.into(), LAGGING, SAFETY),
+        lag.starts(slow, LAGGING, SAFETY),
         crash.starts(CRASH, LAGGING, Duration::from_millis(50)),
     ];
     plan.episodes = with_points(episodes, plan);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, NodeId, Storage as _};
 use steadfast::store::{Limits, RaftOptions};
-use steadfast_sim::fault::{Episode, ExtendedFault, Target};
+use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use super::slow_link::ten_megabits;
@@ -77,8 +77,8 @@ fn plan(plan: &mut Plan) {
     let cue = loaded(plan);
     let mut slow_disk = |target, low, high| {
         let bytes_per_second = rng.between(low, high);
-        let fault = ExtendedFault::DiskThroughput { bytes_per_second };
-        cue.starts_on(fault.into(), target, SAFETY)
+        let fault = Fault::DiskThroughput { bytes_per_second };
+        cue.starts_on(fault, target, SAFETY)
     };
     let follower = Target::Node(FOLLOWER);
     let down_time = Duration::from_millis(100);

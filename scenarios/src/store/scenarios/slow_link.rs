@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::store::{Limits, Operation, RaftOptions, Transaction};
-use steadfast_sim::fault::{Episode, ExtendedFault, Target};
+use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
 use crate::common::Rng;
@@ -37,10 +37,10 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 pub(super) fn ten_megabits(plan: &Plan) -> Episode {
     let bytes_per_second = 1_250_000;
     let fault = Rng::new(plan.seed, "bandwidth").one_of(&[
-        ExtendedFault::LinkBandwidth { bytes_per_second },
-        ExtendedFault::UplinkBandwidth { bytes_per_second },
+        Fault::LinkBandwidth { bytes_per_second },
+        Fault::UplinkBandwidth { bytes_per_second },
     ]);
-    Episode::during(fault.into(), Target::All, Duration::ZERO..SAFETY)
+    Episode::during(fault, Target::All, Duration::ZERO..SAFETY)
 }
 
 /// Returns a transaction of exactly the maximum size, with `puts` values.

@@ -9,7 +9,7 @@ use std::thread::{park, sleep};
 use nix::libc;
 use steadfast_host::{Process, ProcessHosts as _};
 use steadfast_sim::Test;
-use steadfast_sim::fault::{ExtendedFault, Fault};
+use steadfast_sim::fault::Fault;
 use steadfast_sim::files::FileSystem;
 
 use super::calls::raw::{map_shared, sync_first_page};
@@ -80,10 +80,7 @@ fn writes_through_a_mapping_are_durable_only_after_msync() {
     }
     let process = Process::new(main).file("file", [0; 8_192]);
     assert_contains(&server_log(CRASH, process.clone()), &["[server] [1, 0]"]);
-    assert_contains(
-        &server_log(ExtendedFault::Kill, process),
-        &["[server] [1, 1]"],
-    );
+    assert_contains(&server_log(Fault::Kill, process), &["[server] [1, 1]"]);
 }
 
 #[test]

@@ -123,8 +123,8 @@ fn as_client(process: Process) -> Test {
 }
 
 /// Runs the host `server` under the fault of [`test_with`], and returns the event log.
-fn server_log(fault: impl Into<Fault>, process: Process) -> String {
-    let test = test_with(fault.into());
+fn server_log(fault: Fault, process: Process) -> String {
+    let test = test_with(fault);
     test.process_host("server", process).event_log(0)
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use redis::Commands as _;
 use steadfast::__private::few_or_all;
 use steadfast_host::{Process, ProcessHosts as _, servers};
-use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
+use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Test, TestError};
 
 use super::{
@@ -132,7 +132,7 @@ fn etcd_client() -> Checked {
 #[test]
 fn redis_is_deterministic_and_keeps_acknowledged_writes() {
     // On a fast disk, hardly any crash falls between a write and its sync.
-    let slow_disk = ExtendedFault::DiskThroughput {
+    let slow_disk = Fault::DiskThroughput {
         bytes_per_second: 100_000,
     };
     if let Some(test) = crashing(servers::redis(), redis_client) {

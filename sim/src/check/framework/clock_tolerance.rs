@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use crate::fault::{AnyFault, Target};
+use crate::fault::{Fault, Target};
 use crate::trace::{FaultEvent, NodeEvent, Record, RunEvent, TraceEvent};
 
 /// Allowed lateness of a fault-free simulated node: the time needed to poll all its tasks.
@@ -189,22 +189,14 @@ impl ClockTolerance {
                 fault,
                 target,
             } => {
-                let (slow, drift) = match fault.decode() {
-                    AnyFault::Slow { factor } => (factor.max(1.0), 0.0),
-                    AnyFault::ClockDrift { rate_ppm } => (1.0, rate_ppm as f64 / 1e6),
-                    AnyFault::Drop { .. }
-                    | AnyFault::Delay(_)
-                    | AnyFault::Duplicate { .. }
-                    | AnyFault::Reorder { .. }
-                    | AnyFault::Hold
-                    | AnyFault::Cut { .. }
-                    | AnyFault::Crash { .. }
-                    | AnyFault::Pause
-                    | AnyFault::ClockOffset { .. }
-                    | AnyFault::TornTail
-                    | AnyFault::DiskError { .. }
-                    | AnyFault::DiskFull
-                    | AnyFault::Extended(_) => return,
+                #[expect(
+                    clippy::wildcard_enum_match_arm,
+                    reason = "the other faults do not change the rate of a clock"
+                )]
+                let (slow, drift) = match *fault {
+                    Fault::Slow { factor } => (factor.max(1.0), 0.0),
+                    Fault::ClockDrift { rate_ppm } => (1.0, rate_ppm as f64 / 1e6),
+                    _ => return,
                 };
                 self.faults.push(ClockFault {
                     episode: *episode,

@@ -8,7 +8,7 @@ use steadfast::runtime::{Incarnation, NodeId};
 use crate::check::Checker;
 use crate::check::builtin::{RaftLogs, RaftTerms};
 use crate::check::fixture::Trace;
-use crate::fault::{Corruption, ExtendedFault, Target};
+use crate::fault::{Corruption, Fault, Target};
 use crate::trace::{NodeEvent, TraceEvent};
 
 const fn at(term: u64, index: u64) -> LogPosition {
@@ -105,8 +105,8 @@ impl Trace {
     }
 
     fn corrupted(self, node: u32) -> Self {
-        let fault = ExtendedFault::Corrupt(Corruption::Truncate);
-        self.fired(0, fault.into(), Target::Node(NodeId(node)))
+        let fault = Fault::Corrupt(Corruption::Truncate);
+        self.fired(0, fault, Target::Node(NodeId(node)))
     }
 
     fn wiped(self, node: u32) -> Self {

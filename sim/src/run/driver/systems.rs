@@ -6,7 +6,7 @@ use std::time::Duration;
 use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 
-use crate::fault::ExtendedFault;
+use crate::fault::Fault;
 use crate::run::injector::AFTERMATH;
 use crate::run::runtime::ownership::{Problem, Site, report};
 use crate::run::runtime::{
@@ -50,7 +50,7 @@ pub(super) async fn stop_processes(
     // Overlapping stops can take the quorum away.
     let faults: Vec<_> = state.injector.faults_since(since).collect();
     if let Err(error) = result
-        && (faults.is_empty() || faults == [ExtendedFault::Stop.into()])
+        && (faults.is_empty() || faults == [Fault::Stop])
     {
         report_error(&mut state, instance.node, &error);
     }

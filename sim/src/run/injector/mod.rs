@@ -20,7 +20,7 @@ use std::time::Duration;
 use steadfast::runtime::NodeId;
 
 use self::traffic::Traffic;
-use crate::fault::{AnyFault, Episode, ExtendedFault, Fault, Placeholders, Start, Target};
+use crate::fault::{Episode, Fault, Placeholders, Start, Target};
 use crate::plan::event::{Kind, KindSet};
 use crate::plan::{Key, Plan};
 use crate::record::EpisodeReport;
@@ -110,7 +110,7 @@ pub(crate) struct Healed {
 pub(crate) struct LinkFault {
     pub(crate) episode: u32,
     pub(crate) key: u64,
-    pub(crate) fault: AnyFault,
+    pub(crate) fault: Fault,
 }
 
 /// The start or end of the episode with this index. Starts are ordered before ends.
@@ -446,7 +446,7 @@ impl Injector {
         let is_healed = |node: NodeId| self.healed.contains(&node) || node.0 > self.nodes;
         let is_link_healed = !self.healed.is_empty() && is_healed(from) && is_healed(to);
         let applies = |Episode { fault, target, .. }: &Episode| {
-            if let AnyFault::Extended(ExtendedFault::UplinkBandwidth { .. }) = fault.decode() {
+            if let Fault::UplinkBandwidth { .. } = fault {
                 return target.covers_node(from) && !is_healed(from);
             }
             fault.is_on_links() && self.traffic.links_of(target)(from, to)
@@ -456,7 +456,7 @@ impl Injector {
             .map(|(episode, state)| LinkFault {
                 episode,
                 key: state.key,
-                fault: state.episode.fault.decode(),
+                fault: state.episode.fault,
             })
             .collect()
     }
@@ -482,7 +482,7 @@ impl Injector {
     /// Returns `true` if a fault other than a graceful stop can explain an error at the past `time`.
     #[cfg(not(steadfast_minimal))]
     pub(crate) fn had_accident_at(&self, time: u64) -> bool {
-        let stop = ExtendedFault::Stop.into();
+        let stop = Fault::Stop;
         self.episodes_since(time.saturating_sub(AFTERMATH))
             .any(|state| state.stage.fired() <= Some(time) && state.episode.fault != stop)
     }

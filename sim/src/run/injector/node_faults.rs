@@ -1,6 +1,6 @@
 //! The combined effect of all active episodes on one node.
 
-use crate::fault::{AnyFault, Delay, ExtendedFault, Fault};
+use crate::fault::{Delay, Fault};
 
 /// The active faults of one node. Each list holds the contributing episodes.
 #[derive(Debug, Clone, PartialEq)]
@@ -39,13 +39,13 @@ pub(crate) struct DiskThroughput {
 }
 
 /// An active fault that turns on fault points.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct FaultPoints {
     pub(crate) episode: u32,
     /// The episode's contribution to the keys of its decisions.
     pub(crate) key: u64,
     /// The fault, which decides the points that it turns on.
-    pub(crate) fault: ExtendedFault,
+    pub(crate) fault: Fault,
 }
 
 /// An active fault that makes disk operations fail at random.
@@ -86,38 +86,42 @@ impl NodeFaults {
     }
 
     /// Adds a fault that targets the node.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the other faults have no state on a node"
+    )]
     pub(crate) fn add(&mut self, episode: u32, key: u64, fault: &Fault) {
         if fault.ends_program() {
             self.crash.push(episode);
         }
-        match fault.decode() {
-            AnyFault::Crash { .. } => self.is_machine_down = true,
-            AnyFault::Pause => self.pause.push(episode),
-            AnyFault::Slow { factor } => {
+        match *fault {
+            Fault::Crash { .. } => self.is_machine_down = true,
+            Fault::Pause => self.pause.push(episode),
+            Fault::Slow { factor } => {
                 self.slow.push(episode);
                 let factor = (factor * 1_000.0).round() as u64;
                 let product = self.slow_factor.saturating_mul(factor) / 1_000;
                 self.slow_factor = product.min(Self::SLOW_MAX);
             }
-            AnyFault::ClockOffset { offset_ms } => {
+            Fault::ClockOffset { offset_ms } => {
                 self.offset.push(episode);
                 self.offset_ms = self.offset_ms.saturating_add(offset_ms);
             }
-            AnyFault::ClockDrift { rate_ppm } => {
+            Fault::ClockDrift { rate_ppm } => {
                 self.drift.push(episode);
                 let rate = (self.rate as i64).saturating_add(rate_ppm);
                 self.rate = rate.clamp(Self::RATE_MIN, Self::RATE_MAX) as u64;
             }
-            AnyFault::TornTail => self.torn_tail.push(episode),
-            AnyFault::DiskError { probability } => self.disk_error.push(DiskErrors {
+            Fault::TornTail => self.torn_tail.push(episode),
+            Fault::DiskError { probability } => self.disk_error.push(DiskErrors {
                 episode,
                 key,
                 probability,
             }),
-            AnyFault::DiskFull => self.disk_full.push(episode),
-            AnyFault::Extended(ExtendedFault::FailedWrite) => self.failed_write.push(episode),
-            AnyFault::Extended(ExtendedFault::FailedSync) => self.failed_sync.push(episode),
-            AnyFault::Extended(ExtendedFault::DiskThroughput { bytes_per_second }) => {
+            Fault::DiskFull => self.disk_full.push(episode),
+            Fault::FailedWrite => self.failed_write.push(episode),
+            Fault::FailedSync => self.failed_sync.push(episode),
+            Fault::DiskThroughput { bytes_per_second } => {
                 let limit = DiskThroughput {
                     bytes_per_second,
                     episode,
@@ -125,24 +129,14 @@ impl NodeFaults {
                 let lowest = self.disk_throughput.map_or(limit, |other| other.min(limit));
                 self.disk_throughput = Some(lowest);
             }
-            AnyFault::Extended(
-                fault @ (ExtendedFault::StoreErrors
-                | ExtendedFault::FaultPoints
-                | ExtendedFault::LowLimits),
-            ) => {
+            fault @ (Fault::StoreErrors | Fault::FaultPoints | Fault::LowLimits) => {
                 self.points.push(FaultPoints {
                     episode,
                     key,
                     fault,
                 });
             }
-            AnyFault::Drop { .. }
-            | AnyFault::Delay(_)
-            | AnyFault::Duplicate { .. }
-            | AnyFault::Reorder { .. }
-            | AnyFault::Hold
-            | AnyFault::Cut { .. }
-            | AnyFault::Extended(_) => {}
+            _ => {}
         }
     }
 }

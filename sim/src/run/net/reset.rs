@@ -1,4 +1,4 @@
-//! The effect of [`Reset`](crate::fault::ExtendedFault::Reset) on connections.
+//! The effect of [`Reset`](crate::fault::Fault::Reset) on connections.
 
 use steadfast::runtime::NodeId;
 

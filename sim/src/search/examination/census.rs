@@ -6,8 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use steadfast::runtime::NodeId;
 
 use super::{Examination, Examiner, observations};
-use crate::fault::AnyFault;
-use crate::fault::ExtendedFault::{FailedSync, FailedWrite};
+use crate::fault::Fault::{FailedSync, FailedWrite};
 use crate::plan::Plan;
 use crate::record::Syntax;
 use crate::run::runtime::ownership::census_run::{
@@ -67,12 +66,10 @@ impl Census {
     /// Classifies a run by the fields of its [`Observation::CensusEnded`].
     fn without_leak(plan: &Plan, failure: Option<String>, omission: Option<String>) -> Self {
         // A server may refuse all work from a failed write until its restart.
-        let has_failed_disk = plan.episodes.iter().any(|episode| {
-            matches!(
-                episode.fault.decode(),
-                AnyFault::Extended(FailedWrite | FailedSync)
-            )
-        });
+        let has_failed_disk = plan
+            .episodes
+            .iter()
+            .any(|episode| matches!(episode.fault, FailedWrite | FailedSync));
         let is_expected = failure.is_none() || has_failed_disk;
         let ending = if failure.is_some() {
             "failed"

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use crate::fault::{AnyFault, Corruption, Delay, ExtendedFault, Fault, Target};
+use crate::fault::{Corruption, Delay, Fault, Target};
 
 /// The maximum number of single nodes tried in place of `Target::All`.
 const NODES_TRIED_MAX: u32 = 5;
@@ -14,29 +14,33 @@ const RATE_MAX: u64 = 1_000_000_000;
 
 /// Returns simpler faults that may have the same effect. A disk fault is only replaced by
 /// disk faults.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "a fault need not have a simpler form"
+)]
 pub(super) fn faults(fault: &Fault, is_on_disk: bool) -> Vec<Fault> {
     const CRASH: Fault = Fault::Crash { wipe_disk: false };
     const CUT: Fault = Fault::Cut { in_flight: false };
     let certain = 1.0;
     let simplest = if is_on_disk { Fault::Hold } else { CUT };
-    let mut simpler = match fault.decode() {
-        AnyFault::Crash { wipe_disk: true } | AnyFault::Pause => vec![CRASH],
-        AnyFault::Slow { factor } => vec![
+    let mut simpler = match *fault {
+        Fault::Crash { wipe_disk: true } | Fault::Pause => vec![CRASH],
+        Fault::Slow { factor } => vec![
             CRASH,
             Fault::Pause,
             Fault::Slow {
                 factor: factor.round(),
             },
         ],
-        AnyFault::Cut { in_flight: true } => vec![CUT],
-        AnyFault::Drop { .. } => vec![
+        Fault::Cut { in_flight: true } => vec![CUT],
+        Fault::Drop { .. } => vec![
             CUT,
             Fault::Drop {
                 probability: certain,
             },
         ],
-        AnyFault::Hold if !is_on_disk => vec![CUT],
-        AnyFault::Delay(delay) => {
+        Fault::Hold if !is_on_disk => vec![CUT],
+        Fault::Delay(delay) => {
             let same = |time| {
                 Fault::Delay(Delay::Uniform {
                     min: time,
@@ -55,44 +59,35 @@ pub(super) fn faults(fault: &Fault, is_on_disk: bool) -> Vec<Fault> {
             }
             simpler
         }
-        AnyFault::Duplicate { .. } => vec![Fault::Duplicate {
+        Fault::Duplicate { .. } => vec![Fault::Duplicate {
             probability: certain,
         }],
-        AnyFault::Reorder { window, .. } => vec![Fault::Reorder {
+        Fault::Reorder { window, .. } => vec![Fault::Reorder {
             probability: certain,
             window,
         }],
-        AnyFault::DiskError { .. } => vec![Fault::DiskError {
+        Fault::DiskError { .. } => vec![Fault::DiskError {
             probability: certain,
         }],
-        AnyFault::ClockOffset { offset_ms } => signed(offset_ms)
+        Fault::ClockOffset { offset_ms } => signed(offset_ms)
             .map(|offset_ms| Fault::ClockOffset { offset_ms })
             .collect(),
-        AnyFault::ClockDrift { rate_ppm } => signed(rate_ppm)
+        Fault::ClockDrift { rate_ppm } => signed(rate_ppm)
             .map(|rate_ppm| Fault::ClockDrift { rate_ppm })
             .collect(),
-        AnyFault::Extended(fault) => extended(fault).into_iter().map(Fault::from).collect(),
-        AnyFault::Crash { wipe_disk: false }
-        | AnyFault::Cut { in_flight: false }
-        | AnyFault::Hold
-        | AnyFault::TornTail
-        | AnyFault::DiskFull => Vec::new(),
+        Fault::Corrupt(_) => vec![Fault::Corrupt(Corruption::FlipBit)],
+        _ => with_higher_rates(*fault),
     };
     simpler.retain(|other| other != fault);
     simpler
 }
 
-/// Returns milder or rounder forms of an extended fault. A rate is never lowered, because a
+/// Returns milder or rounder forms of a fault that has a rate. A rate is never lowered, because a
 /// correct program may fail at a lower one.
-fn extended(fault: ExtendedFault) -> Vec<ExtendedFault> {
-    const FLIP: ExtendedFault = ExtendedFault::Corrupt(Corruption::FlipBit);
-    let Some(rate) = fault.rate() else {
-        let has_milder = matches!(fault, ExtendedFault::Corrupt(_)) && fault != FLIP;
-        return Vec::from_iter(has_milder.then_some(FLIP));
-    };
-    if !(1..RATE_MAX).contains(&rate) {
+fn with_higher_rates(fault: Fault) -> Vec<Fault> {
+    let Some(rate) = fault.rate().filter(|rate| (1..RATE_MAX).contains(rate)) else {
         return Vec::new();
-    }
+    };
     let magnitude = 10_u64.pow(rate.ilog10());
     let mut rates = vec![magnitude * 10, rate.next_multiple_of(magnitude)];
     rates.dedup();

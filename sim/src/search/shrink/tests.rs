@@ -10,7 +10,7 @@ use steadfast::runtime::{Incarnation, NodeId};
 use super::minimize::{Oracle, minimize};
 use super::variants::with_fewer_nodes;
 use super::{ShrinkLimits, Shrunk, shrink};
-use crate::fault::{Episode, ExtendedFault, Fault, Target};
+use crate::fault::{Episode, Fault, Target};
 use crate::plan::{Operation, Plan};
 use crate::run::isolation::relay;
 use crate::run::{Scenario, ScenarioBuilder};
@@ -133,12 +133,12 @@ fn required_faults_and_operations_are_kept_and_simplified() {
 
 #[test]
 fn rate_shrinks_to_the_mildest_round_one_that_fails() {
-    let limit = |bytes_per_second| Fault::from(ExtendedFault::LinkBandwidth { bytes_per_second });
+    let limit = |bytes_per_second| Fault::LinkBandwidth { bytes_per_second };
     let mut plan = busy_plan();
     plan.episodes[3].fault = limit(123_456);
     let (plan, finished, _) = reduced(plan, u64::MAX, |plan| {
         let episodes = plan.episodes.iter();
-        let mut rates = episodes.filter_map(|episode| episode.fault.extended()?.rate());
+        let mut rates = episodes.filter_map(|episode| episode.fault.rate());
         rates.any(|rate| rate < 5_000_000)
     });
     let faults: Vec<_> = plan.episodes.iter().map(|episode| episode.fault).collect();

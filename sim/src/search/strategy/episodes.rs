@@ -7,9 +7,8 @@ use proptest::strategy::{BoxedStrategy, Union};
 use proptest::{bool, collection, prop_oneof, sample};
 use steadfast::runtime::NodeId;
 
-use crate::fault::{
-    Corruption, Delay, Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind, Start, Target,
-};
+use crate::fault::{Corruption, Delay, Episode, Fault, FaultKind, Start, Target};
+use crate::plan::Key;
 
 /// Maximum number of episodes in a plan.
 const EPISODES_MAX: usize = 8;
@@ -21,7 +20,8 @@ const LENGTH_MAX: u64 = 3_000;
 const DELAY_MAX: u64 = 500;
 
 /// Generates up to 8 episodes of the given fault kinds for a cluster of `nodes` nodes. Each
-/// starts no later than `last` and lasts up to 3 seconds.
+/// starts no later than `last` and lasts up to 3 seconds. Rates range from 100 kB/s to
+/// 100 MB/s, and shrink towards the highest.
 ///
 /// # Panics
 ///
@@ -32,48 +32,15 @@ pub fn episodes(
     last: Duration,
 ) -> impl Strategy<Value = Vec<Episode>> + use<> {
     let of_kinds = kinds.iter().map(|kind| {
-        let target = if FaultKind::MESSAGES.contains(kind) {
+        let target = if kind.is_on_links() {
             links(nodes)
         } else {
             node(nodes).prop_map(Target::Node).boxed()
         };
         (of_kind(*kind), target).boxed()
     });
-    timed(Union::new(of_kinds), last)
-}
-
-/// Like [`episodes`], for [extended faults](ExtendedFault). Rates range from 100 kB/s to
-/// 100 MB/s, and shrink towards the highest.
-///
-/// # Panics
-///
-/// Panics if `kinds` is empty or `nodes` is zero.
-pub fn extended_episodes(
-    kinds: &[ExtendedFaultKind],
-    nodes: u32,
-    last: Duration,
-) -> impl Strategy<Value = Vec<Episode>> + use<> {
-    let of_kinds = kinds.iter().map(|kind| {
-        let target = if matches!(
-            kind,
-            ExtendedFaultKind::LinkBandwidth | ExtendedFaultKind::Reset
-        ) {
-            links(nodes)
-        } else {
-            node(nodes).prop_map(Target::Node).boxed()
-        };
-        (of_extended_kind(*kind).prop_map(Fault::from), target).boxed()
-    });
-    timed(Union::new(of_kinds), last)
-}
-
-/// Generates episodes that give these faults a start and a duration.
-fn timed(
-    faults: Union<BoxedStrategy<(Fault, Target)>>,
-    last: Duration,
-) -> impl Strategy<Value = Vec<Episode>> {
     let last = u64::try_from(last.as_millis()).unwrap_or(u64::MAX);
-    let episode = (faults, 0..=last, 1..=LENGTH_MAX);
+    let episode = (Union::new(of_kinds), 0..=last, 1..=LENGTH_MAX);
     let episode = episode.prop_map(|((fault, target), start, length)| Episode {
         fault,
         target,
@@ -93,7 +60,12 @@ pub fn faults(kinds: &[FaultKind]) -> impl Strategy<Value = Fault> + use<> {
     Union::new(kinds.iter().map(|kind| of_kind(*kind)))
 }
 
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "only parameters need a strategy"
+)]
 fn of_kind(kind: FaultKind) -> BoxedStrategy<Fault> {
+    let rate = (0..=10_u32).prop_map(|halvings| 102_400_000_u64 >> halvings);
     match kind {
         FaultKind::Drop => {
             (probability().prop_map(|probability| Fault::Drop { probability })).boxed()
@@ -108,13 +80,9 @@ fn of_kind(kind: FaultKind) -> BoxedStrategy<Fault> {
                 window,
             })
             .boxed(),
-        FaultKind::Hold => Just(Fault::Hold).boxed(),
         FaultKind::Cut => bool::ANY
             .prop_map(|in_flight| Fault::Cut { in_flight })
             .boxed(),
-        FaultKind::Crash => Just(Fault::Crash { wipe_disk: false }).boxed(),
-        FaultKind::CrashWiped => Just(Fault::Crash { wipe_disk: true }).boxed(),
-        FaultKind::Pause => Just(Fault::Pause).boxed(),
         FaultKind::Slow => (2..=50_u32)
             .prop_map(|factor| Fault::Slow {
                 factor: f64::from(factor),
@@ -126,37 +94,22 @@ fn of_kind(kind: FaultKind) -> BoxedStrategy<Fault> {
         FaultKind::ClockDrift => (-200_000..=200_000_i64)
             .prop_map(|rate_ppm| Fault::ClockDrift { rate_ppm })
             .boxed(),
-        FaultKind::TornTail => Just(Fault::TornTail).boxed(),
         FaultKind::DiskError => probability()
             .prop_map(|probability| Fault::DiskError { probability })
             .boxed(),
-        FaultKind::DiskFull => Just(Fault::DiskFull).boxed(),
-    }
-}
-
-fn of_extended_kind(kind: ExtendedFaultKind) -> BoxedStrategy<ExtendedFault> {
-    let rate = (0..=10_u32).prop_map(|halvings| 102_400_000_u64 >> halvings);
-    match kind {
-        ExtendedFaultKind::Corrupt => sample::select(Corruption::ALL)
-            .prop_map(ExtendedFault::Corrupt)
+        FaultKind::Corrupt => sample::select(Corruption::ALL)
+            .prop_map(Fault::Corrupt)
             .boxed(),
-        ExtendedFaultKind::LinkBandwidth => rate
-            .prop_map(|bytes_per_second| ExtendedFault::LinkBandwidth { bytes_per_second })
+        FaultKind::LinkBandwidth => rate
+            .prop_map(|bytes_per_second| Fault::LinkBandwidth { bytes_per_second })
             .boxed(),
-        ExtendedFaultKind::UplinkBandwidth => rate
-            .prop_map(|bytes_per_second| ExtendedFault::UplinkBandwidth { bytes_per_second })
+        FaultKind::UplinkBandwidth => rate
+            .prop_map(|bytes_per_second| Fault::UplinkBandwidth { bytes_per_second })
             .boxed(),
-        ExtendedFaultKind::DiskThroughput => rate
-            .prop_map(|bytes_per_second| ExtendedFault::DiskThroughput { bytes_per_second })
+        FaultKind::DiskThroughput => rate
+            .prop_map(|bytes_per_second| Fault::DiskThroughput { bytes_per_second })
             .boxed(),
-        ExtendedFaultKind::Stop => Just(ExtendedFault::Stop).boxed(),
-        ExtendedFaultKind::Kill => Just(ExtendedFault::Kill).boxed(),
-        ExtendedFaultKind::LowLimits => Just(ExtendedFault::LowLimits).boxed(),
-        ExtendedFaultKind::StoreErrors => Just(ExtendedFault::StoreErrors).boxed(),
-        ExtendedFaultKind::FaultPoints => Just(ExtendedFault::FaultPoints).boxed(),
-        ExtendedFaultKind::Reset => Just(ExtendedFault::Reset).boxed(),
-        ExtendedFaultKind::FailedWrite => Just(ExtendedFault::FailedWrite).boxed(),
-        ExtendedFaultKind::FailedSync => Just(ExtendedFault::FailedSync).boxed(),
+        _ => Just(kind.sample(Key::new(0, "strategy"), Duration::ZERO)).boxed(),
     }
 }
 

@@ -51,5 +51,5 @@ mod operations;
 #[cfg(test)]
 mod tests;
 
-pub use episodes::{episodes, extended_episodes, faults};
+pub use episodes::{episodes, faults};
 pub use operations::{operations, plans};

@@ -7,8 +7,8 @@ use proptest::strategy::Strategy;
 use proptest::test_runner::{Config, RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner};
 use steadfast::runtime::NodeId;
 
-use super::{episodes, extended_episodes, faults, operations, plans};
-use crate::fault::{Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind};
+use super::{episodes, faults, operations, plans};
+use crate::fault::{Episode, Fault, FaultKind};
 use crate::plan::Plan;
 use crate::run::ScenarioBuilder;
 use crate::trace::fixture::{CRASH, on_node};
@@ -114,12 +114,12 @@ fn single_faults_and_operations_shrink_to_their_simplest_form() {
 }
 
 #[test]
-fn extended_episodes_are_valid_and_shrink_to_the_mildest_failing_rate() {
-    let disk_rate = |episode: &Episode| match episode.fault.extended() {
-        Some(ExtendedFault::DiskThroughput { bytes_per_second }) => Some(bytes_per_second),
-        _ => None,
+fn episodes_of_the_other_kinds_are_valid_and_shrink_to_the_mildest_failing_rate() {
+    let disk_rate = |episode: &Episode| {
+        let is_on_disk = matches!(episode.fault, Fault::DiskThroughput { .. });
+        episode.fault.rate().filter(|_| is_on_disk)
     };
-    let strategy = extended_episodes(ExtendedFaultKind::ALL, 3, SECOND);
+    let strategy = episodes(FaultKind::OTHERS, 3, SECOND);
     let (smallest, _) = smallest(&strategy, |episodes| {
         let mut plan = Plan::new("extended", 1, 3);
         plan.episodes = episodes;

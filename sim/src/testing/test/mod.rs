@@ -30,7 +30,7 @@ use super::summary::warn;
 use super::systems::{Configure, start};
 use super::ways::RunOptions;
 use crate::check::Checker;
-use crate::fault::{Episode, ExtendedFault, Fault, Swarm};
+use crate::fault::{Episode, Fault, Swarm};
 use crate::plan::Plan;
 use crate::run::isolation::{RealIo, test_name};
 use crate::run::runtime::ownership::Policy;
@@ -253,13 +253,7 @@ impl Test {
     ///
     /// The test warns if no fault of this kind had an effect, for example because there was no
     /// leader. Running it panics if the name is unknown, or if `time` ends before it starts.
-    pub fn inject(
-        mut self,
-        fault: impl Into<Fault>,
-        name: &'static str,
-        time: Range<Duration>,
-    ) -> Self {
-        let fault = fault.into();
+    pub fn inject(mut self, fault: Fault, name: &'static str, time: Range<Duration>) -> Self {
         self.settings
             .scheduled
             .push(ScheduledFault { fault, name, time });
@@ -281,7 +275,7 @@ impl Test {
     /// Stops a node gracefully at the start of `time`, and starts it again at the end. See
     /// [`inject`](Self::inject) for the arguments.
     pub fn restart(self, name: &'static str, time: Range<Duration>) -> Self {
-        self.inject(ExtendedFault::Stop, name, time)
+        self.inject(Fault::Stop, name, time)
     }
 
     /// Pauses a node during `time`. See [`inject`](Self::inject) for the arguments.

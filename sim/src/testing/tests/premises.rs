@@ -6,7 +6,7 @@ use steadfast::runtime::{NodeId, Observer as _};
 
 use super::kept::capsule_of;
 use super::{SECOND, assert_contains, crash, failure, note, output_of};
-use crate::fault::{Episode, ExtendedFault, Fault, FaultKind, Swarm};
+use crate::fault::{Episode, Fault, FaultKind, Swarm};
 use crate::plan::{Plan, Topology};
 use crate::search::capsule::StoredRun;
 use crate::testing::recommended::{Recommendation, bound_clocks};
@@ -95,7 +95,7 @@ fn defaults_have_clock_faults_only_if_the_build_supports_them() {
 fn fault_point_does_not_shift_the_decisions_of_another() {
     let decisions = |with_other: bool| {
         let test = test("points").nodes(1);
-        let test = test.inject(ExtendedFault::FaultPoints, "n1", Duration::ZERO..SECOND * 5);
+        let test = test.inject(Fault::FaultPoints, "n1", Duration::ZERO..SECOND * 5);
         let test = test.boot(move |node| async move {
             let runtime = node.runtime();
             let fired = (0..40).filter(|_| {

@@ -15,7 +15,7 @@ use steadfast::process::Context;
 
 use super::{SECOND, assert_contains, assert_fails, idle, quick, stderr_of};
 use crate::fault::names::kind_of;
-use crate::fault::{Aim, Episode, ExtendedFaultKind, Fault, FaultKind, Start, Swarm};
+use crate::fault::{Aim, Episode, Fault, FaultKind, Start, Swarm};
 use crate::plan::Plan;
 use crate::testing::{Test, test};
 
@@ -123,7 +123,7 @@ fn each_kind_of_a_swarm_dominates_an_early_seed() {
     let swarm = Swarm::of(FaultKind::MESSAGES)
         .and(FaultKind::NODES)
         .and(FaultKind::CLOCKS);
-    let swarm = swarm.extended(1.0, &[ExtendedFaultKind::Stop]).calm(0.0);
+    let swarm = swarm.extended(1.0, &[FaultKind::Stop]).calm(0.0);
     let kind = |episode: &Episode| kind_of(episode.fault.word());
     let kinds = |plan: &Plan| BTreeSet::from_iter(plan.episodes.iter().map(kind));
     let seeds = Vec::from_iter(plans(test("kinds").swarm(swarm), 30).iter().map(kinds));

@@ -10,7 +10,7 @@ use steadfast::process::Context;
 use steadfast::runtime::NodeId;
 
 use super::{SECOND, assert_contains, assert_starts_with, failure, idle};
-use crate::fault::{Episode, ExtendedFault, Fault, Target};
+use crate::fault::{Episode, Fault, Target};
 use crate::testing::this_test;
 
 const TIME: Range<Duration> = SECOND..Duration::from_secs(2);
@@ -33,7 +33,7 @@ fn named_faults_become_episodes_of_their_nodes() {
                 (Fault::Crash { wipe_disk: false }, on(2)),
                 (Fault::Cut { in_flight: true }, on(1)),
                 (Fault::Pause, on(3)),
-                (ExtendedFault::Stop.into(), Target::Leader),
+                (Fault::Stop, Target::Leader),
                 (Fault::DiskFull, on(1)),
             ];
             let expected = expected.map(|(fault, target)| Episode::during(fault, target, TIME));

@@ -15,7 +15,7 @@ use steadfast::{Label, System};
 use super::actors::ActorCheck;
 use super::handlers::{find_failing_type, find_hung_handler};
 use super::{RETRY_DELAY, Releases, deployed_release, is_allowed, with_log};
-use crate::fault::{ExtendedFault, Fault, Start};
+use crate::fault::{Fault, Start};
 use crate::run::runtime::{Failures, Release, SimRuntime};
 use crate::run::{TestError, World};
 use crate::sync::Mutex;
@@ -312,6 +312,6 @@ fn may_lose_the_store(world: &World) -> bool {
         };
         outlasts_the_test
             || episode.fault == Fault::Crash { wipe_disk: true }
-            || matches!(episode.fault.extended(), Some(ExtendedFault::Corrupt(_)))
+            || episode.fault.corrupts()
     })
 }

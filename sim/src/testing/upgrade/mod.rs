@@ -20,7 +20,7 @@ use steadfast::runtime::{NodeId, Observer as _};
 pub(super) use self::actors::Probe;
 use super::Test;
 use super::recommended::{DURATION, add_upgrade_faults};
-use crate::fault::{Episode, ExtendedFault, Target};
+use crate::fault::{Episode, Fault, Target};
 use crate::plan::{Key, Operation, Plan};
 use crate::run::runtime::ownership::Site;
 use crate::run::runtime::{Release, ReleaseLog, SimRuntime};
@@ -125,7 +125,7 @@ impl Upgrade {
                 // Shrinking keeps the values of all operations only if they are distinct.
                 value: u64::from(u32::MAX - index),
             });
-            let stop = ExtendedFault::Stop.into();
+            let stop = Fault::Stop;
             let episode = Episode::during(stop, Target::Node(node), at..at + downtime);
             plan.episodes.push(episode);
         }

@@ -4,7 +4,7 @@ use std::future::pending;
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
-use steadfast_sim::fault::{Episode, ExtendedFault, ExtendedFaultKind, FaultKind, Swarm, Target};
+use steadfast_sim::fault::{Episode, Fault, FaultKind, Swarm, Target};
 use steadfast_sim::{Test, Topology, test};
 use tokio::fs::{self, File};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -52,7 +52,7 @@ fn reset_breaks_an_idle_connection_at_both_ends() {
         ping(SECOND).await
     };
     let test = quick("idle").host("echo", echo).client("client", client);
-    test.inject(ExtendedFault::Reset, "echo", SECOND..2 * SECOND)
+    test.inject(Fault::Reset, "echo", SECOND..2 * SECOND)
         .run_programs();
 }
 
@@ -66,7 +66,7 @@ fn swarm_resets_connections_only_on_request() {
     };
     let swarm = Swarm::of(FaultKind::MESSAGES);
     with(swarm.clone()).run_programs();
-    let resets = swarm.extended(2.0, &[ExtendedFaultKind::Reset]);
+    let resets = swarm.extended(2.0, &[FaultKind::Reset]);
     assert_fails(with(resets), &["faults: 1 planned", "reset by a fault"]);
 }
 
@@ -117,10 +117,7 @@ async fn journal(ignores_errors: bool) -> io::Result<()> {
 
 #[test]
 fn host_may_exit_after_a_disk_failure_but_must_not_ignore_it() {
-    let kinds = [
-        ExtendedFaultKind::FailedWrite,
-        ExtendedFaultKind::FailedSync,
-    ];
+    let kinds = [FaultKind::FailedWrite, FaultKind::FailedSync];
     let with = |ignores_errors| {
         quick("journal")
             .host("db", move || journal(ignores_errors))

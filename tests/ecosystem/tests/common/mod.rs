@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use steadfast_sim::Test;
-use steadfast_sim::fault::{ExtendedFaultKind, FaultKind, Swarm};
+use steadfast_sim::fault::{FaultKind, Swarm};
 
 /// Returns a test with message faults, node faults and resets, which fails on leaked tasks, lost errors
 /// and real I/O. `ECOSYSTEM_SEEDS` overrides the number of seeds, and `ECOSYSTEM_DETERMINISM` runs each
@@ -15,7 +15,7 @@ pub fn test(seeds: u64) -> Test {
     let test = steadfast_sim::this_test()
         .seeds(0..seeds)
         .duration(Duration::from_secs(300))
-        .swarm(faults.extended(1.0, &[ExtendedFaultKind::Reset]))
+        .swarm(faults.extended(1.0, &[FaultKind::Reset]))
         .check_tasks()
         .deny_real_io();
     match std::env::var_os("ECOSYSTEM_DETERMINISM") {

@@ -2,22 +2,19 @@
 
 use std::time::Duration;
 
-use steadfast_sim::fault::{
-    Corruption, Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind, Target,
-};
+use steadfast_sim::fault::{Corruption, Episode, Fault, FaultKind, Target};
 
 use super::strength::delay_up_to;
 use crate::test_file::format::Text;
 use crate::test_file::source::Mistake;
 
 pub(super) const CRASH: Fault = Fault::Crash { wipe_disk: false };
-pub(super) const CORRUPT: Random = Random::Extended(ExtendedFaultKind::Corrupt);
+pub(super) const CORRUPT: Random = Random::Fault(FaultKind::Corrupt);
 
 /// The way in which a swarm draws a kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Random {
-    Basic(FaultKind),
-    Extended(ExtendedFaultKind),
+    Fault(FaultKind),
     SlowDisk(SlowDisk),
 }
 
@@ -46,10 +43,7 @@ impl SlowDisk {
 
 impl Random {
     pub(super) fn is_on_links(self) -> bool {
-        matches!(
-            self,
-            Self::Extended(ExtendedFaultKind::LinkBandwidth | ExtendedFaultKind::Reset)
-        ) || matches!(self, Self::Basic(kind) if FaultKind::MESSAGES.contains(&kind))
+        matches!(self, Self::Fault(kind) if kind.is_on_links())
     }
 
     pub(super) const fn is_on_disk(self) -> bool {
@@ -76,16 +70,8 @@ impl Kind {
         }
     }
 
-    const fn basic(name: &'static str, kind: FaultKind, scheduled: Fault) -> Self {
-        Self::new(name, Random::Basic(kind), scheduled)
-    }
-
-    const fn extended(
-        name: &'static str,
-        kind: ExtendedFaultKind,
-        scheduled: ExtendedFault,
-    ) -> Self {
-        Self::new(name, Random::Extended(kind), scheduled.to_fault())
+    const fn of(name: &'static str, kind: FaultKind, scheduled: Fault) -> Self {
+        Self::new(name, Random::Fault(kind), scheduled)
     }
 
     /// Returns the kind that a test file names.
@@ -105,34 +91,34 @@ const BYTES_PER_SECOND: u64 = 100_000;
 /// All kinds, in the order in which an error lists them.
 #[rustfmt::skip]
 pub(super) const KINDS: [Kind; 26] = [
-    Kind::basic("crash", FaultKind::Crash, CRASH),
-    Kind::basic("crash_wiped", FaultKind::CrashWiped, Fault::Crash { wipe_disk: true }),
-    Kind::extended("kill", ExtendedFaultKind::Kill, ExtendedFault::Kill),
-    Kind::extended("stop", ExtendedFaultKind::Stop, ExtendedFault::Stop),
-    Kind::basic("pause", FaultKind::Pause, Fault::Pause),
-    Kind::basic("partition", FaultKind::Cut, Fault::Cut { in_flight: true }),
-    Kind::basic("drop", FaultKind::Drop, Fault::Drop { probability: PROBABILITY }),
-    Kind::basic("delay", FaultKind::Delay, delay_up_to(WINDOW)),
-    Kind::basic("clock_offset", FaultKind::ClockOffset, Fault::ClockOffset { offset_ms: 60_000 }),
-    Kind::basic("torn_tail", FaultKind::TornTail, Fault::TornTail),
-    Kind::basic("disk_error", FaultKind::DiskError, Fault::DiskError { probability: 0.1 }),
-    Kind::basic("disk_full", FaultKind::DiskFull, Fault::DiskFull),
-    Kind::basic("slow", FaultKind::Slow, Fault::Slow { factor: 10.0 }),
-    Kind::basic("hold", FaultKind::Hold, Fault::Hold),
-    Kind::basic("duplicate", FaultKind::Duplicate, Fault::Duplicate { probability: PROBABILITY }),
-    Kind::basic("reorder", FaultKind::Reorder,
+    Kind::of("crash", FaultKind::Crash, CRASH),
+    Kind::of("crash_wiped", FaultKind::CrashWiped, Fault::Crash { wipe_disk: true }),
+    Kind::of("kill", FaultKind::Kill, Fault::Kill),
+    Kind::of("stop", FaultKind::Stop, Fault::Stop),
+    Kind::of("pause", FaultKind::Pause, Fault::Pause),
+    Kind::of("partition", FaultKind::Cut, Fault::Cut { in_flight: true }),
+    Kind::of("drop", FaultKind::Drop, Fault::Drop { probability: PROBABILITY }),
+    Kind::of("delay", FaultKind::Delay, delay_up_to(WINDOW)),
+    Kind::of("clock_offset", FaultKind::ClockOffset, Fault::ClockOffset { offset_ms: 60_000 }),
+    Kind::of("torn_tail", FaultKind::TornTail, Fault::TornTail),
+    Kind::of("disk_error", FaultKind::DiskError, Fault::DiskError { probability: 0.1 }),
+    Kind::of("disk_full", FaultKind::DiskFull, Fault::DiskFull),
+    Kind::of("slow", FaultKind::Slow, Fault::Slow { factor: 10.0 }),
+    Kind::of("hold", FaultKind::Hold, Fault::Hold),
+    Kind::of("duplicate", FaultKind::Duplicate, Fault::Duplicate { probability: PROBABILITY }),
+    Kind::of("reorder", FaultKind::Reorder,
         Fault::Reorder { probability: PROBABILITY, window: WINDOW }),
-    Kind::basic("clock_drift", FaultKind::ClockDrift, Fault::ClockDrift { rate_ppm: 100_000 }),
-    Kind::extended("corrupt", ExtendedFaultKind::Corrupt, ExtendedFault::Corrupt(Corruption::FlipBit)),
+    Kind::of("clock_drift", FaultKind::ClockDrift, Fault::ClockDrift { rate_ppm: 100_000 }),
+    Kind::of("corrupt", FaultKind::Corrupt, Fault::Corrupt(Corruption::FlipBit)),
     Kind::new("disk_stall", Random::SlowDisk(SlowDisk::Stall), Fault::Hold),
     Kind::new("disk_delay", Random::SlowDisk(SlowDisk::Delay), delay_up_to(WINDOW)),
-    Kind::extended("link_bandwidth", ExtendedFaultKind::LinkBandwidth,
-        ExtendedFault::LinkBandwidth { bytes_per_second: BYTES_PER_SECOND }),
-    Kind::extended("uplink_bandwidth", ExtendedFaultKind::UplinkBandwidth,
-        ExtendedFault::UplinkBandwidth { bytes_per_second: BYTES_PER_SECOND }),
-    Kind::extended("disk_throughput", ExtendedFaultKind::DiskThroughput,
-        ExtendedFault::DiskThroughput { bytes_per_second: BYTES_PER_SECOND }),
-    Kind::extended("reset", ExtendedFaultKind::Reset, ExtendedFault::Reset),
-    Kind::extended("failed_write", ExtendedFaultKind::FailedWrite, ExtendedFault::FailedWrite),
-    Kind::extended("failed_sync", ExtendedFaultKind::FailedSync, ExtendedFault::FailedSync),
+    Kind::of("link_bandwidth", FaultKind::LinkBandwidth,
+        Fault::LinkBandwidth { bytes_per_second: BYTES_PER_SECOND }),
+    Kind::of("uplink_bandwidth", FaultKind::UplinkBandwidth,
+        Fault::UplinkBandwidth { bytes_per_second: BYTES_PER_SECOND }),
+    Kind::of("disk_throughput", FaultKind::DiskThroughput,
+        Fault::DiskThroughput { bytes_per_second: BYTES_PER_SECOND }),
+    Kind::of("reset", FaultKind::Reset, Fault::Reset),
+    Kind::of("failed_write", FaultKind::FailedWrite, Fault::FailedWrite),
+    Kind::of("failed_sync", FaultKind::FailedSync, Fault::FailedSync),
 ];

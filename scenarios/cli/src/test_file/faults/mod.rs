@@ -14,7 +14,7 @@ use std::time::Duration;
 use steadfast_host::__private::expect_effect;
 use steadfast_host::Workload;
 use steadfast_sim::__private::with_generator;
-use steadfast_sim::fault::{Episode, ExtendedFaultKind, FaultKind, Start, Target};
+use steadfast_sim::fault::{Episode, FaultKind, Start, Target};
 use steadfast_sim::{NodeId, Test};
 
 use self::kinds::{KINDS, Kind, Random};
@@ -27,23 +27,23 @@ use super::names::Names;
 use super::source::Mistake;
 
 const DEFAULT_KINDS: [Random; 5] = [
-    Random::Basic(FaultKind::Crash),
-    Random::Basic(FaultKind::Cut),
-    Random::Extended(ExtendedFaultKind::Kill),
-    Random::Basic(FaultKind::Pause),
-    Random::Basic(FaultKind::TornTail),
+    Random::Fault(FaultKind::Crash),
+    Random::Fault(FaultKind::Cut),
+    Random::Fault(FaultKind::Kill),
+    Random::Fault(FaultKind::Pause),
+    Random::Fault(FaultKind::TornTail),
 ];
 
 /// The further default kinds, which occur only in their shapes. In a mix, they would be stronger than
 /// a correct program must tolerate unless its test names them.
 const SHAPED_KINDS: [Random; 4] = [
     RESET,
-    Random::Extended(ExtendedFaultKind::FailedWrite),
-    Random::Extended(ExtendedFaultKind::FailedSync),
-    Random::Basic(FaultKind::ClockOffset),
+    Random::Fault(FaultKind::FailedWrite),
+    Random::Fault(FaultKind::FailedSync),
+    Random::Fault(FaultKind::ClockOffset),
 ];
 
-const RESET: Random = Random::Extended(ExtendedFaultKind::Reset);
+const RESET: Random = Random::Fault(FaultKind::Reset);
 
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 

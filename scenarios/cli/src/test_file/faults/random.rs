@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use steadfast_sim::__private::{Shapes, Turn, aimed_at_rare_calls, following_traffic};
-use steadfast_sim::fault::{Episode, ExtendedFaultKind, Fault, FaultKind, Start, Swarm, Target};
+use steadfast_sim::fault::{Episode, Fault, FaultKind, Start, Swarm, Target};
 use steadfast_sim::{Key, NodeId, Plan, Topology};
 
 use super::kinds::{CORRUPT, CRASH, Random, SlowDisk};
 
 /// The kinds that a seed enables together, because the second has no effect without the first.
 const TORN_CRASH: [Random; 2] = [
-    Random::Basic(FaultKind::Crash),
-    Random::Basic(FaultKind::TornTail),
+    Random::Fault(FaultKind::Crash),
+    Random::Fault(FaultKind::TornTail),
 ];
 
 /// The average number of random faults per second, and the bounds of that number for a period.
@@ -47,16 +47,16 @@ const POWER_FAILURES: f64 = 0.2;
 
 /// The kinds that dominate a shape in a cluster, or accompany one that does.
 const WITH_SHAPES: [Random; 7] = [
-    Random::Basic(FaultKind::Crash),
-    Random::Basic(FaultKind::TornTail),
-    Random::Basic(FaultKind::Cut),
-    Random::Basic(FaultKind::Pause),
-    Random::Extended(ExtendedFaultKind::Reset),
-    Random::Extended(ExtendedFaultKind::FailedWrite),
-    Random::Extended(ExtendedFaultKind::FailedSync),
+    Random::Fault(FaultKind::Crash),
+    Random::Fault(FaultKind::TornTail),
+    Random::Fault(FaultKind::Cut),
+    Random::Fault(FaultKind::Pause),
+    Random::Fault(FaultKind::Reset),
+    Random::Fault(FaultKind::FailedWrite),
+    Random::Fault(FaultKind::FailedSync),
 ];
 
-const KILL: Random = Random::Extended(ExtendedFaultKind::Kill);
+const KILL: Random = Random::Fault(FaultKind::Kill);
 
 /// The least number of early seeds that the other kinds share, as many as the pauses have.
 const EARLY_SOLOS_MIN: usize = 3;
@@ -215,7 +215,7 @@ impl RandomFaults {
     fn swarm(kinds: &[Random], is_quiet: bool, seed: u64, period: Duration) -> Swarm {
         let intensity = (RATE * period.as_secs_f64()).clamp(INTENSITY_MIN, INTENSITY_MAX);
         let length = if is_quiet { QUIET_LENGTH } else { 1.0 };
-        let restarts = kinds.contains(&Random::Basic(FaultKind::Crash)) || kinds.contains(&KILL);
+        let restarts = kinds.contains(&Random::Fault(FaultKind::Crash)) || kinds.contains(&KILL);
         let is_sparse = is_quiet && restarts;
         let timed = if is_sparse {
             QUIET_NUMBER * intensity
@@ -262,23 +262,25 @@ impl RandomFaults {
 
 /// Returns a swarm with about `timed` episodes, in equal parts for all kinds.
 fn swarm_of(kinds: &[Random], timed: f64) -> Swarm {
-    let mut basic = Vec::new();
-    let mut extended = Vec::new();
+    let mut faults = Vec::new();
     let mut has_slow_disks = false;
     for kind in kinds {
         match *kind {
-            Random::Basic(kind) => basic.push(kind),
-            Random::Extended(kind) => extended.push(kind),
+            Random::Fault(kind) => faults.push(kind),
             Random::SlowDisk(_) => has_slow_disks = true,
         }
     }
+    // Only additional episodes include rolling restarts, and crashes that expose a corruption.
+    let (additional, mixed): (Vec<_>, Vec<_>) = faults
+        .into_iter()
+        .partition(|kind| FaultKind::OTHERS.contains(kind));
     let per_kind = timed / kinds.len().max(1) as f64;
-    following_traffic(Swarm::of(&basic))
+    following_traffic(Swarm::of(&mixed))
         .uniform()
         .correlated(CORRELATED)
         .slow_disks(if has_slow_disks { 2.0 * per_kind } else { 0.0 })
-        .intensity(per_kind * basic.len() as f64)
-        .extended(per_kind * extended.len() as f64, &extended)
+        .intensity(per_kind * mixed.len() as f64)
+        .extended(per_kind * additional.len() as f64, &additional)
 }
 
 fn nodes_of(target: &mut Target) -> Vec<&mut NodeId> {
@@ -312,7 +314,7 @@ mod tests {
 
     /// Returns the random crashes of three hosts, for each of 100 seeds without a shape.
     fn crashes(seconds: u64, targets: &[NodeId]) -> Vec<Vec<Episode>> {
-        let kinds = [Random::Basic(FaultKind::Crash)];
+        let kinds = [Random::Fault(FaultKind::Crash)];
         let random = random(&kinds, targets, Duration::from_secs(seconds));
         let draw = |seed| {
             let mut plan = Plan::new("t.toml", seed, 3);

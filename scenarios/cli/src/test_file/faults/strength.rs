@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use steadfast_sim::fault::{Corruption, Delay, ExtendedFault, Fault};
+use steadfast_sim::fault::{Corruption, Delay, Fault};
 use toml::{Spanned, Value};
 
 use crate::options::parse_duration;
@@ -44,10 +44,11 @@ pub(super) fn apply(fault: Fault, kind: &str, strength: &Spanned<Value>) -> Resu
     })
 }
 
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the other faults have no strength"
+)]
 fn parse(fault: Fault, text: &str) -> Result<Fault, Rejection> {
-    if let Some(extended) = fault.extended() {
-        return parse_extended(extended, text).map(Fault::from);
-    }
     let share = || {
         let percent = number(text, "%", 0.0001..=100.0).ok_or(Rejection::Expected(SHARE));
         percent.map(|percent| percent / 100.0)
@@ -86,32 +87,30 @@ fn parse(fault: Fault, text: &str) -> Result<Fault, Rejection> {
             let rate_ppm = sign * (percent * 1e4).round() as i64;
             Fault::ClockDrift { rate_ppm }
         }
-        Fault::Hold
-        | Fault::Cut { .. }
-        | Fault::Crash { .. }
-        | Fault::Pause
-        | Fault::TornTail
-        | Fault::DiskFull => return Err(Rejection::Unsupported),
+        Fault::Corrupt(_) => {
+            let mut all = Corruption::ALL.iter().copied().map(Fault::Corrupt);
+            let found = all.find(|fault| fault.word().eq_ignore_ascii_case(text));
+            found.ok_or(Rejection::Expected(DAMAGE))?
+        }
+        Fault::LinkBandwidth { .. } => Fault::LinkBandwidth {
+            bytes_per_second: rate(text)?,
+        },
+        Fault::UplinkBandwidth { .. } => Fault::UplinkBandwidth {
+            bytes_per_second: rate(text)?,
+        },
+        Fault::DiskThroughput { .. } => Fault::DiskThroughput {
+            bytes_per_second: rate(text)?,
+        },
+        _ => return Err(Rejection::Unsupported),
     })
 }
 
-fn parse_extended(mut fault: ExtendedFault, text: &str) -> Result<ExtendedFault, Rejection> {
-    if let ExtendedFault::Corrupt(_) = fault {
-        let mut all = Corruption::ALL.iter().copied().map(ExtendedFault::Corrupt);
-        let found = all.find(|fault| fault.to_fault().word().eq_ignore_ascii_case(text));
-        return found.ok_or(Rejection::Expected(DAMAGE));
-    }
-    let (ExtendedFault::LinkBandwidth { bytes_per_second }
-    | ExtendedFault::UplinkBandwidth { bytes_per_second }
-    | ExtendedFault::DiskThroughput { bytes_per_second }) = &mut fault
-    else {
-        return Err(Rejection::Unsupported);
-    };
+/// Parses a rate into bytes per second.
+fn rate(text: &str) -> Result<u64, Rejection> {
     let mut units = [("B/s", 1.0), ("kB/s", 1e3), ("MB/s", 1e6)].into_iter();
     let rate = units
         .find_map(|(unit, bytes)| Some(number(text, unit, 1.0 / bytes..=1e10 / bytes)? * bytes));
-    *bytes_per_second = rate.ok_or(Rejection::Expected(RATE))?.round() as u64;
-    Ok(fault)
+    Ok(rate.ok_or(Rejection::Expected(RATE))?.round() as u64)
 }
 
 pub(super) const fn delay_up_to(max: Duration) -> Fault {
@@ -142,8 +141,8 @@ mod tests {
     #[test]
     fn strength_has_the_unit_of_its_kind() {
         let bytes_per_second = 1_500_000;
-        let throughput = ExtendedFault::DiskThroughput { bytes_per_second };
-        let zero_page = ExtendedFault::Corrupt(Corruption::ZeroPage);
+        let throughput = Fault::DiskThroughput { bytes_per_second };
+        let zero_page = Fault::Corrupt(Corruption::ZeroPage);
         let offset = |offset_ms| Fault::ClockOffset { offset_ms };
         let drift = Fault::ClockDrift { rate_ppm: -100 };
         for (kind, text, fault) in [
@@ -154,8 +153,8 @@ mod tests {
             ("clock_offset", "-1m", offset(-60_000)),
             ("clock_offset", "+5ms", offset(5)),
             ("clock_drift", "-0.01%", drift),
-            ("corrupt", "zero_page", zero_page.into()),
-            ("disk_throughput", "1.5MB/s", throughput.into()),
+            ("corrupt", "zero_page", zero_page),
+            ("disk_throughput", "1.5MB/s", throughput),
         ] {
             assert_eq!(parsed(kind, text), Some(fault), "{kind} {text}");
         }

@@ -19,7 +19,7 @@ use steadfast::process::{Context, ProcessId};
 use steadfast::runtime::{Clock as _, NodeId};
 use steadfast::store::{KeyRange, LocalOptions, LocalStore, Read, Store};
 use steadfast::{System, SystemBuilder};
-use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
+use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Operation, Plan, Scenario, World};
 
 use self::planner::{Journal, Message, NAME, Planner, Script, Step, Trouble};
@@ -83,7 +83,7 @@ fn generate(plan: &mut Plan) {
     for operation in &plan.operations {
         let fault = match Action::from_name(&operation.action) {
             Some(Action::Crash) => Fault::Crash { wipe_disk: false },
-            Some(Action::Stop) => ExtendedFault::Stop.into(),
+            Some(Action::Stop) => Fault::Stop,
             Some(Action::Skew) => Fault::ClockOffset {
                 offset_ms: rng.one_of(&[-3_000, -300, 300, 3_000]),
             },
@@ -95,12 +95,9 @@ fn generate(plan: &mut Plan) {
         }
     }
     if rng.chance(0.3) {
-        let (fault, time) = (
-            ExtendedFault::FaultPoints,
-            Duration::ZERO..plan.limits.safety,
-        );
+        let (fault, time) = (Fault::FaultPoints, Duration::ZERO..plan.limits.safety);
         plan.episodes
-            .push(Episode::during(fault.into(), Target::All, time));
+            .push(Episode::during(fault, Target::All, time));
     }
 }
 

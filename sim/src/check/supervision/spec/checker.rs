@@ -14,7 +14,7 @@ use super::note::{
 };
 use super::supervisor::Supervisor;
 use crate::check::framework::{Checker, ClockTolerance, Findings, checker_metadata, invariants};
-use crate::fault::ExtendedFault;
+use crate::fault::Fault;
 use crate::trace::subject::subject;
 use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
 
@@ -233,7 +233,7 @@ impl Checker for Supervisors {
                 }
             }
             TraceEvent::Fault(FaultEvent::Fired { fault, .. }) => {
-                self.may_overload |= *fault == ExtendedFault::LowLimits.into();
+                self.may_overload |= *fault == Fault::LowLimits;
             }
             TraceEvent::Core(_)
             | TraceEvent::Fault(_)

@@ -6,7 +6,7 @@ use super::config::Swarm;
 use super::fault_kind::FaultKind;
 use super::generator::Generator;
 use super::sampling::{choose_weighted, log_uniform};
-use crate::fault::{Aim, Choice, Episode, ExtendedFault, ExtendedFaultKind, Fault, Target};
+use crate::fault::{Aim, Choice, Episode, Fault, Target};
 use crate::plan::key::Key;
 
 /// The number of nodes at which one seed aims. Several faults of one node can hit its recovery.
@@ -51,13 +51,6 @@ impl Aiming {
     }
 }
 
-/// A kind of fault whose effect depends on the moment at which it starts.
-#[derive(Clone, Copy)]
-enum Aimable {
-    Basic(FaultKind),
-    Kill,
-}
-
 /// Divides the swarm's time into windows, and generates an episode for each.
 pub(super) fn aimed(generator: &Generator<'_>) -> Vec<Episode> {
     let swarm = generator.swarm;
@@ -73,7 +66,7 @@ pub(super) fn aimed(generator: &Generator<'_>) -> Vec<Episode> {
         return episodes;
     }
     let mut ending = kinds.clone();
-    ending.retain(|(kind, _)| matches!(kind, Aimable::Basic(FaultKind::Crash) | Aimable::Kill));
+    ending.retain(|(kind, _)| matches!(kind, FaultKind::Crash | FaultKind::Kill));
     let mut nodes = generator.nodes.clone();
     nodes.sort_by_key(|node| all.with_text("nodes").with(node.0.into()).bits());
     for node in nodes.into_iter().take(NODES_MAX) {
@@ -109,18 +102,19 @@ pub(super) fn aimed(generator: &Generator<'_>) -> Vec<Episode> {
     episodes
 }
 
-fn enabled_kinds(generator: &Generator<'_>, key: Key) -> Vec<(Aimable, u32)> {
+/// Returns the seed's kinds whose effect depends on the moment at which they start.
+fn enabled_kinds(generator: &Generator<'_>, key: Key) -> Vec<(FaultKind, u32)> {
     let swarm = generator.swarm;
     let mut kinds = Vec::new();
     for &(kind, weight) in &swarm.kinds {
         if kind == FaultKind::Crash {
-            kinds.push((Aimable::Basic(kind), weight.saturating_mul(ENDING_WEIGHT)));
+            kinds.push((kind, weight.saturating_mul(ENDING_WEIGHT)));
         } else if [FaultKind::Pause, FaultKind::Cut, FaultKind::ClockOffset].contains(&kind) {
-            kinds.push((Aimable::Basic(kind), weight));
+            kinds.push((kind, weight));
         }
     }
-    if swarm.extended > 0.0 && swarm.extended_kinds.contains(&ExtendedFaultKind::Kill) {
-        kinds.push((Aimable::Kill, ENDING_WEIGHT));
+    if let Some(weight) = swarm.weight_of(FaultKind::Kill) {
+        kinds.push((FaultKind::Kill, weight.saturating_mul(ENDING_WEIGHT)));
     }
     let is_enabled = |(index, _): &(u64, _)| swarm.uniform || key.with(*index).chance(ENABLED);
     let enabled = (0..).zip(kinds).filter(is_enabled);
@@ -128,12 +122,9 @@ fn enabled_kinds(generator: &Generator<'_>, key: Key) -> Vec<(Aimable, u32)> {
 }
 
 /// Samples a fault and its duration.
-fn fault(generator: &Generator<'_>, key: Key, kind: Aimable) -> (Fault, Duration) {
+fn fault(generator: &Generator<'_>, key: Key, kind: FaultKind) -> (Fault, Duration) {
     let swarm = generator.swarm;
-    let fault = match kind {
-        Aimable::Basic(kind) => generator.fault(key.with_text("strength"), kind),
-        Aimable::Kill => ExtendedFault::Kill.to_fault(),
-    };
+    let fault = generator.fault(key.with_text("strength"), kind);
     let duration = if fault.ends_program() {
         let longest = swarm.shortest.saturating_mul(OUTAGE_FACTOR);
         let longest = longest.min(swarm.longest);

@@ -7,9 +7,7 @@ use super::config::Swarm;
 use super::fault_kind::FaultKind;
 use super::generator::{Generator, extra_indexes};
 use super::sampling::choose_weighted;
-use crate::fault::{
-    Aim, Choice, Episode, ExtendedFault, ExtendedFaultKind, Fault, Start, Target, Trigger,
-};
+use crate::fault::{Aim, Choice, Episode, Fault, Start, Target, Trigger};
 use crate::plan::fault::Timing;
 use crate::plan::key::Key;
 
@@ -22,12 +20,13 @@ const AT_ONCE: f64 = 0.2;
 /// The weight of a fault that takes effect at once, relative to one that needs luck.
 const IMMEDIATE: u32 = 6;
 
-const EXTENDED: [(ExtendedFaultKind, ExtendedFault); 5] = [
-    (ExtendedFaultKind::Stop, ExtendedFault::Stop),
-    (ExtendedFaultKind::Kill, ExtendedFault::Kill),
-    (ExtendedFaultKind::Reset, ExtendedFault::Reset),
-    (ExtendedFaultKind::StoreErrors, ExtendedFault::StoreErrors),
-    (ExtendedFaultKind::LowLimits, ExtendedFault::LowLimits),
+/// The kinds that start on the node of the step or on its peer, even if they affect links.
+const ON_NODES: [(FaultKind, Fault); 5] = [
+    (FaultKind::Stop, Fault::Stop),
+    (FaultKind::Kill, Fault::Kill),
+    (FaultKind::Reset, Fault::Reset),
+    (FaultKind::StoreErrors, Fault::StoreErrors),
+    (FaultKind::LowLimits, Fault::LowLimits),
 ];
 
 const CRASH: Fault = Fault::Crash { wipe_disk: false };
@@ -40,8 +39,9 @@ const PORT_DELAY_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy)]
 enum Strike {
-    Basic(FaultKind),
-    Extended(ExtendedFault),
+    Kind(FaultKind),
+    /// One of [`ON_NODES`].
+    OnNode(Fault),
     PortDelay,
     /// A pause that ends in a crash. The machine acknowledges data that its program never reads.
     Hang,
@@ -91,12 +91,15 @@ fn strikes(swarm: &Swarm) -> Vec<(Strike, u32)> {
         if kind == FaultKind::TornTail || FaultKind::CLOCKS.contains(&kind) {
             continue;
         }
+        if ON_NODES.iter().any(|(listed, _)| *listed == kind) {
+            continue;
+        }
         let factor = if [Crash, Cut, Hold, Pause].contains(&kind) {
             IMMEDIATE
         } else {
             1
         };
-        strikes.push((Strike::Basic(kind), weight.saturating_mul(factor)));
+        strikes.push((Strike::Kind(kind), weight.saturating_mul(factor)));
     }
     if swarm.has(Hold) {
         strikes.push((Strike::PortDelay, IMMEDIATE));
@@ -105,9 +108,9 @@ fn strikes(swarm: &Swarm) -> Vec<(Strike, u32)> {
     if swarm.has(Pause) && swarm.has(Crash) && swarm.nodes.is_empty() {
         strikes.push((Strike::Hang, 2 * IMMEDIATE));
     }
-    for (kind, fault) in EXTENDED {
-        if swarm.extended > 0.0 && swarm.extended_kinds.contains(&kind) {
-            strikes.push((Strike::Extended(fault), IMMEDIATE));
+    for (kind, fault) in ON_NODES {
+        if let Some(weight) = swarm.weight_of(kind) {
+            strikes.push((Strike::OnNode(fault), weight.saturating_mul(IMMEDIATE)));
         }
     }
     strikes
@@ -124,7 +127,7 @@ fn episodes_at(generator: &Generator<'_>, key: Key, strike: Strike, aim: &Aim) -
     };
     let target_like = |kind| target_of(generator, key, kind);
     match strike {
-        Strike::Basic(kind) => {
+        Strike::Kind(kind) => {
             let (fault, target) = fault_and_target(generator, key, kind);
             let tears = fault == CRASH && target == own && swarm.has(FaultKind::TornTail);
             // It comes first, because episodes with equal starts begin in the order of the plan.
@@ -133,11 +136,11 @@ fn episodes_at(generator: &Generator<'_>, key: Key, strike: Strike, aim: &Aim) -
             let faults = torn.into_iter().chain([(fault, target)]);
             faults.map(episode).collect()
         }
-        Strike::Extended(fault) => vec![episode((fault.into(), target_like(FaultKind::Crash)))],
+        Strike::OnNode(fault) => vec![episode((fault, target_like(FaultKind::Crash)))],
         Strike::PortDelay => {
             let milliseconds = generator.length(key).min(PORT_DELAY_MAX).as_millis().max(1) as u64;
-            let fault = ExtendedFault::PortDelay { milliseconds };
-            vec![episode((fault.into(), target_like(FaultKind::Hold)))]
+            let fault = Fault::PortDelay { milliseconds };
+            vec![episode((fault, target_like(FaultKind::Hold)))]
         }
         Strike::Hang => {
             let hang = HANG.min(swarm.longest).max(swarm.shortest);

@@ -9,7 +9,7 @@ use super::event_pattern::EventPattern;
 use super::fault_kind::FaultKind;
 use super::generator::Generator;
 use super::shapes::{Shapes, Turn};
-use crate::fault::{Episode, ExtendedFaultKind, Trigger};
+use crate::fault::{Episode, Trigger};
 use crate::plan::topology::Topology;
 
 /// A generator of random fault episodes.
@@ -61,7 +61,7 @@ pub struct Swarm {
     pub(super) at_steps: Option<f64>,
     pub(super) sequences: f64,
     pub(super) extended: f64,
-    pub(super) extended_kinds: Vec<ExtendedFaultKind>,
+    pub(super) extended_kinds: Vec<FaultKind>,
     /// `None` unless it was set, because the default depends on the test.
     aimed: Option<Aiming>,
     has_processes: bool,
@@ -270,7 +270,7 @@ impl Swarm {
     ///
     /// A third of these faults are followed by another at one of the next rare steps, which usually
     /// belongs to the recovery. With crashes and pauses, a node can also hang briefly and then crash.
-    /// With holds, there are also [delays of some ports](crate::fault::ExtendedFault::PortDelay).
+    /// With holds, there are also [delays of some ports](crate::fault::Fault::PortDelay).
     #[must_use]
     pub const fn on_steps(mut self, episodes: f64) -> Self {
         self.at_steps = Some(episodes);
@@ -287,9 +287,9 @@ impl Swarm {
         self
     }
 
-    /// Sets the average number of additional episodes with
-    /// [extended faults](crate::fault::ExtendedFault) of these kinds. A seed gets from none
-    /// to twice as many. Defaults to 0. The seed's other episodes are unaffected.
+    /// Sets the average number of additional episodes of these kinds. A seed gets from none to twice
+    /// as many. Defaults to 0. Unlike [`and`](Self::and), this leaves the seed's other episodes
+    /// unchanged.
     ///
     /// Rates are log-uniform from 100 kB/s to 100 MB/s. If the swarm includes
     /// [`FaultKind::Crash`], most corruptions follow a crash of their node, so that the
@@ -298,14 +298,14 @@ impl Swarm {
     /// stops become a rolling restart of all nodes.
     ///
     /// ```
-    /// use steadfast_sim::fault::{ExtendedFaultKind, FaultKind, Swarm};
+    /// use steadfast_sim::fault::{FaultKind, Swarm};
     ///
-    /// let swarm = Swarm::of(&[FaultKind::Crash]).extended(1.0, &[ExtendedFaultKind::Corrupt]);
+    /// let swarm = Swarm::of(&[FaultKind::Crash]).extended(1.0, &[FaultKind::Corrupt]);
     /// # let plan = steadfast_sim::Plan::new("doc", 1, 3);
     /// # assert!((0..9).any(|seed| !swarm.draw(seed, &plan.topology).is_empty()));
     /// ```
     #[must_use]
-    pub fn extended(mut self, episodes: f64, kinds: &[ExtendedFaultKind]) -> Self {
+    pub fn extended(mut self, episodes: f64, kinds: &[FaultKind]) -> Self {
         self.extended = episodes;
         self.extended_kinds = kinds.to_vec();
         self
@@ -347,18 +347,27 @@ impl Swarm {
         self
     }
 
-    /// Removes the kinds that [`ExtendedFaultKind::ALL`] has gained since users stored snapshots.
+    /// Removes the kinds that [`FaultKind::OTHERS`] has gained since users stored snapshots.
     pub(crate) fn for_snapshots(mut self) -> Self {
-        use ExtendedFaultKind::{FailedSync, FailedWrite, LowLimits, Reset};
-        if self.extended_kinds == ExtendedFaultKind::ALL {
+        use FaultKind::{FailedSync, FailedWrite, LowLimits, Reset};
+        if self.extended_kinds == FaultKind::OTHERS {
             self.extended_kinds
                 .retain(|kind| ![Reset, FailedWrite, FailedSync, LowLimits].contains(kind));
         }
         self
     }
 
+    /// Returns the weight of a kind, which is 1 if only [`extended`](Self::extended) adds it.
+    pub(super) fn weight_of(&self, kind: FaultKind) -> Option<u32> {
+        let is_additional = self.extended > 0.0 && self.extended_kinds.contains(&kind);
+        let mixed = self.kinds.iter().find(|(known, _)| *known == kind);
+        mixed
+            .map(|(_, weight)| *weight)
+            .or(is_additional.then_some(1))
+    }
+
     pub(super) fn has(&self, kind: FaultKind) -> bool {
-        self.kinds.iter().any(|(known, _)| *known == kind)
+        self.weight_of(kind).is_some()
     }
 
     /// Returns whether any seed aims at moments.

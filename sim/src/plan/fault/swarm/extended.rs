@@ -1,18 +1,12 @@
-//! Extended faults in a swarm.
+//! The additional episodes of [`Swarm::extended`](super::Swarm::extended).
 
 use super::fault_kind::FaultKind;
 use super::generator::{Generator, extra_indexes};
 use super::sampling::one_of;
-use crate::fault::{Corruption, Episode, ExtendedFault, ExtendedFaultKind, Fault, Start, Target};
+use crate::fault::{Episode, Fault, Start, Target};
 use crate::plan::key::Key;
 
-/// The lowest rate, in bytes per second.
-const RATE_MIN: f64 = 1e5;
-
-/// The ratio of the highest rate to the lowest.
-const RATE_SPAN: f64 = 1e3;
-
-/// Generates the episodes of extended faults, independently of all other episodes.
+/// Generates these episodes, independently of all other episodes.
 pub(super) fn extended(generator: &Generator<'_>) -> Vec<Episode> {
     let all = generator.part("extended");
 
@@ -29,8 +23,8 @@ pub(super) fn extended(generator: &Generator<'_>) -> Vec<Episode> {
 fn episodes(generator: &Generator<'_>, key: Key) -> Vec<Episode> {
     let swarm = generator.swarm;
     let kind = *one_of(key.with_text("kind"), &swarm.extended_kinds);
-    let fault = fault(key.with_text("strength"), kind).to_fault();
-    if kind == ExtendedFaultKind::Stop && key.with_text("rolling").chance(0.3) {
+    let fault = generator.fault(key.with_text("strength"), kind);
+    if kind == FaultKind::Stop && key.with_text("rolling").chance(0.3) {
         return rolling_restart(generator, key);
     }
     let target = key.with_text("target");
@@ -55,10 +49,7 @@ fn episodes(generator: &Generator<'_>, key: Key) -> Vec<Episode> {
         duration: generator.duration(key),
     };
     // Most programs read their files only when they start.
-    let may_crash = swarm
-        .kinds
-        .iter()
-        .any(|(kind, _)| *kind == FaultKind::Crash);
+    let may_crash = swarm.has(FaultKind::Crash);
     if fault.corrupts() && may_crash && key.with_text("crash").chance(0.75) {
         let crash = Episode {
             fault: Fault::Crash { wipe_disk: false },
@@ -78,26 +69,7 @@ fn rolling_restart(generator: &Generator<'_>, key: Key) -> Vec<Episode> {
     let begin = generator.time(key.with_text("start"));
     let episodes = (0..).zip(nodes).map(|(index, node)| {
         let start = begin + interval * index;
-        let fault = ExtendedFault::Stop.to_fault();
-        Episode::during(fault, Target::Node(node), start..start + downtime)
+        Episode::during(Fault::Stop, Target::Node(node), start..start + downtime)
     });
     episodes.collect()
-}
-
-fn fault(key: Key, kind: ExtendedFaultKind) -> ExtendedFault {
-    let bytes_per_second = (RATE_MIN * RATE_SPAN.powf(key.unit())) as u64;
-    match kind {
-        ExtendedFaultKind::Corrupt => ExtendedFault::Corrupt(*one_of(key, Corruption::ALL)),
-        ExtendedFaultKind::LinkBandwidth => ExtendedFault::LinkBandwidth { bytes_per_second },
-        ExtendedFaultKind::UplinkBandwidth => ExtendedFault::UplinkBandwidth { bytes_per_second },
-        ExtendedFaultKind::DiskThroughput => ExtendedFault::DiskThroughput { bytes_per_second },
-        ExtendedFaultKind::Stop => ExtendedFault::Stop,
-        ExtendedFaultKind::Kill => ExtendedFault::Kill,
-        ExtendedFaultKind::StoreErrors => ExtendedFault::StoreErrors,
-        ExtendedFaultKind::FaultPoints => ExtendedFault::FaultPoints,
-        ExtendedFaultKind::Reset => ExtendedFault::Reset,
-        ExtendedFaultKind::FailedWrite => ExtendedFault::FailedWrite,
-        ExtendedFaultKind::FailedSync => ExtendedFault::FailedSync,
-        ExtendedFaultKind::LowLimits => ExtendedFault::LowLimits,
-    }
 }

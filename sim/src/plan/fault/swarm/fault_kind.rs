@@ -1,38 +1,76 @@
 //! The fault kinds that a swarm samples from.
 
+use std::time::Duration;
+
+use super::sampling::{log_uniform, one_of, signed, uniform};
+use crate::fault::{Corruption, Delay, Fault};
+use crate::plan::key::Key;
+
+/// The lowest rate, in bytes per second.
+const RATE_MIN: f64 = 1e5;
+
+/// The ratio of the highest rate to the lowest.
+const RATE_SPAN: f64 = 1e3;
+
 /// A kind of fault, without its parameters.
+// The position of a variant is part of random keys, so a new one goes at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
 pub enum FaultKind {
-    /// [`Fault::Drop`](crate::fault::Fault::Drop).
+    /// [`Fault::Drop`].
     Drop,
-    /// [`Fault::Delay`](crate::fault::Fault::Delay), with any distribution.
+    /// [`Fault::Delay`], with any distribution.
     Delay,
-    /// [`Fault::Duplicate`](crate::fault::Fault::Duplicate).
+    /// [`Fault::Duplicate`].
     Duplicate,
-    /// [`Fault::Reorder`](crate::fault::Fault::Reorder).
+    /// [`Fault::Reorder`].
     Reorder,
-    /// [`Fault::Hold`](crate::fault::Fault::Hold).
+    /// [`Fault::Hold`].
     Hold,
-    /// [`Fault::Cut`](crate::fault::Fault::Cut): links, partitions, isolation.
+    /// [`Fault::Cut`]: links, partitions, isolation.
     Cut,
-    /// [`Fault::Crash`](crate::fault::Fault::Crash) that keeps the disk.
+    /// [`Fault::Crash`] that keeps the disk.
     Crash,
-    /// [`Fault::Crash`](crate::fault::Fault::Crash) that wipes the disk.
+    /// [`Fault::Crash`] that wipes the disk.
     CrashWiped,
-    /// [`Fault::Pause`](crate::fault::Fault::Pause).
+    /// [`Fault::Pause`].
     Pause,
-    /// [`Fault::Slow`](crate::fault::Fault::Slow).
+    /// [`Fault::Slow`].
     Slow,
-    /// [`Fault::ClockOffset`](crate::fault::Fault::ClockOffset).
+    /// [`Fault::ClockOffset`].
     ClockOffset,
-    /// [`Fault::ClockDrift`](crate::fault::Fault::ClockDrift).
+    /// [`Fault::ClockDrift`].
     ClockDrift,
-    /// [`Fault::TornTail`](crate::fault::Fault::TornTail).
+    /// [`Fault::TornTail`].
     TornTail,
-    /// [`Fault::DiskError`](crate::fault::Fault::DiskError).
+    /// [`Fault::DiskError`].
     DiskError,
-    /// [`Fault::DiskFull`](crate::fault::Fault::DiskFull).
+    /// [`Fault::DiskFull`].
     DiskFull,
+    /// [`Fault::Corrupt`], with any kind of damage.
+    Corrupt,
+    /// [`Fault::LinkBandwidth`].
+    LinkBandwidth,
+    /// [`Fault::UplinkBandwidth`].
+    UplinkBandwidth,
+    /// [`Fault::DiskThroughput`].
+    DiskThroughput,
+    /// [`Fault::Stop`].
+    Stop,
+    /// [`Fault::Kill`].
+    Kill,
+    /// [`Fault::StoreErrors`].
+    StoreErrors,
+    /// [`Fault::FaultPoints`].
+    FaultPoints,
+    /// [`Fault::Reset`].
+    Reset,
+    /// [`Fault::FailedWrite`].
+    FailedWrite,
+    /// [`Fault::FailedSync`].
+    FailedSync,
+    /// [`Fault::LowLimits`].
+    LowLimits,
 }
 
 impl FaultKind {
@@ -75,7 +113,101 @@ impl FaultKind {
         Self::DiskFull,
     ];
 
-    pub(super) fn is_on_links(self) -> bool {
-        Self::MESSAGES.contains(&self)
+    /// The kinds that are in none of the other groups. Later releases may add to them, which changes
+    /// the generated faults.
+    pub const OTHERS: &'static [Self] = &[
+        Self::Corrupt,
+        Self::LinkBandwidth,
+        Self::UplinkBandwidth,
+        Self::DiskThroughput,
+        Self::Stop,
+        Self::Kill,
+        Self::StoreErrors,
+        Self::FaultPoints,
+        Self::Reset,
+        Self::FailedWrite,
+        Self::FailedSync,
+        Self::LowLimits,
+    ];
+
+    /// Returns whether the kind affects the links of its target, rather than its nodes.
+    #[must_use]
+    pub fn is_on_links(self) -> bool {
+        Self::MESSAGES.contains(&self) || matches!(self, Self::LinkBandwidth | Self::Reset)
+    }
+
+    /// Samples the parameters of a fault. Most are log-uniform, so that mild and severe faults
+    /// are both common. `delay_max` is the maximum fault-free delay of a message.
+    pub(crate) fn sample(self, key: Key, delay_max: Duration) -> Fault {
+        let probability = |lower: f64, upper: f64| lower * (upper / lower).powf(key.unit());
+        // Samples a delay between one and `upper` times the maximum fault-free delay.
+        let scaled_delay = |upper: u32| log_uniform(key.with(1), delay_max, delay_max * upper);
+        let rate = || (RATE_MIN * RATE_SPAN.powf(key.unit())) as u64;
+        match self {
+            Self::Drop => Fault::Drop {
+                probability: probability(0.005, 0.7),
+            },
+            Self::Delay => Fault::Delay(match key.with(2).below(3) {
+                0 => {
+                    let max = scaled_delay(100);
+                    let min = uniform(key.with(3), Duration::ZERO, max);
+                    Delay::Uniform { min, max }
+                }
+                1 => Delay::Exponential {
+                    mean: scaled_delay(50),
+                },
+                _ => Delay::Bimodal {
+                    fast: Duration::ZERO,
+                    slow: scaled_delay(500),
+                    slow_probability: probability(0.005, 0.3),
+                },
+            }),
+            Self::Duplicate => Fault::Duplicate {
+                probability: probability(0.01, 0.8),
+            },
+            Self::Reorder => Fault::Reorder {
+                probability: probability(0.01, 0.8),
+                window: scaled_delay(50),
+            },
+            Self::Hold => Fault::Hold,
+            Self::Cut => Fault::Cut {
+                in_flight: key.chance(0.5),
+            },
+            Self::Crash => Fault::Crash { wipe_disk: false },
+            Self::CrashWiped => Fault::Crash { wipe_disk: true },
+            Self::Pause => Fault::Pause,
+            Self::Slow => Fault::Slow {
+                factor: 1.2 * (50.0_f64 / 1.2).powf(key.unit()),
+            },
+            Self::ClockOffset => Fault::ClockOffset {
+                offset_ms: signed(key.with(1), 10, 86_400_000),
+            },
+            Self::ClockDrift => Fault::ClockDrift {
+                rate_ppm: signed(key.with(1), 10, 200_000),
+            },
+            Self::TornTail => Fault::TornTail,
+            Self::DiskError => Fault::DiskError {
+                probability: probability(0.005, 0.5),
+            },
+            Self::DiskFull => Fault::DiskFull,
+            Self::Corrupt => Fault::Corrupt(*one_of(key, Corruption::ALL)),
+            Self::LinkBandwidth => Fault::LinkBandwidth {
+                bytes_per_second: rate(),
+            },
+            Self::UplinkBandwidth => Fault::UplinkBandwidth {
+                bytes_per_second: rate(),
+            },
+            Self::DiskThroughput => Fault::DiskThroughput {
+                bytes_per_second: rate(),
+            },
+            Self::Stop => Fault::Stop,
+            Self::Kill => Fault::Kill,
+            Self::StoreErrors => Fault::StoreErrors,
+            Self::FaultPoints => Fault::FaultPoints,
+            Self::Reset => Fault::Reset,
+            Self::FailedWrite => Fault::FailedWrite,
+            Self::FailedSync => Fault::FailedSync,
+            Self::LowLimits => Fault::LowLimits,
+        }
     }
 }

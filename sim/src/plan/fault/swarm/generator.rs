@@ -11,9 +11,9 @@ use super::at_steps::at_steps;
 use super::config::Swarm;
 use super::extended::extended;
 use super::fault_kind::FaultKind;
-use super::sampling::{choose_weighted, log_uniform, one_of, signed, uniform};
+use super::sampling::{choose_weighted, log_uniform, one_of, uniform};
 use super::sequences::sequences;
-use crate::fault::{Delay, Episode, Fault, Start, Target};
+use crate::fault::{Episode, Fault, Start, Target};
 use crate::plan::key::Key;
 use crate::plan::topology::Topology;
 
@@ -248,61 +248,9 @@ impl<'a> Generator<'a> {
         (left, right)
     }
 
-    /// Samples the parameters of a fault. Most are log-uniform, so that mild and severe faults
-    /// are both common.
+    /// Samples the parameters of a fault.
     pub(super) fn fault(&self, key: Key, kind: FaultKind) -> Fault {
-        let probability = |lower: f64, upper: f64| lower * (upper / lower).powf(key.unit());
-        // Samples a delay between one and `upper` times the maximum fault-free delay.
-        let scaled_delay =
-            |upper: u32| log_uniform(key.with(1), self.delay_max, self.delay_max * upper);
-        match kind {
-            FaultKind::Drop => Fault::Drop {
-                probability: probability(0.005, 0.7),
-            },
-            FaultKind::Delay => Fault::Delay(match key.with(2).below(3) {
-                0 => {
-                    let max = scaled_delay(100);
-                    let min = uniform(key.with(3), Duration::ZERO, max);
-                    Delay::Uniform { min, max }
-                }
-                1 => Delay::Exponential {
-                    mean: scaled_delay(50),
-                },
-                _ => Delay::Bimodal {
-                    fast: Duration::ZERO,
-                    slow: scaled_delay(500),
-                    slow_probability: probability(0.005, 0.3),
-                },
-            }),
-            FaultKind::Duplicate => Fault::Duplicate {
-                probability: probability(0.01, 0.8),
-            },
-            FaultKind::Reorder => Fault::Reorder {
-                probability: probability(0.01, 0.8),
-                window: scaled_delay(50),
-            },
-            FaultKind::Hold => Fault::Hold,
-            FaultKind::Cut => Fault::Cut {
-                in_flight: key.chance(0.5),
-            },
-            FaultKind::Crash => Fault::Crash { wipe_disk: false },
-            FaultKind::CrashWiped => Fault::Crash { wipe_disk: true },
-            FaultKind::Pause => Fault::Pause,
-            FaultKind::Slow => Fault::Slow {
-                factor: 1.2 * (50.0_f64 / 1.2).powf(key.unit()),
-            },
-            FaultKind::ClockOffset => Fault::ClockOffset {
-                offset_ms: signed(key.with(1), 10, 86_400_000),
-            },
-            FaultKind::ClockDrift => Fault::ClockDrift {
-                rate_ppm: signed(key.with(1), 10, 200_000),
-            },
-            FaultKind::TornTail => Fault::TornTail,
-            FaultKind::DiskError => Fault::DiskError {
-                probability: probability(0.005, 0.5),
-            },
-            FaultKind::DiskFull => Fault::DiskFull,
-        }
+        kind.sample(key, self.delay_max)
     }
 }
 

@@ -9,7 +9,7 @@ use super::at_steps::at_steps;
 use super::config::Swarm;
 use super::fault_kind::FaultKind;
 use super::generator::Generator;
-use crate::fault::{Episode, ExtendedFaultKind};
+use crate::fault::Episode;
 use crate::plan::key::Key;
 use crate::plan::topology::Topology;
 
@@ -49,28 +49,23 @@ fn schedule(number: u64, solos: u64, aims_at_steps: bool) -> Phase {
 
 #[derive(Clone, Copy, PartialEq)]
 enum Solo {
-    Basic(FaultKind),
-    Extended(ExtendedFaultKind),
+    Kind(FaultKind),
     SlowDisks,
 }
 
 impl Solo {
     /// Returns whether the kind dominates a shape, at least in a cluster.
     fn has_shape(self) -> bool {
-        use ExtendedFaultKind::{FailedSync, FailedWrite, Reset};
-        use FaultKind::{Crash, Cut, Pause};
+        use FaultKind::{Crash, Cut, FailedSync, FailedWrite, Pause, Reset};
         matches!(
             self,
-            Self::Basic(Crash | Cut | Pause) | Self::Extended(Reset | FailedWrite | FailedSync)
+            Self::Kind(Crash | Cut | Pause | Reset | FailedWrite | FailedSync)
         )
     }
 
     /// Returns whether the kind has an effect only with a crash.
     fn needs_crash(self) -> bool {
-        matches!(
-            self,
-            Self::Basic(FaultKind::TornTail) | Self::Extended(ExtendedFaultKind::Corrupt)
-        )
+        matches!(self, Self::Kind(FaultKind::TornTail | FaultKind::Corrupt))
     }
 }
 
@@ -104,12 +99,10 @@ impl Swarm {
 
     fn draw_solo(&self, solo: Solo, seed: u64, topology: &Topology) -> Option<Vec<Episode>> {
         let mut swarm = self.clone();
-        swarm.kinds.retain(|(kind, _)| {
-            solo == Solo::Basic(*kind) || *kind == FaultKind::Crash && solo.needs_crash()
-        });
-        swarm
-            .extended_kinds
-            .retain(|kind| solo == Solo::Extended(*kind));
+        let is_kept =
+            |kind| solo == Solo::Kind(kind) || kind == FaultKind::Crash && solo.needs_crash();
+        swarm.kinds.retain(|(kind, _)| is_kept(*kind));
+        swarm.extended_kinds.retain(|kind| is_kept(*kind));
         if solo != Solo::SlowDisks {
             swarm.slow_disks = 0.0;
         }
@@ -119,8 +112,8 @@ impl Swarm {
 
     /// Returns the kinds, beginning with those that have no shape.
     fn solos(&self) -> Vec<Solo> {
-        let mut solos = Vec::from_iter(self.kinds.iter().map(|(kind, _)| Solo::Basic(*kind)));
-        for kind in self.extended_kinds.iter().copied().map(Solo::Extended) {
+        let mut solos = Vec::from_iter(self.kinds.iter().map(|(kind, _)| Solo::Kind(*kind)));
+        for kind in self.extended_kinds.iter().copied().map(Solo::Kind) {
             if self.extended > 0.0 && !solos.contains(&kind) {
                 solos.push(kind);
             }

@@ -7,7 +7,7 @@ use steadfast::runtime::NodeId;
 
 use super::config::Swarm;
 use super::fault_kind::FaultKind;
-use crate::fault::{Aim, Episode, ExtendedFaultKind, Fault, Start, Target, Trigger};
+use crate::fault::{Aim, Episode, Fault, Start, Target, Trigger};
 use crate::plan::definition::Plan;
 use crate::plan::topology::Topology;
 
@@ -148,9 +148,9 @@ fn episodes_are_permanent_only_on_request_and_nothing_else_changes() {
 }
 
 #[test]
-fn extended_faults_are_valid_and_leave_the_other_episodes_unchanged() {
+fn additional_episodes_are_valid_and_leave_the_other_episodes_unchanged() {
     let swarm = everything().on_events(1.0, ["disk.sync"]);
-    let extended = swarm.clone().extended(2.0, ExtendedFaultKind::ALL);
+    let extended = swarm.clone().extended(2.0, FaultKind::OTHERS);
     let mut faults = BTreeSet::new();
     let mut crashes = 0;
     for seed in 0..SEEDS {
@@ -159,7 +159,7 @@ fn extended_faults_are_valid_and_leave_the_other_episodes_unchanged() {
         added.retain(|episode| usual.next_if_eq(episode).is_none());
         assert_eq!(usual.next(), None, "seed {seed}");
         for (index, episode) in added.iter().enumerate() {
-            if episode.fault.extended().is_some() {
+            if !matches!(episode.fault, Fault::Crash { .. }) {
                 faults.insert(episode.fault.word());
                 continue;
             }
@@ -173,6 +173,26 @@ fn extended_faults_are_valid_and_leave_the_other_episodes_unchanged() {
     }
     assert_eq!(faults.len(), 15, "{faults:?}");
     assert!(crashes > 0);
+}
+
+#[test]
+fn every_kind_can_be_in_the_mix_or_additional() {
+    let groups = [
+        FaultKind::MESSAGES,
+        FaultKind::NODES,
+        FaultKind::CLOCKS,
+        FaultKind::DISKS,
+        FaultKind::OTHERS,
+    ];
+    for kind in groups.concat() {
+        for swarm in [Swarm::of(&[kind]), Swarm::of(&[]).extended(2.0, &[kind])] {
+            let episodes = Vec::from_iter((0..10).flat_map(|seed| draw_valid(&swarm, seed)));
+            assert!(!episodes.is_empty(), "{kind:?}");
+            for Episode { fault, .. } in episodes {
+                assert_eq!(fault.is_on_links(), kind.is_on_links(), "{fault:?}");
+            }
+        }
+    }
 }
 
 #[test]
@@ -259,7 +279,7 @@ fn uniform_swarm_uses_all_kinds_in_most_seeds() {
 
 #[test]
 fn rolling_restart_stops_each_node_after_the_previous_one_is_back() {
-    let swarm = Swarm::of(&[]).extended(0.5, &[ExtendedFaultKind::Stop]);
+    let swarm = Swarm::of(&[]).extended(0.5, &[FaultKind::Stop]);
     let plans = (0..SEEDS).map(|seed| draw(&swarm, seed));
     let rolling = Vec::from_iter(plans.filter(|episodes| episodes.len() > 1));
     assert!(!rolling.is_empty());

@@ -4,7 +4,7 @@ use steadfast::runtime::NodeId;
 
 use super::names::Names;
 use super::template::{join, optional, templates};
-use crate::fault::{AnyFault, Delay, ExtendedFault, Fault, Target};
+use crate::fault::{Delay, Fault, Target};
 use crate::trace::FaultEvent;
 use crate::trace::annotation::ProgramNames;
 
@@ -41,60 +41,53 @@ pub(crate) fn describe_target(target: &Target, names: &ProgramNames) -> String {
 
 /// Rounds a fault's probability or factor to four digits, for a report. Event logs keep all
 /// digits, because users compare them with snapshots.
-pub(crate) fn rounded(fault: Fault) -> Fault {
-    let mut fault = fault.decode();
-    if let AnyFault::Drop { probability: value }
-    | AnyFault::Duplicate { probability: value }
-    | AnyFault::Reorder {
+pub(crate) fn rounded(mut fault: Fault) -> Fault {
+    if let Fault::Drop { probability: value }
+    | Fault::Duplicate { probability: value }
+    | Fault::Reorder {
         probability: value, ..
     }
-    | AnyFault::DiskError { probability: value }
-    | AnyFault::Delay(Delay::Bimodal {
+    | Fault::DiskError { probability: value }
+    | Fault::Delay(Delay::Bimodal {
         slow_probability: value,
         ..
     })
-    | AnyFault::Slow { factor: value } = &mut fault
+    | Fault::Slow { factor: value } = &mut fault
     {
         *value = format!("{value:.3e}").parse().unwrap_or(*value);
     }
-    fault.into()
+    fault
 }
 
 /// Describes the parameters of a fault, if it has any.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "most faults have no parameters"
+)]
 pub(crate) fn describe_parameters(fault: &Fault) -> Option<String> {
-    match fault.decode() {
-        AnyFault::Drop { probability }
-        | AnyFault::Duplicate { probability }
-        | AnyFault::DiskError { probability } => Some(format!("probability {probability}")),
-        AnyFault::Reorder {
+    match *fault {
+        Fault::Drop { probability }
+        | Fault::Duplicate { probability }
+        | Fault::DiskError { probability } => Some(format!("probability {probability}")),
+        Fault::Reorder {
             probability,
             window,
         } => Some(format!("probability {probability}, up to {window:?}")),
-        AnyFault::Delay(Delay::Uniform { min, max }) => Some(format!("{min:?} to {max:?}")),
-        AnyFault::Delay(Delay::Exponential { mean }) => Some(format!("{mean:?} on average")),
-        AnyFault::Delay(Delay::Bimodal {
+        Fault::Delay(Delay::Uniform { min, max }) => Some(format!("{min:?} to {max:?}")),
+        Fault::Delay(Delay::Exponential { mean }) => Some(format!("{mean:?} on average")),
+        Fault::Delay(Delay::Bimodal {
             fast,
             slow,
             slow_probability,
         }) => Some(format!(
             "{fast:?}, or {slow:?} with probability {slow_probability}"
         )),
-        AnyFault::Cut { in_flight: true } => Some("with what is under way".to_owned()),
-        AnyFault::Slow { factor } => Some(format!("{factor} times")),
-        AnyFault::ClockOffset { offset_ms } => Some(format!("{offset_ms:+} ms")),
-        AnyFault::ClockDrift { rate_ppm } => Some(format!("{rate_ppm:+} ppm")),
-        AnyFault::Extended(ExtendedFault::FailedWrite | ExtendedFault::FailedSync) => {
-            Some("then a crash".to_owned())
-        }
-        AnyFault::Extended(ExtendedFault::PortDelay { milliseconds }) => {
-            Some(format!("{milliseconds} ms"))
-        }
-        AnyFault::Extended(extended) => extended.rate().map(|rate| format!("{rate} bytes/s")),
-        AnyFault::Hold
-        | AnyFault::Cut { in_flight: false }
-        | AnyFault::Crash { .. }
-        | AnyFault::Pause
-        | AnyFault::TornTail
-        | AnyFault::DiskFull => None,
+        Fault::Cut { in_flight: true } => Some("with what is under way".to_owned()),
+        Fault::Slow { factor } => Some(format!("{factor} times")),
+        Fault::ClockOffset { offset_ms } => Some(format!("{offset_ms:+} ms")),
+        Fault::ClockDrift { rate_ppm } => Some(format!("{rate_ppm:+} ppm")),
+        Fault::FailedWrite | Fault::FailedSync => Some("then a crash".to_owned()),
+        Fault::PortDelay { milliseconds } => Some(format!("{milliseconds} ms")),
+        _ => fault.rate().map(|rate| format!("{rate} bytes/s")),
     }
 }

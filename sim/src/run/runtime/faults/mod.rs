@@ -22,7 +22,7 @@ use super::event_queue::QueuedEvent;
 use super::network::release_throttled;
 use super::node::{begin_stop, terminate_program};
 use super::state::{DeadIncarnation, State, nanoseconds};
-use crate::fault::{AnyFault, Episode, ExtendedFault};
+use crate::fault::{Episode, Fault};
 use crate::plan::Key;
 use crate::run::disk::LossReport;
 use crate::run::injector::Healed;
@@ -106,18 +106,17 @@ fn apply_episode(
             .event_queue
             .push(now, due, QueuedEvent::EpisodeEnd(index));
     }
-    let fault = episode.fault.decode();
+    let fault = episode.fault;
     if episode.is_on_links() {
         let covers = state.injector.traffic.links_of(&episode.target);
-        if fault == AnyFault::Extended(ExtendedFault::Reset) {
+        if fault == Fault::Reset {
             let mut wakers = Vec::new();
             state.with_kernel(now, &mut wakers, |kernel| kernel.reset_links(index, covers));
             state.event_queue.released.append(&mut wakers);
-        } else if fault == (AnyFault::Cut { in_flight: true }) && state.lose_in_flight(now, covers)
-        {
+        } else if fault == (Fault::Cut { in_flight: true }) && state.lose_in_flight(now, covers) {
             state.mark_effective(now, index);
         }
-    } else if let AnyFault::Extended(ExtendedFault::Corrupt(how)) = fault {
+    } else if let Fault::Corrupt(how) = fault {
         for node in state.ids().filter(|node| episode.target.covers_node(*node)) {
             corrupt(state, now, index, node, how);
         }
@@ -137,18 +136,18 @@ fn end_program(
     state: &mut State,
     now: u64,
     node: NodeId,
-    fault: AnyFault,
+    fault: Fault,
     commands: &mut Vec<NodeCommand>,
 ) -> bool {
-    if fault == AnyFault::Extended(ExtendedFault::Stop) {
+    if fault == Fault::Stop {
         return restart(state, now, node, commands);
     }
-    let dead = if let AnyFault::Crash { wipe_disk } = fault {
+    let dead = if let Fault::Crash { wipe_disk } = fault {
         if state.node(node).instance.is_none() {
             return crash_idle_machine(state, now, node, wipe_disk);
         }
         crash_machine(state, now, node, wipe_disk)
-    } else if fault == AnyFault::Extended(ExtendedFault::Kill) {
+    } else if fault == Fault::Kill {
         terminate_program(state, now, node, Exit::Killed)
     } else {
         None
@@ -381,13 +380,7 @@ fn crash_after_disk_failure(
     let node = state.node_mut(id);
     let has_ended = node.faults.failed_write.is_empty() && node.faults.failed_sync.is_empty();
     if has_ended && std::mem::take(&mut node.disk.has_failed) && !survives {
-        end_program(
-            state,
-            now,
-            id,
-            AnyFault::Crash { wipe_disk: false },
-            commands,
-        );
+        end_program(state, now, id, Fault::Crash { wipe_disk: false }, commands);
         let program = &mut state.node_mut(id).program;
         program.restarts = 0;
         program.restart_at = Some(now);

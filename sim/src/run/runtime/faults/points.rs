@@ -2,15 +2,15 @@
 
 use steadfast::runtime::NodeId;
 
-use crate::fault::ExtendedFault;
+use crate::fault::Fault;
 use crate::plan::Key;
 use crate::run::injector::FaultPoints;
 use crate::run::runtime::State;
 
 /// The prefixes of the points that belong to another fault than `FaultPoints`.
-const PREFIXES: [(&str, ExtendedFault); 2] = [
-    ("store.error.", ExtendedFault::StoreErrors),
-    ("steadfast.limit.", ExtendedFault::LowLimits),
+const PREFIXES: [(&str, Fault); 2] = [
+    ("store.error.", Fault::StoreErrors),
+    ("steadfast.limit.", Fault::LowLimits),
 ];
 
 /// The share of the limits that one episode lowers.
@@ -26,8 +26,8 @@ pub(crate) fn fault_point(state: &mut State, now: u64, node: NodeId, name: &'sta
     }
     let seed = state.seed;
     let owner = PREFIXES.iter().find(|(prefix, _)| name.starts_with(prefix));
-    let fault = owner.map_or(ExtendedFault::FaultPoints, |(_, fault)| *fault);
-    let is_limit = fault == ExtendedFault::LowLimits;
+    let fault = owner.map_or(Fault::FaultPoints, |(_, fault)| *fault);
+    let is_limit = fault == Fault::LowLimits;
     let node_state = state.node_mut(node);
     let visits = node_state.points_reached.entry(name).or_default();
     *visits += 1;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use steadfast::runtime::NodeId;
 
-use crate::fault::{AnyFault, ExtendedFault};
+use crate::fault::Fault;
 use crate::run::injector::LinkFault;
 use crate::run::runtime::{QueuedEvent, State};
 use crate::trace::MessageId;
@@ -75,10 +75,8 @@ pub(crate) fn release_throttled(state: &mut State, now: u64) {
 /// Returns the queues that a message passes through, with their rates.
 fn limits(state: &mut State, id: MessageId) -> Vec<(QueueId, u64)> {
     let limit = |active: &LinkFault| {
-        let AnyFault::Extended(fault) = active.fault else {
-            return None;
-        };
-        let receiver = matches!(fault, ExtendedFault::LinkBandwidth { .. }).then_some(id.to);
+        let fault = active.fault;
+        let receiver = matches!(fault, Fault::LinkBandwidth { .. }).then_some(id.to);
         let queue = QueueId {
             episode: active.episode,
             sender: id.from,

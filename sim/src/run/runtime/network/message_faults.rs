@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::fault::{AnyFault, Delay, ExtendedFault};
+use crate::fault::{Delay, Fault};
 use crate::plan::Key;
 use crate::run::injector::LinkFault;
 use crate::run::runtime::nanoseconds;
@@ -33,7 +33,7 @@ impl MessageEffect {
     fn into_loss(mut self, faults: &[LinkFault]) -> Self {
         let loses = |episode: &u32| {
             let of = faults.iter().find(|fault| fault.episode == *episode);
-            of.is_some_and(|of| matches!(of.fault, AnyFault::Cut { .. } | AnyFault::Drop { .. }))
+            of.is_some_and(|of| matches!(of.fault, Fault::Cut { .. } | Fault::Drop { .. }))
         };
         self.effective.retain(loses);
         Self {
@@ -47,6 +47,10 @@ impl MessageEffect {
 /// Computes the effect from keyed hashes, so that a fault treats a message the same way
 /// regardless of other faults. `port` is the destination of its data, if it has any. `copy_delay_max`
 /// bounds the delay of a duplicate.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the other faults do not act on single messages"
+)]
 pub(crate) fn decide(
     seed: u64,
     message: MessageId,
@@ -58,27 +62,27 @@ pub(crate) fn decide(
     for link_fault in faults {
         let key = key_of(seed, message, link_fault);
         let differs = match link_fault.fault {
-            AnyFault::Cut { .. } => {
+            Fault::Cut { .. } => {
                 effect.lost = Some(DropCause::Cut);
                 true
             }
-            AnyFault::Drop { probability } => {
+            Fault::Drop { probability } => {
                 let lost = key.chance(probability);
                 if lost && effect.lost.is_none() {
                     effect.lost = Some(DropCause::Lost);
                 }
                 lost
             }
-            AnyFault::Hold => {
+            Fault::Hold => {
                 effect.held = effect.held.or(Some(link_fault.episode));
                 true
             }
-            AnyFault::Delay(delay) => {
+            Fault::Delay(delay) => {
                 let extra = delay_time(key, delay);
                 effect.extra = effect.extra.saturating_add(extra);
                 extra > 0
             }
-            AnyFault::Reorder {
+            Fault::Reorder {
                 probability,
                 window,
             } => {
@@ -89,7 +93,7 @@ pub(crate) fn decide(
                 }
                 late
             }
-            AnyFault::Duplicate { probability } => {
+            Fault::Duplicate { probability } => {
                 let twice = key.chance(probability);
                 if twice {
                     let behind = 1 + key.with(1).below(copy_delay_max);
@@ -97,7 +101,7 @@ pub(crate) fn decide(
                 }
                 twice
             }
-            AnyFault::Extended(ExtendedFault::PortDelay { milliseconds }) => {
+            Fault::PortDelay { milliseconds } => {
                 let ports = Key::new(seed, "ports").with(link_fault.key);
                 let is_late = port.is_some_and(|port| ports.with(port.into()).chance(0.5));
                 if is_late {
@@ -107,15 +111,7 @@ pub(crate) fn decide(
                 is_late
             }
             // Bandwidth limits depend on earlier messages; see `bandwidth.rs`.
-            AnyFault::Extended(_)
-            | AnyFault::Crash { .. }
-            | AnyFault::Pause
-            | AnyFault::Slow { .. }
-            | AnyFault::ClockOffset { .. }
-            | AnyFault::ClockDrift { .. }
-            | AnyFault::TornTail
-            | AnyFault::DiskError { .. }
-            | AnyFault::DiskFull => false,
+            _ => false,
         };
         if differs {
             effect.effective.push(link_fault.episode);
@@ -130,8 +126,7 @@ pub(crate) fn decide(
 /// Returns the episode that resets the connection of an arriving segment with data, if any.
 pub(super) fn resetting(seed: u64, message: MessageId, faults: &[LinkFault]) -> Option<u32> {
     let resets = |fault: &&LinkFault| {
-        fault.fault == AnyFault::Extended(ExtendedFault::Reset)
-            && key_of(seed, message, fault).chance(RESET_PROBABILITY)
+        fault.fault == Fault::Reset && key_of(seed, message, fault).chance(RESET_PROBABILITY)
     };
     faults.iter().find(resets).map(|fault| fault.episode)
 }

@@ -21,7 +21,7 @@ use super::event_queue::QueuedEvent;
 use super::node::NodeInstance;
 use super::ownership::current_task;
 use super::state::State;
-use crate::fault::AnyFault;
+use crate::fault::Fault;
 use crate::run::net::packet::SocketPacket;
 use crate::trace::{DropCause, MessageId, NetEvent};
 
@@ -448,7 +448,7 @@ impl State {
             let faults = self.links.faults(id, &self.injector);
             let holding = faults
                 .iter()
-                .find(|fault| matches!(fault.fault, AnyFault::Hold))
+                .find(|fault| matches!(fault.fault, Fault::Hold))
                 .map(|fault| fault.episode);
             match holding {
                 Some(episode) => {

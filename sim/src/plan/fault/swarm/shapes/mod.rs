@@ -13,7 +13,7 @@ use steadfast::runtime::NodeId;
 use self::round::Round;
 use super::config::Swarm;
 use super::fault_kind::FaultKind;
-use crate::fault::{Episode, ExtendedFaultKind, Target};
+use crate::fault::{Episode, Target};
 use crate::plan::key::Key;
 use crate::plan::topology::Topology;
 
@@ -166,8 +166,9 @@ impl<'a> Shapes<'a> {
     }
 
     fn permits(&self, shape: Shape) -> bool {
-        use ExtendedFaultKind::{FailedSync, FailedWrite, Kill, Reset};
-        use FaultKind::{ClockOffset, Crash, Cut, DiskError, Pause};
+        use FaultKind::{
+            ClockOffset, Crash, Cut, DiskError, FailedSync, FailedWrite, Kill, Pause, Reset,
+        };
         let targets = self.targets_of(shape).len();
         let is_cluster = self.servers.len() > 1;
         targets > 0
@@ -178,13 +179,13 @@ impl<'a> Shapes<'a> {
                 Shape::Bridge => targets > 2 && self.has(Cut),
                 Shape::SplitRestart => targets > 2 && self.has(Cut) && self.has(Crash),
                 Shape::Pause => self.servers.len() + self.clients.len() > 1 && self.has(Pause),
-                Shape::Failover => is_cluster && (self.has(Crash) || self.has_extended(Kill)),
+                Shape::Failover => is_cluster && (self.has(Crash) || self.has(Kill)),
                 Shape::PowerFailure => targets > 1 && self.has(Crash),
                 Shape::Skew => is_cluster && self.has(ClockOffset),
                 Shape::Rewind => self.has_large_steps && self.permits(Shape::Skew),
-                Shape::Reset => self.has_extended(Reset),
+                Shape::Reset => self.has(Reset),
                 Shape::FailedDisk | Shape::AimedFailedDisk => {
-                    self.has_extended(FailedWrite) || self.has_extended(FailedSync)
+                    self.has(FailedWrite) || self.has(FailedSync)
                 }
                 Shape::AllDisks => targets > 1 && self.permits(Shape::FailedDisk),
                 Shape::ClientCrash => self.has(Crash),
@@ -194,9 +195,5 @@ impl<'a> Shapes<'a> {
 
     fn has(&self, kind: FaultKind) -> bool {
         self.swarm.has(kind)
-    }
-
-    fn has_extended(&self, kind: ExtendedFaultKind) -> bool {
-        self.swarm.extended > 0.0 && self.swarm.extended_kinds.contains(&kind)
     }
 }

@@ -6,9 +6,7 @@ use steadfast::runtime::NodeId;
 
 use super::super::sampling::one_of;
 use super::{Shape, Shapes};
-use crate::fault::{
-    Aim, Choice, Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind, Start, Target,
-};
+use crate::fault::{Aim, Choice, Episode, Fault, FaultKind, Start, Target};
 use crate::plan::key::Key;
 
 const CUT: Fault = Fault::Cut { in_flight: true };
@@ -88,7 +86,7 @@ impl<'a> Round<'a> {
             Shape::Failover if self.shapes.has(FaultKind::Crash) => {
                 vec![self.amid_work(node, on_node(CRASH))]
             }
-            Shape::Failover => vec![self.amid_work(node, on_node(ExtendedFault::Kill.into()))],
+            Shape::Failover => vec![self.amid_work(node, on_node(Fault::Kill))],
             Shape::ClientCrash => {
                 vec![self.episode(CRASH, Target::Node(node), 0.0)]
             }
@@ -105,7 +103,7 @@ impl<'a> Round<'a> {
                 let offset_ms = -(behind.as_millis() as i64).clamp(1, STEP_MAX_MS);
                 self.everywhere(Fault::ClockOffset { offset_ms }, 1.0)
             }
-            Shape::Reset => self.everywhere(ExtendedFault::Reset.into(), LONG),
+            Shape::Reset => self.everywhere(Fault::Reset, LONG),
             Shape::FailedDisk => self.failed_disks(None),
             Shape::AimedFailedDisk => self.failed_disks(Some(&Choice::Any)),
             Shape::DiskErrors => {
@@ -217,15 +215,14 @@ impl<'a> Round<'a> {
 
     /// Failed writes and failed syncs take turns.
     fn disk_failure(self) -> Fault {
-        let has = |kind| self.shapes.has_extended(kind);
-        let fails_writes = has(ExtendedFaultKind::FailedWrite)
-            && (self.index.is_multiple_of(2) || !has(ExtendedFaultKind::FailedSync));
-        let fault = if fails_writes {
-            ExtendedFault::FailedWrite
+        let has = |kind| self.shapes.has(kind);
+        let fails_writes = has(FaultKind::FailedWrite)
+            && (self.index.is_multiple_of(2) || !has(FaultKind::FailedSync));
+        if fails_writes {
+            Fault::FailedWrite
         } else {
-            ExtendedFault::FailedSync
-        };
-        fault.into()
+            Fault::FailedSync
+        }
     }
 
     /// Each group has two rounds: one for its writes, and one for its syncs.

@@ -21,7 +21,7 @@ fn shapes_stay_within_the_window_lengths_and_nodes_of_their_swarm() {
         .and(FaultKind::NODES)
         .and(FaultKind::CLOCKS)
         .and(FaultKind::DISKS)
-        .extended(1.0, ExtendedFaultKind::ALL)
+        .extended(1.0, FaultKind::OTHERS)
         .lengths(SECOND / 2, SECOND)
         .for_processes();
     for (nodes, last) in [(1, 9), (2, 1), (3, 2), (4, 9), (7, 60)] {

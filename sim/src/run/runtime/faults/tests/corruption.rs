@@ -6,7 +6,7 @@ use std::path::Path;
 use steadfast::runtime::{FileName, Storage};
 
 use super::{CRASH, episode, ms, node, plan, runtime, seeded};
-use crate::fault::{Corruption, Episode, ExtendedFault};
+use crate::fault::{Corruption, Episode, Fault};
 use crate::run::runtime::{OpenFlags, SimRuntime};
 use crate::run::scenario::TestError;
 use crate::run::script::{run_workload, script};
@@ -67,7 +67,7 @@ fn reading() -> OpenFlags {
 }
 
 fn corrupt(how: Corruption) -> Episode {
-    episode(ExtendedFault::Corrupt(how).into(), node(1), 200, 210)
+    episode(Fault::Corrupt(how), node(1), 200, 210)
 }
 
 /// Writes an older and a newer file on two nodes, and corrupts the first node. Checks that

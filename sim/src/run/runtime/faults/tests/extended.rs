@@ -1,39 +1,32 @@
-//! Extended faults as data.
+//! Faults as data.
+
+use std::collections::BTreeSet;
 
 use super::{episode, node, plan};
-use crate::fault::{Corruption, ExtendedFault, Fault, Target};
+use crate::fault::{Fault, Target};
+use crate::plan::fault::FAULTS;
 use crate::report::describe_episode;
 
 /// Returns the limits of a link, an uplink and a disk.
-pub(super) const fn limits(bytes_per_second: u64) -> [ExtendedFault; 3] {
+pub(super) const fn limits(bytes_per_second: u64) -> [Fault; 3] {
     [
-        ExtendedFault::LinkBandwidth { bytes_per_second },
-        ExtendedFault::UplinkBandwidth { bytes_per_second },
-        ExtendedFault::DiskThroughput { bytes_per_second },
+        Fault::LinkBandwidth { bytes_per_second },
+        Fault::UplinkBandwidth { bytes_per_second },
+        Fault::DiskThroughput { bytes_per_second },
     ]
 }
 
-fn all() -> impl Iterator<Item = ExtendedFault> {
-    let rates = [1, u64::MAX].into_iter().flat_map(limits);
-    let corruptions = Corruption::ALL.iter().copied().map(ExtendedFault::Corrupt);
-    rates.chain(corruptions).chain([
-        ExtendedFault::Stop,
-        ExtendedFault::Kill,
-        ExtendedFault::StoreErrors,
-        ExtendedFault::FaultPoints,
-        ExtendedFault::Reset,
-        ExtendedFault::FailedWrite,
-        ExtendedFault::FailedSync,
-        ExtendedFault::LowLimits,
-        ExtendedFault::PortDelay { milliseconds: 7 },
-    ])
+#[test]
+fn every_fault_has_a_unique_name_and_description() {
+    let names = BTreeSet::from_iter(FAULTS.iter().map(|(fault, _)| fault.word()));
+    let descriptions = BTreeSet::from_iter(FAULTS.iter().map(|(_, description)| description));
+    assert_eq!([names.len(), descriptions.len()], [FAULTS.len(); 2]);
 }
 
 #[test]
-fn extended_faults_survive_conversion_and_serialization() {
-    for extended in all() {
-        let fault = Fault::from(extended);
-        assert_eq!(fault.extended(), Some(extended));
+fn every_fault_is_valid_and_survives_serialization() {
+    let examples = FAULTS.iter().map(|(fault, _)| *fault);
+    for fault in examples.chain(limits(u64::MAX)) {
         assert_eq!(plan([episode(fault, node(1), 0, 1)]).validate(), Ok(()));
         let json = serde_json::to_string(&fault).unwrap();
         assert_eq!(serde_json::from_str::<Fault>(&json).unwrap(), fault);
@@ -43,18 +36,10 @@ fn extended_faults_survive_conversion_and_serialization() {
 }
 
 #[test]
-fn extended_fault_is_shown_under_its_own_name() {
-    let fault = Fault::from(ExtendedFault::DiskThroughput {
+fn fault_is_shown_with_its_name_and_rate() {
+    let fault = Fault::DiskThroughput {
         bytes_per_second: 500,
-    });
-    assert_eq!(
-        serde_json::to_string(&fault).unwrap(),
-        r#"{"Extended":{"DiskThroughput":{"bytes_per_second":500}}}"#
-    );
-    assert_eq!(
-        format!("{fault:?}"),
-        "Extended(DiskThroughput { bytes_per_second: 500 })"
-    );
+    };
     assert_eq!(
         describe_episode(&episode(fault, node(2), 10, 30)),
         "disk_throughput on n2 (500 bytes/s) at 10ms for 20ms"
@@ -62,14 +47,13 @@ fn extended_fault_is_shown_under_its_own_name() {
 }
 
 #[test]
-fn invalid_reordering_is_not_an_extended_fault() {
+fn reordering_with_an_invalid_probability_is_rejected() {
     for probability in [-1.0, -0.5, 2.0, f64::MIN, f64::NEG_INFINITY, f64::NAN] {
         let window = super::ms(1_000);
         let fault = Fault::Reorder {
             probability,
             window,
         };
-        assert_eq!(fault.extended(), None);
         assert!(fault.validate().is_err());
     }
 }
@@ -77,7 +61,7 @@ fn invalid_reordering_is_not_an_extended_fault() {
 #[test]
 fn rate_of_zero_and_disk_target_are_rejected() {
     let error = |bytes_per_second, target| {
-        let fault = ExtendedFault::DiskThroughput { bytes_per_second }.into();
+        let fault = Fault::DiskThroughput { bytes_per_second };
         let invalid = plan([episode(fault, target, 0, 1)]).validate();
         invalid.unwrap_err().to_string()
     };

@@ -7,13 +7,13 @@ use steadfast::runtime::{Clock, FileName, Identity, NodeId, Observer, Storage};
 use steadfast::store::{KeyRange, LocalOptions, LocalStore, TransactError, WatchError};
 
 use super::{CRASH, MILLISECOND, episode, ms, node, plan, runtime, seeded};
-use crate::fault::{Episode, ExtendedFault, Fault};
+use crate::fault::{Episode, Fault};
 use crate::run::script::{events, of_node, run_workload, script};
 use crate::run::world::World;
 use crate::trace::NodeEvent;
 
-const STOP: Fault = ExtendedFault::Stop.to_fault();
-const KILL: Fault = ExtendedFault::Kill.to_fault();
+const STOP: Fault = Fault::Stop;
+const KILL: Fault = Fault::Kill;
 
 /// Returns the life of node 2 before the last phase. Its process needs 100 ms to stop.
 fn life(episodes: impl IntoIterator<Item = Episode>) -> Vec<(u64, &'static str)> {
@@ -94,7 +94,7 @@ fn unsynced_data_survives_a_kill_but_not_a_later_crash() {
 #[test]
 fn some_fault_points_fire_on_the_target_during_the_episode() {
     const POINTS: [&str; 9] = ["a", "b", "c", "d", "e", "f", "g", "h", "store.error.x"];
-    let points = ExtendedFault::FaultPoints.into();
+    let points = Fault::FaultPoints;
     let plan = plan([episode(points, node(2), 200, 700)]);
     let (run, fired) = run_workload(&plan, |world| async move {
         let mut fired = BTreeSet::new();
@@ -154,7 +154,7 @@ fn store_errors_are_those_that_an_engine_may_return() {
     };
     let mut seen = BTreeSet::new();
     for seed in 0..200 {
-        let errors = ExtendedFault::StoreErrors.into();
+        let errors = Fault::StoreErrors;
         let plan = seeded(seed, [episode(errors, node(1), 200, 600)]);
         seen.insert(run_workload(&plan, workload).1);
     }
@@ -178,7 +178,7 @@ fn low_limits_refuse_requests_only_during_their_episode() {
         assert_eq!([results[0], results[2]], [(5, true); 2]);
         Ok(results[1])
     };
-    let low = || episode(ExtendedFault::LowLimits.into(), node(1), 200, 600);
+    let low = || episode(Fault::LowLimits, node(1), 200, 600);
     let seen = (0..60).map(|seed| run_workload(&seeded(seed, [low()]), workload).1);
     let expected = [1, 3, 5]
         .into_iter()

@@ -23,9 +23,9 @@ use crate::sockets::{TcpListener, TcpStream, address};
 /// One kilobyte per millisecond.
 const RATE: u64 = 1_000_000;
 
-const LINK: Fault = limits(RATE)[0].to_fault();
-const UPLINK: Fault = limits(RATE)[1].to_fault();
-const DISK: Fault = limits(RATE)[2].to_fault();
+const LINK: Fault = limits(RATE)[0];
+const UPLINK: Fault = limits(RATE)[1];
+const DISK: Fault = limits(RATE)[2];
 
 /// Runs a workload from 100 ms on, and checks that it completes.
 fn run<F>(episodes: &[Episode], work: impl Fn(World) -> F + Send + Sync + 'static) -> Run
@@ -109,7 +109,7 @@ fn slow_uplink_is_shared_by_outgoing_messages_only() {
 #[test]
 fn lower_of_two_limits_applies() {
     let [_, faster, _] = limits(2 * RATE);
-    let limits = [LINK, faster.into()].map(|fault| episode(fault, node(1), 50, 900));
+    let limits = [LINK, faster].map(|fault| episode(fault, node(1), 50, 900));
     assert_queued(&limits, &[(1, 2, 100, 100), (1, 2, 100, 200)]);
 }
 

@@ -8,7 +8,7 @@ use steadfast::supervision::{Strategy, Supervisor, SupervisorSpec};
 
 use super::observed::chatter;
 use super::{CRASH, episode, link, ms, plan, runtime, seeded};
-use crate::fault::{Aim, Choice, Episode, ExtendedFault, FaultKind, Swarm, Target};
+use crate::fault::{Aim, Choice, Episode, Fault, FaultKind, Swarm, Target};
 use crate::plan::Plan;
 use crate::record::Run;
 use crate::run::run_plan_reseeded;
@@ -124,8 +124,8 @@ fn port_delay_affects_all_messages_to_some_ports() {
         }
         Ok(())
     });
-    let delay = ExtendedFault::PortDelay { milliseconds: 300 };
-    let run = script.run(&plan([episode(delay.into(), link(1, 2), 0, 200)]));
+    let delay = Fault::PortDelay { milliseconds: 300 };
+    let run = script.run(&plan([episode(delay, link(1, 2), 0, 200)]));
     let mut ports = BTreeMap::new();
     let mut arrivals = BTreeSet::new();
     for record in &run.trace {
