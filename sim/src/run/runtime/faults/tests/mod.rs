@@ -3,9 +3,9 @@
 mod clocks;
 mod composition;
 mod corruption;
+mod data;
 mod disks;
 mod events;
-mod extended;
 mod messages;
 mod nodes;
 mod observed;

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use steadfast::runtime::{Clock, FileName, Network, NodeId, Port, Spawner, Storage};
 
-use super::extended::limits;
+use super::data::limits;
 use super::observed::{Effect, Observed};
 use super::{MILLISECOND, episode, link, ms, node, plan, runtime};
 use crate::fault::{Episode, Fault, Target};
