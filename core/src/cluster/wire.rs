@@ -426,7 +426,7 @@ mod tests {
     #[test]
     fn positional_body_has_the_header_that_named_types_of_earlier_releases_use() {
         let body = encode_message(&MOVE, 0, POSITIONAL).unwrap();
-        let digest = encoding::Shape::of(&MOVE).unwrap().digest;
+        let digest = Shape::of(&MOVE).unwrap().digest;
         let expected = postcard::serialize_with_flavor(&digest, vec![1, 2, 1]).unwrap();
         assert_eq!(body, [expected, vec![1, 1, 2]].concat());
         assert_eq!(Format::of(&body, true), POSITIONAL);
