@@ -109,3 +109,7 @@ struct TestFiles;
 #[cfg(doctest)]
 #[doc = include_str!("fragments.md")]
 struct Fragments;
+
+#[cfg(doctest)]
+#[doc = include_str!("../released/manual.md")]
+struct ReleasedManual;
