@@ -19,6 +19,9 @@ const NAMED: &str = "`const ENCODING: Encoding = Encoding::Named`";
 /// The first byte of a preamble. A header starts with 0 or 1.
 const PREAMBLE_MARK: u8 = 2;
 
+/// The maximum length of a header and of a preamble without its orders.
+const FIXED_LEN_MAX: usize = 15;
+
 const REORDERED: &str = "the sender has its unnamed fields in another order";
 
 /// Whether a body starts with [`PREAMBLE_MARK`], a byte with a count, and that many [`Order`]s.
@@ -81,18 +84,6 @@ impl Format {
     }
 }
 
-/// Returns the preamble of a value, which lists no tuple if its shape is unknown.
-fn preamble(shape: Option<&Shape>) -> Vec<u8> {
-    let orders = shape.iter().flat_map(|shape| &shape.orders);
-    let mut preamble = vec![PREAMBLE_MARK, 0];
-    // Only a message with very many kinds of tuples has more, and the others stay unchecked.
-    for (count, order) in (1..=u8::MAX).zip(orders) {
-        preamble[1] = count;
-        preamble.extend(order.to_bytes());
-    }
-    preamble
-}
-
 /// Returns the encoded orders and the rest of a body, if it has a preamble.
 fn split_preamble(body: &[u8]) -> Option<(&[[u8; Order::LEN]], &[u8])> {
     let [PREAMBLE_MARK, count, rest @ ..] = body else {
@@ -104,7 +95,7 @@ fn split_preamble(body: &[u8]) -> Option<(&[[u8; Order::LEN]], &[u8])> {
 
 /// Returns the shape of a value that may contain reply channels.
 fn shape_of(value: &impl Serialize) -> Option<Shape> {
-    remote_reply::encoding(|| Shape::of(value)).0.ok()
+    remote_reply::encoding(|| Shape::of_message(value)).0.ok()
 }
 
 /// The encoded result of a request.
@@ -180,7 +171,10 @@ pub(crate) fn encode_any_reply<T: Serialize>(
     let encoded = match format {
         Format::Bare | Format::Positional(_) => encode_with_parts(reply, format),
         Format::Named(_) => draft(reply, 0)
-            .and_then(|draft| join(draft.encode_unchecked(reply, LEN_MAX)))
+            .and_then(|draft| {
+                let encoded = draft.encode_unchecked(reply, LEN_MAX);
+                join(None, &encoded.map_err(Rejection::Unencodable)?)
+            })
             .map(Payload::from),
     };
     encoded.map_err(|cause| explain(cause, std::any::type_name::<T>(), format))
@@ -196,16 +190,19 @@ fn encode_positional<T: Serialize + DeserializeOwned>(
         return Ok(bytes);
     }
     let shape = encoding::received_shape(value, &bytes);
-    let body = with_positional_header(shape.as_ref().map(|shape| shape.digest), bytes)?;
-    if !format.has_preamble() {
-        return Ok(body);
-    }
-    Ok([preamble(shape.as_ref()), body].concat())
+    let digest = shape.as_ref().map(|shape| shape.digest);
+    let orders = format.has_preamble().then(|| orders_of(shape));
+    join(orders.as_deref(), &positional(digest, bytes))
 }
 
-fn with_positional_header(digest: Option<u64>, bytes: Vec<u8>) -> Result<Vec<u8>, Rejection> {
+const fn positional(digest: Option<u64>, bytes: Vec<u8>) -> Encoded<Vec<u8>> {
     let (form, body) = (Form::Compact, Body::Positional(digest));
-    join(Ok(Encoded { form, body, bytes }))
+    Encoded { form, body, bytes }
+}
+
+/// Returns the orders for a preamble, which has none if the shape is unknown.
+fn orders_of(shape: Option<Shape>) -> Vec<Order> {
+    shape.map(|shape| shape.orders).unwrap_or_default()
 }
 
 /// Encodes a plain reply by position. Its caller cannot compute a digest, so it receives names.
@@ -214,7 +211,7 @@ fn encode_with_parts(reply: &impl Serialize, format: Format) -> Result<Payload, 
     // A value that serializes only once, such as an iterator, is sent unchecked, as a message is.
     let parts = encoding::parts(reply).unwrap_or_default();
     let (body, variants) = if format.has_header() {
-        (with_positional_header(None, bytes)?, encode_list(&parts)?)
+        (join(None, &positional(None, bytes))?, encode_list(&parts)?)
     } else {
         (bytes, encode_list(&encoding::later_variants(&parts))?)
     };
@@ -234,11 +231,14 @@ fn encode_named_in<T: Serialize + DeserializeOwned>(
     replies: usize,
     format: Format,
 ) -> Result<Vec<u8>, Rejection> {
-    let body = encode_named(value, replies)?;
-    if !format.has_preamble() {
-        return Ok(body);
-    }
-    Ok([preamble(shape_of(value).as_ref()), body].concat())
+    let encode = || {
+        let encoded =
+            draft(value, replies)?.encode(value, is_as_by_position, Readers::All, LEN_MAX);
+        encoded.map_err(Rejection::Unencodable)
+    };
+    let encoded = remote_reply::encoding(encode).0?;
+    let orders = format.has_preamble().then(|| orders_of(shape_of(value)));
+    join(orders.as_deref(), &encoded)
 }
 
 /// Encodes a value with names, and without a preamble.
@@ -246,9 +246,7 @@ pub(crate) fn encode_named<T: Serialize + DeserializeOwned>(
     value: &T,
     replies: usize,
 ) -> Result<Vec<u8>, Rejection> {
-    let encode =
-        || join(draft(value, replies)?.encode(value, is_as_by_position, Readers::All, LEN_MAX));
-    remote_reply::encoding(encode).0
+    encode_named_in(value, replies, Format::Named(Preamble::Absent))
 }
 
 fn draft(value: &impl Serialize, replies: usize) -> Result<Draft, Rejection> {
@@ -258,10 +256,20 @@ fn draft(value: &impl Serialize, replies: usize) -> Result<Draft, Rejection> {
     Ok(draft)
 }
 
-fn join(encoded: Result<Encoded<Vec<u8>>, Label>) -> Result<Vec<u8>, Rejection> {
-    let Encoded { form, body, bytes } = encoded.map_err(Rejection::Unencodable)?;
-    let header = catch_errors(|| postcard::to_vec(&(form, body)));
-    Ok([header.map_err(Rejection::Unencodable)?, bytes].concat())
+/// Returns a whole body, which has a preamble if `orders` is set.
+fn join(orders: Option<&[Order]>, encoded: &Encoded<Vec<u8>>) -> Result<Vec<u8>, Rejection> {
+    let Encoded { form, body, bytes } = encoded;
+    let orders_len = orders.map_or(0, <[Order]>::len) * Order::LEN;
+    let mut joined = Vec::with_capacity(FIXED_LEN_MAX + orders_len + bytes.len());
+    if let Some(orders) = orders {
+        assert!(orders.len() <= Order::COUNT_MAX, "the count has one byte");
+        joined.extend([PREAMBLE_MARK, orders.len() as u8]);
+        joined.extend(orders.iter().flat_map(|order| order.to_bytes()));
+    }
+    let header = catch_errors(|| postcard::serialize_with_flavor(&(form, body), joined));
+    let mut joined = header.map_err(Rejection::Unencodable)?;
+    joined.extend_from_slice(bytes);
+    Ok(joined)
 }
 
 pub(crate) fn split(body: &[u8]) -> Result<Encoded<&[u8]>, Label> {

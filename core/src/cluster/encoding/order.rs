@@ -5,12 +5,10 @@
 //! renaming a type must remain a compatible change. It therefore refuses a value only if one of its
 //! tuples has the same names as one of the sender's, in another order.
 
-use std::collections::BTreeSet;
-
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Two hashes of the type names in one tuple. Sent between nodes.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Order {
     /// Independent of the order of the names.
     names: u32,
@@ -19,6 +17,8 @@ pub(crate) struct Order {
 
 impl Order {
     pub(crate) const LEN: usize = 8;
+    /// The number of kinds of tuples in one value that are checked.
+    pub(crate) const COUNT_MAX: usize = u8::MAX as usize;
 
     pub(crate) fn to_bytes(self) -> [u8; Self::LEN] {
         (u64::from(self.names) << 32 | u64::from(self.sequence)).to_le_bytes()
@@ -59,7 +59,7 @@ impl Elements {
 }
 
 /// Returns `true` if the sender has a tuple that the receiver has only in another order.
-pub(crate) fn is_reordered(sent: &[[u8; Order::LEN]], own: &BTreeSet<Order>) -> bool {
+pub(crate) fn is_reordered(sent: &[[u8; Order::LEN]], own: &[Order]) -> bool {
     let sent_orders = sent.iter().map(|bytes| Order::from_bytes(*bytes));
     let mut missing = sent_orders.filter(|order| !own.contains(order));
     missing.any(|order| {

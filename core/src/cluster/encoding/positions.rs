@@ -40,7 +40,7 @@ pub(crate) fn received_shape<T: Serialize + DeserializeOwned>(
     bytes: &[u8],
 ) -> Option<Shape> {
     let copy = decode::<T>(bytes);
-    let (shape, _) = remote_reply::encoding(|| Shape::of(copy.as_ref().unwrap_or(value)));
+    let (shape, _) = remote_reply::encoding(|| Shape::of_message(copy.as_ref().unwrap_or(value)));
     shape.ok()
 }
 

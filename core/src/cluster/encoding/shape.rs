@@ -23,17 +23,30 @@ pub(crate) struct Shape {
     pub(crate) digest: u64,
     /// A field that `skip_serializing_if` has omitted.
     pub(crate) skipped: Option<&'static str>,
-    /// The order of the types in each kind of tuple.
-    pub(crate) orders: BTreeSet<Order>,
-    /// The names of the variants, each with whether it has data.
-    variants: BTreeSet<(&'static str, bool)>,
+    /// The order of the types in each kind of tuple, up to [`Order::COUNT_MAX`] of them.
+    pub(crate) orders: Vec<Order>,
+    /// The names of the variants, each with whether it has data. `None` for a message.
+    variants: Option<BTreeSet<(&'static str, bool)>>,
     /// The address of the stack at the start of the walk.
     stack_start: usize,
 }
 
 impl Shape {
     pub(crate) fn of(value: &impl Serialize) -> Result<Self, Label> {
+        Self::walk(value, Some(BTreeSet::new()))
+    }
+
+    /// Like [`of`](Self::of), but faster, because it omits the variants.
+    pub(crate) fn of_message(value: &impl Serialize) -> Result<Self, Label> {
+        Self::walk(value, None)
+    }
+
+    fn walk(
+        value: &impl Serialize,
+        variants: Option<BTreeSet<(&'static str, bool)>>,
+    ) -> Result<Self, Label> {
         let mut shape = Self {
+            variants,
             stack_start: stack_address(),
             ..Self::default()
         };
@@ -48,10 +61,9 @@ impl Shape {
 
     /// Returns whether each of its variants that `other` lacks has data.
     pub(crate) fn other_variants(&self, other: &Self) -> impl Iterator<Item = bool> {
-        let others = self
-            .variants
-            .iter()
-            .filter(|variant| !other.variants.contains(variant));
+        let is_shared = |variant| other.variants.iter().any(|all| all.contains(variant));
+        let others = self.variants.iter().flatten();
+        let others = others.filter(move |variant| !is_shared(*variant));
         others.map(|(_, has_data)| *has_data)
     }
 }
@@ -88,7 +100,13 @@ impl Parts<'_> {
     }
 
     fn finish(self) -> Walked {
-        self.walker.shape.orders.extend(self.elements.order());
+        let orders = &mut self.walker.shape.orders;
+        if let Some(order) = self.elements.order()
+            && orders.len() < Order::COUNT_MAX
+            && !orders.contains(&order)
+        {
+            orders.push(order);
+        }
         Ok(self.own_name.or(self.inner_name))
     }
 }
@@ -112,7 +130,9 @@ impl<'a> Walker<'a> {
     fn variant(&mut self, index: u32, name: &'static str, has_data: bool) {
         self.path = self.path.wrapping_add(index.into());
         self.step(name);
-        self.shape.variants.insert((name, has_data));
+        if let Some(variants) = &mut self.shape.variants {
+            variants.insert((name, has_data));
+        }
     }
 
     fn part<T: Serialize + ?Sized>(&mut self, value: &T) -> Walked {
