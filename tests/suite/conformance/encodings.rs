@@ -400,8 +400,8 @@ impl Task for Resize {
     type Output = u8;
 }
 
-/// Responds to one task with the bytes of release 0.1.4, if it has those of that release.
-async fn earlier_release(context: Context) -> ActorResult {
+/// Responds to one task with the bytes of release 0.1.7, if it has no preamble.
+async fn previous_release(context: Context) -> ActorResult {
     let (runtime, port) = (context.runtime(), Port(7_948));
     let mut inbox = runtime.bind(port, 16)?;
     let mut epoch = Vec::new();
@@ -413,11 +413,13 @@ async fn earlier_release(context: Context) -> ActorResult {
             runtime.send(packet.from, port, [&[1, 1, 1, 1], epoch, rest].concat())
         };
         if epoch.is_empty() {
-            epoch = bytes[1..bytes.len() - 5].to_vec();
-            send(&epoch, &[0, 0, 0])?;
-        } else if let Some(request) = bytes.strip_suffix(b"\x06resize\x01\x07") {
-            let id = &request[1 + epoch.len() + 7 + 5..];
-            let response = [&[1, 1, 1, 0, id.len() as u8 + 2, 0, 0, 0, 6], id, &[14]];
+            epoch = bytes[1..bytes.len() - 6].to_vec();
+            send(&epoch, &[0, 0, 0, 1])?;
+        } else if let Some(request) = bytes.strip_suffix(b"\x06resize\x01\0\0\x81\xa5width\x07") {
+            // The frame has a length, a mark and a tag before its ID.
+            let id = &request[1 + epoch.len() + 7 + 6..];
+            let len = id.len() as u8 + 4;
+            let response = [&[1, 1, 1, 0, len, 0, 0, 0, 6], id, &[0, 0, 14]];
             send(&epoch, &response.concat())?;
         }
     }
@@ -425,11 +427,11 @@ async fn earlier_release(context: Context) -> ActorResult {
 }
 
 #[test]
-fn named_type_is_sent_by_position_to_an_earlier_release() {
+fn previous_release_gets_a_task_without_a_preamble() {
     let test = short("earlier", 20).nodes(2).end_early();
     let test = test.system(|builder| match this_node() {
         1 => builder.messaging(),
-        _ => builder.worker("earlier", earlier_release),
+        _ => builder.worker("earlier", previous_release),
     });
     test.run_first(async |_, system| {
         let cluster = system.cluster()?;
