@@ -276,6 +276,7 @@ const ACTOR_LAYERS: &[&str] = &[
     "evidence",
     "overload",
     "watch",
+    "tether",
     "intake",
     "timers",
     "reply",

@@ -14,6 +14,7 @@ use super::envelope::{Envelope, reject};
 use super::evidence::Step;
 use super::request::dispatch;
 use super::runner::{Keeper, Runner};
+use super::tether::Stoppable;
 use crate::cluster::Origin;
 use crate::failure::Severity;
 use crate::label::Label;
@@ -134,15 +135,6 @@ impl<A: Actor, F: Fn() -> A + Send + Sync + 'static> Shared<A, F> {
         // After a failed start, retry only if the mailbox holds more than the stop requests.
         failed_starts == 0 || queued > stops
     }
-}
-
-/// A local actor with its type erased.
-pub(super) trait Stoppable: Send + Sync {
-    /// Makes it stop after the messages that it has accepted.
-    fn close(&self);
-
-    /// Kills the actor and prevents its restart, because it has not stopped within `limit`.
-    fn kill(&self, node: &Node, limit: Duration);
 }
 
 impl<A: Actor, F: Send + Sync> Stoppable for Shared<A, F> {

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use super::address::{ActorRef, short_name};
 use super::definition::Actor;
-use super::local::{Shared, Stoppable};
-use super::tether::Tethers;
+use super::local::Shared;
+use super::tether::{Stoppable, Tethers};
 use crate::cluster::STOP_GRACE;
 use crate::process::{Node, ProcessId};
 use crate::runtime::audit::{ActorEvidence, Evidence, Owner};

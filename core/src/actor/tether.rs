@@ -7,11 +7,20 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
-use super::local::Stoppable;
 use super::watch::Watch;
 use crate::process::{ExitHook, ExitReason, Node, ProcessId};
 use crate::sync::Mutex;
+
+/// A local actor with its type erased.
+pub(super) trait Stoppable: Send + Sync {
+    /// Makes it stop after the messages that it has accepted.
+    fn close(&self);
+
+    /// Kills the actor and prevents its restart, because it has not stopped within `limit`.
+    fn kill(&self, node: &Node, limit: Duration);
+}
 
 /// A guard that makes an actor stop after the messages that it has accepted.
 pub(super) struct Tether {
