@@ -673,6 +673,20 @@ async fn cancellation_of_a_reminder_keeps_the_accepted_messages() -> ActorResult
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn reminder_of_a_hung_actor_is_cancelled_and_the_loss_is_reported() -> ActorResult {
+    let site = Site::new();
+    let system = site.start(None).await;
+    let ann = system.actor::<Wallet>("ann")?;
+    ann.call(Order::AddTomorrow(7)).await?;
+    ann.send(Order::Hang).await?;
+    let cancel = "actor cancel-reminder wallet/ann --reminder interest -y --timeout 8s";
+    site.check(cancel, 1, "cancelled the reminder of wallet/ann, but");
+    site.check(cancel, 3, "no reminder");
+    system.stop().await.unwrap();
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn failing_reminder_is_listed_without_its_key_and_retried_at_once() -> ActorResult {
     let site = Site::new();
     let system = site.start(Some(Table::default())).await;

@@ -221,6 +221,9 @@ impl Handler<'_> {
         let done = done?;
         let vacated = hold.vacated(directory);
         match timeout(self.sources.node.runtime(), self.remaining(), vacated).await {
+            Ok(()) if hold.has_lost_work => Err(FailureKind::Failed.because(format!(
+                "{done}, but its instance has lost changes or messages: see `incidents`"
+            ))),
             Ok(()) => Ok(Outcome::new(done)),
             Err(_) => Err(FailureKind::Unknown.because(format!(
                 "{done}, but its instance has not exited within {:?}, and the next one waits for \

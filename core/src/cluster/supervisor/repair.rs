@@ -47,6 +47,8 @@ pub(crate) struct Hold {
     stored: StoredRecord,
     /// Whether the actor had a record.
     pub(crate) was_active: bool,
+    /// Whether an instance that was requested to stop has lost work.
+    pub(crate) has_lost_work: bool,
 }
 
 impl Hold {
@@ -66,8 +68,8 @@ impl Hold {
     }
 
     /// Like [`acquire`](Self::acquire), but first lets a running instance handle its messages and
-    /// stop. Fails if that loses work. The caller must enforce the timeout, because other messages can
-    /// activate the actor again each time.
+    /// stop. The caller must enforce the timeout, because other messages can activate the actor again
+    /// each time.
     pub(crate) async fn acquire_after_stop(
         cluster: &Cluster,
         directory: &Directory,
@@ -81,7 +83,14 @@ impl Hold {
                 && is_running(directory, stored).await
             {
                 // A hung instance is killed in time for the caller to learn of the loss.
-                cluster.stop_child(&key.scope, &key.name, limit / 2).await?;
+                let stopped = cluster.stop_child(&key.scope, &key.name, limit / 2).await;
+                if let Err(ChildError::WorkLost(_)) = stopped {
+                    // The next instance may hang in the same reminder.
+                    let mut hold = Self::acquire(directory, key, limit).await?;
+                    hold.has_lost_work = true;
+                    return Ok(hold);
+                }
+                stopped?;
             } else if let Some(hold) = Self::replace(directory, &requests, key, found).await? {
                 return Ok(hold);
             }
@@ -119,6 +128,7 @@ impl Hold {
             key: key.clone(),
             stored,
             was_active,
+            has_lost_work: false,
         }))
     }
 
