@@ -291,8 +291,9 @@ pub enum Durability {
 ///   overtake each other.
 /// - The timeout of an operation starts when it leaves. Shorten that of a send with
 ///   [`within`](super::ActorRef::within), because dropping its future does not withdraw it.
-/// - The actor takes no input while 65,536 sends wait for their receivers, or while 1,024 other
-///   outputs or changes are waiting.
+/// - The actor takes no input while 1,024 outputs or changes are waiting. A receiver may in turn be
+///   waiting for this actor, so each second in which no send is accepted admits another 1,024 outputs,
+///   up to 65,536.
 /// - Timers and messages to itself belong to the instance, and do not wait. A reminder, a deletion
 ///   and a [`checkpoint`](ActorContext::checkpoint) are stored before the next message is handled.
 /// - If a handler fails, its changes and sends are discarded. Those of the earlier handlers are still

@@ -21,11 +21,9 @@ use crate::label::Label;
 use crate::runtime::BoxFuture;
 use crate::sync::Mutex;
 
-/// The number of sends that one handler may hold, and the number of those that wait for their
-/// receivers at which the actor takes no further input. It is high because a receiver, which may be
-/// the actor itself, can be waiting for room in the actor's own mailbox.
+/// The number of sends that one handler may hold, and the bound of [`Gate::widen`].
 const SENDS_MAX: usize = 65_536;
-/// The number of other waiting outputs, or of unstored changes, at which it takes no further input.
+/// The number of waiting outputs, or of unstored changes, at which the actor takes no further input.
 const BACKLOG_MAX: usize = 1_024;
 
 /// A write or a delivery, which begins when it is first polled.
@@ -106,7 +104,11 @@ struct State {
     changes_of_sends: VecDeque<Change>,
     /// The sends that have left the queue, and have no outcome yet.
     delivering: BTreeSet<Position>,
-    /// Those of them that have not begun.
+    /// The number of sends that have had an outcome.
+    delivered: u64,
+    /// The number of outputs that may wait beyond [`BACKLOG_MAX`], until no send waits.
+    allowance: usize,
+    /// The sends in `delivering` that have not begun.
     lanes: Lanes<(Position, HeldSend)>,
     /// Has a further owner for each [`Output::Unlock`] that has not run.
     unlocks: Arc<()>,
@@ -133,6 +135,14 @@ impl State {
 
     fn is_empty(&self) -> bool {
         self.is_clear() && self.delivering.is_empty() && self.trailing.is_empty()
+    }
+
+    fn outputs(&self) -> usize {
+        self.queue.len() + self.delivering.len() + self.trailing.len()
+    }
+
+    fn is_backlogged(&self) -> bool {
+        self.outputs() >= BACKLOG_MAX + self.allowance
     }
 
     const fn advance(&mut self) -> Position {
@@ -347,13 +357,26 @@ impl Gate {
             return Poll::Ready(Err(problem.clone()));
         }
         let unstored = state.staged.0 - state.stored.0;
-        if state.queue.len() + state.trailing.len() >= BACKLOG_MAX
-            || unstored >= BACKLOG_MAX as u64
-            || state.delivering.len() >= SENDS_MAX
-        {
+        if state.is_backlogged() || unstored >= BACKLOG_MAX as u64 {
             return state.wait(task);
         }
         Poll::Ready(Ok(state.is_empty()))
+    }
+
+    /// If the actor takes no input while sends wait for their receivers, and [`widen`](Self::widen)
+    /// would change that, returns a number that changes with each outcome of a send.
+    pub(crate) fn delivery_progress(&self) -> Option<u64> {
+        let state = self.state.lock();
+        let can_widen = state.allowance < state.outputs().min(SENDS_MAX);
+        let is_blocked = state.is_backlogged() && !state.delivering.is_empty();
+        (is_blocked && can_widen).then_some(state.delivered)
+    }
+
+    /// Admits further input although the sends make no progress. Their receiver, which may be the actor
+    /// itself, can be waiting for room in the actor's mailbox.
+    pub(crate) fn widen(&self) {
+        let mut state = self.state.lock();
+        state.allowance = state.outputs().min(SENDS_MAX);
     }
 }
 
@@ -443,6 +466,10 @@ impl Gate {
     pub(crate) fn end_delivery(&self, send: Position, to: &Receiver, has_timed_out: bool) {
         let mut state = self.state.lock();
         state.delivering.remove(&send);
+        state.delivered += 1;
+        if state.delivering.is_empty() {
+            state.allowance = 0;
+        }
         state.lanes.end(to, has_timed_out);
     }
 

@@ -181,6 +181,35 @@ fn results_of_more_jobs_than_both_mailboxes_hold_all_arrive() {
 }
 
 #[test]
+fn calls_whose_replies_wait_for_sends_to_the_actor_itself_all_return() {
+    let test = relays("own_sends").nodes(1);
+    test.run_first(async |world, system| {
+        let source = system.actor::<Relay>(SOURCE)?;
+        try_join_all((0..3_000).map(|_| source.call(Job::Echo))).await?;
+        assert_eq!(source.call(Job::Read).await?, 3_000);
+        assert!(!is_reported(&world, "may have lost"));
+        Ok(())
+    });
+}
+
+#[test]
+fn slow_receiver_stops_the_input_of_its_sender() {
+    let test = relays("backpressure").nodes(1);
+    test.run_first(async |world, system| {
+        let source = system.actor::<Relay>(SOURCE)?;
+        // The receiver's mailbox and the gate each take 1,024, and the rest takes 5 s.
+        source.send(Job::Flood(2_548)).await?;
+        source.send(Job::Add(Duration::ZERO)).await?;
+        let key = format!("steadfast-actors/relays/{SOURCE}");
+        world.sleep(SECOND * 4).await;
+        assert_eq!(system.store()?.get(&*key).await?, None);
+        assert_eq!(source.call(Job::Read).await?, 1);
+        assert!(system.store()?.get(key).await?.is_some());
+        Ok(())
+    });
+}
+
+#[test]
 fn send_inside_while_held_is_dropped_and_reported_if_the_lock_is_lost() {
     relays("lost_lock").run_first(async |world, system| {
         system.actor::<Relay>(SOURCE)?.call(Job::LoseLock).await?;

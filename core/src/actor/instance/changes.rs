@@ -1,6 +1,6 @@
 //! The passage of a handler's changes and replies through the gate.
 
-use std::task::{self, Poll, ready};
+use std::task::{self, Poll};
 use std::time::Duration;
 
 use super::super::definition::ClusterActor;
@@ -11,13 +11,23 @@ use super::super::reminders::ReminderError;
 use super::super::request::Responder;
 use super::super::saving::TooLarge;
 use super::Instance;
-use crate::cluster::{Origin, Report};
+use crate::cluster::{Origin, Report, Timer};
 use crate::process::ExitReason;
 use crate::runtime::audit::ActorFact;
-use crate::runtime::{AnyRuntime, Clock as _, Observer as _};
+use crate::runtime::{AnyRuntime, Clock as _, Observer as _, Timestamp};
 
 /// The time for which handlers that never wait can delay the writes and replies of earlier ones.
 const BURST_TIME: Duration = Duration::from_millis(1);
+
+/// The time without the outcome of any send after which a backlog no longer stops the input.
+const STALL_TIME: Duration = Duration::from_secs(1);
+
+/// The wait of an instance whose backlog of sends stops its input.
+pub(super) struct Stall {
+    progress: u64,
+    deadline: Timestamp,
+    timer: Timer,
+}
 
 /// The evidence for the simulator that belongs to the moment at which a handler's replies leave.
 #[derive(Default)]
@@ -39,11 +49,19 @@ impl ReplyEvidence {
 
 impl<A: ClusterActor> Instance<A> {
     /// Waits until the gate admits another input, or returns the error of a write.
-    pub(super) fn poll_gate(&mut self, task: &task::Context<'_>) -> Poll<Result<(), ExitReason>> {
+    pub(super) fn poll_gate(
+        &mut self,
+        task: &mut task::Context<'_>,
+    ) -> Poll<Result<(), ExitReason>> {
         let Some(gate) = &self.gate else {
             return Poll::Ready(Ok(()));
         };
-        if !ready!(gate.poll_room(task)).map_err(ExitReason::failed)? {
+        let Poll::Ready(room) = gate.poll_room(task) else {
+            self.widen_if_stalled(task);
+            return Poll::Pending;
+        };
+        self.stall = None;
+        if !room.map_err(ExitReason::failed)? {
             let now = self.runner.context.runtime().now();
             if now.since(self.yielded_at) >= BURST_TIME {
                 self.yielded_at = now;
@@ -52,6 +70,28 @@ impl<A: ClusterActor> Instance<A> {
             }
         }
         Poll::Ready(Ok(()))
+    }
+
+    /// Ends a deadlock of actors that send to each other. A receiver that is only slow keeps slowing
+    /// down its sender.
+    fn widen_if_stalled(&mut self, task: &mut task::Context<'_>) {
+        let Some(gate) = &self.gate else { return };
+        let progress = gate.delivery_progress();
+        self.stall.take_if(|stall| Some(stall.progress) != progress);
+        let Some(progress) = progress else { return };
+        let runtime = self.runner.context.runtime();
+        let stall = self.stall.get_or_insert_with(|| {
+            Box::new(Stall {
+                progress,
+                deadline: runtime.now() + STALL_TIME,
+                timer: Timer::default(),
+            })
+        });
+        if stall.timer.poll(runtime, stall.deadline, task).is_ready() {
+            self.stall = None;
+            gate.widen();
+            task.waker().wake_by_ref();
+        }
     }
 
     /// Passes the state to the gate, unless it is stored or staged already. `is_of_send` means that

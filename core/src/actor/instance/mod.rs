@@ -15,7 +15,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::{self, Poll, ready};
 use std::time::Duration;
 
-use self::changes::ReplyEvidence;
+use self::changes::{ReplyEvidence, Stall};
 use self::output::{Driver, gated};
 use super::address::ActorRef;
 use super::context::{ActorContext, Identity, Process, Resumed, Save};
@@ -224,6 +224,7 @@ struct Instance<A: ClusterActor> {
     /// Whether the last input was a reminder. They take turns with messages, so that neither starves.
     was_reminded: bool,
     reminder_timer: Timer,
+    stall: Option<Box<Stall>>,
     activity: Arc<Activity>,
 }
 
@@ -282,6 +283,7 @@ impl<A: ClusterActor> Instance<A> {
             runner,
             was_reminded: false,
             reminder_timer: Timer::default(),
+            stall: None,
             is_ready_to_move: false,
             activity,
         })))
