@@ -45,10 +45,10 @@ pub(super) const TOO_DEEP: &str = "it is nested too deeply for the stack of this
 ///
 /// These changes are not detected:
 ///
-/// - Swapped unnamed fields of the same type. The parameters of a generic type are not compared.
+/// - Swapped unnamed fields whose types have the same name, apart from modules and parameters.
 /// - Swapped newtypes around the same type, in a stored send, a reminder, a state or a plain
-///   `Reply<T>`, or if one of them is also renamed, `None` or an empty collection. Give such fields
-///   names, or increase [`Message::VERSION`] with the change.
+///   `Reply<T>`, if one of them is `None` or an empty collection, or if a type in their tuple changes
+///   too. Give such fields names, or increase [`Message::VERSION`] with the change.
 /// - In a plain `Reply<T>`, a field or variant whose name the caller does not have.
 /// - Any change, if a release of Steadfast before 0.2.0 has encoded the value or made the call.
 /// - Any change of the initial state of a child, if the node that has started it lacks its type.

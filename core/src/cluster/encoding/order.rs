@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 /// Two hashes of the type names in one tuple. Sent between nodes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Order {
-    /// Independent of the order of the names.
+    /// Independent of the order of the names. Includes the name of the field that has the tuple.
     names: u32,
     sequence: u32,
 }
@@ -42,7 +42,6 @@ pub(super) struct Elements {
 }
 
 impl Elements {
-    /// Adds an element. The name is empty for a type such as a number.
     pub(super) fn push(&mut self, name: &'static str) {
         let hash = |seed: u32| xxh3_64_with_seed(name.as_bytes(), seed.into()) as u32;
         self.order = Order {
@@ -53,8 +52,11 @@ impl Elements {
     }
 
     /// Returns `None` if no swap of the elements would change their order.
-    pub(super) fn order(&self) -> Option<Order> {
-        self.has_different_names.then_some(self.order)
+    pub(super) fn order(&self, field: &str) -> Option<Order> {
+        self.has_different_names.then(|| Order {
+            names: xxh3_64_with_seed(field.as_bytes(), self.order.names.into()) as u32,
+            ..self.order
+        })
     }
 }
 
@@ -101,6 +103,35 @@ mod tests {
         assert!(refuses((Some(ID), vec![CENTS]), (Some(CENTS), vec![ID])));
         assert!(refuses((ID, None::<u8>, CENTS), (CENTS, None::<u8>, ID)));
         assert!(refuses(vec![(ID, CENTS)], vec![(CENTS, ID)]));
+    }
+
+    #[test]
+    fn swapped_transparent_types_are_refused() {
+        #[derive(Serialize)]
+        #[serde(transparent)]
+        struct Payer(u8);
+
+        #[derive(Serialize)]
+        #[serde(transparent)]
+        struct Payee(u8);
+
+        assert!(refuses((Payer(1), Payee(2)), (Payee(1), Payer(2))));
+    }
+
+    #[test]
+    fn tuples_of_different_fields_are_not_compared() {
+        #[derive(Serialize)]
+        struct Old {
+            hint: (Id, Cents),
+        }
+
+        #[derive(Serialize)]
+        struct New {
+            label: (Cents, Id),
+        }
+
+        let (hint, label) = ((ID, CENTS), (CENTS, ID));
+        assert!(!refuses(Old { hint }, New { label }));
     }
 
     #[test]

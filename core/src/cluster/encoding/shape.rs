@@ -3,6 +3,7 @@
 //! It identifies the type of a value that is encoded by position. The order of elements is ignored,
 //! because that of a hash map differs between copies.
 
+use std::any::type_name;
 use std::collections::BTreeSet;
 
 use serde::de::value::Error;
@@ -54,6 +55,7 @@ impl Shape {
             value.serialize(Walker {
                 shape: &mut shape,
                 path: 0,
+                field: "",
             })
         })?;
         Ok(shape)
@@ -72,6 +74,8 @@ struct Walker<'a> {
     shape: &'a mut Shape,
     /// A hash of the way to the current part.
     path: u64,
+    /// The name of the innermost field or variant on that way.
+    field: &'static str,
 }
 
 /// The name of a part's type. It is empty for a type such as a number. An option or a collection has
@@ -101,7 +105,7 @@ impl Parts<'_> {
 
     fn finish(self) -> Walked {
         let orders = &mut self.walker.shape.orders;
-        if let Some(order) = self.elements.order()
+        if let Some(order) = self.elements.order(self.walker.field)
             && orders.len() < Order::COUNT_MAX
             && !orders.contains(&order)
         {
@@ -130,6 +134,7 @@ impl<'a> Walker<'a> {
     fn variant(&mut self, index: u32, name: &'static str, has_data: bool) {
         self.path = self.path.wrapping_add(index.into());
         self.step(name);
+        self.field = name;
         if let Some(variants) = &mut self.shape.variants {
             variants.insert((name, has_data));
         }
@@ -137,11 +142,12 @@ impl<'a> Walker<'a> {
 
     fn part<T: Serialize + ?Sized>(&mut self, value: &T) -> Walked {
         let is_deep = self.shape.stack_start.abs_diff(stack_address()) > UNCHECKED_LEN;
-        let path = self.path;
+        let (path, field) = (self.path, self.field);
         let mut walk = || {
             value.serialize(Walker {
                 shape: self.shape,
                 path,
+                field,
             })
         };
         if is_deep {
@@ -303,6 +309,10 @@ items! {
     SerializeMap { serialize_key, serialize_value }
 }
 
+fn last_segment(path: &'static str) -> &'static str {
+    path.rsplit_once(':').map_or(path, |(_, last)| last)
+}
+
 /// Implements the traits for unnamed fields.
 macro_rules! elements {
     ($($trait:ident { $method:ident })*) => {$(
@@ -312,8 +322,11 @@ macro_rules! elements {
 
             fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
                 self.walker.step("next");
-                if let Some(name) = self.item(value)? {
-                    self.elements.push(name);
+                match self.item(value)? {
+                    // serde does not name a transparent newtype. Its module may differ between nodes.
+                    Some("") => self.elements.push(last_segment(type_name::<T>())),
+                    Some(name) => self.elements.push(name),
+                    None => {}
                 }
                 Ok(())
             }
@@ -342,6 +355,7 @@ macro_rules! fields {
                 T: Serialize + ?Sized,
             {
                 self.walker.step(name);
+                self.walker.field = name;
                 self.walker.part(value).map(drop)
             }
 
