@@ -173,7 +173,7 @@ pub(super) enum Route<A: Actor> {
 ///
 /// It stays valid while the actor restarts, moves or is passivated. A message is handled at most
 /// once, and those of one sender are handled in order. Dropping an address does not stop the actor,
-/// unless the process that has [spawned](crate::System::spawn) it has exited too.
+/// unless the process that has [spawned](crate::System::spawn) it has failed.
 ///
 /// This is the preferred way to address a process. [`Address`](crate::process::Address),
 /// [`Via`](crate::registry::Via) and [`ClusterAddress`](crate::cluster::ClusterAddress) are for

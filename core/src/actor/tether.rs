@@ -99,8 +99,12 @@ impl ExitHook for Tethers {
         let own = (process, 0)..=(process, u64::MAX);
         let shares = Vec::from_iter(self.shares.lock().extract_if(own, |_, _| true));
         for (_, share) in shares {
-            // A worker that returns may only have had the job of spawning actors.
-            let has_finished = *reason == ExitReason::Normal && !share.is_of_actor;
+            // A worker that returns may only have had the job of spawning actors. An actor that stops
+            // or moves has its `stop` hook to decide about them.
+            let has_finished = match share.is_of_actor {
+                true => !reason.is_abnormal(),
+                false => *reason == ExitReason::Normal,
+            };
             // The stop of a system has its own order for spawned actors.
             if has_finished || self.node.stopping().is_final() {
                 share.tether.detach();

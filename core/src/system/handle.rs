@@ -215,11 +215,11 @@ impl System {
     /// After a failure the actor restarts, with a backoff from 50 milliseconds to 5 seconds, and
     /// keeps its mailbox. It runs until it [stops](ActorRef::stop), or the application has stopped.
     ///
-    /// If a worker or an actor calls this, the new actor also stops once that process has exited and
-    /// all addresses are dropped, so that restarts of the process leave no actors behind. It first
-    /// handles the messages that it has accepted. It keeps running if it has
-    /// [published](crate::actor::ActorContext::publish) a name by then, or if the process is a worker
-    /// that has returned `Ok`. An address from its own context counts like any other.
+    /// If a worker or an actor calls this and later fails, the new actor also stops once all its
+    /// addresses are dropped, so that restarts leave no actors behind. The same holds for a worker that
+    /// its supervisor stops. As in any stop, the actor first handles the messages that it has accepted,
+    /// and its timers are cancelled. It keeps running if by then it has
+    /// [published](crate::actor::ActorContext::publish) a name, or keeps an address from its own context.
     ///
     /// # Errors
     ///

@@ -25,6 +25,7 @@ enum Job {
     /// Adds the helper's own address to [`Addresses`].
     Subscribe,
     Publish,
+    Fail,
 }
 
 impl Message for Job {
@@ -43,6 +44,7 @@ impl Actor for Helper {
             }
             Job::Subscribe => shared::<Addresses>().write(context.address()),
             Job::Publish => context.publish("helpers", "one", Metadata::new()).await?,
+            Job::Fail => return Err("requested failure".into()),
         }
         Ok(())
     }
@@ -53,7 +55,7 @@ impl Actor for Helper {
     }
 }
 
-/// Spawns a helper for each message.
+/// Spawns a helper for each message except `Fail`.
 struct Manager;
 
 impl Actor for Manager {
@@ -61,6 +63,9 @@ impl Actor for Manager {
     type Reply = ();
 
     async fn handle(&mut self, job: Job, context: &mut ActorContext<Self>) -> ActorResult {
+        if let Job::Fail = job {
+            return Err("requested failure".into());
+        }
         let helper = context.system()?.spawn(|| Helper).await?;
         Ok(helper.call(job).await?)
     }
@@ -111,8 +116,8 @@ fn helper_of_a_worker_that_has_returned_keeps_running() {
 }
 
 #[test]
-fn helper_of_an_actor_stops_once_the_actor_and_all_addresses_are_gone() {
-    let test = one_run("stopped_actor", 10).nodes(1);
+fn helper_of_a_failed_actor_stops_once_all_addresses_are_gone() {
+    let test = one_run("failed_actor", 10).nodes(1);
     test.system(|builder| builder)
         .run_first(async |world, system| {
             let manager = system.spawn(|| Manager).await?;
@@ -120,7 +125,7 @@ fn helper_of_an_actor_stops_once_the_actor_and_all_addresses_are_gone() {
             manager.call(Job::Subscribe).await?;
             assert_eq!(logged(&world).await, ["work"]);
 
-            manager.stop().await?;
+            manager.call(Job::Fail).await.unwrap_err();
             assert_eq!(logged(&world).await, ["stop"]);
 
             let subscriber = world.shared_state::<Addresses>().take_one();
@@ -138,7 +143,7 @@ fn published_helper_outlives_the_actor_that_spawned_it() {
         .run_first(async |world, system| {
             let manager = system.spawn(|| Manager).await?;
             manager.call(Job::Publish).await?;
-            manager.stop().await?;
+            manager.call(Job::Fail).await.unwrap_err();
             world.sleep(SECOND).await;
 
             let helper = system.actor_named::<Helper>("helpers", "one")?;

@@ -95,7 +95,7 @@ impl Actor for Till {
             }
             Request::SpawnLastingHelper => {
                 let helper = context.system()?.spawn(Self::default).await?;
-                helper.send(Request::KeepOwnAddress).await?;
+                helper.call(Request::KeepOwnAddress).await??;
                 self.helper = Some(helper);
             }
             Request::KeepOwnAddress => self.helper = Some(context.address()),
