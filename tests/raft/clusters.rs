@@ -259,10 +259,11 @@ async fn directory_and_backup_of_format_2_are_read_completely() -> Result<(), Fa
         ("b29f9f03", 200),
         ("fe92937e", 200),
         ("38e21f36", 201),
-        ("698daaa1", 88),
     ] {
         read_release(commit, &[("steadfast-actors/", states)]).await?;
     }
+    // Its backup is older than its directory, and has one state less.
+    read_release("698daaa1", &[]).await?;
     Ok(())
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::harness::{Steadfast, is_packaged};
 
@@ -12,13 +12,34 @@ use crate::harness::{Steadfast, is_packaged};
 struct Figures {
     /// Counts by scenario or fault, and by their own name.
     counts: BTreeMap<(String, &'static str), u64>,
-    /// The seed and the outcome of each failure.
-    failures: Vec<Value>,
+    /// The outcome of each failed seed.
+    failures: BTreeMap<u64, Value>,
 }
 
 impl Figures {
-    /// Adds a batch or a summary, whose list of failures has the given key.
-    fn add(&mut self, part: &Value, failures: &str) {
+    fn add_batch(&mut self, batch: &Value) {
+        self.add_counts(batch);
+        for failure in batch["failed"].as_array().unwrap() {
+            self.add_failure(&failure["seed"], failure);
+        }
+    }
+
+    /// A summary has one entry for all seeds with the same outcome.
+    fn add_summary(&mut self, summary: &Value) {
+        self.add_counts(summary);
+        for group in summary["failures"].as_array().unwrap() {
+            for seed in group["seeds"].as_array().unwrap() {
+                self.add_failure(seed, group);
+            }
+        }
+    }
+
+    fn add_failure(&mut self, seed: &Value, failure: &Value) {
+        let outcome = failure["outcome"].clone();
+        self.failures.insert(seed.as_u64().unwrap(), outcome);
+    }
+
+    fn add_counts(&mut self, part: &Value) {
         for scenario in part["scenarios"].as_array().unwrap() {
             let fields = ["runs", "passed", "violated", "messages", "tasks", "records"];
             self.count(scenario["name"].as_str().unwrap(), scenario, &fields);
@@ -26,9 +47,6 @@ impl Figures {
         for (name, fault) in part["faults"].as_object().unwrap() {
             self.count(name, fault, &["planned", "fired", "effective", "healed"]);
         }
-        let failures = part[failures].as_array().unwrap().iter();
-        let identity = |failure: &Value| json!([failure["seed"], failure["outcome"]]);
-        self.failures.extend(failures.map(identity));
     }
 
     fn count(&mut self, name: &str, object: &Value, fields: &[&'static str]) {
@@ -47,7 +65,7 @@ fn assert_journal_is_whole(file: &str, failures: usize) {
     for line in journal.lines() {
         let line: Value = serde_json::from_str(line).unwrap();
         if let Some(batch) = line.get("runs") {
-            stored.add(batch, "failed");
+            stored.add_batch(batch);
         }
     }
     assert_eq!(stored.failures.len(), failures, "{file}");
@@ -56,7 +74,7 @@ fn assert_journal_is_whole(file: &str, failures: usize) {
     let code = if failures == 0 { 0 } else { 10 };
     let summary = steadfast.exits(code, "merge old.journal --format json");
     let mut merged = Figures::default();
-    merged.add(&summary.json(), "failures");
+    merged.add_summary(&summary.json());
     assert_eq!(merged, stored, "{file}");
 }
 
