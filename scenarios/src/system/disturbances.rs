@@ -205,6 +205,11 @@ impl Disturbances {
         }
     }
 
+    /// Returns whether the node has been removed, so that its calls to cluster actors fail.
+    pub(super) fn refuses_calls_of(&self, node: NodeId) -> bool {
+        self.removed == Some(node)
+    }
+
     pub(super) const fn mark(&self) -> Mark {
         self.settled
     }

@@ -216,8 +216,10 @@ impl Incidents {
                 .flat_map(|concern| processes(concern, *on, losses));
             exposure.affects_store_of(on.node, cause)
                 || programs.any(|process| {
+                    let may_fail_call =
+                        exposure.has(cause) || case.disturbances.refuses_calls_of(process.node);
                     exposure.affects(process.node, cause)
-                        || losses.calls_others(process) && exposure.has(cause)
+                        || losses.calls_others(process) && may_fail_call
                 })
         };
         if has_own_cause || is_disturbed {

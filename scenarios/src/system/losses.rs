@@ -572,6 +572,8 @@ fn may_lose(on: Member, name: &str, calls_others: bool, cause: Cause, case: &Cas
     case.programs.includes_name(on, name)
         || exposure.affects_store_of(on.node, Cause::Accident)
         || calls_others && exposure.has(cause)
+        // A refused call fails its handler, but is no reason to lose a state.
+        || calls_others && cause < Cause::Accident && case.disturbances.refuses_calls_of(on.node)
 }
 
 fn complain(report: &Report, name: &str, (is_real, has_cause): (bool, bool), case: &mut Case<'_>) {

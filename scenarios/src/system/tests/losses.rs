@@ -193,6 +193,22 @@ fn loss_needs_a_cause_that_affects_its_instance() {
 }
 
 #[test]
+fn removal_explains_only_the_failure_of_a_caller_on_that_node() {
+    let removed = |node| {
+        Run::start()
+            .note(Note::Works(A))
+            .note(Note::Removed(NodeId(node)))
+    };
+    let caller = |node| removed(node).note(Note::CallsOthers(A));
+    let fail = |run: Run| run.exit(A, "not delivered".into()).report_exit();
+    fail(caller(1)).ends(OK);
+    fail(caller(2)).ends(NO_ERROR);
+    fail(removed(1)).ends(NO_ERROR);
+    let killed = caller(1).exit(A, ExitReason::Killed);
+    killed.report_state().ends(LOSES_NOTHING);
+}
+
+#[test]
 fn result_of_a_stop_equals_the_reports_since_its_signal() {
     let lost = |children, messages| StopResult::Lost { children, messages };
     let lost_after = || Run::hostile().signal().report_state();
