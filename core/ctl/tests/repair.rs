@@ -679,7 +679,8 @@ async fn reminder_of_a_hung_actor_is_cancelled_and_the_loss_is_reported() -> Act
     let ann = system.actor::<Wallet>("ann")?;
     ann.call(Order::AddTomorrow(7)).await?;
     ann.send(Order::Hang).await?;
-    let cancel = "actor cancel-reminder wallet/ann --reminder interest -y --timeout 8s";
+    // The stop has half of the timeout, which must exceed the earliest kill of a hung instance.
+    let cancel = "actor cancel-reminder wallet/ann --reminder interest -y --timeout 24s";
     site.check(cancel, 1, "cancelled the reminder of wallet/ann, but");
     site.check(cancel, 3, "no reminder");
     system.stop().await.unwrap();
