@@ -205,8 +205,8 @@ impl Disturbances {
         }
     }
 
-    /// Returns whether the node has been removed, so that its calls to cluster actors fail.
-    pub(super) fn refuses_calls_of(&self, node: NodeId) -> bool {
+    /// Returns whether the operator has removed the node, whose calls to cluster actors then fail.
+    pub(super) fn is_removed(&self, node: NodeId) -> bool {
         self.removed == Some(node)
     }
 

@@ -181,7 +181,7 @@ impl Incidents {
         let cause = [Cause::Accident, Cause::PlannedStop][usize::from(is_warning)];
         let exposure = case.disturbances.current();
         let is_affected = |node| {
-            exposure.affects(node, cause) || is_warning && case.disturbances.removed == Some(node)
+            exposure.affects(node, cause) || is_warning && case.disturbances.is_removed(node)
         };
         if let Some(receivers) = self.silent.get(on)
             && concerns.iter().any(|concern| receivers.contains(concern))
@@ -217,7 +217,7 @@ impl Incidents {
             exposure.affects_store_of(on.node, cause)
                 || programs.any(|process| {
                     let may_fail_call =
-                        exposure.has(cause) || case.disturbances.refuses_calls_of(process.node);
+                        exposure.has(cause) || case.disturbances.is_removed(process.node);
                     exposure.affects(process.node, cause)
                         || losses.calls_others(process) && may_fail_call
                 })

@@ -573,7 +573,7 @@ fn may_lose(on: Member, name: &str, calls_others: bool, cause: Cause, case: &Cas
         || exposure.affects_store_of(on.node, Cause::Accident)
         || calls_others && exposure.has(cause)
         // A refused call fails its handler, but is no reason to lose a state.
-        || calls_others && cause < Cause::Accident && case.disturbances.refuses_calls_of(on.node)
+        || calls_others && cause < Cause::Accident && case.disturbances.is_removed(on.node)
 }
 
 fn complain(report: &Report, name: &str, (is_real, has_cause): (bool, bool), case: &mut Case<'_>) {
@@ -589,7 +589,7 @@ fn complain(report: &Report, name: &str, (is_real, has_cause): (bool, bool), cas
         return;
     } else if !case.disturbances.current().has(Cause::Restart) {
         (LOSES_NOTHING, "it is healthy, and there is no accident")
-    } else if case.disturbances.removed == Some(by.node) {
+    } else if case.disturbances.is_removed(by.node) {
         (REMOVAL_HANDS_OVER, "no accident affects it")
     } else {
         (LOSS_NEEDS_FAULT, "no accident affects it")
