@@ -7,7 +7,7 @@ use steadfast_sim::{Operation, ScenarioBuilder};
 ///
 /// A plan stores each operation as an action name and one integer. A scenario generates its
 /// plan from typed actions, and its driver decodes each operation before it performs it.
-/// Capsules contain plans, so a released name must remain accepted.
+/// A stored plan with an action that has since been renamed or removed is refused.
 pub(crate) trait PlanAction: Copy {
     /// Returns the name under which plans store the action.
     fn name(self) -> &'static str;
@@ -54,7 +54,6 @@ impl Accepts for ScenarioBuilder {
 /// Declares an enum that implements [`PlanAction`]. A variant has one of these forms:
 ///
 /// - `Restart = "restart"` is stored under that name.
-/// - `Recover = "recover" | "cure"` also accepts a name that older capsules use.
 /// - `Call = "call" * 3` has a [weight](PlanAction::weighted) of 3 instead of 1.
 /// - `Worker(WorkerAction)` includes the actions of another such enum.
 macro_rules! actions {
@@ -64,7 +63,7 @@ macro_rules! actions {
             $(
                 $(#[$variant_attribute:meta])*
                 $variant:ident $(($inner:ty))?
-                $(= $name:literal $(| $alias:literal)* $(* $weight:literal)?)?,
+                $(= $name:literal $(* $weight:literal)?)?,
             )+
         }
     ) => {
@@ -83,7 +82,7 @@ macro_rules! actions {
             }
 
             fn from_name(name: &str) -> Option<Self> {
-                $($(if matches!(name, $name $(| $alias)*) {
+                $($(if name == $name {
                     return Some(Self::$variant);
                 })?)+
                 $($(if let Some(inner) = <$inner>::from_name(name) {

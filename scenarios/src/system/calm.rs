@@ -39,23 +39,15 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    /// The action that marks a calm plan in older capsules.
-    pub(super) const CALM_MARK: &str = "calm";
-
     /// Returns the kind whose bound is the plan's limit of liveness. Shrinking may
     /// remove any operation or episode, but keep that limit.
     ///
-    /// A stored plan with another limit is calm if it has an operation of that name.
+    /// A stored plan with another limit is chaotic.
     pub(super) fn of(plan: &Plan) -> Self {
         let mut kinds = [Self::Calm, Self::Hostile, Self::Chaotic].into_iter();
-        let is_marked = || {
-            plan.operations
-                .iter()
-                .any(|operation| operation.action == Self::CALM_MARK)
-        };
         kinds
             .find(|kind| kind.settle_max() == plan.limits.liveness)
-            .unwrap_or_else(|| [Self::Chaotic, Self::Calm][usize::from(is_marked())])
+            .unwrap_or(Self::Chaotic)
     }
 
     /// Returns the time within which the system must settle once all nodes are ready.

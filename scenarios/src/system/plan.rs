@@ -77,9 +77,9 @@ pub(super) fn generate(plan: &mut Plan) {
     }
 }
 
-/// Returns whether an action is a call, a variation or the mark of a calm plan.
+/// Returns whether an action is a call or a variation.
 pub(super) fn is_known(action: &str) -> bool {
-    operations::find(action).is_some() || Variation::is_known(action) || action == Kind::CALM_MARK
+    operations::find(action).is_some() || Variation::is_known(action)
 }
 
 /// Adds calls at the times of others, which gather around the faults.

@@ -18,8 +18,8 @@ use steadfast_sim::trace::Record;
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::{
-    Accepts as _, Checks as _, Handles, Order, Rng, await_safety_end, checker_metadata,
-    fault_profiles, generate_latency, invariants, panics, require, tree,
+    Checks as _, Handles, Order, Rng, await_safety_end, checker_metadata, fault_profiles,
+    generate_latency, invariants, panics, require,
 };
 
 invariants! {
@@ -46,8 +46,6 @@ const POISON: &str = "poison";
 /// The number of counters that are never stopped. As many again come and go.
 const KEPT: u64 = 6;
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// The time between the start of a graceful shutdown and the end of the node.
-const GRACE_PERIOD: Duration = Duration::from_millis(1_500);
 
 #[derive(Serialize, Deserialize)]
 enum Request {
@@ -249,22 +247,6 @@ fn plan(plan: &mut Plan) {
     }
 }
 
-/// Carries out the operations of earlier capsules, which stop a node that a crash then restarts.
-async fn drive(world: World) -> Result<(), TestError> {
-    for operation in &world.plan().operations {
-        world.sleep_until(operation.at).await;
-        let restarts = |episode: &Episode| {
-            matches!(episode.fault, Fault::Crash { .. })
-                && episode.target == Target::Node(operation.node)
-                && episode.start == Start::At(operation.at + GRACE_PERIOD)
-        };
-        if world.plan().episodes.iter().any(restarts) {
-            tree::stop_node(&world, operation.node, TIMEOUT, GRACE_PERIOD).await;
-        }
-    }
-    await_safety_end(world).await
-}
-
 /// Waits until a node can call the singleton and every counter that must exist.
 async fn settle(world: World) -> Result<(), TestError> {
     let reaches_all = async |_, cluster: Cluster| {
@@ -301,8 +283,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     .plan(plan)
     .nodes_min(3)
     .boot(boot)
-    .accepts(|action| action == "shut down")
-    .drive(drive)
+    .drive(await_safety_end)
     .settle(settle)
     .checker(Starts::default)
     .build()

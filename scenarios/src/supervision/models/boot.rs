@@ -28,9 +28,9 @@ actions! {
     enum Action {
         DeclineStart = "ignore",
         Restart = "restart",
-        Crash = "crash" | "fail_check",
+        Crash = "crash",
         FailStart = "fail_start",
-        InvalidSpec = "invalid" | "cycle",
+        InvalidSpec = "invalid",
     }
 }
 

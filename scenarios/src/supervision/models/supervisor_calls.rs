@@ -31,7 +31,7 @@ const BACKOFF: Backoff = Backoff {
 actions! {
     enum Action {
         CancelSelf = "cancel_self",
-        Cancel = "cancel" | "abandon_start" | "give_up",
+        Cancel = "cancel",
         Flood = "flood",
         Upgrade = "upgrade",
         UpgradeWaiting = "upgrade_waiting",

@@ -34,15 +34,15 @@ const WIDEST_BACKOFF: Backoff = Backoff {
 
 actions! {
     enum Action {
-        TaskKill = "task_kill" | "task_limit",
+        TaskKill = "task_kill",
         BusyMailbox = "busy_mailbox",
         EndedParent = "ended_parent",
-        FailStart = "fail_start" | "back_off",
+        FailStart = "fail_start",
         Kind = "kind",
         Peers = "peers",
         CallParent = "call_up",
         Pool = "pool",
-        TaskLink = "task_link" | "signals",
+        TaskLink = "task_link",
         TaskShutdown = "task_shutdown",
     }
 }

@@ -58,11 +58,11 @@ actions! {
         Worker(WorkerAction),
         /// Make the service panic, and its next starts fail.
         FailStarts = "refuse",
-        Degrade = "degrade" | "limit",
-        FailCheck = "fail_check" | "sicken",
-        HangCheck = "hang_check" | "silence",
-        PanicCheck = "panic_check" | "anger",
-        Recover = "recover" | "cure",
+        Degrade = "degrade",
+        FailCheck = "fail_check",
+        HangCheck = "hang_check",
+        PanicCheck = "panic_check",
+        Recover = "recover",
         Restart = "restart",
         /// Stop all services, provided that a supervisor restarts them.
         StopAll = "stop",

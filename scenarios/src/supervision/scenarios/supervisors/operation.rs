@@ -58,7 +58,7 @@ actions! {
     /// An action on the pool, which is a dynamic supervisor.
     pub(super) enum PoolAction {
         StartChild = "start_in_pool",
-        TerminateChild = "terminate_in_pool" | "end_in_pool",
+        TerminateChild = "terminate_in_pool",
         CountChildren = "look_into_pool",
         Reconfigure = "reconfigure_pool",
         Stop = "stop_pool",

@@ -15,7 +15,7 @@ use super::{Focus, Group, fork};
 use crate::common::{CONFIRMED_HOLDS, Checks, Rng, Verdict, actions, ensure};
 
 actions! {
-    /// A step of a program. The aliases are actions of released plans.
+    /// A step of a program.
     pub(crate) enum Step {
         Spawn = "spawn",
         Trap = "trap",
@@ -25,8 +25,8 @@ actions! {
         Demonitor = "demonitor",
         Exit = "exit",
         Kill = "kill",
-        Receive = "receive" | "read" | "write" | "close" | "sleep" | "abandon",
-        AwaitExit = "await_exit" | "watch" | "return" | "panic",
+        Receive = "receive",
+        AwaitExit = "await_exit",
         Task = "task",
         WaitMany = "wait_many",
         Stream = "stream",
