@@ -3,6 +3,7 @@
 //! A profile omits faults that could have no effect on its scenarios, so that the table of
 //! effective faults is meaningful.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use steadfast_sim::__private::start_earlier;
@@ -87,14 +88,22 @@ pub(crate) fn with_points(mut episodes: Vec<Episode>, plan: &Plan) -> Vec<Episod
     episodes
 }
 
-/// Returns whether the plan lowers the limits, so that a few requests may be refused.
-pub(crate) fn has_low_limits(runtime: &SimRuntime) -> bool {
-    let world = steadfast_sim::__private::host::world(runtime);
-    lowers_limits(world.plan())
+/// The values to which `Fault::LowLimits` lowers a limit on waiting calls.
+pub(crate) const LOW_CALL_LIMITS: RangeInclusive<usize> = 1..=3;
+
+/// Returns whether low limits explain the refusal of a request. `count` is the number of items that
+/// occupied the refused resource, and `limit` is the limit that the error reports.
+///
+/// The workloads stay far below the usual limits, so any refusal in another plan is a bug.
+pub(crate) fn has_reached_low_limit(runtime: &SimRuntime, count: usize, limit: usize) -> bool {
+    count >= limit && lowers_limits(runtime)
 }
 
-pub(crate) fn lowers_limits(plan: &Plan) -> bool {
-    let mut episodes = plan.episodes.iter();
+/// Returns whether the plan of the run lowers the limits at some time. Prefer
+/// [`has_reached_low_limit`] wherever the workload can count.
+pub(crate) fn lowers_limits(runtime: &SimRuntime) -> bool {
+    let world = steadfast_sim::__private::host::world(runtime);
+    let mut episodes = world.plan().episodes.iter();
     episodes.any(|episode| episode.fault == Fault::LowLimits)
 }
 

@@ -1,6 +1,7 @@
 //! Processes on three nodes send, call, monitor and run tasks across the cluster, while
 //! receivers crash and stall.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -154,11 +155,17 @@ impl Operation {
     }
 }
 
+/// A token for each node. A client holds a clone while its task on that node is pending, so the
+/// reference count also follows cancelled tasks and killed clients.
+type TaskTokens = BTreeMap<NodeId, Arc<()>>;
+
 struct Client {
     context: Context,
     cluster: Cluster,
     rng: EntropyStream,
     sent: u64,
+    /// Shared by the clients of one node.
+    tasks: Arc<TaskTokens>,
 }
 
 impl Client {
@@ -234,6 +241,7 @@ impl Client {
         } else {
             self.up_to(50)
         };
+        let _pending = self.tasks[&node].clone();
         let run = self.cluster.run(node, TIMEOUT, Work(duration, number));
         let is_correct = match timeout(self.context.runtime(), cancel_after, run).await {
             Ok(Ok(output)) => output == number && number.is_multiple_of(2),
@@ -247,26 +255,36 @@ impl Client {
             "`run` of task {number} on {node} returned the result of another");
         Ok(())
     }
+
+    /// Returns whether the other clients' tasks on `node` have reached a low limit.
+    fn has_too_many_tasks(&self, node: NodeId) -> bool {
+        let pending = Arc::strong_count(&self.tasks[&node]) - 1;
+        // The error does not report the lowered limit, so assume the lowest.
+        let limit = *fault_profiles::LOW_CALL_LIMITS.start();
+        fault_profiles::has_reached_low_limit(simulator(&self.context), pending, limit)
+    }
 }
 
-async fn client(context: Context, plan: Arc<Plan>) -> Result<(), TestError> {
+async fn client(
+    context: Context,
+    plan: Arc<Plan>,
+    tasks: Arc<TaskTokens>,
+) -> Result<(), TestError> {
     let until = context.runtime().now() + plan.limits.safety;
     let mut client = Client {
         cluster: context.system()?.cluster()?.clone(),
         rng: context.runtime().stream(&context.id().to_string()),
         context,
         sent: 0,
+        tasks,
     };
     while client.context.runtime().now() < until {
         let node = 1 + client.rng.below(plan.topology.nodes.into()) as u32;
         let name = ["waits", "waits", "rejects", "drops"][client.rng.below(4) as usize];
         let to = client.cluster.address(NAMES, format!("{name}-{node}"));
         if let Err(error) = client.act(NodeId(node), &to).await {
-            let is_overload = matches!(
-                error,
-                RemoteError::NotDelivered(Rejection::NotStarted(_))
-                    | RemoteError::Failed(ReceiverError::TooManyWaiters)
-            ) && fault_profiles::has_low_limits(simulator(&client.context));
+            let is_overload = matches!(error, RemoteError::NotDelivered(Rejection::NotStarted(_)))
+                && client.has_too_many_tasks(NodeId(node));
             let is_expected = matches!(
                 error,
                 RemoteError::Unknown(_)
@@ -299,9 +317,13 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
     for (name, policy) in RECEIVERS {
         builder = builder.worker(name, move |context| receive(context, name, policy));
     }
+    let tokens = plan.topology.ids().map(|id| (id, Arc::default()));
+    let tasks = Arc::new(TaskTokens::from_iter(tokens));
     for name in ["a", "b"] {
-        let plan = plan.clone();
-        builder = builder.worker(name, move |context| client(context, plan.clone()));
+        let (plan, tasks) = (plan.clone(), tasks.clone());
+        builder = builder.worker(name, move |context| {
+            client(context, plan.clone(), tasks.clone())
+        });
     }
     let system = builder.start_on(&node).await?;
     Handles::publish(node.runtime(), system.cluster()?.clone());

@@ -11,7 +11,7 @@ use steadfast::supervision::{
 };
 use steadfast_sim::{SimRuntime, TestError, World};
 
-use crate::common::fault_profiles::has_low_limits;
+use crate::common::fault_profiles::{LOW_CALL_LIMITS, lowers_limits};
 use crate::common::panics::PanicOnDrop;
 use crate::common::tree::local_top_supervisor;
 use crate::common::{Mutex, PlanAction, actions, fail, invariants};
@@ -209,12 +209,13 @@ async fn stop_itself(context: &Context<SimRuntime>, name: &Label) {
                 | SupervisorCallError::Gone
         ))
     );
+    // A child cannot count the calls that wait at its supervisor, which include cancelled ones.
+    // `supervisor_call_model` checks that count.
     let is_overloaded = matches!(
         result,
-        Err(TerminateChildError::Call(
-            SupervisorCallError::Overloaded { .. }
-        ))
-    ) && has_low_limits(context.runtime());
+        Err(TerminateChildError::Call(SupervisorCallError::Overloaded { limit }))
+            if LOW_CALL_LIMITS.contains(&limit)
+    ) && lowers_limits(context.runtime());
     if !is_rejected && !is_overloaded {
         let found = result.map_or_else(|error| format!("failed: {error}"), |()| "succeeded".into());
         let detail = format!("`terminate_child` of {name} by that child {found}");

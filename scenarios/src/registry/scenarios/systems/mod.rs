@@ -238,7 +238,6 @@ async fn operate(world: World) -> Result<(), TestError> {
         is_connected: has_quorum && plan.episodes.iter().all(is_crash),
     };
     world.fact(promises);
-    let has_low_limits = fault_profiles::lowers_limits(&plan);
     for operation in &plan.operations {
         world.sleep_until(operation.at).await;
         let running = Handles::<Registry>::running(&world);
@@ -261,8 +260,13 @@ async fn operate(world: World) -> Result<(), TestError> {
             let switched = registry.switch_cluster(to, SWITCH_LIMIT).await;
             *slot.lock() = Some(switched);
         });
+        let is_full = |limit| {
+            let runtime = node.runtime().downcast_ref();
+            let runtime = runtime.expect("scenarios run on a `SimRuntime`");
+            fault_profiles::has_reached_low_limit(runtime, node.process_count(), limit)
+        };
         let caller = match caller {
-            Err(SpawnError::TooManyProcesses { .. }) if has_low_limits => continue,
+            Err(SpawnError::TooManyProcesses { limit }) if is_full(limit) => continue,
             caller => caller?,
         };
         let was_exclusive = promises.is_exclusive;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use steadfast::process::ProcessId;
 use steadfast::registry::{
-    Keys, Outcome, Registry, RegistryEntry, RegistryError, RegistryKey, ViaError,
+    KeyGuard, Keys, Outcome, Registry, RegistryEntry, RegistryError, RegistryKey, ViaError,
 };
 use steadfast::runtime::Identity as _;
 use steadfast_sim::__private::notes::{Asked, Reading, Row};
@@ -15,9 +15,19 @@ use super::{
     DISPATCH_ONCE, ENTRY_AS_REQUESTED, Exerciser, LOCKS_IN_ORDER, MEMBERS_AGREE, REACHES_HOLDER,
     SCOPES, TABLES_CONSISTENT,
 };
-use crate::common::fault_profiles::has_low_limits;
+use crate::common::fault_profiles::has_reached_low_limit;
 use crate::common::model::{LONG, Polled};
 use crate::common::{EXPECTED_ERRORS, Rng, difference, ensure, listed, outcome};
+
+/// A request for the lock on a key.
+struct Claim<'a> {
+    key: &'a RegistryKey,
+    call: Polled<'a, Result<KeyGuard, RegistryError>>,
+    /// The result of the call, once it has returned.
+    guard: Option<Result<KeyGuard, RegistryError>>,
+    /// Whether it found the queue at a low limit, and so has no place in it.
+    is_refused: bool,
+}
 
 /// Converts an entry to the form that checkers read.
 pub(crate) fn row(entry: &RegistryEntry) -> Row {
@@ -308,22 +318,29 @@ impl Exerciser {
                 let any = rng.between(0, claims.len() as u64 - 1) as usize;
                 drop(claims.remove(rng.one_of(&[0, any])));
             } else if self.registry.members(&key.scope, &key.name).is_ok() {
-                let call = Polled::start(self.registry.lock(&key.scope, &key.name, LONG));
-                claims.push((key, call, None));
+                let mut call = Polled::start(self.registry.lock(&key.scope, &key.name, LONG));
+                let guard = call.output();
+                let is_refused = self.is_lock_refused(guard.as_ref(), key, &claims);
+                claims.push(Claim {
+                    key,
+                    call,
+                    guard,
+                    is_refused,
+                });
             }
             // A waiter may be cancelled after it was granted the lock and before its next poll.
             if rng.chance(0.3) {
                 continue;
             }
             let mut earlier = Vec::new();
-            for (index, (key, call, guard)) in claims.iter_mut().enumerate() {
-                *guard = guard.take().or(call.output());
-                // A refused request has no place in the queue.
-                if matches!(guard, Some(Err(RegistryError::LimitReached { .. })))
-                    && has_low_limits(&self.runtime)
-                {
+            for (index, claim) in claims.iter_mut().enumerate() {
+                if claim.is_refused {
                     continue;
                 }
+                let Claim {
+                    key, call, guard, ..
+                } = claim;
+                *guard = guard.take().or(call.output());
                 let expected = (!earlier.contains(key)).then_some(true);
                 let found = guard.as_ref().map(Result::is_ok);
                 let state = found.map_or("waiting", |is_ok| if is_ok { "held" } else { "failed" });
@@ -333,5 +350,23 @@ impl Exerciser {
                 earlier.push(*key);
             }
         }
+    }
+
+    /// Returns whether a new request for a lock was refused because the `earlier` ones fill its queue.
+    fn is_lock_refused(
+        &self,
+        result: Option<&Result<KeyGuard, RegistryError>>,
+        key: &RegistryKey,
+        earlier: &[Claim<'_>],
+    ) -> bool {
+        let Some(Err(RegistryError::LimitReached { limit, .. })) = result else {
+            return false;
+        };
+        let queued = earlier
+            .iter()
+            .filter(|claim| claim.key == key && !claim.is_refused);
+        // The first of them holds the lock, and does not count against the limit.
+        let waiters = queued.skip(1).count();
+        has_reached_low_limit(&self.runtime, waiters, *limit)
     }
 }

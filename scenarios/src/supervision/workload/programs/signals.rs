@@ -13,7 +13,7 @@ use steadfast_sim::__private::notes::SignalNote;
 use super::outcomes::Act;
 use super::process::{Program, run};
 use super::timing::limit;
-use crate::common::fault_profiles::has_low_limits;
+use crate::common::fault_profiles::has_reached_low_limit;
 use crate::common::{CONFIRMED_HOLDS, EXPECTED_ERRORS, ensure, fail, invariants};
 
 invariants! {
@@ -73,9 +73,12 @@ impl Program {
         }
         let group = self.group.clone();
         let child = self.context.spawn_child(spec, |child| run(child, group));
+        let count = self.context.node().process_count();
         let process = match child {
             Ok(process) => process,
-            Err(SpawnError::TooManyProcesses { .. }) if has_low_limits(&self.group.runtime) => {
+            Err(SpawnError::TooManyProcesses { limit })
+                if has_reached_low_limit(&self.group.runtime, count, limit) =>
+            {
                 return;
             }
             Err(error) => {
