@@ -3,14 +3,13 @@
 use std::sync::Arc;
 
 use steadfast::membership::{LeaveError, MemberChange, MembershipConfig, MembershipError};
-use steadfast::process::Context;
 use steadfast::runtime::SendError;
-use steadfast_sim::{Scenario, World};
+use steadfast_sim::Scenario;
 
-use super::lifecycle::{Cluster, DRIVER, SETTLED};
+use super::cluster::{self, Cluster, DRIVER, Operation, SETTLED};
 use crate::common::model::{
-    Checked, Host, LONG, NODES, Polled, Workload, builder, checkers_without_membership,
-    expect_counts, expect_emitted, expect_eq, expect_matches, expect_some, kill, ms, promptly,
+    Checked, Host, LONG, NODES, Polled, Workload, expect_counts, expect_emitted, expect_eq,
+    expect_matches, expect_some, kill, ms, promptly,
 };
 use crate::common::{Rng, actions};
 
@@ -29,34 +28,29 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(2);
-
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "members are suspected, declared down and rediscovered on time; duplicate \
         node IDs are reported";
-    builder("membership_fault_model", description, WORKLOAD, run)
-        .checkers(checkers_without_membership)
-        .build()
+    cluster::scenario::<Action>("membership_fault_model", description)
 }
 
-async fn run(world: World, _: Context) -> Checked {
-    for (action, mut rng) in WORKLOAD.steps(&world) {
-        let mut cluster = Cluster::new(&world, &mut rng);
-        match action {
-            Action::Join => join(&mut cluster).await?,
-            Action::Partition => partition(&mut cluster).await?,
-            Action::Refute => refute(&mut cluster).await?,
-            Action::IndirectProbe => indirect_probe(&mut cluster).await?,
-            Action::Forget => forget(&mut cluster, rng.chance(0.5)).await?,
-            Action::FailSends => fail_sends(&mut cluster).await?,
-            Action::Duplicate => duplicate(&mut cluster).await?,
-            Action::LowerIncarnation => lower_incarnation(&mut cluster).await?,
-            Action::BadNetwork => bad_network(&mut cluster).await?,
-            Action::InterruptLeave => interrupt_leave(&mut cluster, &mut rng).await?,
+impl Operation for Action {
+    const WORKLOAD: Workload<Self> = Workload::DEFAULT.nodes(3).operations(2);
+
+    async fn perform(self, cluster: &mut Cluster<'_>, rng: &mut Rng) -> Checked {
+        match self {
+            Self::Join => join(cluster).await,
+            Self::Partition => partition(cluster).await,
+            Self::Refute => refute(cluster).await,
+            Self::IndirectProbe => indirect_probe(cluster).await,
+            Self::Forget => forget(cluster, rng.chance(0.5)).await,
+            Self::FailSends => fail_sends(cluster).await,
+            Self::Duplicate => duplicate(cluster).await,
+            Self::LowerIncarnation => lower_incarnation(cluster).await,
+            Self::BadNetwork => bad_network(cluster).await,
+            Self::InterruptLeave => interrupt_leave(cluster, rng).await,
         }
-        cluster.stop().await?;
     }
-    Ok(())
 }
 
 /// Checks that an explicit join connects nodes without seeds immediately, and that

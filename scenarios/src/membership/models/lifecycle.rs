@@ -1,24 +1,19 @@
 //! Members join and leave one at a time, and encounter foreign clusters and limits.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use steadfast::membership::{
-    JoinError, LeaveError, MemberChange, Membership, MembershipConfig, MembershipError, PeerState,
+    JoinError, LeaveError, MemberChange, Membership, MembershipConfig, MembershipError,
 };
-use steadfast::process::Context;
 use steadfast::runtime::{Network as _, NodeId};
-use steadfast_sim::{Scenario, World};
+use steadfast_sim::Scenario;
 
+use super::cluster::{self, Cluster, DRIVER, Operation, SETTLED};
 use crate::common::model::{
-    Checked, Host, LONG, NODES, Polled, Service, Workload, builder, checkers_without_membership,
-    expect_emitted, expect_eq, expect_matches, kill, ms, node, promptly,
+    Checked, LONG, NODES, Polled, Workload, expect_emitted, expect_eq, expect_matches, kill, ms,
+    node, promptly,
 };
 use crate::common::{Rng, actions};
-
-pub(super) const DRIVER: &str = "membership";
-/// Time within which a change reaches all members.
-pub(super) const SETTLED: Duration = Duration::from_secs(4);
 
 actions! {
     enum Action {
@@ -36,91 +31,32 @@ actions! {
     }
 }
 
-const WORKLOAD: Workload<Action> = Workload::DEFAULT.nodes(3).operations(3);
-
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "members leave, stop and rejoin promptly; foreign clusters and exceeded \
         limits are reported once";
-    builder("membership_model", description, WORKLOAD, run)
-        .checkers(checkers_without_membership)
-        .build()
+    cluster::scenario::<Action>("membership_model", description)
 }
 
-type Member = Service<Membership>;
+impl Operation for Action {
+    const WORKLOAD: Workload<Self> = Workload::DEFAULT.nodes(3).operations(3);
 
-/// The members of one operation.
-pub(super) struct Cluster<'a> {
-    pub(super) world: &'a World,
-    pub(super) config: MembershipConfig,
-    pub(super) members: Vec<Member>,
+    async fn perform(self, cluster: &mut Cluster<'_>, _: &mut Rng) -> Checked {
+        match self {
+            Self::Leave | Self::Stop => cluster.leave_and_rejoin(self == Self::Leave).await,
+            Self::KillDriver => cluster.kill_driver().await,
+            Self::LeaveUnacknowledged => cluster.leave_unacknowledged().await,
+            Self::ForeignCluster => cluster.foreign_cluster().await,
+            Self::Garbage => cluster.garbage().await,
+            Self::Full => cluster.full().await,
+            Self::UnreachableSeed => cluster.unreachable_seed().await,
+            Self::RateLimit => cluster.rate_limit().await,
+            Self::Config => cluster.config(),
+            Self::FullByGossip => cluster.full_by_gossip().await,
+        }
+    }
 }
 
-impl<'a> Cluster<'a> {
-    pub(super) fn new(world: &'a World, rng: &mut Rng) -> Self {
-        let config = MembershipConfig::fast("model")
-            .seeds([NODES[0]])
-            .leaves_at_shutdown(rng.chance(0.5));
-        Self {
-            world,
-            config,
-            members: Vec::new(),
-        }
-    }
-
-    pub(super) async fn start(&mut self, id: NodeId, config: MembershipConfig) -> Checked<Member> {
-        self.start_on(Host::new(self.world, id)?, config).await
-    }
-
-    pub(super) async fn start_on(
-        &mut self,
-        host: Host,
-        config: MembershipConfig,
-    ) -> Checked<Member> {
-        let membership = Membership::new(host.node.runtime(), config)?;
-        let member = host
-            .supervise(membership.child_spec(DRIVER), membership)
-            .await?;
-        self.members.push(member.clone());
-        Ok(member)
-    }
-
-    /// Stops all members and waits until none of their messages is in flight.
-    pub(super) async fn stop(self) -> Checked {
-        Host::stop_all(self.world).await?;
-        self.world.sleep(ms(50)).await;
-        self.members
-            .iter()
-            .try_for_each(|member| expect_eq!("messages to itself", member.take_sent(member.id), 0))
-    }
-
-    /// Starts `count` members and returns the first and the last.
-    pub(super) async fn form(&mut self, count: usize) -> Checked<(Member, Member)> {
-        for id in &NODES[..count] {
-            self.start(*id, self.config.clone()).await?;
-        }
-        self.expect_members(count, SETTLED).await?;
-        Ok((self.members[0].clone(), self.members[count - 1].clone()))
-    }
-
-    /// Waits for `after`, then checks that the first `count` nodes see exactly each other.
-    pub(super) async fn expect_members(&self, count: usize, after: Duration) -> Checked {
-        self.world.sleep(after).await;
-        for member in &self.members[..count] {
-            let found = member
-                .handle
-                .members()
-                .into_iter()
-                .map(|peer| (peer.member.node, peer.state));
-            let expected = NODES[..count].iter().map(|id| (*id, PeerState::Alive));
-            expect_eq!("members", Vec::from_iter(found), expected.collect())?;
-        }
-        Ok(())
-    }
-
-    pub(super) fn expect_reported(&self, count: usize, error: &MembershipError) {
-        expect_emitted(self.world, count, &format!("reported {error}"));
-    }
-
+impl Cluster<'_> {
     /// Removes and rejoins a member twice, and checks the change that a peer receives.
     async fn leave_and_rejoin(&mut self, leaves: bool) -> Checked {
         let (first, last) = self.form(3).await?;
@@ -354,26 +290,4 @@ impl<'a> Cluster<'a> {
             Err(JoinError::TooManyPending),
         )
     }
-}
-
-async fn run(world: World, _: Context) -> Checked {
-    for (action, mut rng) in WORKLOAD.steps(&world) {
-        let mut cluster = Cluster::new(&world, &mut rng);
-        match action {
-            Action::Leave | Action::Stop => {
-                cluster.leave_and_rejoin(action == Action::Leave).await?;
-            }
-            Action::KillDriver => cluster.kill_driver().await?,
-            Action::LeaveUnacknowledged => cluster.leave_unacknowledged().await?,
-            Action::ForeignCluster => cluster.foreign_cluster().await?,
-            Action::Garbage => cluster.garbage().await?,
-            Action::Full => cluster.full().await?,
-            Action::UnreachableSeed => cluster.unreachable_seed().await?,
-            Action::RateLimit => cluster.rate_limit().await?,
-            Action::Config => cluster.config()?,
-            Action::FullByGossip => cluster.full_by_gossip().await?,
-        }
-        cluster.stop().await?;
-    }
-    Ok(())
 }

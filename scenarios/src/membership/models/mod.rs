@@ -1,5 +1,6 @@
 //! Model-based membership scenarios: `lifecycle` on a healthy network, and `faults` on a
-//! faulty one.
+//! faulty one. `cluster` is their driver.
 
+mod cluster;
 pub(crate) mod faults;
 pub(crate) mod lifecycle;
