@@ -12,17 +12,15 @@ use futures_util::future::{join_all, try_join_all};
 use steadfast::coordination::{Coordinator, CoordinatorOptions, Semaphore, SessionOptions};
 use steadfast::process::{Context, ProcessSpec};
 use steadfast::runtime::Clock as _;
-use steadfast::store::{
-    KeyRange, LocalOptions, LocalStore, Read, ReadError, Store, TransactError, Unknown,
-};
+use steadfast::store::{KeyRange, Read, ReadError, TransactError, Unknown};
 use steadfast_sim::check::builtin::{Barriers, Leaderships, LockHolders};
-use steadfast_sim::{Scenario, SimRuntime, World};
+use steadfast_sim::{Scenario, World};
 
 use super::calls::{Call, Client, NAMES, NOTHING_REMAINS, is_request};
 use crate::common::model::{
-    Checked, Conditions, LONG, Link, Workload, builder, expect_eq, ms, standard_except,
+    Checked, LONG, Link, Workload, builder, expect_eq, ms, standard_except,
 };
-use crate::common::{EXPECTED_ERRORS, Mutex, Rng, fail};
+use crate::common::{EXPECTED_ERRORS, Rng, fail};
 
 const TTL: Duration = Duration::from_secs(3);
 const STORE_LIMIT: Duration = Duration::from_millis(1_500);
@@ -202,18 +200,14 @@ async fn check_remains(sites: &[Site], rng: &mut Rng) -> Checked {
 
 async fn run(world: World, context: Context) -> Checked {
     let node = context.node();
-    let runtime: &SimRuntime = context.runtime().downcast_ref().ok_or("not simulated")?;
-    let store = LocalStore::start(node, "store", LocalOptions::default())?;
-    let conditions = Arc::<Mutex<Conditions>>::default();
+    let link = Link::to_new_store(&context)?;
     let mut sites = Vec::new();
     for (index, name) in ["first", "second"].into_iter().enumerate() {
         let link = Link {
             index,
-            runtime: runtime.clone(),
-            store: store.clone(),
-            conditions: conditions.clone(),
+            ..link.clone()
         };
-        let linked = Store::new(Arc::new(link.clone())).within(STORE_LIMIT);
+        let linked = link.client().within(STORE_LIMIT);
         let options = CoordinatorOptions::default().requests_max(REQUESTS_MAX);
         let coordinator = Coordinator::start(node, name, linked, options).await?;
         sites.push(Site { coordinator, link });

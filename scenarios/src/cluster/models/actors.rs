@@ -15,6 +15,7 @@ use steadfast_sim::{Scenario, World};
 use super::puppet::{
     MESSAGES_MAX, MayLoseChanges, Model, Puppet, STEPS_MAX, Script, Stage, Step, TIMER_MS,
 };
+use super::systems::{state_key, stop_orderly};
 use crate::common::model::{
     Checked, Fault, FaultyStore, Host, Polled, Workload, builder, expect_emitted, expect_eq,
     expect_matches, ms, promptly,
@@ -306,11 +307,7 @@ impl Client {
     async fn restart_node(&mut self) -> Checked {
         let must_start = self.model.is_active || self.model.is_local;
         self.model.stop();
-        expect_matches!(
-            "a stop is orderly",
-            self.running.system.stop().await,
-            Ok(())
-        )?;
+        stop_orderly(&self.running.system).await?;
         let store = Store::new(self.store.clone());
         self.running = Running::start(&self.world, store, self.model.is_local).await?;
         if must_start {
@@ -402,8 +399,7 @@ impl Client {
     }
 
     async fn stored_at(&self) -> Checked<Option<Revision>> {
-        let key = format!("steadfast-actors/puppets/{KEY}");
-        let entry = self.store.inner.get(key).await?;
+        let entry = self.store.inner.get(state_key("puppets", KEY)).await?;
         Ok(entry.map(|entry| entry.mod_revision))
     }
 

@@ -11,14 +11,14 @@ use steadfast::cluster::{ChildError, ChildLocation, Cluster, Rejection};
 use steadfast::process::Context;
 use steadfast::registry::RegistryKey as Key;
 use steadfast::runtime::NodeId;
-use steadfast::store::{LocalOptions, LocalStore, Store};
 use steadfast_sim::{Scenario, World};
 
 use super::outbox;
-use super::puppet::{Entry, MayLoseChanges, Padding, Puppet, Stage, Step};
+use super::puppet::{Entry, HANG, MayLoseChanges, Padding, Puppet, Stage, Step};
+use super::systems::SharedStore;
 use crate::common::model::{
-    Checked, Host, LONG, NODES, Workload, builder, expect_emitted, expect_eq, expect_matches, ms,
-    promptly,
+    Checked, Host, NODES, Workload, builder, expect_emitted, expect_eq, expect_matches,
+    expect_within, ms, promptly,
 };
 use crate::common::{Mutex, Rng, actions};
 
@@ -45,7 +45,6 @@ const INTENSITY: usize = 3;
 const PROMPT: Duration = ms(300);
 /// The most bytes of messages that an actor takes to another node.
 const MAIL_MAX: usize = 128 << 10;
-const HANG: Step = Step::Sleep(LONG.as_millis() as u64);
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let description = "cluster actors hang or fail while they start and hand over; their nodes, \
@@ -174,7 +173,7 @@ impl Case {
 
 struct Client {
     world: World,
-    store: Store,
+    store: SharedStore,
     nodes: BTreeMap<NodeId, (System, Arc<Mutex<Stage>>)>,
     /// The key of the current actor.
     key: String,
@@ -187,14 +186,8 @@ impl Client {
         let own = stage.clone();
         let puppets = ActorType::<Puppet>::new().prepare(move |puppet| puppet.stage = own.clone());
         let puppets = puppets.intensity(INTENSITY as u32, ms(5_000));
-        let store = self.store.clone();
-        let builder = System::builder().configure(|config| config.stop_limit = STOP_LIMIT);
-        // The nodes share one store in memory.
-        let builder = builder
-            .configure(|config| config.allow_unshared_store = true)
-            .store_from(move |_| store.clone())
-            .id(id.0)
-            .nodes(1..=3);
+        let builder = self.store.builder(id);
+        let builder = builder.configure(|config| config.stop_limit = STOP_LIMIT);
         let builder = builder.actors_with(puppets.backoff(ms(10), ms(10)).rebalance(0));
         let host = Host::new(&self.world, id)?.with_fault_points(&self.world);
         self.nodes
@@ -272,8 +265,8 @@ impl Client {
             .await?;
         // The first handler began while the messages were sent.
         let range = case.duration() - ms(50)..case.duration() + PROMPT;
-        let waited = (self.world.time() - began_at, range);
-        expect_matches!("the duration of a handover", waited, (time, range) if range.contains(time))?;
+        let waited = self.world.time() - began_at;
+        expect_within("the duration of a handover", waited, range)?;
         let address = self.address(other)?;
         promptly(&self.world, "a call", PROMPT, address.call(vec![])).await??;
         let node = self.location(other).await?;
@@ -499,7 +492,7 @@ impl Client {
 async fn run(world: World, context: Context) -> Checked {
     let mut client = Client {
         world: world.clone(),
-        store: LocalStore::start(context.node(), "store", LocalOptions::default())?,
+        store: SharedStore::start(&context)?,
         nodes: BTreeMap::new(),
         key: String::new(),
         may_lose_changes: MayLoseChanges::draw(&world),

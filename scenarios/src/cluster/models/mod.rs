@@ -1,7 +1,7 @@
 //! Model-based scenarios of actors, cluster children and remote requests.
 //!
-//! `puppet` is an actor that follows scripts, `cell` is a cluster child that holds a number, and
-//! `sample` generates states and messages.
+//! `systems` builds and stops their nodes. `puppet` is an actor that follows scripts, `cell` is a
+//! cluster child that holds a number, and `sample` generates states and messages.
 
 pub(crate) mod actors;
 mod cell;
@@ -15,3 +15,4 @@ pub(crate) mod reminders;
 pub(crate) mod remote;
 mod sample;
 pub(crate) mod states;
+mod systems;

@@ -15,12 +15,12 @@ use steadfast::cluster::{Down, Message, ReceiverError};
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec};
 use steadfast::registry::Metadata;
 use steadfast::runtime::NodeId;
-use steadfast::store::{LocalOptions, LocalStore};
 use steadfast_sim::{Scenario, World};
 
+use super::systems::SharedStore;
 use crate::common::model::{
     Checked, Host, NODES, Workload, builder, checkers_without_membership, expect_eq,
-    expect_matches, ms, promptly,
+    expect_matches, ms, promptly, start_idle,
 };
 use crate::common::{Rng, actions};
 
@@ -219,9 +219,7 @@ impl Case<'_> {
         let (mut steps, mut later, mut running, mut expected) = (vec![], vec![], vec![], vec![]);
         for number in 1..=rng.between(1, 4) {
             let node = self.system(rng.one_of(&NODES)).node();
-            let process = node.start(ProcessSpec::new("watched"), |_| {
-                std::future::pending::<()>()
-            })?;
+            let process = start_idle(node, ProcessSpec::new("watched"))?;
             let mut reason = ExitReason::Killed;
             if rng.chance(0.3) {
                 node.kill(process);
@@ -365,20 +363,15 @@ impl Case<'_> {
 }
 
 async fn run(world: World, context: Context) -> Checked {
-    let store = LocalStore::start(context.node(), "store", LocalOptions::default())?;
+    let store = SharedStore::start(&context)?;
     let mut systems = Vec::new();
     for id in NODES {
-        let store = store.clone();
         let desks = ActorType::<Desk>::new().passivate_after(IDLE_LIMIT);
-        let builder = System::builder()
-            .id(id.0)
-            .nodes(1..=3)
+        let builder = store
+            .builder(id)
             .names(NAMES)
             .groups(GROUPS)
             .replicated_names()
-            // The nodes share one store in memory.
-            .configure(|config| config.allow_unshared_store = true)
-            .store_from(move |_| store.clone())
             .actors_with(desks.rebalance(0));
         systems.push(builder.start_on(&Host::new(&world, id)?.node).await?);
     }

@@ -12,7 +12,7 @@ use steadfast::process::ProcessSpec;
 use steadfast::runtime::timeout;
 use steadfast_sim::{SimRuntime, World};
 
-use crate::common::model::ms;
+use crate::common::model::{LONG, ms};
 use crate::common::{Cancel, Mutex, Rng, poll_at_most};
 
 pub(super) const MESSAGES_MAX: usize = 3;
@@ -21,6 +21,9 @@ pub(super) const STEPS_MAX: usize = 5;
 
 /// The usual delay of a timer, so that the deadlines of one handler are equal.
 pub(super) const TIMER_MS: u64 = 400;
+
+/// A step that outlasts every timeout.
+pub(super) const HANG: Step = Step::Sleep(LONG.as_millis() as u64);
 
 /// A script that each timer and each message to itself runs.
 const FOLLOW_UP: [Step; 1] = [Step::Push(0)];

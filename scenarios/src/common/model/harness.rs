@@ -1,13 +1,14 @@
 //! The plans, client process and assertions shared by the model-based scenarios.
 
 use std::fmt::Debug;
+use std::ops::RangeBounds;
 use std::panic::Location;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
-use steadfast::process::{Context, ExitReason, Node, ProcessSpec};
+use steadfast::process::{Context, ExitReason, Node, ProcessId, ProcessSpec, Signal};
 use steadfast::runtime::{BoxFuture, NodeId};
 use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 use steadfast_sim::check::builtin::Claims;
@@ -200,6 +201,20 @@ pub(crate) fn idle(id: &str) -> ChildSpec {
     ChildSpec::worker(id, |_| std::future::pending::<()>())
 }
 
+/// Starts a process that does nothing.
+pub(crate) fn start_idle(node: &Node, spec: ProcessSpec) -> Checked<ProcessId> {
+    Ok(node.start(spec, |_| std::future::pending::<()>())?)
+}
+
+/// Checks that the caller's next signal reports the exit of its child.
+pub(crate) async fn expect_child_exit(context: &Context, child: ProcessId) -> Checked {
+    expect_matches!(
+        "the signal of an exit",
+        context.signal().await,
+        Signal::ChildExited { process, .. } if *process == child
+    )
+}
+
 /// Starts a supervisor that restarts `child` whenever it fails.
 pub(crate) async fn supervise(node: &Node, child: ChildSpec) -> Checked<SupervisorRef> {
     let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(1_000, ms(1_000));
@@ -237,6 +252,20 @@ pub(crate) fn promptly<T>(
             FailedCheck(text, location).into()
         })
     }
+}
+
+/// Checks that a duration is within a range.
+#[track_caller]
+pub(crate) fn expect_within(
+    what: &str,
+    took: Duration,
+    range: impl RangeBounds<Duration> + Debug,
+) -> Checked {
+    if range.contains(&took) {
+        return Ok(());
+    }
+    let text = format!("{what}: took {took:?}, expected {range:?}");
+    Err(FailedCheck(text, Location::caller()).into())
 }
 
 /// Returns the error for an `expression` whose value differs from the model's.

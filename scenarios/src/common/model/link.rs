@@ -5,17 +5,18 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use steadfast::process;
 use steadfast::runtime::{BoxFuture, Clock as _, Timestamp, timeout};
 use steadfast::store::{
-    Changes, CompactError, Engine, Granted, LeaseError, LeaseId, LeaseInfo, Limits, Pending, Read,
-    ReadError, Reading, Revision, Revoked, Store, TransactError, Transacted, Transaction,
-    Unavailable, Unknown, Watch, WatchError, WatchFrom, WatchSource,
+    Changes, CompactError, Engine, Granted, LeaseError, LeaseId, LeaseInfo, Limits, LocalOptions,
+    LocalStore, Pending, Read, ReadError, Reading, Revision, Revoked, Store, TransactError,
+    Transacted, Transaction, Unavailable, Unknown, Watch, WatchError, WatchFrom, WatchSource,
 };
 use steadfast_sim::SimRuntime;
 
 use super::faulty_store::compact_all;
-use super::harness::ms;
-use crate::common::{Mutex, Rng};
+use super::harness::{Checked, ms};
+use crate::common::{Mutex, Rng, simulator};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fault {
@@ -81,6 +82,29 @@ impl Drop for InFlight<'_> {
 }
 
 impl Link {
+    /// Starts a store on the caller's node, and returns the link with index 0 to it.
+    pub(crate) fn to_new_store(context: &process::Context) -> Checked<Self> {
+        Ok(Self {
+            index: 0,
+            runtime: simulator(context).clone(),
+            store: LocalStore::start(context.node(), "store", LocalOptions::default())?,
+            conditions: Arc::default(),
+        })
+    }
+
+    /// Returns a handle whose requests take this link.
+    pub(crate) fn client(&self) -> Store {
+        Store::new(Arc::new(self.clone()))
+    }
+
+    /// Sets the source of randomness and the rates in the [`Conditions`] of all links.
+    pub(crate) fn set_rates(&self, rng: Rng, fault_rate: f64, late_rate: f64) {
+        let mut conditions = self.conditions.lock();
+        conditions.rng = rng;
+        conditions.fault_rate = fault_rate;
+        conditions.late_rate = late_rate;
+    }
+
     /// Returns the remaining time for which this link is cut.
     fn cut(&self, conditions: &Conditions) -> Option<Duration> {
         let ((link, time), now) = (conditions.cut.as_ref()?, self.runtime.now());

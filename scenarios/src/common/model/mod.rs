@@ -25,11 +25,12 @@ mod polled;
 pub(crate) use expected_events::{expect_counts, expect_emitted, expect_some};
 pub(crate) use faulty_store::{Fault, FaultyStore};
 pub(crate) use harness::{
-    Checked, LONG, Workload, builder, compare, expect_eq, expect_matches, idle, kill, mismatch, ms,
-    node, operations, promptly, standard_except, supervise,
+    Checked, LONG, Workload, builder, compare, expect_child_exit, expect_eq, expect_matches,
+    expect_within, idle, kill, mismatch, ms, node, operations, promptly, standard_except,
+    start_idle, supervise,
 };
 pub(crate) use host::{Host, NODES, Service, checkers_without_membership};
-pub(crate) use link::{Conditions, Link};
+pub(crate) use link::Link;
 pub(crate) use polled::{Polled, Woken};
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
 
 use steadfast::runtime::BoxFuture;
 use steadfast_sim::World;
@@ -54,6 +55,18 @@ impl<'a, T> Polled<'a, T> {
                 None => world.sleep(World::POLL_INTERVAL).await,
             }
         }
+    }
+
+    /// Waits for all `calls` for at most `limit`. Returns the outputs of those that have completed.
+    pub(crate) async fn wait_all(world: &World, calls: &mut [Self], limit: Duration) -> Vec<T> {
+        let mut outputs = Vec::new();
+        let have_completed = || {
+            outputs.extend(calls.iter_mut().filter_map(Self::output));
+            outputs.len() == calls.len()
+        };
+        // Discarded: the number of outputs shows whether all have completed.
+        world.until(limit, have_completed).await;
+        outputs
     }
 
     fn poll(&mut self) {

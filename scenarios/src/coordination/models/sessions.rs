@@ -514,13 +514,7 @@ impl Model<'_> {
             .await??;
         }
         let mut calls = ["a", "b", "c"].map(|value| Polled::start(leadership.proclaim(value)));
-        let mut results = Vec::new();
-        self.world
-            .until(Store::LIMIT + ms(10), || {
-                results.extend(calls.iter_mut().filter_map(Polled::output));
-                results.len() == calls.len()
-            })
-            .await;
+        let results = Polled::wait_all(self.world, &mut calls, Store::LIMIT + ms(10)).await;
         expect_eq!("calls that end in time", results.len(), calls.len())?;
         expect_matches!(
             "a call that times out while its request is pending",

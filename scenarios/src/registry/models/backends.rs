@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use steadfast::Label;
 use steadfast::membership::Member;
-use steadfast::process::{Context, Node, ProcessId, ProcessSpec, Signal};
+use steadfast::process::{Context, Node, ProcessId, ProcessSpec};
 use steadfast::registry::backend::BackendSpec;
 use steadfast::registry::consistent::ConsistentConfig;
 use steadfast::registry::replicated::{ManualFeed, MemberUpdate, Replicated, ReplicatedConfig};
@@ -17,7 +17,9 @@ use steadfast::registry::{
 use steadfast::runtime::{Identity as _, NodeId};
 use steadfast_sim::{Scenario, World};
 
-use crate::common::model::{Checked, LONG, Workload, builder, expect_eq, ms, promptly, supervise};
+use crate::common::model::{
+    Checked, LONG, Workload, builder, expect_child_exit, expect_eq, ms, promptly, supervise,
+};
 use crate::common::{PlanAction, Rng, actions};
 use crate::registry::workload::exerciser::{Domain, Exerciser, SCOPES, Write, differences};
 
@@ -144,9 +146,7 @@ impl Model {
     async fn replace_holder(&mut self, index: usize, rng: &mut Rng) -> Checked {
         let process = self.holders[index];
         self.context.node().kill(process);
-        let signal = self.context.signal().await;
-        let is_exit = matches!(signal, Signal::ChildExited { process: id, .. } if id == process);
-        expect_eq!("the signal of an exit", is_exit, true)?;
+        expect_child_exit(&self.context, process).await?;
         self.holders[index] = holder(&self.context)?;
         self.owner.adopt(index as u64, self.holders[index]);
         let late = Write::Claim(process);

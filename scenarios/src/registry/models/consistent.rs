@@ -1,6 +1,5 @@
 //! The consistent registry under store outages, lost responses and driver crashes.
 
-use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,7 +18,7 @@ use steadfast_sim::{Scenario, World};
 use super::backends::{audit, register};
 use crate::common::model::{
     Checked, Fault, FaultyStore, LONG, NODES, Polled, Workload, builder, expect_counts,
-    expect_emitted, expect_eq, expect_matches, ms, node, supervise,
+    expect_emitted, expect_eq, expect_matches, ms, node, start_idle, supervise,
 };
 use crate::common::{Rng, actions};
 
@@ -71,7 +70,7 @@ impl Replica {
         )
         .await?;
         let top = supervise(&node, registry.child_spec()).await?;
-        let holder = node.start(ProcessSpec::new("holder"), |_| pending::<()>())?;
+        let holder = start_idle(&node, ProcessSpec::new("holder"))?;
         let replica = Self {
             top,
             registry,

@@ -18,7 +18,7 @@ use steadfast_sim::{Scenario, World};
 use super::backends::{audit, member, register};
 use crate::common::model::{
     Checked, Host, LONG, NODES, Service, Workload, builder, expect_counts, expect_emitted,
-    expect_eq, expect_matches, ms,
+    expect_eq, expect_matches, ms, start_idle,
 };
 use crate::common::{Rng, actions};
 use crate::registry::workload::exerciser::row;
@@ -80,9 +80,7 @@ async fn start(host: Host, name: &str, feed: ManualFeed) -> Checked<Service<Regi
 }
 
 fn holder(host: &Host) -> Checked<ProcessId> {
-    Ok(host
-        .node
-        .start(ProcessSpec::new("holder"), |_| std::future::pending::<()>())?)
+    start_idle(&host.node, ProcessSpec::new("holder"))
 }
 
 impl Model<'_> {

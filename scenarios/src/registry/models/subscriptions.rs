@@ -1,6 +1,5 @@
 //! Subscriptions, limits, statistics and scope clearing on each registry backend.
 
-use std::future::pending;
 use std::sync::Arc;
 
 use steadfast::process::{Context, ProcessId, ProcessSpec};
@@ -15,7 +14,7 @@ use steadfast_sim::{Scenario, World};
 use super::backends::{audit, register};
 use crate::common::model::{
     Checked, LONG, Polled, Workload, builder, expect_emitted, expect_eq, expect_matches, ms,
-    supervise,
+    start_idle, supervise,
 };
 use crate::common::{Rng, actions};
 
@@ -244,10 +243,7 @@ impl Model<'_> {
 
     /// Checks that holders receive an exit request and are killed after the timeout.
     async fn clear_scope(&self) -> Checked {
-        let cooperative = self
-            .context
-            .node()
-            .start(ProcessSpec::new("willing"), |_| pending::<()>())?;
+        let cooperative = start_idle(self.context.node(), ProcessSpec::new("willing"))?;
         register(self.registry, NAMES, "c", cooperative).await?;
         self.register("ab").await?;
         let cleared = self.registry.clear_scope(NAMES, ms(50)).await?;
@@ -317,11 +313,7 @@ async fn start(context: &Context, rng: &mut Rng) -> Checked<Registry> {
 async fn run(world: World, context: Context) -> Checked {
     let registry = &start(&context, &mut Rng::new(world.plan().seed, "backend")).await?;
     for (action, mut rng) in WORKLOAD.steps(&world) {
-        let holder = context
-            .node()
-            .start(ProcessSpec::new("holder").trap_exit(true), |_| {
-                pending::<()>()
-            })?;
+        let holder = start_idle(context.node(), ProcessSpec::new("holder").trap_exit(true))?;
         let model = Model {
             world: &world,
             context: &context,

@@ -125,12 +125,8 @@ async fn restart(world: &World, top: &SupervisorRef, store: &Store, rng: &mut Rn
         None
     )?;
     top.restart_child("store").await?;
-    let mut results = Vec::new();
-    let all_ended = world.until(ms(700), || {
-        results.extend(waiting.iter_mut().filter_map(Polled::output));
-        results.len() == waiting.len()
-    });
-    expect_eq!("all requests have ended", all_ended.await, true)?;
+    let results = Polled::wait_all(world, &mut waiting, ms(700)).await;
+    expect_eq!("all requests have ended", results.len(), waiting.len())?;
     results.into_iter().collect()
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use steadfast::failure::Severity;
-use steadfast::process::{Context, ExitReason, ProcessSpec, Signal};
+use steadfast::process::{Context, ExitReason, ProcessSpec};
 use steadfast::runtime::BindError;
 use steadfast_sim::check::Checker as _;
 use steadfast_sim::check::builtin::ErrorAccounting;
@@ -11,7 +11,7 @@ use steadfast_sim::{Scenario, World};
 
 use crate::common::actions;
 use crate::common::model::{
-    Checked, Workload, builder, expect_emitted, expect_eq, ms, standard_except,
+    Checked, Workload, builder, expect_child_exit, expect_emitted, ms, standard_except,
 };
 
 const ERROR: BindError = BindError::NoCapacity;
@@ -63,9 +63,7 @@ async fn run(world: World, context: Context) -> Checked {
         } else {
             context.exit(holder, &ExitReason::SHUTDOWN);
         }
-        let signal = context.signal().await;
-        let is_exit = matches!(signal, Signal::ChildExited { process: id, .. } if id == holder);
-        expect_eq!("the signal of an exit", is_exit, true)?;
+        expect_child_exit(&context, holder).await?;
         let event = match action {
             Action::Return => "settled Returned",
             Action::Escalate => "settled Escalated",

@@ -25,7 +25,7 @@ use steadfast_sim::{Scenario, World};
 use self::restarts::Disk;
 use crate::common::actions;
 use crate::common::model::{
-    Checked, Workload, builder, expect_eq, expect_matches, standard_except,
+    Checked, Workload, builder, expect_eq, expect_matches, expect_within, standard_except,
 };
 
 actions! {
@@ -104,8 +104,7 @@ impl Outcome {
 /// Checks that an operation has taken `expected`, and at most `slack` longer.
 #[track_caller]
 fn expect_duration(what: &str, took: Duration, expected: Duration, slack: Duration) -> Checked {
-    let range = expected..=expected + slack;
-    expect_matches!(what, (took, range), (took, range) if range.contains(took))
+    expect_within(what, took, expected..=expected + slack)
 }
 
 #[track_caller]

@@ -9,7 +9,7 @@ use steadfast::runtime::{Identity as _, NodeId};
 use steadfast_sim::World;
 
 use super::{Client, LIMIT, SETTLED};
-use crate::common::model::{Checked, expect_emitted, expect_eq, expect_matches, ms, promptly};
+use crate::common::model::{Checked, expect_emitted, expect_eq, expect_within, ms, promptly};
 use crate::common::{Mutex, Rng};
 
 const HERD: &str = "herd";
@@ -71,8 +71,11 @@ impl Client {
         world.sleep(SETTLED).await;
         for (number, at) in (0..).zip(self.herd_starts(first, names.len())?) {
             let due = REBALANCE_DELAY + ms(1_000) * number / PER_SECOND;
-            let waited = (at - undrained_at, due..due + ms(100));
-            expect_matches!("the rate of rebalancing", waited, (time, range) if range.contains(time))?;
+            expect_within(
+                "the rate of rebalancing",
+                at - undrained_at,
+                due..due + ms(100),
+            )?;
         }
         for name in names {
             let stopping = cluster.stop_child(HERD, *name, LIMIT);

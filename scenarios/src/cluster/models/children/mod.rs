@@ -7,19 +7,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use steadfast::System;
 use steadfast::cluster::{ChildError, ChildLocation, ChildType, Cluster, Rejection, RemoteError};
 use steadfast::process::Context;
 use steadfast::registry::RegistryKey as Key;
 use steadfast::runtime::NodeId;
-use steadfast::store::{LocalOptions, LocalStore, Store};
-use steadfast::{System, SystemConfig};
 use steadfast_sim::{Scenario, World};
 
 use self::model::{CELLS, Model, SINGLETON, child_type, place};
 use super::cell::{Command, SCOPE, Starts, cell, mix};
+use super::systems::{SharedStore, stop_orderly};
 use crate::common::model::{
     Checked, Host, NODES, Workload, builder, checkers_without_membership, expect_emitted,
-    expect_eq, expect_matches, ms, promptly,
+    expect_eq, expect_matches, expect_within, ms, promptly,
 };
 use crate::common::{Mutex, Rng, actions};
 
@@ -67,7 +67,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 
 struct Client {
     world: World,
-    store: Store,
+    store: SharedStore,
     nodes: BTreeMap<NodeId, (Host, System)>,
     starts: Arc<Mutex<Starts>>,
     /// Whether the nodes have a registry.
@@ -79,12 +79,8 @@ impl Client {
     async fn start_node(&mut self, id: NodeId) -> Checked {
         let rate = if self.model.rebalances { 500 } else { 0 };
         let cells = ChildType::new(CELLS, cell).rebalance(rate);
-        let mut config = SystemConfig::default();
-        config.session_ttl = ms(1_000);
-        // The nodes share one store in memory.
-        config.allow_unshared_store = true;
-        let store = self.store.clone();
-        let mut builder = System::from_config(config).store_from(move |_| store.clone());
+        let builder = self.store.builder(id);
+        let mut builder = builder.configure(|config| config.session_ttl = ms(1_000));
         for child_type in [cells, ChildType::singleton(SINGLETON, cell)] {
             let child_type = child_type.placement(place).intensity(3, PERIOD);
             builder = builder.child_type(child_type.backoff(ms(BACKOFFS[0]), ms(BACKOFFS[2])));
@@ -94,7 +90,7 @@ impl Client {
         }
         builder = builder.child_type(herd::child_type(&self.world));
         let host = Host::new(&self.world, id)?;
-        let system = builder.id(id.0).nodes(1..=3).start_on(&host.node).await?;
+        let system = builder.start_on(&host.node).await?;
         self.nodes.insert(id, (host, system));
         self.model.running.insert(id);
         Ok(())
@@ -107,8 +103,8 @@ impl Client {
         } else if self.nodes.len() > 1
             && let Some((_, system)) = self.nodes.remove(&id)
         {
-            let stop = promptly(&self.world, "a stop", ms(1_000), system.stop());
-            expect_eq!("a stop is orderly", stop.await?.is_ok(), true)?;
+            let stop = promptly(&self.world, "a stop", ms(1_000), stop_orderly(&system));
+            stop.await??;
             self.model.running.remove(&id);
         }
         self.model.rebalance();
@@ -232,7 +228,7 @@ impl Client {
             let waited = self.world.time() - failed_at;
             let shortest = if is_given_up { delay } else { delay * 3 / 4 };
             let expected = shortest - ms(20)..delay + ms(30);
-            expect_matches!("the delay of a restart", waited, delay if expected.contains(delay))?;
+            expect_within("the delay of a restart", waited, expected)?;
         }
         Ok(())
     }
@@ -379,7 +375,7 @@ async fn invalid_requests(cluster: &Cluster, existing: &str) -> Checked {
 async fn run(world: World, context: Context) -> Checked {
     let mut rng = Rng::new(world.plan().seed, "cluster");
     let mut client = Client {
-        store: LocalStore::start(context.node(), "store", LocalOptions::default())?,
+        store: SharedStore::start(&context)?,
         nodes: BTreeMap::new(),
         starts: world.shared_state(),
         has_names: Rng::new(world.plan().seed, "names").chance(0.3),

@@ -11,6 +11,7 @@ use steadfast::cluster::{Interruption, Rejection};
 use steadfast::process::Node;
 use steadfast_sim::World;
 
+use super::super::systems::stop_orderly;
 use crate::common::model::{Checked, expect_eq, expect_matches, ms};
 use crate::common::{Mutex, Rng};
 
@@ -213,5 +214,5 @@ pub(super) async fn check(world: &World, node: &Node, rng: &mut Rng) -> Checked 
         )?;
         world.sleep(RECOVERY).await;
     }
-    expect_matches!("a stop is orderly", system.stop().await, Ok(()))
+    stop_orderly(&system).await
 }

@@ -6,8 +6,9 @@ use steadfast::process::Node;
 use steadfast_sim::World;
 
 use super::super::puppet::{MESSAGES_MAX, Puppet, Step};
+use super::super::systems::stop_orderly;
 use crate::common::Rng;
-use crate::common::model::{Checked, expect_emitted, expect_eq, expect_matches, ms};
+use crate::common::model::{Checked, expect_emitted, expect_eq, ms};
 
 const LISTED_MAX: usize = ActorsStatus::LISTED_MAX;
 /// The first samples that find a mailbox full for 10 s, and a handler unchanged for 30 s.
@@ -100,5 +101,5 @@ pub(super) async fn check(world: &World, node: &Node, rng: &mut Rng) -> Checked 
         types.first().map(|ty| ty.running),
         Some(0)
     )?;
-    expect_matches!("a stop is orderly", system.stop().await, Ok(()))
+    stop_orderly(&system).await
 }

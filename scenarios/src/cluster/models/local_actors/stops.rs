@@ -11,8 +11,10 @@ use steadfast::process::Node;
 use steadfast::{System, SystemError};
 use steadfast_sim::World;
 
-use super::super::puppet::{Entry, Puppet, Stage, State, Step};
-use crate::common::model::{Checked, LONG, Polled, expect_emitted, expect_eq, expect_matches, ms};
+use super::super::puppet::{Entry, HANG, Puppet, Stage, State, Step};
+use crate::common::model::{
+    Checked, LONG, Polled, expect_emitted, expect_eq, expect_matches, expect_within, ms,
+};
 use crate::common::{Mutex, Rng};
 
 /// A limit that exceeds all backoffs of an operation.
@@ -22,7 +24,6 @@ const GRACE: Duration = ms(1_000);
 const FAILED_STARTS_MAX: usize = 5;
 /// The duration of the first handler, during which the others are queued.
 const BUSY_MS: u64 = 20;
-const HANG: Step = Step::Sleep(LONG.as_millis() as u64);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Request {
@@ -267,6 +268,5 @@ async fn stop(world: &World, system: &System, expected: &Outcome, lost: usize) -
     };
     // The first backoff may have begun while the messages were sent.
     let range = shortest.saturating_sub(ms(5))..longest + ms(10);
-    let waited = (world.time() - began_at, range);
-    expect_matches!("the duration of a stop", waited, (time, range) if range.contains(time))
+    expect_within("the duration of a stop", world.time() - began_at, range)
 }

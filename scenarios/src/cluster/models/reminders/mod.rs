@@ -17,17 +17,16 @@ use steadfast::actor::{ActorError, ActorType};
 use steadfast::cluster::{ChildError, Interruption, ReceiverError};
 use steadfast::process::{Context, ProcessId};
 use steadfast::runtime::{Clock as _, NodeId};
-use steadfast::store::{KeyRange, LocalOptions, LocalStore, Read, Store};
+use steadfast::store::{KeyRange, Read};
 use steadfast::{System, SystemBuilder};
 use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Operation, Plan, Scenario, World};
 
 use self::planner::{Journal, Message, NAME, Planner, Script, Step, Trouble};
+use super::systems::{state_key, stop_orderly};
 use crate::common::model::database::{Connection, Database, SaveFault};
 use crate::common::model::{Checked, LONG, Link, Workload, builder, expect_matches, ms, node};
-use crate::common::{
-    Handles, Mutex, PlanAction as _, Rng, actions, on_note, retry_start, simulator,
-};
+use crate::common::{Handles, Mutex, PlanAction as _, Rng, actions, on_note, retry_start};
 
 actions! {
     enum Action {
@@ -180,7 +179,7 @@ impl Client {
                 .id(id.0)
                 .nodes(1..=WORKLOAD.nodes)
                 .messaging()
-                .store_from(move |_| Store::new(Arc::new(link.clone())))
+                .store_from(move |_| link.client())
                 .configure(|config| config.session_ttl = SESSION_TTL);
             if self.upgraded == Some(id) {
                 builder = self.add_planners::<2>(builder);
@@ -225,8 +224,7 @@ impl Client {
         // LZ4 leaves random letters as they are, except for a few that repeat by chance.
         let is_part = |part: &[u8]| mark.as_bytes().chunks(8).any(|chunk| chunk == part);
         let has_mark = |bytes: &[u8]| bytes.windows(8).any(is_part);
-        let store_key = format!("steadfast-actors/{NAME}/{key}");
-        let entry = self.link.store.get(store_key).await?;
+        let entry = self.link.store.get(state_key(NAME, key)).await?;
         let row = self.database.table().rows.get(key).cloned();
         let state = row.and_then(|row| row.state);
         let is_stored = entry.is_some_and(|entry| has_mark(&entry.value))
@@ -459,12 +457,7 @@ fn tolerate(result: Result<(), ChildError>) -> Checked {
 async fn run(world: World, context: Context) -> Checked {
     let mut rng = Rng::new(world.plan().seed, "reminders");
     let client = Client {
-        link: Link {
-            index: 0,
-            runtime: simulator(&context).clone(),
-            store: LocalStore::start(context.node(), "store", LocalOptions::default())?,
-            conditions: Arc::default(),
-        },
+        link: Link::to_new_store(&context)?,
         database: world.shared_state(),
         adoption: rng.one_of(&[Duration::ZERO, Duration::ZERO, OUTAGE, Duration::MAX]),
         upgraded: rng.chance(0.6).then_some(HOSTS[1]),
@@ -472,17 +465,14 @@ async fn run(world: World, context: Context) -> Checked {
         world: world.clone(),
     };
     client.journal.lock().idle_limit = ms(rng.one_of(&[50, 50, 600, 2_000]));
-    {
-        let conditions = &mut *client.link.conditions.lock();
-        (conditions.rng, conditions.fault_rate, conditions.late_rate) = (rng, 0.15, 0.1);
-    }
+    client.link.set_rates(rng, 0.15, 0.1);
     client.settle().await?;
     for ((action, mut rng), operation) in WORKLOAD.steps(&world).zip(&world.plan().operations) {
         client.round(action, cue(operation), &mut rng).await?;
     }
     // The hosts need the store for their stops.
     for (_, system) in Handles::<System>::running(&world).split_off(1) {
-        expect_matches!("a stop is orderly", system.stop().await, Ok(()))?;
+        stop_orderly(&system).await?;
     }
     Ok(())
 }

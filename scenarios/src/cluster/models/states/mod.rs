@@ -16,17 +16,18 @@ use steadfast::cluster::{ChildError, ChildLocation, ReceiverError, Rejection};
 use steadfast::process::Context;
 use steadfast::registry::RegistryKey as Key;
 use steadfast::runtime::NodeId;
-use steadfast::store::{KeyRange, LocalOptions, LocalStore, Read, Store};
+use steadfast::store::{KeyRange, Read};
 use steadfast_sim::{Scenario, World};
 
 use self::model::{Adoption, Model, Place};
 use self::releases::{Busy, Command, NAME, Release};
 use super::sample::{Rounded, Sample};
+use super::systems::{state_key, stop_orderly};
 use crate::common::model::database::{Connection, Database, SaveFault};
 use crate::common::model::{
     Checked, Host, Link, Workload, builder, expect_emitted, expect_eq, expect_matches, ms, promptly,
 };
-use crate::common::{Rng, actions, simulator};
+use crate::common::{Rng, actions};
 
 actions! {
     enum Action {
@@ -81,7 +82,7 @@ impl Client {
     }
 
     async fn start_node(&self, index: usize) -> Checked<System> {
-        let store = Store::new(Arc::new(self.link.clone()));
+        let store = self.link.client();
         let builder = System::builder().store_from(move |_| store.clone());
         let database = self.has_database(index).then_some(Connection);
         let builder = self.model.release.add_to(builder, database, &self.busy);
@@ -114,7 +115,7 @@ impl Client {
                     self.passivate(&child.name).await?;
                 }
             }
-            expect_matches!("a stop is orderly", self.systems[1].stop().await, Ok(()))?;
+            stop_orderly(&self.systems[1]).await?;
             self.model.adoption = Adoption::All;
             self.systems[1] = self.start_node(1).await?;
             return Ok(());
@@ -129,7 +130,7 @@ impl Client {
             }
         }
         for system in &self.systems {
-            expect_matches!("a stop is orderly", system.stop().await, Ok(()))?;
+            stop_orderly(system).await?;
         }
         let adoption = rng.one_of(&[Adoption::None, Adoption::FirstNode, Adoption::All]);
         self.model.adoption = self.model.adoption.max(adoption);
@@ -342,7 +343,7 @@ impl Client {
         self.passivate(key).await?;
         self.call(key, Command::Checkpoint(sample), rng).await?;
         self.passivate(key).await?;
-        let value = self.value(&store_key(key)).await?;
+        let value = self.value(&state_key(NAME, key)).await?;
         let row = self.database.table().rows.get(key).cloned();
         let state = row.and_then(|row| row.state).or(value);
         Ok(state.ok_or("a checkpoint is not stored")?)
@@ -359,7 +360,10 @@ impl Client {
             2 => (vec![MOVING], Some(new)),
             _ => (old, Some(new)),
         };
-        self.link.store.put(store_key(key), left.clone()).await?;
+        self.link
+            .store
+            .put(state_key(NAME, key), left.clone())
+            .await?;
         {
             let table = &mut *self.database.table();
             table.rows.get_mut(key).ok_or("a row is missing")?.state = row;
@@ -384,7 +388,10 @@ impl Client {
         let own = self.store(key, Sample::Unit, rng).await?;
         let is_moving = self.model.adoption == Adoption::None && rng.chance(0.7);
         let foreign = prefixed(if is_moving { MOVING } else { FUTURE_FORMAT }, &own);
-        self.link.store.put(store_key(key), foreign.clone()).await?;
+        self.link
+            .store
+            .put(state_key(NAME, key), foreign.clone())
+            .await?;
         self.expect_refusal(key, rng).await?;
         self.passivate(key).await?;
         self.systems[1]
@@ -394,10 +401,10 @@ impl Client {
         self.model.convert();
         expect_eq!(
             "a refused state is kept",
-            self.value(&store_key(key)).await?,
+            self.value(&state_key(NAME, key)).await?,
             Some(foreign)
         )?;
-        self.link.store.put(store_key(key), own).await?;
+        self.link.store.put(state_key(NAME, key), own).await?;
         self.call(key, Command::Read, rng).await
     }
 
@@ -451,7 +458,7 @@ impl Client {
             let in_place = all.filter(|(_, stored)| stored.place == place);
             Vec::from_iter(in_place.map(|(key, _)| key.clone()))
         };
-        let prefix = store_key("");
+        let prefix = state_key(NAME, "");
         let read = Read::new(KeyRange::prefix(prefix.as_str()));
         let entries = self.link.store.read(read).await?.entries;
         let entries = entries.iter().filter(|entry| !entry.value.is_empty());
@@ -510,10 +517,6 @@ impl Client {
     }
 }
 
-fn store_key(key: &str) -> String {
-    format!("steadfast-actors/{NAME}/{key}")
-}
-
 fn prefixed(first: u8, value: &[u8]) -> Vec<u8> {
     [&[first], value].concat()
 }
@@ -531,12 +534,7 @@ fn expect_failed(reply: &Result<Sample, ActorError>) -> Checked {
 async fn run(world: World, context: Context) -> Checked {
     let mut rng = Rng::new(world.plan().seed, "states");
     let mut client = Client {
-        link: Link {
-            index: 0,
-            runtime: simulator(&context).clone(),
-            store: LocalStore::start(context.node(), "store", LocalOptions::default())?,
-            conditions: Arc::default(),
-        },
+        link: Link::to_new_store(&context)?,
         database: world.shared_state(),
         busy: Busy::default(),
         systems: Vec::new(),
@@ -553,10 +551,7 @@ async fn run(world: World, context: Context) -> Checked {
         },
         world: world.clone(),
     };
-    {
-        let conditions = &mut *client.link.conditions.lock();
-        (conditions.rng, conditions.fault_rate, conditions.late_rate) = (rng, 0.3, 0.2);
-    }
+    client.link.set_rates(rng, 0.3, 0.2);
     client.start_nodes().await?;
     for (action, mut rng) in WORKLOAD.steps(&world) {
         client.perform(action, &mut rng).await?;
@@ -564,7 +559,7 @@ async fn run(world: World, context: Context) -> Checked {
         client.compare().await?;
     }
     for system in &client.systems {
-        expect_matches!("a stop is orderly", system.stop().await, Ok(()))?;
+        stop_orderly(system).await?;
     }
     Ok(())
 }
