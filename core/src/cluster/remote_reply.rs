@@ -24,6 +24,8 @@ pub(crate) type EncodedReply = BoxFuture<'static, Result<Payload, ReceiverError>
 thread_local! {
     static ENCODED: Cell<Option<usize>> = const { Cell::new(None) };
     static DECODED: RefCell<Option<(Format, Vec<EncodedReply>)>> = const { RefCell::new(None) };
+    /// Whether the innermost decoding is that of [`for_comparison`].
+    static IS_COPY: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Runs `encode`, which must not panic, and counts the replies that it serializes.
@@ -37,10 +39,21 @@ pub(crate) fn encoding<T>(encode: impl FnOnce() -> T) -> (T, usize) {
 /// are sent in `format`.
 pub(crate) fn decoding<T>(format: Format, decode: impl FnOnce() -> T) -> (T, Vec<EncodedReply>) {
     let outer = DECODED.replace(Some((format, Vec::new())));
+    let was_copy = IS_COPY.replace(false);
     let result = decode();
+    IS_COPY.set(was_copy);
     let (_, mut replies) = DECODED.replace(outer).unwrap_or_default();
     remove_dropped(format, &mut replies);
     (result, replies)
+}
+
+/// Runs `decode`, which must not panic, for a value that is never delivered. Its replies need no
+/// channels, which would cost the sender of every call three allocations.
+pub(super) fn for_comparison<T>(decode: impl FnOnce() -> T) -> T {
+    let was_copy = IS_COPY.replace(true);
+    let result = decode();
+    IS_COPY.set(was_copy);
+    result
 }
 
 /// Removes the replies that serde has decoded for `untagged` variants that then did not fit.
@@ -88,10 +101,14 @@ pub(crate) fn receive<'de, D: Deserializer<'de>, T: Send + 'static, P: Into<Payl
     reply.ok_or_else(|| D::Error::custom(NOT_IN_REMOTE_CALL))
 }
 
-/// Creates the channel of a reply that is being deserialized. Returns `None` outside [`decoding`].
+/// Creates the channel of a reply that is being deserialized. Returns `None` outside [`decoding`]
+/// and [`for_comparison`].
 pub(crate) fn open<T: Send + 'static, P: Into<Payload>>(
     encode: impl FnOnce(T, Format) -> Result<P, Rejection> + Send + 'static,
 ) -> Option<Reply<T>> {
+    if IS_COPY.get() {
+        return Some(Reply::closed());
+    }
     DECODED.with_borrow_mut(|decoded| {
         let (format, replies) = decoded.as_mut()?;
         let format = *format;
@@ -109,4 +126,27 @@ pub(crate) fn open<T: Send + 'static, P: Into<Payload>>(
         }));
         Some(reply)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn decode() -> Option<Reply<u8>> {
+        postcard::from_bytes(&[]).ok()
+    }
+
+    #[test]
+    fn only_the_innermost_decoding_determines_whether_a_reply_has_a_channel() {
+        let (delivered, replies) = decoding(Format::Bare, || {
+            assert!(!for_comparison(decode).unwrap().is_awaited());
+            decode().unwrap()
+        });
+        assert!(delivered.is_awaited());
+        assert_eq!(replies.len(), 1);
+
+        let (_, replies) = for_comparison(|| decoding(Format::Bare, decode));
+        assert_eq!(replies.len(), 1);
+        assert!(decode().is_none());
+    }
 }

@@ -40,6 +40,11 @@ pub(crate) fn reply<T>() -> (ReplySender<T>, ReplyReceiver<T>) {
 }
 
 impl<T> ReplySender<T> {
+    /// Returns a sender without a receiver. Does not allocate.
+    pub(crate) const fn closed() -> Self {
+        Self(None)
+    }
+
     /// Returns `true` if the receiver has not been dropped. Takes no lock.
     pub(crate) fn is_awaited(&self) -> bool {
         let shared = self.0.as_ref();

@@ -13,8 +13,7 @@ use super::contents::{Contents, DEPTH_MAX, SHALLOW_DEPTH_MAX, with_stack};
 use super::fields::{self, Comparison};
 use super::shape::Shape;
 use crate::cluster::message::{self, catch_errors};
-use crate::cluster::remote_reply;
-use crate::cluster::wire::{Format, Preamble};
+use crate::cluster::remote_reply::{self, for_comparison};
 use crate::label::Label;
 
 /// The maximum length of a body before it is compressed.
@@ -216,11 +215,6 @@ pub(crate) fn from_named<T: DeserializeOwned>(bytes: &[u8], form: Form) -> Resul
         }
         Form::Compact => Err(problem),
     })
-}
-
-/// Runs `decode` for a value that is never delivered, so that its `Reply` leads nowhere.
-pub(super) fn for_comparison<T>(decode: impl FnOnce() -> T) -> T {
-    remote_reply::decoding(Format::Named(Preamble::Absent), decode).0
 }
 
 /// Compares MessagePack with the value that it has decoded to.

@@ -8,11 +8,12 @@ use std::borrow::Cow;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::body::{Encoded, Form, check_fields, for_comparison, from_named, to_named};
+use super::body::{Encoded, Form, check_fields, from_named, to_named};
 use super::contents::{Contents, FieldIds, Places, places};
 use super::fields;
 use super::shape::Shape;
 use crate::cluster::message::{self, catch_errors, to_positional};
+use crate::cluster::remote_reply::for_comparison;
 use crate::label::Label;
 
 /// The number of copies among which two hash maps have different orders, except by a chance of 2^-64.

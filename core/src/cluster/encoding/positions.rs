@@ -9,14 +9,14 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::body::{Form, for_comparison, from_named_quickly, to_named};
+use super::body::{Form, from_named_quickly, to_named};
 use super::check::{IsEquivalent, tolerated};
 use super::contents::{Contents, FieldIds, places, with_stack};
 use super::fields;
 use super::shape::Shape;
 use super::sites::Sites;
 use crate::cluster::message::{self, to_positional};
-use crate::cluster::remote_reply;
+use crate::cluster::remote_reply::{self, for_comparison};
 use crate::label::Label;
 
 pub(crate) const SHIFTED: &str = "it would decode to another value: move the variants with \

@@ -25,6 +25,11 @@ impl<T> Reply<T> {
         (Self(sender), receiver)
     }
 
+    /// Returns a reply that no caller waits for. Does not allocate.
+    pub(crate) const fn closed() -> Self {
+        Self(ReplySender::closed())
+    }
+
     /// Returns `true` if the caller is still waiting.
     #[cfg(not(steadfast_minimal))]
     pub(crate) fn is_awaited(&self) -> bool {
