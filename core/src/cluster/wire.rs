@@ -7,7 +7,9 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::encoding::{self, Body, Draft, Encoded, Form, Order, Readers, Shape, is_as_by_position};
+use super::encoding::{
+    self, Body, Draft, Encoded, Form, Order, Orders, Readers, Shape, is_as_by_position,
+};
 use super::error::{ReceiverError, Rejection};
 use super::message::{self, Encoding, LEN_MAX, Message, catch_errors};
 use super::postcard_errors::{NOT_SELF_DESCRIBING, REFUSED, UNKNOWN_LENGTH};
@@ -192,7 +194,7 @@ fn encode_positional<T: Serialize + DeserializeOwned>(
     let shape = encoding::received_shape(value, &bytes);
     let digest = shape.as_ref().map(|shape| shape.digest);
     let orders = format.has_preamble().then(|| orders_of(shape));
-    join(orders.as_deref(), &positional(digest, bytes))
+    join(orders.as_ref(), &positional(digest, bytes))
 }
 
 const fn positional(digest: Option<u64>, bytes: Vec<u8>) -> Encoded<Vec<u8>> {
@@ -201,7 +203,7 @@ const fn positional(digest: Option<u64>, bytes: Vec<u8>) -> Encoded<Vec<u8>> {
 }
 
 /// Returns the orders for a preamble, which has none if the shape is unknown.
-fn orders_of(shape: Option<Shape>) -> Vec<Order> {
+fn orders_of(shape: Option<Shape>) -> Orders {
     shape.map(|shape| shape.orders).unwrap_or_default()
 }
 
@@ -238,7 +240,7 @@ fn encode_named_in<T: Serialize + DeserializeOwned>(
     };
     let encoded = remote_reply::encoding(encode).0?;
     let orders = format.has_preamble().then(|| orders_of(shape_of(value)));
-    join(orders.as_deref(), &encoded)
+    join(orders.as_ref(), &encoded)
 }
 
 /// Encodes a value with names, and without a preamble.
@@ -257,14 +259,14 @@ fn draft(value: &impl Serialize, replies: usize) -> Result<Draft, Rejection> {
 }
 
 /// Returns a whole body, which has a preamble if `orders` is set.
-fn join(orders: Option<&[Order]>, encoded: &Encoded<Vec<u8>>) -> Result<Vec<u8>, Rejection> {
+fn join(orders: Option<&Orders>, encoded: &Encoded<Vec<u8>>) -> Result<Vec<u8>, Rejection> {
     let Encoded { form, body, bytes } = encoded;
-    let orders_len = orders.map_or(0, <[Order]>::len) * Order::LEN;
+    let orders_len = orders.map_or(0, Orders::len) * Order::LEN;
     let mut joined = Vec::with_capacity(FIXED_LEN_MAX + orders_len + bytes.len());
     if let Some(orders) = orders {
         assert!(orders.len() <= Order::COUNT_MAX, "the count has one byte");
         joined.extend([PREAMBLE_MARK, orders.len() as u8]);
-        joined.extend(orders.iter().flat_map(|order| order.to_bytes()));
+        joined.extend(orders.iter().flat_map(Order::to_bytes));
     }
     let header = catch_errors(|| postcard::serialize_with_flavor(&(form, body), joined));
     let mut joined = header.map_err(Rejection::Unencodable)?;

@@ -40,7 +40,7 @@ pub(crate) use check::is_as_by_position;
 pub(crate) use contents::digests_of;
 pub use contents::values_of;
 pub(crate) use draft::{Draft, Readers};
-pub(crate) use order::{Order, is_reordered};
+pub(crate) use order::{Order, Orders, is_reordered};
 pub(crate) use parts::{check_parts, later_variants};
 pub(crate) use positions::{SHIFTED, is_shifted, received_shape};
 pub(crate) use shape::Shape;

@@ -31,39 +31,99 @@ impl Order {
             sequence: number as u32,
         }
     }
+
+    /// Returns the order of this tuple with a further element.
+    #[inline]
+    fn then(self, name: &str) -> Self {
+        let hash = |seed: u32| xxh3_64_with_seed(name.as_bytes(), seed.into()) as u32;
+        Self {
+            names: self.names.wrapping_add(hash(0)),
+            sequence: hash(self.sequence),
+        }
+    }
+}
+
+/// The distinct orders of a value, up to [`Order::COUNT_MAX`] of them.
+#[derive(Default)]
+pub(crate) struct Orders {
+    /// The envelope of every call to an actor has an order, so the first must not allocate.
+    first: Option<Order>,
+    others: Vec<Order>,
+}
+
+impl Orders {
+    #[inline]
+    pub(super) fn insert(&mut self, order: Order) {
+        if self.first.is_none() {
+            self.first = Some(order);
+        } else if self.len() < Order::COUNT_MAX && !self.contains(order) {
+            self.others.push(order);
+        }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        usize::from(self.first.is_some()) + self.others.len()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = Order> {
+        self.first.iter().chain(&self.others).copied()
+    }
+
+    fn contains(&self, order: Order) -> bool {
+        self.first == Some(order) || self.others.contains(&order)
+    }
 }
 
 /// The elements of a tuple so far.
 #[derive(Default)]
-pub(super) struct Elements {
-    order: Order,
-    first: Option<&'static str>,
-    has_different_names: bool,
+pub(super) enum Elements {
+    #[default]
+    Empty,
+    /// All have the same name, as in an array. Such a tuple has no order, and needs no hashes.
+    Uniform {
+        name: &'static str,
+        count: usize,
+    },
+    Mixed(Order),
 }
 
 impl Elements {
-    pub(super) fn push(&mut self, name: &'static str) {
-        let hash = |seed: u32| xxh3_64_with_seed(name.as_bytes(), seed.into()) as u32;
-        self.order = Order {
-            names: self.order.names.wrapping_add(hash(0)),
-            sequence: hash(self.order.sequence),
-        };
-        self.has_different_names |= *self.first.get_or_insert(name) != name;
+    #[inline]
+    pub(super) fn push(&mut self, next: &'static str) {
+        match self {
+            Self::Empty => {
+                *self = Self::Uniform {
+                    name: next,
+                    count: 1,
+                }
+            }
+            Self::Uniform { name, count } if *name == next => *count += 1,
+            Self::Uniform { name, count } => {
+                let earlier =
+                    std::iter::repeat_n(*name, *count).fold(Order::default(), Order::then);
+                *self = Self::Mixed(earlier.then(next));
+            }
+            Self::Mixed(order) => *order = order.then(next),
+        }
     }
 
     /// Returns `None` if no swap of the elements would change their order.
+    #[inline]
     pub(super) fn order(&self, field: &str) -> Option<Order> {
-        self.has_different_names.then(|| Order {
-            names: xxh3_64_with_seed(field.as_bytes(), self.order.names.into()) as u32,
-            ..self.order
+        let Self::Mixed(order) = self else {
+            return None;
+        };
+        Some(Order {
+            names: xxh3_64_with_seed(field.as_bytes(), order.names.into()) as u32,
+            sequence: order.sequence,
         })
     }
 }
 
 /// Returns `true` if the sender has a tuple that the receiver has only in another order.
-pub(crate) fn is_reordered(sent: &[[u8; Order::LEN]], own: &[Order]) -> bool {
+pub(crate) fn is_reordered(sent: &[[u8; Order::LEN]], own: &Orders) -> bool {
     let sent_orders = sent.iter().map(|bytes| Order::from_bytes(*bytes));
-    let mut missing = sent_orders.filter(|order| !own.contains(order));
+    let mut missing = sent_orders.filter(|order| !own.contains(*order));
     missing.any(|order| {
         let mut permutations = own.iter().filter(|other| other.names == order.names);
         // The receiver may have dropped a field with one order, and kept a field with the other.
@@ -92,8 +152,35 @@ mod tests {
 
     fn refuses(sent: impl Serialize, own: impl Serialize) -> bool {
         let sent = Shape::of(&sent).unwrap().orders;
-        let sent = Vec::from_iter(sent.into_iter().map(Order::to_bytes));
+        let sent = Vec::from_iter(sent.iter().map(Order::to_bytes));
         is_reordered(&sent, &Shape::of(&own).unwrap().orders)
+    }
+
+    #[test]
+    fn order_covers_the_repeated_elements_before_the_first_different_one() {
+        let hash = |name: &str, seed: u32| xxh3_64_with_seed(name.as_bytes(), seed.into()) as u32;
+        let (mut names, mut sequence) = (0_u32, 0);
+        for name in ["Id", "Id", "Cents", "u8", "String"] {
+            names = names.wrapping_add(hash(name, 0));
+            sequence = hash(name, sequence);
+        }
+        let names = hash("", names);
+        let shape = Shape::of(&(ID, ID, CENTS, 1_u8, String::new())).unwrap();
+        assert_eq!(
+            Vec::from_iter(shape.orders.iter()),
+            [Order { names, sequence }]
+        );
+        assert_eq!(Shape::of(&[ID; 3]).unwrap().orders.len(), 0);
+    }
+
+    #[test]
+    fn orders_are_distinct_and_bounded() {
+        let order = |names| Order { names, sequence: 0 };
+        let mut orders = Orders::default();
+        for names in (0..300).flat_map(|names| [names, names, 0]) {
+            orders.insert(order(names));
+        }
+        assert!(orders.iter().eq((0..255).map(order)));
     }
 
     #[test]

@@ -2,6 +2,9 @@
 //!
 //! It identifies the type of a value that is encoded by position. The order of elements is ignored,
 //! because that of a hash map differs between copies.
+//!
+//! The sender and the receiver walk every message. The methods are therefore inlined into the
+//! type's `Serialize`, where its names are constants.
 
 use std::any::type_name;
 use std::collections::BTreeSet;
@@ -10,7 +13,7 @@ use serde::de::value::Error;
 use serde::ser::{self, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::order::{Elements, Order};
+use super::order::{Elements, Orders};
 use crate::cluster::message::catch_errors;
 use crate::cluster::stack_guard::{RESERVE_LEN, UNCHECKED_LEN, stack_address};
 use crate::label::Label;
@@ -24,8 +27,8 @@ pub(crate) struct Shape {
     pub(crate) digest: u64,
     /// A field that `skip_serializing_if` has omitted.
     pub(crate) skipped: Option<&'static str>,
-    /// The order of the types in each kind of tuple, up to [`Order::COUNT_MAX`] of them.
-    pub(crate) orders: Vec<Order>,
+    /// The order of the types in each kind of tuple.
+    pub(crate) orders: Orders,
     /// The names of the variants, each with whether it has data. `None` for a message.
     variants: Option<BTreeSet<(&'static str, bool)>>,
     /// The address of the stack at the start of the walk.
@@ -103,19 +106,17 @@ impl Parts<'_> {
         Ok(name)
     }
 
+    #[inline]
     fn finish(self) -> Walked {
-        let orders = &mut self.walker.shape.orders;
-        if let Some(order) = self.elements.order(self.walker.field)
-            && orders.len() < Order::COUNT_MAX
-            && !orders.contains(&order)
-        {
-            orders.push(order);
+        if let Some(order) = self.elements.order(self.walker.field) {
+            self.walker.shape.orders.insert(order);
         }
         Ok(self.own_name.or(self.inner_name))
     }
 }
 
 impl<'a> Walker<'a> {
+    #[inline]
     fn into_parts(self, own_name: TypeName) -> Parts<'a> {
         Parts {
             walker: self,
@@ -131,6 +132,7 @@ impl<'a> Walker<'a> {
         self.shape.digest = self.shape.digest.wrapping_add(self.path);
     }
 
+    #[inline]
     fn variant(&mut self, index: u32, name: &'static str, has_data: bool) {
         self.path = self.path.wrapping_add(index.into());
         self.step(name);
@@ -193,14 +195,17 @@ impl<'a> Serializer for Walker<'a> {
         serialize_unit_struct(&'static str)
     }
 
+    #[inline]
     fn is_human_readable(&self) -> bool {
         false
     }
 
+    #[inline]
     fn serialize_none(self) -> Walked {
         Ok(None)
     }
 
+    #[inline]
     fn serialize_unit(self) -> Walked {
         UNNAMED
     }
@@ -218,6 +223,7 @@ impl<'a> Serializer for Walker<'a> {
         Ok(Some(name))
     }
 
+    #[inline]
     fn serialize_unit_variant(
         mut self,
         name: &'static str,
@@ -240,29 +246,35 @@ impl<'a> Serializer for Walker<'a> {
         Ok(Some(name))
     }
 
+    #[inline]
     fn serialize_seq(mut self, _: Option<usize>) -> Result<Parts<'a>, Error> {
         self.step("sequence");
         Ok(self.into_parts(None))
     }
 
+    #[inline]
     fn serialize_map(mut self, _: Option<usize>) -> Result<Parts<'a>, Error> {
         self.step("map");
         Ok(self.into_parts(None))
     }
 
+    #[inline]
     fn serialize_tuple(self, _: usize) -> Result<Parts<'a>, Error> {
         Ok(self.into_parts(None))
     }
 
+    #[inline]
     fn serialize_tuple_struct(self, name: &'static str, _: usize) -> Result<Parts<'a>, Error> {
         Ok(self.into_parts(Some(name)))
     }
 
+    #[inline]
     fn serialize_struct(mut self, name: &'static str, _: usize) -> Result<Parts<'a>, Error> {
         self.step("struct");
         Ok(self.into_parts(Some(name)))
     }
 
+    #[inline]
     fn serialize_tuple_variant(
         mut self,
         name: &'static str,
@@ -274,6 +286,7 @@ impl<'a> Serializer for Walker<'a> {
         Ok(self.into_parts(Some(name)))
     }
 
+    #[inline]
     fn serialize_struct_variant(
         mut self,
         name: &'static str,
@@ -297,6 +310,7 @@ macro_rules! items {
                 self.item(value).map(drop)
             })*
 
+            #[inline]
             fn end(self) -> Walked {
                 self.finish()
             }
@@ -309,8 +323,11 @@ items! {
     SerializeMap { serialize_key, serialize_value }
 }
 
+/// Returns the name of a type without its module. Once inlined, this is a search in a constant.
+#[inline]
 fn last_segment(path: &'static str) -> &'static str {
-    path.rsplit_once(':').map_or(path, |(_, last)| last)
+    let colon = path.bytes().rposition(|byte| byte == b':');
+    colon.map_or(path, |colon| &path[colon + 1..])
 }
 
 /// Implements the traits for unnamed fields.
@@ -331,6 +348,7 @@ macro_rules! elements {
                 Ok(())
             }
 
+            #[inline]
             fn end(self) -> Walked {
                 self.finish()
             }
@@ -364,6 +382,7 @@ macro_rules! fields {
                 Ok(())
             }
 
+            #[inline]
             fn end(self) -> Walked {
                 self.finish()
             }
