@@ -18,6 +18,9 @@ use crate::runtime::panic_text;
 /// The maximum encoded length of a message or a result.
 pub(crate) const LEN_MAX: usize = 1 << 20;
 
+/// The size of a buffer that fits a small value and its header, so that both need one allocation.
+const INITIAL_CAPACITY: usize = 64;
+
 pub(super) const TOO_DEEP: &str = "it is nested too deeply for the stack of this thread";
 
 /// The way in which messages and their replies are sent to other nodes.
@@ -187,7 +190,10 @@ pub(crate) fn catch_errors<T, E: Display>(code: impl FnOnce() -> Result<T, E>) -
 
 /// Encodes a value by position, without checking its length or its reply channels.
 pub(super) fn to_positional(value: &impl Serialize) -> Result<Vec<u8>, Label> {
-    catch_errors(|| postcard::to_vec(value).map_err(|error| describe_encoding(&error)))
+    let buffer = Vec::with_capacity(INITIAL_CAPACITY);
+    catch_errors(|| {
+        postcard::serialize_with_flavor(value, buffer).map_err(|error| describe_encoding(&error))
+    })
 }
 
 /// Encodes by position a value that contains exactly `replies` reply channels.

@@ -175,7 +175,7 @@ pub(crate) fn encode_any_reply<T: Serialize>(
         Format::Named(_) => draft(reply, 0)
             .and_then(|draft| {
                 let encoded = draft.encode_unchecked(reply, LEN_MAX);
-                join(None, &encoded.map_err(Rejection::Unencodable)?)
+                join(None, encoded.map_err(Rejection::Unencodable)?)
             })
             .map(Payload::from),
     };
@@ -194,7 +194,7 @@ fn encode_positional<T: Serialize + DeserializeOwned>(
     let shape = encoding::received_shape(value, &bytes);
     let digest = shape.as_ref().map(|shape| shape.digest);
     let orders = format.has_preamble().then(|| orders_of(shape));
-    join(orders.as_ref(), &positional(digest, bytes))
+    join(orders.as_ref(), positional(digest, bytes))
 }
 
 const fn positional(digest: Option<u64>, bytes: Vec<u8>) -> Encoded<Vec<u8>> {
@@ -213,7 +213,7 @@ fn encode_with_parts(reply: &impl Serialize, format: Format) -> Result<Payload, 
     // A value that serializes only once, such as an iterator, is sent unchecked, as a message is.
     let parts = encoding::parts(reply).unwrap_or_default();
     let (body, variants) = if format.has_header() {
-        (join(None, &positional(None, bytes))?, encode_list(&parts)?)
+        (join(None, positional(None, bytes))?, encode_list(&parts)?)
     } else {
         (bytes, encode_list(&encoding::later_variants(&parts))?)
     };
@@ -240,7 +240,7 @@ fn encode_named_in<T: Serialize + DeserializeOwned>(
     };
     let encoded = remote_reply::encoding(encode).0?;
     let orders = format.has_preamble().then(|| orders_of(shape_of(value)));
-    join(orders.as_ref(), &encoded)
+    join(orders.as_ref(), encoded)
 }
 
 /// Encodes a value with names, and without a preamble.
@@ -259,18 +259,26 @@ fn draft(value: &impl Serialize, replies: usize) -> Result<Draft, Rejection> {
 }
 
 /// Returns a whole body, which has a preamble if `orders` is set.
-fn join(orders: Option<&Orders>, encoded: &Encoded<Vec<u8>>) -> Result<Vec<u8>, Rejection> {
-    let Encoded { form, body, bytes } = encoded;
-    let orders_len = orders.map_or(0, Orders::len) * Order::LEN;
-    let mut joined = Vec::with_capacity(FIXED_LEN_MAX + orders_len + bytes.len());
+fn join(orders: Option<&Orders>, encoded: Encoded<Vec<u8>>) -> Result<Vec<u8>, Rejection> {
+    let Encoded {
+        form,
+        body,
+        mut bytes,
+    } = encoded;
+    // The preamble and the header are appended and then rotated to the front, which reuses the
+    // value's buffer.
+    let value_len = bytes.len();
+    bytes.reserve_exact(FIXED_LEN_MAX + orders.map_or(0, Orders::len) * Order::LEN);
     if let Some(orders) = orders {
         assert!(orders.len() <= Order::COUNT_MAX, "the count has one byte");
-        joined.extend([PREAMBLE_MARK, orders.len() as u8]);
-        joined.extend(orders.iter().flat_map(Order::to_bytes));
+        bytes.extend([PREAMBLE_MARK, orders.len() as u8]);
+        for order in orders.iter() {
+            bytes.extend(order.to_bytes());
+        }
     }
-    let header = catch_errors(|| postcard::serialize_with_flavor(&(form, body), joined));
-    let mut joined = header.map_err(Rejection::Unencodable)?;
-    joined.extend_from_slice(bytes);
+    let joined = catch_errors(|| postcard::serialize_with_flavor(&(form, body), bytes));
+    let mut joined = joined.map_err(Rejection::Unencodable)?;
+    joined.rotate_left(value_len);
     Ok(joined)
 }
 
