@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::wire::Preamble;
 use crate::runtime::{Incarnation, Timestamp};
 
 /// The time within which the peer must acknowledge a segment or the handshake.
@@ -82,7 +83,7 @@ struct Segment {
 pub(crate) struct Link {
     own: Epoch,
     peer: Option<Epoch>,
-    peer_reads_preambles: bool,
+    peer_preamble: Preamble,
     is_established: bool,
     created: Timestamp,
     /// The outgoing stream. Its first `taken` bytes are already in segments.
@@ -116,7 +117,7 @@ impl Link {
         Self {
             own,
             peer: None,
-            peer_reads_preambles: false,
+            peer_preamble: Preamble::Absent,
             is_established: false,
             created: now,
             queue: Vec::new(),
@@ -149,9 +150,14 @@ impl Link {
         self.peer.filter(|_| self.is_established).map(|peer| peer.0)
     }
 
-    /// Returns `true` if the peer is known to have a release that cannot read a preamble.
-    pub(crate) const fn refuses_preambles(&self) -> bool {
-        self.is_established && !self.peer_reads_preambles
+    /// Returns whether the bodies for the peer have a preamble. They do unless the peer is known to
+    /// have a release that cannot read one.
+    pub(crate) const fn preamble(&self) -> Preamble {
+        if self.is_established {
+            self.peer_preamble
+        } else {
+            Preamble::Present
+        }
     }
 
     /// Returns the outgoing stream, to which the caller may only append.
@@ -178,7 +184,11 @@ impl Link {
         }
         self.peer = Some(header.from);
         if !header.is_established {
-            self.peer_reads_preambles = data.starts_with(&CAPABILITIES);
+            self.peer_preamble = if data.starts_with(&CAPABILITIES) {
+                Preamble::Present
+            } else {
+                Preamble::Absent
+            };
         }
         // The peer has not seen this epoch yet. The acknowledgement carries it.
         if header.to != Some(self.own) {
@@ -382,7 +392,7 @@ mod tests {
             });
         }
         assert!(streams == [Vec::new(), sent]);
-        assert!(!links.iter().any(Link::refuses_preambles));
+        assert_eq!(links.each_ref().map(Link::preamble), [Preamble::Present; 2]);
     }
 
     #[test]
@@ -399,8 +409,9 @@ mod tests {
                 old.receive(now, &Packet::parse(&packet).unwrap(), &mut Vec::new());
             });
         }
-        assert!(new.refuses_preambles());
-        assert!(old.established().is_some() && !old.refuses_preambles());
+        assert_eq!(new.preamble(), Preamble::Absent);
+        assert!(old.established().is_some());
+        assert_eq!(old.preamble(), Preamble::Present);
     }
 
     #[test]

@@ -249,11 +249,9 @@ impl Transport {
     /// Returns the format in which to send a type with this encoding. It can change until the link
     /// is established.
     pub(crate) fn format_for(&self, node: NodeId, encoding: Encoding) -> Format {
-        let refuses_preambles = |peer: &Peer| peer.link.refuses_preambles();
-        let preamble = match self.lock().peers.get(&node).is_some_and(refuses_preambles) {
-            true => Preamble::Absent,
-            false => Preamble::Present,
-        };
+        let state = self.lock();
+        let peer = state.peers.get(&node);
+        let preamble = peer.map_or(Preamble::Present, |peer| peer.link.preamble());
         Format::new(encoding, preamble)
     }
 

@@ -8,6 +8,7 @@ use super::link::Epoch;
 use super::peer::RequestKind;
 use super::transport::{LinkLimit, Queued, Request, Transport, wake_driver};
 use crate::cluster::error::Rejection;
+use crate::cluster::wire::Preamble;
 use crate::runtime::{NodeId, Observer as _};
 
 /// The registration of a [`Waiter`] with a link.
@@ -71,7 +72,8 @@ impl Waiter {
         }
         let credit = runtime.threshold("cluster.messaging.credit", Lane::MESSAGES_MAX);
         let Some(lane) = peer.blocked_on(request.lane(), credit) else {
-            if peer.link.refuses_preambles() && request.frame(0).format().has_preamble() {
+            if peer.link.preamble() == Preamble::Absent && request.frame(0).format().has_preamble()
+            {
                 // The link was established after the caller chose the format.
                 waker.wake_by_ref();
                 return Poll::Pending;
