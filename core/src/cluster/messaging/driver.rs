@@ -247,12 +247,7 @@ impl Driver {
             return;
         }
         let mut stream = self.streams.remove(&node).unwrap_or_default();
-        let established = {
-            let mut state = self.hub.transport.lock();
-            let link = &mut state.peer(self.hub.runtime(), node).link;
-            link.receive(now, &packet, &mut stream);
-            link.established()
-        };
+        let established = self.hub.transport.receive(node, now, &packet, &mut stream);
         let Some(incarnation) = established else {
             return;
         };

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use super::caller::Caller;
 use super::frame::{CALLER, Envelope, Frame, Lane, MEMBERSHIP, Mode};
-use super::link::{ACK_DELAY, Epoch, Link, RETRY_MIN};
+use super::link::{ACK_DELAY, Epoch, Link, Packet, RETRY_MIN};
 use super::peer::{Outcome, Peer, QUEUED_MAX, QueueId, RequestKind};
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{Interruption, ReceiverError, RemoteError, WAITS_MAX};
@@ -22,7 +23,9 @@ use crate::process::{Node, ProcessId};
 use crate::runtime::audit::{
     ClusterEvidence, Concern, Evidence, ExtendedEvidence, UpgradeEvidence,
 };
-use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId, StoreMembers, Timestamp};
+use crate::runtime::{
+    AnyRuntime, Clock as _, Identity as _, Incarnation, NodeId, StoreMembers, Timestamp,
+};
 use crate::sync::Mutex;
 use crate::types::Member;
 
@@ -164,6 +167,9 @@ pub(crate) struct Transport {
     /// `None` unless the node has a Raft store.
     pub(super) members: Option<Arc<StoreMembers>>,
     state: Mutex<State>,
+    /// Whether any link has had [`Preamble::Absent`]. Until then, a sender chooses its format
+    /// without the lock, which it would otherwise take twice for each message.
+    has_met_old_peer: AtomicBool,
 }
 
 impl Transport {
@@ -177,6 +183,7 @@ impl Transport {
             members: node.extension(),
             node,
             state,
+            has_met_old_peer: AtomicBool::new(false),
         })
     }
 
@@ -246,9 +253,31 @@ impl Transport {
         limit
     }
 
+    /// Passes a packet to the link to a node, which appends its data to `stream`. Returns the peer's
+    /// incarnation if the link is established.
+    pub(super) fn receive(
+        &self,
+        from: NodeId,
+        now: Timestamp,
+        packet: &Packet<'_>,
+        stream: &mut Vec<u8>,
+    ) -> Option<Incarnation> {
+        let mut state = self.lock();
+        let link = &mut state.peer(self.runtime(), from).link;
+        link.receive(now, packet, stream);
+        if link.preamble() == Preamble::Absent {
+            self.has_met_old_peer.store(true, Ordering::Relaxed);
+        }
+        link.established()
+    }
+
     /// Returns the format in which to send a type with this encoding. It can change until the link
     /// is established.
     pub(crate) fn format_for(&self, node: NodeId, encoding: Encoding) -> Format {
+        // A stale `false` has the same effect as a link that is established just after this call.
+        if !self.has_met_old_peer.load(Ordering::Relaxed) {
+            return Format::new(encoding, Preamble::Present);
+        }
         let state = self.lock();
         let peer = state.peers.get(&node);
         let preamble = peer.map_or(Preamble::Present, |peer| peer.link.preamble());
