@@ -1,4 +1,4 @@
-//! Message types and the encoding of users' values.
+//! Message types, and the limits that apply to them in every encoding.
 
 use std::any::type_name;
 use std::fmt::Display;
@@ -7,21 +7,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::encoding::{SHIFTED, is_shifted};
 use super::error::Rejection;
-use super::postcard_errors::{describe_decoding, describe_encoding};
-use super::remote_reply;
-use super::stack_guard::StackGuard;
 use crate::label::Label;
 use crate::runtime::panic_text;
 
 /// The maximum encoded length of a message or a result.
 pub(crate) const LEN_MAX: usize = 1 << 20;
-
-/// The size of a buffer that fits a small value and its header, so that both need one allocation.
-const INITIAL_CAPACITY: usize = 64;
-
-pub(super) const TOO_DEEP: &str = "it is nested too deeply for the stack of this thread";
 
 /// The way in which messages and their replies are sent to other nodes.
 ///
@@ -188,35 +179,6 @@ pub(crate) fn catch_errors<T, E: Display>(code: impl FnOnce() -> Result<T, E>) -
     }
 }
 
-/// Encodes a value by position, without checking its length or its reply channels.
-pub(super) fn to_positional(value: &impl Serialize) -> Result<Vec<u8>, Label> {
-    let buffer = Vec::with_capacity(INITIAL_CAPACITY);
-    catch_errors(|| {
-        postcard::serialize_with_flavor(value, buffer).map_err(|error| describe_encoding(&error))
-    })
-}
-
-/// Encodes by position a value that contains exactly `replies` reply channels.
-pub(super) fn encode<T: Serialize>(value: &T, replies: usize) -> Result<Vec<u8>, Rejection> {
-    let (bytes, found) = remote_reply::encoding(|| to_positional(value));
-    let bytes = bytes.map_err(Rejection::Unencodable)?;
-    check_replies(found, replies)?;
-    check_len(bytes.len())?;
-    Ok(bytes)
-}
-
-/// Like [`encode`], but fails if the bytes would decode to another value.
-pub(super) fn encode_checked<T: Serialize + DeserializeOwned>(
-    value: &T,
-    replies: usize,
-) -> Result<Vec<u8>, Rejection> {
-    let bytes = encode(value, replies)?;
-    if is_shifted(value, &bytes) {
-        return Err(Rejection::Unencodable(SHIFTED.into()));
-    }
-    Ok(bytes)
-}
-
 pub(super) fn check_replies(found: usize, expected: usize) -> Result<(), Rejection> {
     let problem = "a `Reply` reaches another node only as the one reply of a `call`, and a \
                    `ReplyTo` as that of an `ask`";
@@ -232,18 +194,6 @@ pub(super) const fn check_len(len: usize) -> Result<(), Rejection> {
         return Err(Rejection::TooLarge { len, len_max });
     }
     Ok(())
-}
-
-/// Decodes a value that spans all of `bytes`.
-pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Label> {
-    let mut deserializer = postcard::Deserializer::from_flavor(StackGuard::new(bytes));
-    let decode = || T::deserialize(&mut deserializer).map_err(|error| describe_decoding(&error));
-    let value = catch_errors(decode);
-    match (value, deserializer.finalize()) {
-        (_, Err(_)) => Err(TOO_DEEP.into()),
-        (Ok(_), Ok(rest @ [_, ..])) => Err(format!("{} bytes follow the value", rest.len()).into()),
-        (value, Ok(_)) => value,
-    }
 }
 
 /// Checks that a sender's type name and version are those of `M`.

@@ -69,7 +69,7 @@ mod liveness;
 mod message;
 mod messaging;
 mod monitor;
-mod postcard_errors;
+mod positional;
 pub(crate) mod remote_reply;
 #[cfg(feature = "raft")]
 mod removal;
@@ -84,11 +84,11 @@ pub use handle::Cluster;
 pub(crate) use handle::ClusterSpec;
 pub(crate) use jobs::Jobs;
 pub use message::{Encoding, Message};
-pub(crate) use message::{LEN_MAX as MESSAGE_LEN_MAX, catch_errors, decode, truncated};
+pub(crate) use message::{LEN_MAX as MESSAGE_LEN_MAX, catch_errors, truncated};
 pub(crate) use messaging::Caller;
 pub use messaging::Task;
 pub use monitor::{Down, Monitor};
-pub(crate) use postcard_errors::describe_encoding;
+pub(crate) use positional::{decode, describe_encoding};
 #[cfg(test)]
 pub(crate) use supervisor::encode_loadable;
 pub(crate) use supervisor::{

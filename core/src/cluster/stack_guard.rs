@@ -78,7 +78,8 @@ mod tests {
     use serde::{Deserialize, Serialize};
 
     use crate::cluster::encoding::Shape;
-    use crate::cluster::message::{LEN_MAX, decode};
+    use crate::cluster::message::LEN_MAX;
+    use crate::cluster::positional::decode;
 
     #[derive(Serialize, Deserialize)]
     struct List(Option<Box<Self>>);

@@ -12,7 +12,7 @@ use super::encoding::{
 };
 use super::error::{ReceiverError, Rejection};
 use super::message::{self, Encoding, LEN_MAX, Message, catch_errors};
-use super::postcard_errors::{NOT_SELF_DESCRIBING, REFUSED, UNKNOWN_LENGTH};
+use super::positional::{self, NOT_SELF_DESCRIBING, REFUSED, UNKNOWN_LENGTH};
 use super::remote_reply::{self, EncodedReply};
 use crate::label::Label;
 
@@ -187,17 +187,17 @@ fn encode_positional<T: Serialize + DeserializeOwned>(
     replies: usize,
     format: Format,
 ) -> Result<Vec<u8>, Rejection> {
-    let bytes = message::encode_checked(value, replies)?;
+    let bytes = encoding::encode_checked(value, replies)?;
     if !format.has_header() {
         return Ok(bytes);
     }
     let shape = encoding::received_shape(value, &bytes);
     let digest = shape.as_ref().map(|shape| shape.digest);
     let orders = format.has_preamble().then(|| orders_of(shape));
-    join(orders.as_ref(), positional(digest, bytes))
+    join(orders.as_ref(), positional_body(digest, bytes))
 }
 
-const fn positional(digest: Option<u64>, bytes: Vec<u8>) -> Encoded<Vec<u8>> {
+const fn positional_body(digest: Option<u64>, bytes: Vec<u8>) -> Encoded<Vec<u8>> {
     let (form, body) = (Form::Compact, Body::Positional(digest));
     Encoded { form, body, bytes }
 }
@@ -209,11 +209,14 @@ fn orders_of(shape: Option<Shape>) -> Orders {
 
 /// Encodes a plain reply by position. Its caller cannot compute a digest, so it receives names.
 fn encode_with_parts(reply: &impl Serialize, format: Format) -> Result<Payload, Rejection> {
-    let bytes = message::encode(reply, 0)?;
+    let bytes = positional::encode(reply, 0)?;
     // A value that serializes only once, such as an iterator, is sent unchecked, as a message is.
     let parts = encoding::parts(reply).unwrap_or_default();
     let (body, variants) = if format.has_header() {
-        (join(None, positional(None, bytes))?, encode_list(&parts)?)
+        (
+            join(None, positional_body(None, bytes))?,
+            encode_list(&parts)?,
+        )
     } else {
         (bytes, encode_list(&encoding::later_variants(&parts))?)
     };
@@ -224,7 +227,7 @@ fn encode_with_parts(reply: &impl Serialize, format: Format) -> Result<Payload, 
 fn encode_list<T: Serialize>(list: &[T]) -> Result<Vec<u8>, Rejection> {
     match list {
         [] => Ok(Vec::new()),
-        _ => message::encode(&list, 0),
+        _ => positional::encode(&list, 0),
     }
 }
 
@@ -311,7 +314,7 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned>(
     format: Format,
 ) -> Result<T, Label> {
     if !format.has_header() {
-        return message::decode(body);
+        return positional::decode(body);
     }
     let (orders, body) = split_preamble(body).unwrap_or((&[], body));
     let encoded = split(body)?;
@@ -351,7 +354,7 @@ pub(crate) fn decode_reply<T: Serialize + DeserializeOwned>(
 pub(crate) fn decode_any<T: DeserializeOwned>(reply: &Payload, format: Format) -> Result<T, Label> {
     let Payload { body, variants } = reply;
     if !format.has_header() {
-        return message::decode(body);
+        return positional::decode(body);
     }
     let encoded = split(body)?;
     if !variants.is_empty() {

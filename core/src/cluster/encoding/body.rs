@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 use super::contents::{Contents, DEPTH_MAX, SHALLOW_DEPTH_MAX, with_stack};
 use super::fields::{self, Comparison};
 use super::shape::Shape;
-use crate::cluster::message::{self, catch_errors};
+use crate::cluster::message::catch_errors;
+use crate::cluster::positional;
 use crate::cluster::remote_reply::{self, for_comparison};
 use crate::label::Label;
 
@@ -117,7 +118,7 @@ impl<'a> Encoded<&'a [u8]> {
     pub(crate) fn decode<T: DeserializeOwned>(&self) -> Result<T, Label> {
         match self.inflate()? {
             Some(named) => with_stack(is_deep(&named)?, || from_named_quickly(&named, self.form)),
-            None => message::decode(self.bytes),
+            None => positional::decode(self.bytes),
         }
     }
 

@@ -8,7 +8,7 @@ use super::body::{Encoded, Form, to_named};
 use super::check::{Candidate, Check, IsEquivalent, NESTED_NULL};
 use super::contents::{Contents, with_stack};
 use super::shape::Shape;
-use crate::cluster::message::to_positional;
+use crate::cluster::positional::to_positional;
 use crate::cluster::remote_reply;
 use crate::label::Label;
 

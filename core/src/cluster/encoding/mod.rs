@@ -42,6 +42,6 @@ pub use contents::values_of;
 pub(crate) use draft::{Draft, Readers};
 pub(crate) use order::{Order, Orders, is_reordered};
 pub(crate) use parts::{check_parts, later_variants};
-pub(crate) use positions::{SHIFTED, is_shifted, received_shape};
+pub(crate) use positions::{SHIFTED, encode_checked, is_shifted, received_shape};
 pub(crate) use shape::Shape;
 pub(crate) use sites::parts;

@@ -16,7 +16,8 @@ use serde::de::{
 use serde::{Deserialize, Serialize};
 
 use super::SHIFTED;
-use crate::cluster::message::{TOO_DEEP, catch_errors};
+use crate::cluster::message::catch_errors;
+use crate::cluster::positional::TOO_DEEP;
 use crate::cluster::stack_guard::StackGuard;
 use crate::label::Label;
 

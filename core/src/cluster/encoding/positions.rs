@@ -15,12 +15,25 @@ use super::contents::{Contents, FieldIds, places, with_stack};
 use super::fields;
 use super::shape::Shape;
 use super::sites::Sites;
-use crate::cluster::message::{self, to_positional};
+use crate::cluster::error::Rejection;
+use crate::cluster::positional::{self, to_positional};
 use crate::cluster::remote_reply::{self, for_comparison};
 use crate::label::Label;
 
 pub(crate) const SHIFTED: &str = "it would decode to another value: move the variants with \
     `#[serde(skip)]` or `skip_deserializing` to the end of their enum, and skip fields only with `skip`";
+
+/// Like [`positional::encode`], but fails if the bytes would decode to another value.
+pub(crate) fn encode_checked<T: Serialize + DeserializeOwned>(
+    value: &T,
+    replies: usize,
+) -> Result<Vec<u8>, Rejection> {
+    let bytes = positional::encode(value, replies)?;
+    if is_shifted(value, &bytes) {
+        return Err(Rejection::Unencodable(SHIFTED.into()));
+    }
+    Ok(bytes)
+}
 
 /// Returns `true` if `bytes`, the postcard of `value`, decode to another value.
 ///
@@ -85,7 +98,7 @@ fn verify<T: Serialize + DeserializeOwned>(
 }
 
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Label> {
-    for_comparison(|| message::decode(bytes))
+    for_comparison(|| positional::decode(bytes))
 }
 
 fn decode_named<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Label> {

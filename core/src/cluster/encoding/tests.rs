@@ -9,7 +9,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::cluster::message::{decode, encode_checked};
+use super::encode_checked;
+use crate::cluster::positional::decode;
 
 macro_rules! types {
     ($($item:item)*) => {$(

@@ -12,7 +12,7 @@ use super::queue::{Carrier, Fate, Holder, Offer, Policy, Target};
 use super::transport::{DriverWake, PendingRequest, Request, Transport};
 use super::waiter::Waiter;
 use crate::cluster::error::{Rejection, RemoteError};
-use crate::cluster::message;
+use crate::cluster::positional;
 use crate::process::ProcessId;
 use crate::process::reply::ReplySender;
 use crate::runtime::audit::ClusterEvidence;
@@ -130,7 +130,7 @@ impl Carrier<Posted> for Courier<'_> {
         let polled = Pin::new(locating).poll(&mut Context::from_waker(&self.waits.waker));
         polled.map(|outcome| {
             self.waits.locating = None;
-            message::decode(&outcome.ok()?.body).ok()
+            positional::decode(&outcome.ok()?.body).ok()
         })
     }
 

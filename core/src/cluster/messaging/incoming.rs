@@ -14,7 +14,8 @@ use super::link::ACK_DELAY;
 use super::open_calls::OpenCalls;
 use crate::cluster::error::{ReceiverError, Rejection, WAITS_MAX};
 use crate::cluster::jobs::Jobs;
-use crate::cluster::message::{self, truncated};
+use crate::cluster::message::truncated;
+use crate::cluster::positional;
 use crate::cluster::remote_reply::EncodedReply;
 use crate::cluster::wire::{Payload, invalid_result};
 use crate::process::{ExitReason, ProcessId};
@@ -156,7 +157,7 @@ impl Incoming {
             Ok((receiver, Some(offered))) => (receiver, offered),
             Ok((receiver, None)) => {
                 self.accepted.insert(lane, id);
-                let encoded = message::encode(&receiver.process, 0).map(Payload::from);
+                let encoded = positional::encode(&receiver.process, 0).map(Payload::from);
                 self.write_response(id, encoded.map_err(invalid_result));
                 return Offer::Settled;
             }

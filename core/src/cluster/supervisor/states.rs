@@ -10,7 +10,7 @@ use super::record::{self, EncodedState, StartId, StoredRecord};
 use crate::cluster::encoding::{Readers, SHIFTED, Shape, is_shifted};
 use crate::cluster::error::ChildError;
 use crate::cluster::handle::Cluster;
-use crate::cluster::message;
+use crate::cluster::positional;
 use crate::label::Label;
 use crate::runtime::BoxFuture;
 use crate::store::{
@@ -23,7 +23,7 @@ pub(crate) const STATE_LEN_MAX: usize = 128 << 10;
 
 /// Encodes a state by position, without a digest, which depends on the way in which it decodes.
 pub(super) fn encode_state(state: &impl Serialize) -> Result<EncodedState, Label> {
-    match message::encode(state, 0) {
+    match positional::encode(state, 0) {
         Ok(bytes) if bytes.len() <= STATE_LEN_MAX => Ok(bytes.into()),
         Ok(bytes) => {
             let len = bytes.len();
@@ -50,7 +50,7 @@ pub(crate) fn encode_loadable<S: Serialize + DeserializeOwned>(
             "`skip_serializing_if` omits `{field}`"
         )));
     }
-    let copy: S = message::decode(&bytes).map_err(|problem| unloadable(&problem))?;
+    let copy: S = positional::decode(&bytes).map_err(|problem| unloadable(&problem))?;
     let loaded = Shape::of(&copy)?;
     if loaded.other_variants(&shape).next().is_some() {
         return Err(unloadable(
@@ -70,7 +70,7 @@ pub(crate) fn encode_loadable<S: Serialize + DeserializeOwned>(
 pub(super) fn decode_state<S: Serialize + DeserializeOwned>(
     state: &EncodedState,
 ) -> Result<S, Label> {
-    let decoded = message::decode(&state.bytes)?;
+    let decoded = positional::decode(&state.bytes)?;
     match state.digest {
         Some(digest) if Shape::of(&decoded)?.digest != digest => {
             let problem = "its fields or variants were stored with another order, name or type: \
