@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 
 use crate::actor::{self, ClusterActor, Replacement};
 use crate::cluster::encoding::Readers;
-use crate::cluster::{self, wire::Format};
+use crate::cluster::{self, Format};
 use crate::control;
 use crate::label::Label;
 use crate::membership::{self, Envelope};
@@ -67,7 +67,7 @@ pub fn messaging(mut bytes: &[u8]) {
 
 /// Decodes the body of a message in each format.
 pub fn message<T: Serialize + DeserializeOwned>(bytes: &[u8]) {
-    for format in [Format::Bare, Format::of(bytes, true)] {
+    for format in [Format::Bare, cluster::wire::format_of(bytes, true)] {
         drop(black_box(cluster::wire::decode::<T>(bytes, format)));
     }
 }

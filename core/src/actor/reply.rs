@@ -15,8 +15,7 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::evidence::{Step, check_named, check_positional};
-use crate::cluster::wire::{self, Format, Payload};
-use crate::cluster::{Encoding, remote_reply, truncated};
+use crate::cluster::{Encoding, Format, Payload, remote_reply, truncated, wire};
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, Reply};
 use crate::runtime::AnyRuntime;

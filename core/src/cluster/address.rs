@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 
 use super::deadline::Deadline;
 use super::error::{Interruption, ReceiverError, Rejection, RemoteError};
+use super::format::{Format, Payload};
 use super::handle::Cluster;
 use super::jobs::Jobs;
 use super::message::Message;
@@ -269,7 +270,7 @@ impl<M: Message> ClusterAddress<M> {
         caller: Option<Caller>,
         limit: Duration,
         message: impl FnOnce(Reply<T>) -> I,
-        decode: impl FnOnce(&wire::Payload, wire::Format) -> Result<T, Label>,
+        decode: impl FnOnce(&Payload, Format) -> Result<T, Label>,
     ) -> Result<T, RemoteError>
     where
         M: From<I> + Into<I>,
@@ -357,7 +358,7 @@ impl<M: Message> ClusterAddress<M> {
             Delivered::Local(process) => Ok(process),
             Delivered::Queued => unreachable!("only a send or a cast is queued"),
             Delivered::Remote(pending) => {
-                let decode = |reply: &wire::Payload, _| super::decode(&reply.body);
+                let decode = |reply: &Payload, _| super::decode(&reply.body);
                 pending.result::<M, _>(&deadline, decode).await
             }
         }

@@ -273,3 +273,11 @@ pub enum ChildError {
 }
 
 impl_into_exit_reason!(RemoteError, ChildError);
+
+/// Converts an error from encoding a result.
+pub(super) fn invalid_result(cause: Rejection) -> ReceiverError {
+    if let Rejection::Unencodable(problem) = cause {
+        return ReceiverError::InvalidResult(problem);
+    }
+    ReceiverError::InvalidResult(cause.to_string().into())
+}

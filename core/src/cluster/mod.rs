@@ -52,8 +52,10 @@
 //! | file | contents |
 //! |---|---|
 //! | `handle.rs`, `address.rs`, `monitor.rs`, `error.rs` | the public API |
-//! | `message.rs`, `wire.rs`, `remote_reply.rs` | message types, their bodies, and the reply channels in them |
-//! | `encoding/` | the self-describing encoding of messages and states |
+//! | `message.rs`, `format.rs`, `remote_reply.rs` | message types, their formats, and the reply channels in them |
+//! | `positional.rs`, `stack_guard.rs` | postcard, with its errors and a limit on its nesting |
+//! | `encoding/` | the self-describing encoding of messages and states, and the checks of both encodings |
+//! | `wire.rs` | the bodies of messages and replies |
 //! | `deadline.rs`, `jobs.rs` | lazy timers, and a set of futures that one task polls |
 //! | `liveness.rs` | the probe of a name's holder, for the registry |
 //! | `messaging/` | links, flow control and delivery between nodes |
@@ -63,6 +65,7 @@ mod address;
 mod deadline;
 pub(crate) mod encoding;
 mod error;
+mod format;
 mod handle;
 mod jobs;
 mod liveness;
@@ -80,6 +83,7 @@ pub(crate) mod wire;
 pub use address::ClusterAddress;
 pub(crate) use deadline::Timer;
 pub use error::{ChildError, Interruption, ReceiverError, Rejection, RemoteError};
+pub(crate) use format::{Format, Payload, Preamble};
 pub use handle::Cluster;
 pub(crate) use handle::ClusterSpec;
 pub(crate) use jobs::Jobs;

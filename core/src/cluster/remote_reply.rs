@@ -5,7 +5,8 @@
 //! half goes to the code that is decoding the message. Serde passes no context to nested
 //! values, so a thread-local carries it for the duration of one encoding or decoding.
 //!
-//! One handler thus serves both local and remote calls, through an ordinary mailbox.
+//! One handler thus serves both local and remote calls, through an ordinary mailbox. `wire`
+//! implements `Deserialize` for [`Reply`], because that selects the encoding of the reply's value.
 
 use std::cell::{Cell, RefCell};
 use std::task::{Context, Waker};
@@ -13,8 +14,8 @@ use std::task::{Context, Waker};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::error::{ReceiverError, Rejection};
-use super::wire::{self, Format, Payload};
+use super::error::{ReceiverError, Rejection, invalid_result};
+use super::format::{Format, Payload};
 use crate::process::Reply;
 use crate::runtime::BoxFuture;
 
@@ -84,13 +85,6 @@ impl<T> Serialize for Reply<T> {
     }
 }
 
-/// Succeeds only while a call from another node is being received.
-impl<'de, T: Serialize + Send + 'static> Deserialize<'de> for Reply<T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        receive(deserializer, wire::encode_any_reply)
-    }
-}
-
 /// Deserializes a reply channel whose value is encoded with `encode`.
 pub(crate) fn receive<'de, D: Deserializer<'de>, T: Send + 'static, P: Into<Payload> + 'static>(
     deserializer: D,
@@ -120,9 +114,7 @@ pub(crate) fn open<T: Send + 'static, P: Into<Payload>>(
         let (reply, receiver) = Reply::channel();
         replies.push(Box::pin(async move {
             let value = receiver.await.ok_or(ReceiverError::NoReply)?;
-            encode(value, format)
-                .map(P::into)
-                .map_err(wire::invalid_result)
+            encode(value, format).map(P::into).map_err(invalid_result)
         }));
         Some(reply)
     })

@@ -4,21 +4,24 @@
 //! Release 0.1.7 reads that, and checks the digest in it. Between later releases, a [`Preamble`]
 //! precedes the header. A reply has the format of its request.
 
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::encoding::{
     self, Body, Draft, Encoded, Form, Order, Orders, Readers, Shape, is_as_by_position,
 };
-use super::error::{ReceiverError, Rejection};
-use super::message::{self, Encoding, LEN_MAX, Message, catch_errors};
+use super::error::Rejection;
+use super::format::{Format, Payload, Preamble};
+use super::message::{self, LEN_MAX, Message, catch_errors};
 use super::positional::{self, NOT_SELF_DESCRIBING, REFUSED, UNKNOWN_LENGTH};
 use super::remote_reply::{self, EncodedReply};
 use crate::label::Label;
+use crate::process::Reply;
 
 const NAMED: &str = "`const ENCODING: Encoding = Encoding::Named`";
 
-/// The first byte of a preamble. A header starts with 0 or 1.
+/// The first byte of a preamble, before a byte with a count and that many [`Order`]s. A header starts
+/// with 0 or 1.
 const PREAMBLE_MARK: u8 = 2;
 
 /// The maximum length of a header and of a preamble without its orders.
@@ -26,63 +29,19 @@ const FIXED_LEN_MAX: usize = 15;
 
 const REORDERED: &str = "the sender has its unnamed fields in another order";
 
-/// Whether a body starts with [`PREAMBLE_MARK`], a byte with a count, and that many [`Order`]s.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Preamble {
-    /// For release 0.1.7, which cannot read it.
-    Absent,
-    Present,
-}
-
-/// The way in which a request and its reply are encoded.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Format {
-    /// Unchecked postcard. Release 0.1.7 sends a positional type in this way.
-    #[default]
-    Bare,
-    /// [`Encoding::Positional`]: postcard, with the digest of the value's shape.
-    Positional(Preamble),
-    /// [`Encoding::Named`].
-    Named(Preamble),
-}
-
-impl Format {
-    pub(crate) const fn new(encoding: Encoding, preamble: Preamble) -> Self {
-        match encoding {
-            Encoding::Positional => Self::Positional(preamble),
-            Encoding::Named => Self::Named(preamble),
-        }
+/// Returns the format of a request's body.
+pub(crate) fn format_of(body: &[u8], has_header: bool) -> Format {
+    if !has_header {
+        return Format::Bare;
     }
-
-    /// Returns the format of a request's body.
-    pub(crate) fn of(body: &[u8], has_header: bool) -> Self {
-        if !has_header {
-            return Self::Bare;
-        }
-        let (preamble, rest) = match split_preamble(body) {
-            Some((_, rest)) => (Preamble::Present, rest),
-            None => (Preamble::Absent, body),
-        };
-        // A named type that falls back to positions has the other form.
-        match postcard::from_bytes::<(Form, Body)>(rest) {
-            Ok((Form::Compact, Body::Positional(_))) => Self::Positional(preamble),
-            Ok(_) | Err(_) => Self::Named(preamble),
-        }
-    }
-
-    pub(crate) const fn has_header(self) -> bool {
-        !matches!(self, Self::Bare)
-    }
-
-    pub(crate) const fn has_preamble(self) -> bool {
-        matches!(
-            self,
-            Self::Positional(Preamble::Present) | Self::Named(Preamble::Present)
-        )
-    }
-
-    pub(crate) const fn is_named(self) -> bool {
-        matches!(self, Self::Named(_))
+    let (preamble, rest) = match split_preamble(body) {
+        Some((_, rest)) => (Preamble::Present, rest),
+        None => (Preamble::Absent, body),
+    };
+    // A named type that falls back to positions has the other form.
+    match postcard::from_bytes::<(Form, Body)>(rest) {
+        Ok((Form::Compact, Body::Positional(_))) => Format::Positional(preamble),
+        Ok(_) | Err(_) => Format::Named(preamble),
     }
 }
 
@@ -98,22 +57,6 @@ fn split_preamble(body: &[u8]) -> Option<(&[[u8; Order::LEN]], &[u8])> {
 /// Returns the shape of a value that may contain reply channels.
 fn shape_of(value: &impl Serialize) -> Option<Shape> {
     remote_reply::encoding(|| Shape::of_message(value)).0.ok()
-}
-
-/// The encoded result of a request.
-#[derive(Debug, Default)]
-pub(crate) struct Payload {
-    pub(super) body: Vec<u8>,
-    /// The postcard of the [`encoding::parts`] of a plain reply, which the caller must check, or
-    /// empty. In [`Format::Bare`], it has only their [`encoding::later_variants`].
-    pub(super) variants: Vec<u8>,
-}
-
-impl From<Vec<u8>> for Payload {
-    fn from(body: Vec<u8>) -> Self {
-        let variants = Vec::new();
-        Self { body, variants }
-    }
 }
 
 /// [`decode_reply`] or [`decode_any`].
@@ -164,7 +107,7 @@ pub(crate) fn encode_typed_reply<T: Serialize + DeserializeOwned>(
     encoded.map_err(|cause| explain(cause, std::any::type_name::<T>(), format))
 }
 
-/// Like [`encode_reply`], for the value of a [`Reply`](crate::process::Reply), which need not
+/// Like [`encode_reply`], for the value of a [`Reply`], which need not
 /// implement `Deserialize` on this node.
 pub(crate) fn encode_any_reply<T: Serialize>(
     reply: &T,
@@ -180,6 +123,13 @@ pub(crate) fn encode_any_reply<T: Serialize>(
             .map(Payload::from),
     };
     encoded.map_err(|cause| explain(cause, std::any::type_name::<T>(), format))
+}
+
+/// Succeeds only while a call from another node is being received.
+impl<'de, T: Serialize + Send + 'static> Deserialize<'de> for Reply<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        remote_reply::receive(deserializer, encode_any_reply)
+    }
 }
 
 fn encode_positional<T: Serialize + DeserializeOwned>(
@@ -416,19 +366,10 @@ fn remedy(problem: &str, format: Format) -> String {
     }
 }
 
-/// Converts an error from encoding a result.
-pub(super) fn invalid_result(cause: Rejection) -> ReceiverError {
-    if let Rejection::Unencodable(problem) = cause {
-        return ReceiverError::InvalidResult(problem);
-    }
-    ReceiverError::InvalidResult(cause.to_string().into())
-}
-
 #[cfg(test)]
 mod tests {
-    use serde::Deserialize;
-
     use super::*;
+    use crate::cluster::message::Encoding;
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     enum Command {
@@ -450,10 +391,10 @@ mod tests {
         let digest = Shape::of(&MOVE).unwrap().digest;
         let expected = postcard::serialize_with_flavor(&digest, vec![1, 2, 1]).unwrap();
         assert_eq!(body, [expected, vec![1, 1, 2]].concat());
-        assert_eq!(Format::of(&body, true), POSITIONAL);
+        assert_eq!(format_of(&body, true), POSITIONAL);
         assert_eq!(decode(&body, WITH_NAMES), Ok(MOVE));
         let fallback = encode_named(&Some(None::<u8>), 0).unwrap();
-        assert_eq!(Format::of(&fallback, true), WITH_NAMES);
+        assert_eq!(format_of(&fallback, true), WITH_NAMES);
     }
 
     #[test]
@@ -463,14 +404,14 @@ mod tests {
             let [plain, checked] = [Preamble::Absent, Preamble::Present].map(|preamble| {
                 let format = Format::new(encoding, preamble);
                 let body = encode_typed_reply(&value, format).unwrap();
-                assert_eq!(Format::of(&body, true), format);
+                assert_eq!(format_of(&body, true), format);
                 assert_eq!(decode(&body, format).as_ref(), Ok(&value));
                 body
             });
             assert_eq!(checked[..2], [PREAMBLE_MARK, 1]);
             assert_eq!(checked[2 + Order::LEN..], plain);
             crate::testing::read_damaged(&[checked], |body| {
-                drop(decode::<(Command, u8)>(body, Format::of(body, true)));
+                drop(decode::<(Command, u8)>(body, format_of(body, true)));
             });
         }
     }

@@ -26,7 +26,7 @@ use super::reminders::{Reminder, Reminders};
 use super::stored::StoredState;
 use crate::cluster::encoding::{Body, Encoded, Form};
 pub(super) use crate::cluster::encoding::{Draft, Layout, Readers};
-use crate::cluster::{STATE_LEN_MAX, catch_errors, truncated, wire};
+use crate::cluster::{Format, Preamble, STATE_LEN_MAX, catch_errors, truncated, wire};
 use crate::label::Label;
 use crate::store::Value;
 use crate::types::ErrorCause;
@@ -88,11 +88,7 @@ pub(super) fn decode<A: ClusterActor>(value: &[u8]) -> Result<(A, Layout), Label
 }
 
 pub(super) fn message_of<A: ClusterActor>(reminder: &Reminder) -> Result<A::Message, Label> {
-    wire::decode(
-        &reminder.message,
-        wire::Format::Named(wire::Preamble::Absent),
-    )
-    .map_err(|problem| {
+    wire::decode(&reminder.message, Format::Named(Preamble::Absent)).map_err(|problem| {
         let (name, expected) = (truncated(&reminder.name), type_name::<A::Message>());
         format!("its reminder {name:?} is not a {expected}: {problem}").into()
     })

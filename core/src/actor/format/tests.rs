@@ -430,7 +430,7 @@ fn difference_without_a_meaning_is_stored_with_names_unlike_a_similar_one() {
 #[test]
 fn deep_message_is_decoded_on_an_ordinary_stack() {
     let body = wire::encode_named(&chain(4_000), 0).unwrap();
-    assert!(wire::decode::<Chain>(&body, wire::Format::Named(wire::Preamble::Absent)).is_ok());
+    assert!(wire::decode::<Chain>(&body, Format::Named(Preamble::Absent)).is_ok());
 }
 
 #[test]
@@ -459,7 +459,7 @@ fn converted_keys_of_a_large_map_take_a_bounded_number_of_probes() {
 #[test]
 fn message_that_normalizes_itself_is_sent_as_it_is_by_position() {
     let body = wire::encode_named(&Clamped { level: 10 }, 0).unwrap();
-    let decoded = wire::decode(&body, wire::Format::Named(wire::Preamble::Absent));
+    let decoded = wire::decode(&body, Format::Named(Preamble::Absent));
     assert_eq!(decoded, Ok(Clamped { level: 9 }));
 }
 

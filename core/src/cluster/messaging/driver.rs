@@ -17,7 +17,7 @@ use super::peer::{Effects, Peer};
 use super::task::{TaskType, Tasks};
 use crate::cluster::deadline::Timer;
 use crate::cluster::error::{ReceiverError, Rejection, RemoteError};
-use crate::cluster::wire::Payload;
+use crate::cluster::format::Payload;
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason, Signal, StopExtension};
 use crate::runtime::audit::{ClusterEvidence, Concern, FailureEvidence};

@@ -4,8 +4,9 @@
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::error::{ReceiverError, Rejection};
+use crate::cluster::format::{Format, Payload};
 use crate::cluster::message;
-use crate::cluster::wire::{Format, Payload};
+use crate::cluster::wire::format_of;
 use crate::process::ProcessId;
 use crate::types::Key;
 
@@ -162,7 +163,7 @@ impl<'a> Frame<'a> {
         let read = postcard::take_from_bytes(marked.unwrap_or(frame));
         let (mut header, body) = read.map_err(|_| Malformed)?;
         if let Self::Message(_, Envelope { format, .. }) | Self::Task(.., format) = &mut header {
-            *format = Format::of(body, marked.is_some());
+            *format = format_of(body, marked.is_some());
         }
         Ok(Some((header, body)))
     }
@@ -171,7 +172,7 @@ impl<'a> Frame<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::wire::Preamble;
+    use crate::cluster::format::Preamble;
 
     #[test]
     fn damaged_frames_are_rejected_without_a_panic() {

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::wire::Preamble;
+use crate::cluster::format::Preamble;
 use crate::runtime::{Incarnation, Timestamp};
 
 /// The time within which the peer must acknowledge a segment or the handshake.

@@ -6,7 +6,7 @@ use std::task::Waker;
 use super::frame::{Frame, Lane, Mode, hash};
 use super::link::Link;
 use crate::cluster::error::{Interruption, Rejection, RemoteError, WAITS_MAX};
-use crate::cluster::wire::Payload;
+use crate::cluster::format::Payload;
 use crate::process::ProcessId;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
 use crate::runtime::audit::Concern;

@@ -14,8 +14,9 @@ use super::link::{ACK_DELAY, Epoch, Link, Packet, RETRY_MIN};
 use super::peer::{Outcome, Peer, QUEUED_MAX, QueueId, RequestKind};
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{Interruption, ReceiverError, RemoteError, WAITS_MAX};
+use crate::cluster::format::{Format, Payload, Preamble};
 use crate::cluster::message::{Encoding, Message};
-use crate::cluster::wire::{self, Format, Preamble};
+use crate::cluster::wire;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::reply::ReplyReceiver;
@@ -442,7 +443,7 @@ impl PendingRequest {
     pub(crate) async fn result<M: Message, T>(
         self,
         deadline: &Deadline<'_>,
-        decode: impl FnOnce(&wire::Payload, Format) -> Result<T, Label>,
+        decode: impl FnOnce(&Payload, Format) -> Result<T, Label>,
     ) -> Result<T, RemoteError> {
         let transport = self.transport.clone();
         let node = self.to;

@@ -8,7 +8,7 @@ use super::link::Epoch;
 use super::peer::RequestKind;
 use super::transport::{LinkLimit, Queued, Request, Transport, wake_driver};
 use crate::cluster::error::Rejection;
-use crate::cluster::wire::Preamble;
+use crate::cluster::format::Preamble;
 use crate::runtime::{NodeId, Observer as _};
 
 /// The registration of a [`Waiter`] with a link.

@@ -15,8 +15,9 @@
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::cluster::format::{Format, Preamble};
 use crate::cluster::message::Message;
-use crate::cluster::wire::{self, Format, Preamble};
+use crate::cluster::wire;
 use crate::store::Value;
 
 /// The most bytes that a record needs for the length of one message.
@@ -74,8 +75,9 @@ impl Mail {
 
     /// Returns the messages that this node can decode. The caller must report the others.
     pub(crate) fn unpack<M: Message>(&self) -> Vec<M> {
-        let decode =
-            |body: &Value| wire::decode_message(body, Format::of(body, self.has_header), false);
+        let decode = |body: &Value| {
+            wire::decode_message(body, wire::format_of(body, self.has_header), false)
+        };
         let messages = self.messages.iter().filter(|_| self.version == M::VERSION);
         let decoded = messages.filter_map(|body| decode(body).ok());
         decoded.map(|(message, _)| message).collect()

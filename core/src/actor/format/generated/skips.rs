@@ -159,7 +159,7 @@ impl Message for Data {
 
 /// Checks one value, and returns its outcome.
 fn check(data: &Data) -> &'static str {
-    let sent = wire::encode_reply::<Data, _>(data, wire::Format::Bare);
+    let sent = wire::encode_reply::<Data, _>(data, Format::Bare);
     let Ok(bytes) = postcard::to_vec(data) else {
         crate::testing::assert_contains(sent.unwrap_err(), "remove that attribute");
         return "unencodable";
