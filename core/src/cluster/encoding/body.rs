@@ -10,7 +10,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
 use super::contents::{Contents, DEPTH_MAX, SHALLOW_DEPTH_MAX, with_stack};
-use super::fields::{self, Comparison};
+use super::fields::{self, Comparison, Layout};
 use super::shape::Shape;
 use crate::cluster::message::catch_errors;
 use crate::cluster::positional;
@@ -43,21 +43,6 @@ pub(crate) enum Body {
     Positional(Option<u64>),
     /// `Named`, as an LZ4 block. Contains its original length.
     Lz4(usize),
-}
-
-/// A stored value, compared with what this node would store after it has decoded that.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Layout {
-    Current,
-    /// The same, except for the order of a sequence or a value that serializes differently each
-    /// time. That is normal for a hash set or a nonce, but may also hide a conversion.
-    Similar,
-    /// Without field names, but with a digest of its type.
-    Positional,
-    /// Without either.
-    Legacy,
-    /// Other fields or values, or another state version.
-    Other,
 }
 
 /// An encoded value.

@@ -18,7 +18,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use super::body::Layout;
 use super::contents::FieldIds;
 use super::scan::{self, Field, Order, PATH_VIEW, TAG_VIEW, VIEWS};
 use crate::cluster::message::truncated;
@@ -40,6 +39,21 @@ const SAMPLES_MAX: usize = 128;
 const UNREAD_MAX: usize = 256;
 /// The number of bytes after which [`are_read`] stops probing further places of one field.
 const PROBED_LEN_MAX: usize = 64 << 10;
+
+/// A stored value, compared with what this node would store after it has decoded that.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Layout {
+    Current,
+    /// The same, except for the order of a sequence or a value that serializes differently each
+    /// time. That is normal for a hash set or a nonce, but may also hide a conversion.
+    Similar,
+    /// Without field names, but with a digest of its type.
+    Positional,
+    /// Without either.
+    Legacy,
+    /// Other fields or values, or another state version.
+    Other,
+}
 
 pub(crate) struct Comparison {
     pub(crate) layout: Layout,

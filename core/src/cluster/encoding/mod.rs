@@ -33,15 +33,16 @@ mod sites;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use body::{Body, Encoded, Form, Layout};
+pub(crate) use body::{Body, Encoded, Form};
 #[cfg(all(unix, feature = "control"))]
 pub(crate) use body::{check_fields, from_named, to_named};
 pub(crate) use check::is_as_by_position;
 pub(crate) use contents::digests_of;
 pub use contents::values_of;
 pub(crate) use draft::{Draft, Readers};
+pub(crate) use fields::Layout;
 pub(crate) use order::{Order, Orders, is_reordered};
-pub(crate) use parts::{check_parts, later_variants};
-pub(crate) use positions::{SHIFTED, encode_checked, is_shifted, received_shape};
+pub(crate) use parts::{SHIFTED, check_parts, later_variants};
+pub(crate) use positions::{encode_checked, is_shifted, received_shape};
 pub(crate) use shape::Shape;
 pub(crate) use sites::parts;

@@ -15,11 +15,14 @@ use serde::de::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::SHIFTED;
 use crate::cluster::message::catch_errors;
 use crate::cluster::positional::TOO_DEEP;
 use crate::cluster::stack_guard::StackGuard;
 use crate::label::Label;
+
+/// The problem of a value whose skipped fields or variants shift the others.
+pub(crate) const SHIFTED: &str = "it would decode to another value: move the variants with \
+    `#[serde(skip)]` or `skip_deserializing` to the end of their enum, and skip fields only with `skip`";
 
 /// The first occurrence of a struct or variant in a value.
 #[derive(Serialize, Deserialize)]

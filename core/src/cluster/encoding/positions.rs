@@ -13,15 +13,13 @@ use super::body::{Form, from_named_quickly, to_named};
 use super::check::{IsEquivalent, tolerated};
 use super::contents::{Contents, FieldIds, places, with_stack};
 use super::fields;
+use super::parts::SHIFTED;
 use super::shape::Shape;
 use super::sites::Sites;
 use crate::cluster::error::Rejection;
 use crate::cluster::positional::{self, to_positional};
 use crate::cluster::remote_reply::{self, for_comparison};
 use crate::label::Label;
-
-pub(crate) const SHIFTED: &str = "it would decode to another value: move the variants with \
-    `#[serde(skip)]` or `skip_deserializing` to the end of their enum, and skip fields only with `skip`";
 
 /// Like [`positional::encode`], but fails if the bytes would decode to another value.
 pub(crate) fn encode_checked<T: Serialize + DeserializeOwned>(
