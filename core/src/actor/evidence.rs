@@ -10,7 +10,7 @@ use tracing::Level;
 use super::error::ActorError;
 use crate::cluster::encoding::{Draft, SHIFTED, is_shifted};
 use crate::cluster::{
-    MESSAGE_LEN_MAX, Message, ReceiverError, Rejection, decode, describe_encoding, wire,
+    MESSAGE_LEN_MAX, Message, PostcardError, ReceiverError, Rejection, decode, wire,
 };
 use crate::label::Label;
 use crate::process::Context;
@@ -120,8 +120,8 @@ pub(super) fn check_positional<T: Serialize + DeserializeOwned>(
     if !matches!(bytes, Err(postcard::SerializerError::Custom(_))) {
         let value = EncodedValue {
             type_name: type_name::<T>(),
-            bytes: bytes.map_err(|error| describe_encoding(&error)),
-            decode: |bytes| decode::<T>(bytes).map(drop),
+            bytes: bytes.map_err(|error| PostcardError::of(&error).text()),
+            decode: |bytes| decode::<T>(bytes).map(drop).map_err(Label::from),
         };
         runtime.audit(&Evidence::Actor(ActorEvidence::Encoded { actor, value }));
     }

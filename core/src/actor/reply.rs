@@ -15,7 +15,7 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::evidence::{Step, check_named, check_positional};
-use crate::cluster::{Encoding, Format, Payload, remote_reply, truncated, wire};
+use crate::cluster::{DecodeError, Encoding, Format, Payload, remote_reply, truncated, wire};
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, Reply};
 use crate::runtime::AnyRuntime;
@@ -226,8 +226,13 @@ impl Asked {
     }
 
     /// Decodes the response of another node.
-    pub(super) fn decode(&self, reply: &Payload, format: Format) -> Result<AnyResponse, Label> {
-        (self.0.codec.get().ok_or(MISSING)?.decode)(reply, format)
+    pub(super) fn decode(
+        &self,
+        reply: &Payload,
+        format: Format,
+    ) -> Result<AnyResponse, DecodeError> {
+        let codec = self.0.codec.get().ok_or_else(|| Label::from(MISSING))?;
+        (codec.decode)(reply, format)
     }
 }
 

@@ -14,12 +14,11 @@ use super::error::{Interruption, ReceiverError, Rejection, RemoteError};
 use super::format::{Format, Payload};
 use super::handle::Cluster;
 use super::jobs::Jobs;
-use super::message::Message;
+use super::message::{DecodeError, Message};
 use super::messaging::{
     Caller, Delivered, Destination, Envelope, Holder, Lane, Letter, Mode, Parcel, Policy, QueueId,
 };
 use super::wire;
-use crate::label::Label;
 use crate::process::gate::{self, HeldSend, Receiver};
 use crate::process::{DeliveryError, Node, ProcessId, Reply};
 use crate::registry::RegistryError;
@@ -270,7 +269,7 @@ impl<M: Message> ClusterAddress<M> {
         caller: Option<Caller>,
         limit: Duration,
         message: impl FnOnce(Reply<T>) -> I,
-        decode: impl FnOnce(&Payload, Format) -> Result<T, Label>,
+        decode: impl FnOnce(&Payload, Format) -> Result<T, DecodeError>,
     ) -> Result<T, RemoteError>
     where
         M: From<I> + Into<I>,

@@ -166,6 +166,31 @@ impl Message for () {
     const NAME: &'static str = "()";
 }
 
+/// The reason why bytes do not decode to a user's value.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum DecodeError {
+    /// The type cannot be decoded by position, whatever the bytes are.
+    #[error("the type needs a self-describing encoding")]
+    NeedsNames,
+    #[error("the sender has its unnamed fields in another order")]
+    Reordered,
+    /// Any cause without a remedy of its own, such as the error of a `Deserialize` implementation.
+    #[error("{0}")]
+    Other(Label),
+}
+
+impl From<Label> for DecodeError {
+    fn from(problem: Label) -> Self {
+        Self::Other(problem)
+    }
+}
+
+impl From<DecodeError> for Label {
+    fn from(error: DecodeError) -> Self {
+        error.to_string().into()
+    }
+}
+
 /// Returns the text, truncated so that it fits into a frame or a record.
 pub(crate) fn truncated(text: &str) -> Label {
     text[..text.floor_char_boundary(512)].into()
@@ -173,10 +198,13 @@ pub(crate) fn truncated(text: &str) -> Label {
 
 /// Runs a user's serde implementation, and converts its errors and panics to text.
 pub(crate) fn catch_errors<T, E: Display>(code: impl FnOnce() -> Result<T, E>) -> Result<T, Label> {
-    match catch_unwind(AssertUnwindSafe(code)) {
-        Ok(result) => result.map_err(|error| truncated(&error.to_string())),
-        Err(panic) => Err(truncated(&format!("panic: {}", panic_text(&*panic)))),
-    }
+    catch_panic(code)?.map_err(|error| truncated(&error.to_string()))
+}
+
+/// Runs a user's serde implementation, and converts its panic to text.
+pub(super) fn catch_panic<T>(code: impl FnOnce() -> T) -> Result<T, Label> {
+    catch_unwind(AssertUnwindSafe(code))
+        .map_err(|panic| truncated(&format!("panic: {}", panic_text(&*panic))))
 }
 
 pub(super) fn check_replies(found: usize, expected: usize) -> Result<(), Rejection> {

@@ -87,12 +87,12 @@ pub(crate) use format::{Format, Payload, Preamble};
 pub use handle::Cluster;
 pub(crate) use handle::ClusterSpec;
 pub(crate) use jobs::Jobs;
+pub(crate) use message::{DecodeError, LEN_MAX as MESSAGE_LEN_MAX, catch_errors, truncated};
 pub use message::{Encoding, Message};
-pub(crate) use message::{LEN_MAX as MESSAGE_LEN_MAX, catch_errors, truncated};
 pub(crate) use messaging::Caller;
 pub use messaging::Task;
 pub use monitor::{Down, Monitor};
-pub(crate) use positional::{decode, describe_encoding};
+pub(crate) use positional::{PostcardError, decode};
 #[cfg(test)]
 pub(crate) use supervisor::encode_loadable;
 pub(crate) use supervisor::{

@@ -92,7 +92,7 @@ mod tests {
         assert_eq!(links.count(), 1_000);
 
         let problem = stacker::grow(1 << 20, || decode::<List>(&nested(LEN_MAX - 1)).err());
-        assert!(problem.unwrap().contains("nested too deeply"));
+        assert!(problem.unwrap().to_string().contains("nested too deeply"));
     }
 
     #[test]

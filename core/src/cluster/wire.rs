@@ -12,8 +12,8 @@ use super::encoding::{
 };
 use super::error::Rejection;
 use super::format::{Format, Payload, Preamble};
-use super::message::{self, LEN_MAX, Message, catch_errors};
-use super::positional::{self, NOT_SELF_DESCRIBING, REFUSED, UNKNOWN_LENGTH};
+use super::message::{self, DecodeError, LEN_MAX, Message, catch_errors};
+use super::positional::{self, EncodeError, PostcardError};
 use super::remote_reply::{self, EncodedReply};
 use crate::label::Label;
 use crate::process::Reply;
@@ -26,8 +26,6 @@ const PREAMBLE_MARK: u8 = 2;
 
 /// The maximum length of a header and of a preamble without its orders.
 const FIXED_LEN_MAX: usize = 15;
-
-const REORDERED: &str = "the sender has its unnamed fields in another order";
 
 /// Returns the format of a request's body.
 pub(crate) fn format_of(body: &[u8], has_header: bool) -> Format {
@@ -60,7 +58,7 @@ fn shape_of(value: &impl Serialize) -> Option<Shape> {
 }
 
 /// [`decode_reply`] or [`decode_any`].
-pub(crate) type Decode<T> = fn(&Payload, Format) -> Result<T, Label>;
+pub(crate) type Decode<T> = fn(&Payload, Format) -> Result<T, DecodeError>;
 
 /// Encodes a message that contains exactly `replies` reply channels.
 pub(super) fn encode_message<M: Message>(
@@ -85,7 +83,7 @@ fn encode_for<M: Message, T: Serialize + DeserializeOwned>(
     value: &T,
     replies: usize,
     format: Format,
-) -> Result<Vec<u8>, Rejection> {
+) -> Result<Vec<u8>, EncodeError> {
     // The constant spares other types the code for names. A caller whose release has only switched
     // the encoding has the same type, and so accepts positions.
     if const { M::ENCODING.is_named() } && format.is_named() {
@@ -136,7 +134,7 @@ fn encode_positional<T: Serialize + DeserializeOwned>(
     value: &T,
     replies: usize,
     format: Format,
-) -> Result<Vec<u8>, Rejection> {
+) -> Result<Vec<u8>, EncodeError> {
     let bytes = encoding::encode_checked(value, replies)?;
     if !format.has_header() {
         return Ok(bytes);
@@ -158,7 +156,7 @@ fn orders_of(shape: Option<Shape>) -> Orders {
 }
 
 /// Encodes a plain reply by position. Its caller cannot compute a digest, so it receives names.
-fn encode_with_parts(reply: &impl Serialize, format: Format) -> Result<Payload, Rejection> {
+fn encode_with_parts(reply: &impl Serialize, format: Format) -> Result<Payload, EncodeError> {
     let bytes = positional::encode(reply, 0)?;
     // A value that serializes only once, such as an iterator, is sent unchecked, as a message is.
     let parts = encoding::parts(reply).unwrap_or_default();
@@ -174,7 +172,7 @@ fn encode_with_parts(reply: &impl Serialize, format: Format) -> Result<Payload, 
 }
 
 /// Encodes a list, or returns no bytes if it is empty.
-fn encode_list<T: Serialize>(list: &[T]) -> Result<Vec<u8>, Rejection> {
+fn encode_list<T: Serialize>(list: &[T]) -> Result<Vec<u8>, EncodeError> {
     match list {
         [] => Ok(Vec::new()),
         _ => positional::encode(&list, 0),
@@ -185,11 +183,13 @@ fn encode_named_in<T: Serialize + DeserializeOwned>(
     value: &T,
     replies: usize,
     format: Format,
-) -> Result<Vec<u8>, Rejection> {
+) -> Result<Vec<u8>, EncodeError> {
     let encode = || {
         let encoded =
             draft(value, replies)?.encode(value, is_as_by_position, Readers::All, LEN_MAX);
-        encoded.map_err(Rejection::Unencodable)
+        encoded
+            .map_err(Rejection::Unencodable)
+            .map_err(EncodeError::Other)
     };
     let encoded = remote_reply::encoding(encode).0?;
     let orders = format.has_preamble().then(|| orders_of(shape_of(value)));
@@ -201,10 +201,10 @@ pub(crate) fn encode_named<T: Serialize + DeserializeOwned>(
     value: &T,
     replies: usize,
 ) -> Result<Vec<u8>, Rejection> {
-    encode_named_in(value, replies, Format::Named(Preamble::Absent))
+    encode_named_in(value, replies, Format::Named(Preamble::Absent)).map_err(Rejection::from)
 }
 
-fn draft(value: &impl Serialize, replies: usize) -> Result<Draft, Rejection> {
+fn draft(value: &impl Serialize, replies: usize) -> Result<Draft, EncodeError> {
     let draft = Draft::new(value).map_err(Rejection::Unencodable)?;
     message::check_replies(draft.replies(value), replies)?;
     message::check_len(draft.len_above(value, LEN_MAX).unwrap_or(0))?;
@@ -212,7 +212,7 @@ fn draft(value: &impl Serialize, replies: usize) -> Result<Draft, Rejection> {
 }
 
 /// Returns a whole body, which has a preamble if `orders` is set.
-fn join(orders: Option<&Orders>, encoded: Encoded<Vec<u8>>) -> Result<Vec<u8>, Rejection> {
+fn join(orders: Option<&Orders>, encoded: Encoded<Vec<u8>>) -> Result<Vec<u8>, EncodeError> {
     let Encoded {
         form,
         body,
@@ -242,27 +242,28 @@ pub(crate) fn split(body: &[u8]) -> Result<Encoded<&[u8]>, Label> {
 }
 
 /// Adds the type and the remedy to the error of an encoder.
-fn explain(cause: Rejection, type_name: &str, format: Format) -> Rejection {
-    let Rejection::Unencodable(problem) = cause else {
-        return cause;
+fn explain(error: EncodeError, type_name: &str, format: Format) -> Rejection {
+    let problem = match error {
+        EncodeError::Postcard(cause) if format.is_named() => cause.text().to_owned(),
+        EncodeError::Postcard(cause @ PostcardError::UnknownLength) => {
+            format!("{}; `flatten` needs {NAMED}", cause.text())
+        }
+        EncodeError::Postcard(cause @ PostcardError::Refused) => {
+            let remedy =
+                "to send a variant with `skip` or `skip_serializing`, remove that attribute";
+            format!("{}; {remedy}", cause.text())
+        }
+        EncodeError::Other(Rejection::Unencodable(problem)) => problem.to_string(),
+        EncodeError::Other(cause) => return cause,
     };
-    let is_positional = !format.is_named();
-    Rejection::Unencodable(if is_positional && &*problem == UNKNOWN_LENGTH {
-        format!("`{type_name}`: {problem}; `flatten` needs {NAMED}").into()
-    } else if is_positional && &*problem == REFUSED {
-        // postcard discards the text of serde's error.
-        let remedy = "to send a variant with `skip` or `skip_serializing`, remove that attribute";
-        format!("`{type_name}`: {problem}; {remedy}").into()
-    } else {
-        format!("`{type_name}`: {problem}").into()
-    })
+    Rejection::Unencodable(format!("`{type_name}`: {problem}").into())
 }
 
 /// Decodes a value that [`encode_message`] or [`encode_reply`] has returned.
 pub(crate) fn decode<T: Serialize + DeserializeOwned>(
     body: &[u8],
     format: Format,
-) -> Result<T, Label> {
+) -> Result<T, DecodeError> {
     if !format.has_header() {
         return positional::decode(body);
     }
@@ -278,16 +279,16 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned>(
         .digest()
         .is_some_and(|digest| Some(digest) != own_digest)
     {
-        return Err(Label::from(match encoded.form {
+        return Err(DecodeError::Other(Label::from(match encoded.form {
             Form::Compact => "the sender's fields or variants have another order, name or type",
             Form::Readable => {
                 "it was sent by position, because it has a value such as `Some(None)` or is very \
                  large, and the sender has another type"
             }
-        }));
+        })));
     }
     if shape.is_some_and(|shape| encoding::is_reordered(orders, &shape.orders)) {
-        return Err(REORDERED.into());
+        return Err(DecodeError::Reordered);
     }
     Ok(value)
 }
@@ -296,12 +297,15 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned>(
 pub(crate) fn decode_reply<T: Serialize + DeserializeOwned>(
     reply: &Payload,
     format: Format,
-) -> Result<T, Label> {
+) -> Result<T, DecodeError> {
     decode(&reply.body, format)
 }
 
 /// Decodes a value that [`encode_any_reply`] has returned.
-pub(crate) fn decode_any<T: DeserializeOwned>(reply: &Payload, format: Format) -> Result<T, Label> {
+pub(crate) fn decode_any<T: DeserializeOwned>(
+    reply: &Payload,
+    format: Format,
+) -> Result<T, DecodeError> {
     let Payload { body, variants } = reply;
     if !format.has_header() {
         return positional::decode(body);
@@ -321,46 +325,44 @@ pub(super) fn decode_message<M: Message>(
     is_call: bool,
 ) -> Result<(M, Option<EncodedReply>), Rejection> {
     let (message, mut replies) = remote_reply::decoding(format, || decode(body, format));
-    let undecodable = |problem: &str| {
+    let undecodable = |problem: &DecodeError| {
         let remedy = remedy(problem, format);
         Rejection::Undecodable(format!("`{}`: {problem}; {remedy}", M::__type_name()).into())
     };
     let message = message.map_err(|problem| undecodable(&problem))?;
     if replies.len() != usize::from(is_call) {
-        return Err(undecodable(
-            "the sender and the receiver disagree on whether it has a `Reply`",
-        ));
+        let problem = "the sender and the receiver disagree on whether it has a `Reply`";
+        return Err(undecodable(&DecodeError::Other(problem.into())));
     }
     Ok((message, replies.pop()))
 }
 
 /// Describes the error of decoding the reply to a message of type `M`.
-pub(super) fn undecodable_reply<M: Message>(problem: &str, format: Format) -> Label {
+pub(super) fn undecodable_reply<M: Message>(problem: &DecodeError, format: Format) -> Label {
     let (name, remedy) = (M::__type_name(), remedy(problem, format));
     format!("cannot decode the reply to `{name}`: {problem}; {remedy}").into()
 }
 
-fn remedy(problem: &str, format: Format) -> String {
-    let needs_names = problem == NOT_SELF_DESCRIBING;
-    match format {
-        _ if problem == REORDERED => {
+fn remedy(problem: &DecodeError, format: Format) -> String {
+    match (problem, format) {
+        (DecodeError::Reordered, _) => {
             "finish or roll back the upgrade; only fields with names can change their order"
                 .to_owned()
         }
-        Format::Bare | Format::Positional(_) if needs_names => {
+        (DecodeError::NeedsNames, Format::Bare | Format::Positional(_)) => {
             format!("`serde_json::Value`, `tag` and `untagged` need {NAMED}")
         }
-        Format::Bare | Format::Positional(_) => format!(
+        (DecodeError::NeedsNames, Format::Named(_)) => {
+            "`Some(Value::Null)` cannot be sent: use a plain `Value`".to_owned()
+        }
+        (DecodeError::Other(_), Format::Bare | Format::Positional(_)) => format!(
             "if the two nodes have different releases, finish or roll back the upgrade; a type that \
              changes or uses `skip_serializing_if` needs {NAMED}, as does one that skips a field in \
              one direction, or a variant before others"
         ),
-        Format::Named(_) if needs_names => {
-            "`Some(Value::Null)` cannot be sent: use a plain `Value`".to_owned()
-        }
-        Format::Named(_) => {
-            "give a new field a name and `#[serde(default)]`, and send a new variant \
-                            only once every node has it"
+        (DecodeError::Other(_), Format::Named(_)) => {
+            "give a new field a name and `#[serde(default)]`, and send a new variant only once \
+             every node has it"
                 .to_owned()
         }
     }
@@ -424,6 +426,21 @@ mod tests {
         let plain = encode_any_reply(&(Command::Stop, MOVE, MOVE), Format::Bare).unwrap();
         assert_eq!(plain.body, [0, 1, 1, 2, 1, 1, 2]);
         assert_eq!(plain.variants, b"\x01\0\x01\x04Move");
+    }
+
+    #[test]
+    fn remedy_depends_on_the_cause_and_not_on_its_text() {
+        let needs_names = decode::<serde_json::Value>(&[0], Format::Bare).unwrap_err();
+        assert!(remedy(&needs_names, POSITIONAL).contains("`untagged` need"));
+
+        let body = encode_typed_reply(&(1_u8, 2_u16), Format::Named(Preamble::Present)).unwrap();
+        let reordered = decode::<(u16, u8)>(&body, WITH_NAMES).unwrap_err();
+        assert!(remedy(&reordered, WITH_NAMES).contains("can change their order"));
+
+        for cause in [needs_names, reordered] {
+            let same_text = DecodeError::Other(cause.into());
+            assert!(remedy(&same_text, WITH_NAMES).starts_with("give a new field a name"));
+        }
     }
 
     #[test]

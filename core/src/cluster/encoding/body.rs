@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::contents::{Contents, DEPTH_MAX, SHALLOW_DEPTH_MAX, with_stack};
 use super::fields::{self, Comparison, Layout};
 use super::shape::Shape;
-use crate::cluster::message::catch_errors;
+use crate::cluster::message::{DecodeError, catch_errors};
 use crate::cluster::positional;
 use crate::cluster::remote_reply::{self, for_comparison};
 use crate::label::Label;
@@ -100,9 +100,12 @@ impl<'a> Encoded<&'a [u8]> {
 
     /// Decodes the value, and ignores the fields that `T` lacks. The caller must also check
     /// [`fits`](Self::fits).
-    pub(crate) fn decode<T: DeserializeOwned>(&self) -> Result<T, Label> {
+    pub(crate) fn decode<T: DeserializeOwned>(&self) -> Result<T, DecodeError> {
         match self.inflate()? {
-            Some(named) => with_stack(is_deep(&named)?, || from_named_quickly(&named, self.form)),
+            Some(named) => {
+                let decode = || from_named_quickly(&named, self.form);
+                with_stack(is_deep(&named)?, decode).map_err(DecodeError::Other)
+            }
             None => positional::decode(self.bytes),
         }
     }

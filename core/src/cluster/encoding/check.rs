@@ -13,7 +13,7 @@ use super::contents::{Contents, FieldIds, Places, places};
 use super::fields;
 use super::shape::Shape;
 use crate::cluster::message::catch_errors;
-use crate::cluster::positional::{self, to_positional};
+use crate::cluster::positional::{decode_copy, to_positional};
 use crate::cluster::remote_reply::for_comparison;
 use crate::label::Label;
 
@@ -46,7 +46,7 @@ pub(super) struct Check<'a, T> {
 pub(crate) fn is_as_by_position<T: Serialize + DeserializeOwned>(value: &T, copy: &T) -> bool {
     let compare = || -> Result<bool, Label> {
         let bytes = to_positional(value)?;
-        let other: T = for_comparison(|| positional::decode(&bytes))?;
+        let other: T = decode_copy(&bytes)?;
         Ok(Contents::of(&other)?.has_values_of(&Contents::of(copy)?))
     };
     compare().unwrap_or(false)
@@ -92,7 +92,7 @@ impl<T: Serialize + DeserializeOwned> Check<'_, T> {
             return None;
         }
         let encode = || to_positional(self.value);
-        let decode = |bytes: &[u8]| for_comparison(|| positional::decode::<T>(bytes));
+        let decode = decode_copy::<T>;
         let mut bytes = encode().ok()?;
         let mut copy = decode(&bytes).ok()?;
         let copied = Contents::of(&copy).ok()?;

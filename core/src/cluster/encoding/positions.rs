@@ -17,7 +17,7 @@ use super::parts::SHIFTED;
 use super::shape::Shape;
 use super::sites::Sites;
 use crate::cluster::error::Rejection;
-use crate::cluster::positional::{self, to_positional};
+use crate::cluster::positional::{self, EncodeError, decode_copy, to_positional};
 use crate::cluster::remote_reply::{self, for_comparison};
 use crate::label::Label;
 
@@ -25,10 +25,10 @@ use crate::label::Label;
 pub(crate) fn encode_checked<T: Serialize + DeserializeOwned>(
     value: &T,
     replies: usize,
-) -> Result<Vec<u8>, Rejection> {
+) -> Result<Vec<u8>, EncodeError> {
     let bytes = positional::encode(value, replies)?;
     if is_shifted(value, &bytes) {
-        return Err(Rejection::Unencodable(SHIFTED.into()));
+        return Err(Rejection::Unencodable(SHIFTED.into()).into());
     }
     Ok(bytes)
 }
@@ -38,7 +38,7 @@ pub(crate) fn encode_checked<T: Serialize + DeserializeOwned>(
 /// Bytes that do not decode are left to the receiver, whose release may be able to read them.
 pub(crate) fn is_shifted<T: Serialize + DeserializeOwned>(value: &T, bytes: &[u8]) -> bool {
     // `TypeId` would need `T: 'static`. Types that share this address also decode alike.
-    let mut sites = Sites::new((decode::<T> as *const ()).addr());
+    let mut sites = Sites::new((decode_copy::<T> as *const ()).addr());
     let check = || sites.collect(value) && verify(value, bytes, &sites) == Ok(false);
     remote_reply::encoding(check).0
 }
@@ -50,7 +50,7 @@ pub(crate) fn received_shape<T: Serialize + DeserializeOwned>(
     value: &T,
     bytes: &[u8],
 ) -> Option<Shape> {
-    let copy = decode::<T>(bytes);
+    let copy = decode_copy::<T>(bytes);
     let (shape, _) = remote_reply::encoding(|| Shape::of_message(copy.as_ref().unwrap_or(value)));
     shape.ok()
 }
@@ -64,7 +64,7 @@ fn verify<T: Serialize + DeserializeOwned>(
 ) -> Result<bool, Label> {
     let contents = Contents::of(value)?;
     with_stack(contents.traits.is_deep, || {
-        let copy: T = decode(bytes)?;
+        let copy: T = decode_copy(bytes)?;
         // A field that is only written equals its copy while it has its default value, which
         // proves nothing about the next value.
         let reads_all = to_named(value, Form::Compact).is_ok_and(|named| {
@@ -84,7 +84,15 @@ fn verify<T: Serialize + DeserializeOwned>(
                 false => |_, _| false,
             };
             let encode = || to_positional(value);
-            if tolerated(value, is_equivalent, &FieldIds::new(), &encode, &decode)?.is_none() {
+            if tolerated(
+                value,
+                is_equivalent,
+                &FieldIds::new(),
+                &encode,
+                &decode_copy,
+            )?
+            .is_none()
+            {
                 return Ok(false);
             }
         }
@@ -93,10 +101,6 @@ fn verify<T: Serialize + DeserializeOwned>(
         }
         Ok(true)
     })
-}
-
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Label> {
-    for_comparison(|| positional::decode(bytes))
 }
 
 fn decode_named<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Label> {

@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::encode_checked;
+use crate::cluster::error::Rejection;
 use crate::cluster::positional::decode;
 
 macro_rules! types {
@@ -68,7 +69,7 @@ fn assert_arrives<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T
 #[track_caller]
 fn assert_refused<T: Serialize + DeserializeOwned>(value: &T) {
     for _ in 0..2 {
-        let problem = encode_checked(value, 0).unwrap_err().to_string();
+        let problem = Rejection::from(encode_checked(value, 0).unwrap_err()).to_string();
         assert!(problem.contains("to the end of their enum"), "{problem}");
     }
 }

@@ -157,7 +157,8 @@ impl Incoming {
             Ok((receiver, Some(offered))) => (receiver, offered),
             Ok((receiver, None)) => {
                 self.accepted.insert(lane, id);
-                let encoded = positional::encode(&receiver.process, 0).map(Payload::from);
+                let encoded = positional::encode(&receiver.process, 0);
+                let encoded = encoded.map(Payload::from).map_err(Rejection::from);
                 self.write_response(id, encoded.map_err(invalid_result));
                 return Offer::Settled;
             }

@@ -15,7 +15,7 @@ use super::peer::{Outcome, Peer, QUEUED_MAX, QueueId, RequestKind};
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{Interruption, ReceiverError, RemoteError, WAITS_MAX};
 use crate::cluster::format::{Format, Payload, Preamble};
-use crate::cluster::message::{Encoding, Message};
+use crate::cluster::message::{DecodeError, Encoding, Message};
 use crate::cluster::wire;
 use crate::failure::Severity;
 use crate::label::Label;
@@ -443,7 +443,7 @@ impl PendingRequest {
     pub(crate) async fn result<M: Message, T>(
         self,
         deadline: &Deadline<'_>,
-        decode: impl FnOnce(&Payload, Format) -> Result<T, Label>,
+        decode: impl FnOnce(&Payload, Format) -> Result<T, DecodeError>,
     ) -> Result<T, RemoteError> {
         let transport = self.transport.clone();
         let node = self.to;

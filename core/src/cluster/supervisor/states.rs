@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::directory::Directory;
 use super::record::{self, EncodedState, StartId, StoredRecord};
 use crate::cluster::encoding::{Readers, SHIFTED, Shape, is_shifted};
-use crate::cluster::error::ChildError;
+use crate::cluster::error::{ChildError, Rejection};
 use crate::cluster::handle::Cluster;
 use crate::cluster::positional;
 use crate::label::Label;
@@ -29,7 +29,7 @@ pub(super) fn encode_state(state: &impl Serialize) -> Result<EncodedState, Label
             let len = bytes.len();
             Err(format!("the state has {len} bytes, but the limit is {STATE_LEN_MAX}").into())
         }
-        Err(error) => Err(format!("cannot store the state: {error}").into()),
+        Err(error) => Err(format!("cannot store the state: {}", Rejection::from(error)).into()),
     }
 }
 
@@ -50,7 +50,7 @@ pub(crate) fn encode_loadable<S: Serialize + DeserializeOwned>(
             "`skip_serializing_if` omits `{field}`"
         )));
     }
-    let copy: S = positional::decode(&bytes).map_err(|problem| unloadable(&problem))?;
+    let copy: S = positional::decode(&bytes).map_err(|problem| unloadable(&problem.to_string()))?;
     let loaded = Shape::of(&copy)?;
     if loaded.other_variants(&shape).next().is_some() {
         return Err(unloadable(
