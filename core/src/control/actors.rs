@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::changes::count;
+use super::connection::Connection;
 use super::failure::{Failure, FailureKind};
 use super::handler::{CHILDREN_MAX, Handler, describe};
 use super::protocol::{ActorState, Cursor, LateActor, Outcome, Reminder, Response};
-use super::server::Connection;
 use crate::actor::{Actors, Edit, Repair};
 use crate::cluster::{ChildLocation, Hold};
 use crate::label::Label;

@@ -5,9 +5,9 @@ use std::io::{self, Write};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
+use super::connection::Connection;
 use super::failure::{Failure, FailureKind};
 use super::protocol::{Outcome, Response};
-use super::server::Connection;
 use crate::runtime::Identity as _;
 use crate::runtime::tokio::TokioRuntime;
 use crate::store::{Backup, BackupError, RaftOptions, RaftStore, Value};

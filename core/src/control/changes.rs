@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::connection::Connection;
 use super::failure::{Failure, FailureKind};
 use super::handler::{Handler, root};
 use super::protocol::{Change, Outcome, Response, quoted};
-use super::server::Connection;
 use crate::actor::{Edit, Replacement};
 use crate::cluster::{ChildError, ChildLocation, StateReport};
 use crate::coordination::{GRACE_MAX, Overview};

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use super::connection::Connection;
 use super::failure::{Failure, FailureKind};
 use super::protocol::{Child, NodeReport, Response};
-use super::server::Connection;
 use crate::cluster::{ChildError, ChildLocation, Cluster, ClusterChild, StateReport};
 use crate::coordination::{CoordinatorOptions, Overview, Selection};
 use crate::label::Label;

@@ -6,7 +6,8 @@
 //! |---|---|
 //! | `protocol.rs` | the messages and their framing |
 //! | `socket.rs` | the socket file and its permissions |
-//! | `server.rs` | connections and their limits |
+//! | `connection.rs` | the exchange with one client |
+//! | `server.rs` | the process that accepts connections, and their limits |
 //! | `handler.rs` | the components that requests use, and requests that only read |
 //! | `changes.rs` | requests that change the cluster, with their checks |
 //! | `actors.rs` | requests that list, show, repair and retire actors |
@@ -17,6 +18,7 @@ mod actors;
 #[cfg(feature = "raft")]
 mod backup;
 mod changes;
+mod connection;
 mod failure;
 mod handler;
 mod protocol;
