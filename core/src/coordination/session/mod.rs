@@ -3,7 +3,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `handle.rs`, `error.rs` | [`Session`], its options and its errors |
+//! | `handle.rs`, `options.rs`, `error.rs` | [`Session`], its options and its errors |
 //! | `driver.rs` | the process that opens, renews and closes a session |
 //! | `state.rs` | the state of one session: termination, holds, fencing of delayed requests |
 //! | `hold.rs` | a lock, leadership or barrier held under a session |
@@ -22,6 +22,7 @@ mod handle;
 mod held_entries;
 mod hold;
 mod holders;
+mod options;
 mod state;
 mod withdrawal;
 
@@ -31,9 +32,10 @@ pub(super) use driver::{OpenResult, run_session};
 pub use error::{CloseError, SessionError};
 #[cfg(all(unix, feature = "control"))]
 pub(crate) use expulsion::GRACE_MAX;
-pub use handle::{Session, SessionOptions};
+pub use handle::Session;
 pub(super) use held_entries::HeldEntries;
 pub(super) use hold::{Hold, HoldEnd};
 pub(super) use holders::Usage;
+pub use options::SessionOptions;
 pub(super) use state::SessionState;
 pub(super) use withdrawal::{Slot, WithdrawOnDrop, Withdrawal, Withdrawals, run_withdrawals};
