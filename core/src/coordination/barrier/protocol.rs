@@ -12,7 +12,7 @@ use crate::coordination::queue::{
 };
 use crate::coordination::resource::{BarrierRole, Resource};
 use crate::coordination::retry::{Backoff, IdempotentRetry};
-use crate::coordination::session::{Hold, HoldEnd, SessionState, Slot, Withdrawal};
+use crate::coordination::session::{Hold, HoldEnd, SessionRef, Slot, Withdrawal};
 use crate::event::{BarrierEvent, CoordinationEvent};
 use crate::failure::Severity;
 use crate::label::Label;
@@ -26,13 +26,13 @@ use crate::types::{FencingToken, LossCause};
 /// One session's client for a double barrier.
 #[derive(Clone)]
 pub(super) struct BarrierClient {
-    session: Arc<SessionState>,
+    session: SessionRef,
     barrier: Label,
     keys: BarrierKeys,
 }
 
 impl BarrierClient {
-    pub(super) fn new(session: &Arc<SessionState>, barrier: &Label) -> Self {
+    pub(super) fn new(session: &SessionRef, barrier: &Label) -> Self {
         Self {
             session: session.clone(),
             barrier: barrier.clone(),
@@ -42,7 +42,7 @@ impl BarrierClient {
 
     /// Returns the maximum number of participants. The last one compares all entries in one
     /// transaction, which needs two further comparisons.
-    pub(super) fn expected_max(session: &SessionState) -> u64 {
+    pub(super) fn expected_max(session: &SessionRef) -> u64 {
         let compares = session.store().limits().transaction_len_max;
         compares.saturating_sub(2) as u64
     }
@@ -125,7 +125,7 @@ impl BarrierClient {
         let reading = backoff.read("reading a barrier", read).await;
         let reading = reading.map_err(|error| self.error(QueueError::Read(error)))?;
         // Local participants whose entries are gone are notified before this one acts on the state.
-        let held_entries = &self.session.coordinator().held_entries;
+        let held_entries = self.session.held_entries();
         held_entries.detect_losses(&range, &reading.entries, reading.revision);
         self.parse_state(Some(&reading))
     }
@@ -239,7 +239,7 @@ impl EnterRequest {
     }
 
     /// Converts the entry into a hold.
-    fn hold(&mut self, session: &Arc<SessionState>) -> Result<Participant, BarrierError> {
+    fn hold(&mut self, session: &SessionRef) -> Result<Participant, BarrierError> {
         let Entered::Yes(entry, token) = &self.entered else {
             return Err(self.barrier.error(QueueError::Removed));
         };
@@ -263,7 +263,7 @@ impl EnterRequest {
     }
 
     /// Enters and waits until all participants have arrived.
-    async fn wait(&mut self, session: &SessionState) -> Result<(), BarrierError> {
+    async fn wait(&mut self, session: &SessionRef) -> Result<(), BarrierError> {
         let (ParticipantEntry { generation, key }, state) = self.enter(session).await?;
         let mut known = Some(state);
         let mut backoff = session.backoff();
@@ -305,7 +305,7 @@ impl EnterRequest {
     /// as complete in the transaction that enters it.
     async fn enter(
         &mut self,
-        session: &SessionState,
+        session: &SessionRef,
     ) -> Result<(ParticipantEntry, BarrierState), BarrierError> {
         let mut known = None;
         let mut backoff = session.backoff();
@@ -385,7 +385,7 @@ impl EnterRequest {
 
     fn enter_transaction(
         &self,
-        session: &SessionState,
+        session: &SessionRef,
         entry: &ParticipantEntry,
         conditions: &EntryConditions,
     ) -> Transaction {
@@ -408,7 +408,7 @@ impl EnterRequest {
     /// must be read again. A request with an unknown outcome has been fenced by then.
     async fn step(
         &mut self,
-        session: &SessionState,
+        session: &SessionRef,
         backoff: &mut Backoff<'_>,
         step: Transaction,
     ) -> Result<Option<BarrierState>, BarrierError> {
@@ -442,7 +442,7 @@ impl EnterRequest {
 
     fn handle_response(
         &self,
-        session: &SessionState,
+        session: &SessionRef,
         done: &Transacted,
     ) -> Result<BarrierState, BarrierError> {
         let mut readings = done.readings();
@@ -461,7 +461,7 @@ impl EnterRequest {
     /// anything unresolved by then is finished in the background.
     async fn handle_timeout(
         &mut self,
-        session: &SessionState,
+        session: &SessionRef,
         within: Duration,
     ) -> Result<(), BarrierError> {
         let limit = session.store().limit();
@@ -481,7 +481,7 @@ impl EnterRequest {
 
     /// Withdraws the entry. Returns `true` if it definitely does not exist, or `false` if
     /// all participants have arrived.
-    async fn withdraw(&mut self, session: &SessionState) -> Result<bool, BarrierError> {
+    async fn withdraw(&mut self, session: &SessionRef) -> Result<bool, BarrierError> {
         if let Entered::Unknown(_) = self.entered {
             // Without the fence, a delayed request could create the entry after the read has found
             // none.
@@ -564,7 +564,7 @@ impl Drop for EnterRequest {
         let session = self.barrier.session.clone();
         session.emit_all(resource.withdrawn(session.id(), token));
         slot.withdraw(Withdrawal {
-            session,
+            session: session.state().clone(),
             entries: vec![entry.keys(&self.barrier.keys)],
             token,
             resource,
@@ -613,7 +613,7 @@ impl Participant {
     }
 
     /// Marks the entry as leaving and waits until all participants are leaving.
-    async fn wait(&self, session: &SessionState) -> Result<(), BarrierError> {
+    async fn wait(&self, session: &SessionRef) -> Result<(), BarrierError> {
         let value = BarrierKeys::participant_value(true);
         let mark = |key| Operation::put_leased(key, &value, session.id());
         let entries = self.grant.entries().iter().map(|entry| &entry.key);

@@ -1,14 +1,13 @@
 //! A barrier that one session holds while others wait.
 
 use std::fmt;
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::error::BarrierError;
 use crate::coordination::keyspace::Keyspace;
 use crate::coordination::queue::{Grant, QueueError, ReleaseError, Request, with_timeout};
 use crate::coordination::resource::{BarrierRole, Resource};
-use crate::coordination::session::{Session, SessionState};
+use crate::coordination::session::{Session, SessionRef};
 use crate::event::{BarrierEvent, CoordinationEvent};
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
@@ -172,12 +171,12 @@ impl<R: Runtime> fmt::Debug for BarrierGuard<R> {
     }
 }
 
-fn keyspace(session: &SessionState, barrier: &Label) -> Keyspace {
+fn keyspace(session: &SessionRef, barrier: &Label) -> Keyspace {
     session.keyspace("barrier", barrier)
 }
 
 fn hold<'a>(
-    session: &'a Arc<SessionState>,
+    session: &'a SessionRef,
     barrier: &'a Label,
 ) -> BoxFuture<'a, Result<Grant, BarrierError>> {
     Box::pin(async move {
@@ -191,7 +190,7 @@ fn hold<'a>(
 }
 
 fn wait<'a>(
-    session: &'a SessionState,
+    session: &'a SessionRef,
     barrier: &'a Label,
     within: Duration,
 ) -> BoxFuture<'a, Result<(), BarrierError>> {
@@ -217,7 +216,7 @@ fn wait<'a>(
 }
 
 async fn wait_until_open(
-    session: &SessionState,
+    session: &SessionRef,
     barrier: &Label,
     within: Duration,
 ) -> Result<Revision, BarrierError> {
@@ -230,9 +229,9 @@ async fn wait_until_open(
 }
 
 /// Waits for the release and returns the generation that was waited for.
-async fn wait_for_release(session: &SessionState, barrier: &Label) -> Result<Revision, QueueError> {
+async fn wait_for_release(session: &SessionRef, barrier: &Label) -> Result<Revision, QueueError> {
     let range = keyspace(session, barrier).range();
-    let held_entries = &session.coordinator().held_entries;
+    let held_entries = session.held_entries();
     let mut waiter = Waiter::default();
     let mut backoff = session.backoff();
     loop {

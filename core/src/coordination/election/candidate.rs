@@ -12,7 +12,7 @@ use super::resume::Resume;
 use crate::coordination::keyspace::Keyspace;
 use crate::coordination::queue::{Grant, Queue, QueueError, Request};
 use crate::coordination::resource::Resource;
-use crate::coordination::session::{Claim, Session, SessionState};
+use crate::coordination::session::{Claim, Session, SessionRef};
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
 use crate::store::{Order, Read, Value};
@@ -169,7 +169,7 @@ impl<R: Runtime> fmt::Debug for Election<R> {
 /// One session's view of an election.
 #[derive(Clone, Copy)]
 struct Candidate<'a> {
-    session: &'a Arc<SessionState>,
+    session: &'a SessionRef,
     election: &'a Label,
 }
 

@@ -8,7 +8,7 @@ use crate::coordination::keyspace::EntryKeys;
 use crate::coordination::permits::PermitRequest;
 use crate::coordination::queue::{Grant, QueueError, encode, prepare_retry, reserve, with_timeout};
 use crate::coordination::resource::Resource;
-use crate::coordination::session::{Claim, Hold, SessionState, WithdrawOnDrop, Withdrawal};
+use crate::coordination::session::{Claim, Hold, SessionRef, WithdrawOnDrop, Withdrawal};
 use crate::event::{CoordinationEvent, ElectionEvent};
 use crate::label::Label;
 use crate::runtime::Clock as _;
@@ -20,7 +20,7 @@ const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A saved leadership and the session to move it to.
 pub(super) struct Resume<'a> {
-    pub(super) session: &'a Arc<SessionState>,
+    pub(super) session: &'a SessionRef,
     pub(super) election: &'a Label,
     /// The key range of the candidates.
     pub(super) range: KeyRange,
@@ -42,7 +42,7 @@ impl Resume<'_> {
         };
         let resource = Arc::new(Resource::Election(self.election.clone()));
         let withdrawal = Withdrawal {
-            session: session.clone(),
+            session: session.state().clone(),
             entries: vec![entry.clone()],
             // A request to move it may be in flight.
             token: None,

@@ -1,13 +1,12 @@
 //! Acquisition and revocation requests for all kinds of locks.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::error::LockError;
 use crate::coordination::keyspace::Keyspace;
 use crate::coordination::queue::{Grant, Position, Queue, QueueKeys, Request, RequestOptions};
 use crate::coordination::resource::Resource;
-use crate::coordination::session::{AlreadyClaimed, SessionState};
+use crate::coordination::session::{AlreadyClaimed, SessionRef};
 use crate::label::Label;
 use crate::runtime::BoxFuture;
 use crate::store::{Compare, Operation, Order, Read, Reserve, TransactError, Transaction, Value};
@@ -25,7 +24,7 @@ pub(super) enum Wait {
 
 /// Acquires one lock, or several at once.
 pub(super) fn acquire<'a>(
-    session: &'a Arc<SessionState>,
+    session: &'a SessionRef,
     recipe: &'static str,
     names: Vec<Label>,
     kind: LockKind,
@@ -45,7 +44,7 @@ pub(super) fn acquire<'a>(
 }
 
 fn request(
-    session: &Arc<SessionState>,
+    session: &SessionRef,
     recipe: &'static str,
     names: Vec<Label>,
     kind: LockKind,
@@ -99,7 +98,7 @@ fn conflict_error(claimed: AlreadyClaimed, requested: LockKind) -> LockError {
 }
 
 /// Returns the keyspace of a lock's revocation requests.
-fn revocations(session: &SessionState, recipe: &str, lock: &Label) -> Keyspace {
+fn revocations(session: &SessionRef, recipe: &str, lock: &Label) -> Keyspace {
     session.keyspace(&format!("{recipe}-wanted"), lock)
 }
 
@@ -109,7 +108,7 @@ fn revocations(session: &SessionState, recipe: &str, lock: &Label) -> Keyspace {
 /// A revocation key is attached to the holder's session, and deleted with its entry. All callers
 /// share that key, so under a caller's lease it would end the requests of the others too.
 pub(super) fn request_revocation<'a>(
-    session: &'a SessionState,
+    session: &'a SessionRef,
     recipe: &'static str,
     lock: &'a Label,
 ) -> BoxFuture<'a, Result<usize, LockError>> {

@@ -13,7 +13,7 @@ use crate::coordination::permits::PermitRequest;
 use crate::coordination::resource::Resource;
 use crate::coordination::retry::IdempotentRetry;
 use crate::coordination::session::{
-    Hold, HoldEnd, SessionState, Slot, Usage, WithdrawOnDrop, Withdrawal,
+    Hold, HoldEnd, SessionRef, Slot, Usage, WithdrawOnDrop, Withdrawal,
 };
 use crate::process::gate;
 use crate::runtime::{BoxFuture, Clock as _, Observer as _, Timestamp, timeout};
@@ -26,7 +26,7 @@ use crate::types::{FencingToken, LockKind, LossCause, SessionEnd};
 
 /// A granted request. Dropping it releases it in the background.
 pub(crate) struct Grant {
-    session: Arc<SessionState>,
+    session: SessionRef,
     hold: Arc<Hold>,
     entries: Vec<EntryKeys>,
     /// The revision since which the session owns the entries. Equals the token unless they
@@ -41,13 +41,13 @@ impl Grant {
     /// Creates the guard for entries that the session has owned since the revision `since`.
     pub(crate) fn new(
         since: Revision,
-        session: Arc<SessionState>,
+        session: SessionRef,
         hold: Arc<Hold>,
         entries: Vec<EntryKeys>,
         slot: Option<Slot>,
     ) -> Self {
-        let held_entries = &session.coordinator().held_entries;
-        held_entries.add(&session, &hold, &entries, since);
+        let held_entries = session.held_entries();
+        held_entries.add(session.state(), &hold, &entries, since);
         Self {
             session,
             hold,
@@ -58,7 +58,7 @@ impl Grant {
         }
     }
 
-    pub(crate) const fn session(&self) -> &Arc<SessionState> {
+    pub(crate) const fn session(&self) -> &SessionRef {
         &self.session
     }
 
@@ -422,7 +422,7 @@ impl Grant {
     fn removal(&self) -> Option<WithdrawOnDrop> {
         let slot = self.slot.lock().take()?;
         let withdrawal = Withdrawal {
-            session: self.session.clone(),
+            session: self.session.state().clone(),
             entries: self.entries.clone(),
             token: Some(self.token()),
             resource: self.hold.resource(),
@@ -433,7 +433,7 @@ impl Grant {
 
 impl Drop for Grant {
     fn drop(&mut self) {
-        let held_entries = &self.session.coordinator().held_entries;
+        let held_entries = self.session.held_entries();
         held_entries.remove(&self.hold, &self.entries);
         if self.end_hold().is_ok() {
             drop(self.removal());

@@ -13,7 +13,7 @@ use crate::coordination::keyspace::{EntryKeys, Keyspace};
 use crate::coordination::permits::PermitRequest;
 use crate::coordination::resource::Resource;
 use crate::coordination::retry::{Backoff, is_retryable};
-use crate::coordination::session::{Claim, Hold, SessionState, Slot, Withdrawal};
+use crate::coordination::session::{Claim, Hold, SessionRef, Slot, Withdrawal};
 use crate::label::Label;
 use crate::runtime::{Clock as _, Observer as _, Timestamp, timeout};
 use crate::store::{
@@ -83,7 +83,7 @@ enum Attempt {
 ///
 /// Dropping it, at any point, withdraws it in the background.
 pub(crate) struct Request {
-    session: Arc<SessionState>,
+    session: SessionRef,
     resource: Arc<Resource>,
     claim: Option<Claim>,
     attempt: u64,
@@ -98,7 +98,7 @@ pub(crate) struct Request {
 impl Request {
     /// Creates a request without sending it.
     pub(crate) fn new(
-        session: &Arc<SessionState>,
+        session: &SessionRef,
         resource: Resource,
         claim: Option<Claim>,
         queues: &[QueueKeys],
@@ -129,7 +129,7 @@ impl Request {
 
     /// Creates a request for the only permit of one queue, without revocation requests.
     pub(crate) fn exclusive(
-        session: &Arc<SessionState>,
+        session: &SessionRef,
         resource: Resource,
         claim: Option<Claim>,
         entries: Keyspace,
@@ -205,7 +205,7 @@ impl Request {
 
     /// Enters all queues and waits until all entries are granted. Returns the token and the
     /// length of the longest queue.
-    async fn wait(&mut self, session: &SessionState) -> Result<(FencingToken, u64), QueueError> {
+    async fn wait(&mut self, session: &SessionRef) -> Result<(FencingToken, u64), QueueError> {
         session.emit_all(self.resource.requested(session.id()));
         let mut backoff = session.backoff();
         let (token, mut queues) = loop {
@@ -229,7 +229,7 @@ impl Request {
     /// Enters all queues if all entries would be granted immediately.
     async fn enter_if_free(
         &mut self,
-        session: &SessionState,
+        session: &SessionRef,
     ) -> Result<(FencingToken, u64), QueueError> {
         session.emit_all(self.resource.requested(session.id()));
         let mut backoff = session.backoff();
@@ -270,7 +270,7 @@ impl Request {
     /// Waits until an entry is granted. Returns the queue length at the last read.
     async fn wait_for_grant(
         &self,
-        session: &SessionState,
+        session: &SessionRef,
         entry: &EntryKeys,
         token: FencingToken,
         mut known: Option<Reading>,
@@ -333,7 +333,7 @@ impl Request {
     /// or creates the entries. No request still in flight can create them later.
     async fn enter(
         &mut self,
-        session: &SessionState,
+        session: &SessionRef,
         backoff: &mut Backoff<'_>,
         conditions: Vec<Compare>,
     ) -> Result<Attempt, QueueError> {
@@ -384,7 +384,7 @@ impl Request {
     /// Returns a transaction that creates the entries and reads the queues if all
     /// comparisons hold. Otherwise it reads the possible causes: the fence, the request's
     /// entry, the capacity and the queues.
-    fn enter_transaction(&self, session: &SessionState, conditions: Vec<Compare>) -> Transaction {
+    fn enter_transaction(&self, session: &SessionRef, conditions: Vec<Compare>) -> Transaction {
         let value = encode(self.options.permits, &self.options.payload);
         let put = |entry: &EntryKeys| Operation::put_leased(&entry.key, &value, session.id());
         let read = |entry: &EntryKeys| Operation::Read(self.read_queue(entry, None));
@@ -422,7 +422,7 @@ impl Request {
     /// Interprets the response to [`enter_transaction`](Self::enter_transaction).
     fn handle_response(
         &mut self,
-        session: &SessionState,
+        session: &SessionRef,
         done: &Transacted,
     ) -> Result<Attempt, QueueError> {
         let mut readings: Vec<_> = done.readings().cloned().collect();
@@ -478,13 +478,13 @@ impl Request {
 /// Ends this coordinator's holds that are missing from a queue, before the new holder is
 /// notified of its grant.
 fn end_earlier_holds(
-    session: &SessionState,
+    session: &SessionRef,
     entry: &EntryKeys,
     queue: &Reading,
     token: FencingToken,
 ) {
     // Entries omitted from the read are behind this one.
-    let held = &session.coordinator().held_entries;
+    let held = session.held_entries();
     held.detect_losses(&entry.queue, &queue.entries, token.0);
 }
 
@@ -501,7 +501,7 @@ impl Drop for Request {
             let entries = std::mem::take(&mut self.entries);
             let resource = self.resource.clone();
             slot.withdraw(Withdrawal {
-                session,
+                session: session.state().clone(),
                 entries,
                 token,
                 resource,
@@ -514,7 +514,7 @@ impl Drop for Request {
 /// otherwise. A transaction with an unknown outcome is fenced, so that it cannot take
 /// effect after the next one.
 pub(crate) async fn prepare_retry(
-    session: &SessionState,
+    session: &SessionRef,
     backoff: &mut Backoff<'_>,
     operation: &'static str,
     error: TransactError,
@@ -534,7 +534,7 @@ pub(crate) async fn prepare_retry(
 }
 
 /// Checks that the session is valid, and reserves a slot for withdrawing one request.
-pub(crate) fn reserve(session: &SessionState) -> Result<Slot, QueueError> {
+pub(crate) fn reserve(session: &SessionRef) -> Result<Slot, QueueError> {
     session.check().map_err(QueueError::Session)?;
     let node = &session.client().node;
     let slot = session.withdrawals().reserve(node.runtime());
@@ -547,7 +547,7 @@ pub(crate) fn reserve(session: &SessionState) -> Result<Slot, QueueError> {
 
 /// Returns the output of `work`, or an error if the session ends or `within` elapses first.
 pub(crate) async fn with_timeout<F: Future>(
-    session: &SessionState,
+    session: &SessionRef,
     within: Duration,
     work: F,
 ) -> Result<F::Output, QueueError> {

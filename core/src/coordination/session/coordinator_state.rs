@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::atomic::AtomicU64;
+use std::ops::Deref;
+use std::pin::pin;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -11,9 +13,10 @@ use super::state::SessionState;
 use super::withdrawal::Withdrawals;
 use crate::coordination::client::StoreClient;
 use crate::failure::Severity;
+use crate::process::{Context, ExitReason};
 use crate::runtime::Clock as _;
 use crate::store::{Change, Class, Key, KeyRange, Unavailable, WatchError};
-use crate::sync::Mutex;
+use crate::sync::{Mutex, first};
 
 pub(crate) struct CoordinatorState {
     pub(crate) client: Arc<StoreClient>,
@@ -22,6 +25,46 @@ pub(crate) struct CoordinatorState {
     pub(crate) held_entries: HeldEntries,
     /// The number of election observers created so far.
     pub(crate) observers: AtomicU64,
+}
+
+/// A pointer to a session's state, through which a request also reaches the session's coordinator.
+///
+/// The coordinator refers to the states of its sessions, so these do not refer back to it.
+#[derive(Clone)]
+pub(crate) struct SessionRef {
+    state: Arc<SessionState>,
+    coordinator: Arc<CoordinatorState>,
+}
+
+impl SessionRef {
+    pub(super) const fn new(state: Arc<SessionState>, coordinator: Arc<CoordinatorState>) -> Self {
+        Self { state, coordinator }
+    }
+
+    pub(crate) const fn state(&self) -> &Arc<SessionState> {
+        &self.state
+    }
+
+    pub(crate) fn held_entries(&self) -> &HeldEntries {
+        &self.coordinator.held_entries
+    }
+
+    pub(crate) fn withdrawals(&self) -> &Arc<Withdrawals> {
+        &self.coordinator.withdrawals
+    }
+
+    /// Returns a number that is unique among the coordinator's observers.
+    pub(crate) fn next_observer(&self) -> u64 {
+        self.coordinator.observers.fetch_add(1, Ordering::Relaxed) + 1
+    }
+}
+
+impl Deref for SessionRef {
+    type Target = SessionState;
+
+    fn deref(&self) -> &SessionState {
+        &self.state
+    }
 }
 
 /// The live sessions of a coordinator, by their keys in the store.
@@ -47,13 +90,25 @@ impl Sessions {
     }
 }
 
+/// Runs the withdrawal process until it receives an exit signal. The coordinator's sessions
+/// stop afterwards, which deletes any remaining entries. Also watches the store for revoked
+/// sessions.
+pub(crate) async fn run_withdrawals(
+    context: Context,
+    coordinator: Arc<CoordinatorState>,
+) -> ExitReason {
+    let withdrawing = pin!(async { match coordinator.withdrawals.run().await {} });
+    let watching = pin!(async { match watch_sessions(&coordinator).await {} });
+    first(context.exit_requested(), first(watching, withdrawing)).await
+}
+
 /// The delay before restarting a failed watch.
 const WATCH_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Ends each of a coordinator's sessions whose key is deleted from the store, directly or
 /// by lease revocation, and all of them if the store is restored to an earlier revision.
 /// Other store errors are not reported here, because the next renewal is a slower fallback.
-pub(super) async fn watch_sessions(coordinator: &CoordinatorState) -> Infallible {
+async fn watch_sessions(coordinator: &CoordinatorState) -> Infallible {
     let client = &coordinator.client;
     let mut is_reported = false;
     loop {

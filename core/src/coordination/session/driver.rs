@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use super::coordinator_state::CoordinatorState;
+use super::coordinator_state::{CoordinatorState, SessionRef, Sessions};
 use super::error::SessionError;
 use super::expulsion::grace_period;
 use super::handle::Session;
@@ -26,14 +26,17 @@ use crate::types::{LossCause, SessionEnd};
 pub(crate) type OpenResult = Arc<Mutex<Option<Result<Session, SessionError>>>>;
 
 /// A guard that ends the session when the process exits for any reason.
-struct EndOnDrop(Arc<SessionState>);
+struct EndOnDrop<'a> {
+    session: &'a SessionState,
+    sessions: &'a Sessions,
+}
 
-impl Drop for EndOnDrop {
+impl Drop for EndOnDrop<'_> {
     fn drop(&mut self) {
-        self.0.end(SessionEnd::Orphaned);
-        self.0.coordinator().sessions.remove(&self.0);
+        self.session.end(SessionEnd::Orphaned);
+        self.sessions.remove(self.session);
         // The lease is not revoked; it expires.
-        self.0.removed.set(Ok(()));
+        self.session.removed.set(Ok(()));
     }
 }
 
@@ -57,8 +60,12 @@ pub(crate) async fn run_session(
         Either::Right(Ok(opened)) => opened,
     };
     coordinator.sessions.add(&session);
-    let end_on_drop = EndOnDrop(session.clone());
-    *outcome.lock() = Some(Ok(Session::new(session.clone(), context.id())));
+    let end_on_drop = EndOnDrop {
+        session: &session,
+        sessions: &coordinator.sessions,
+    };
+    let reference = SessionRef::new(session.clone(), coordinator.clone());
+    *outcome.lock() = Some(Ok(Session::new(reference, context.id())));
     drop(outcome);
     context.ready();
     let ended = renew(&context, &session, keep_alive).await;
@@ -78,7 +85,7 @@ pub(crate) async fn run_session(
 /// Grants a lease and writes the fence key that all requests of the session compare.
 async fn open(
     context: &Context,
-    coordinator: &Arc<CoordinatorState>,
+    coordinator: &CoordinatorState,
     options: SessionOptions,
     owner: Value,
 ) -> Result<(Arc<SessionState>, KeepAlive<AnyRuntime>), SessionError> {
@@ -113,7 +120,7 @@ async fn open(
         }
     };
     let session = SessionState::new(
-        coordinator.clone(),
+        coordinator.client.clone(),
         lease,
         options,
         (key.into(), owner),

@@ -4,8 +4,9 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
+use super::coordinator_state::SessionRef;
 use super::error::CloseError;
-use super::state::{CloseRequest, SessionState};
+use super::state::CloseRequest;
 use crate::runtime::audit::Owner;
 use crate::runtime::{AnyRuntime, Runtime, Timestamp};
 use crate::store::{LeaseId, Store};
@@ -13,7 +14,7 @@ use crate::types::{ProcessId, SessionEnd};
 
 /// Closes the session when the last handle is dropped.
 struct CloseOnDrop {
-    state: Arc<SessionState>,
+    state: SessionRef,
     _owner: Owner,
 }
 
@@ -77,14 +78,14 @@ pub struct Session<R: Runtime = AnyRuntime>(Arc<CloseOnDrop>, PhantomData<fn() -
 
 impl Session {
     /// Creates the first handle of a session that `process` renews.
-    pub(super) fn new(state: Arc<SessionState>, process: ProcessId) -> Self {
+    pub(super) fn new(state: SessionRef, process: ProcessId) -> Self {
         let _owner = Owner::new(state.runtime(), process, "session handle");
         Self(Arc::new(CloseOnDrop { state, _owner }), PhantomData)
     }
 }
 
 impl<R: Runtime> Session<R> {
-    pub(in crate::coordination) fn state(&self) -> &Arc<SessionState> {
+    pub(in crate::coordination) fn state(&self) -> &SessionRef {
         &self.0.state
     }
 

@@ -9,7 +9,7 @@
 //! | `hold.rs` | a lock, leadership or barrier held under a session |
 //! | `holders.rs`, `expulsion.rs` | the processes that hold one, and their exit when it is lost |
 //! | `claims.rs` | the names that a session holds or waits for |
-//! | `coordinator_state.rs` | the state shared by the sessions of a coordinator |
+//! | `coordinator_state.rs` | the state shared by the sessions of a coordinator, and its background process |
 //! | `held_entries.rs` | the queue entries that those sessions hold |
 //! | `withdrawal.rs` | background removal of their entries |
 
@@ -27,7 +27,7 @@ mod state;
 mod withdrawal;
 
 pub(super) use claims::{AlreadyClaimed, Claim};
-pub(super) use coordinator_state::{CoordinatorState, Sessions};
+pub(super) use coordinator_state::{CoordinatorState, SessionRef, Sessions, run_withdrawals};
 pub(super) use driver::{OpenResult, run_session};
 pub use error::{CloseError, SessionError};
 #[cfg(all(unix, feature = "control"))]
@@ -38,4 +38,4 @@ pub(super) use hold::{Hold, HoldEnd};
 pub(super) use holders::Usage;
 pub use options::SessionOptions;
 pub(super) use state::SessionState;
-pub(super) use withdrawal::{Slot, WithdrawOnDrop, Withdrawal, Withdrawals, run_withdrawals};
+pub(super) use withdrawal::{Slot, WithdrawOnDrop, Withdrawal, Withdrawals};

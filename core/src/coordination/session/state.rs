@@ -8,12 +8,10 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use super::claims::Claims;
-use super::coordinator_state::CoordinatorState;
 use super::error::CloseError;
 use super::expulsion::expel_holders;
 use super::hold::{Hold, HoldEnd};
 use super::options::SessionOptions;
-use super::withdrawal::Withdrawals;
 use crate::coordination::client::StoreClient;
 use crate::coordination::keyspace::Keyspace;
 use crate::coordination::resource::Resource;
@@ -44,7 +42,7 @@ type SharedValues = BTreeMap<(&'static str, Label), Weak<dyn Any + Send + Sync>>
 
 /// One session.
 pub(crate) struct SessionState {
-    coordinator: Arc<CoordinatorState>,
+    client: Arc<StoreClient>,
     /// The identity of the store that granted the lease, if the runtime is audited.
     store_id: Option<u128>,
     lease: LeaseHandle,
@@ -67,15 +65,15 @@ pub(crate) struct SessionState {
 
 impl SessionState {
     pub(super) fn new(
-        coordinator: Arc<CoordinatorState>,
+        client: Arc<StoreClient>,
         lease: LeaseHandle,
         options: SessionOptions,
         (fence, owner): (Key, Value),
         fence_revision: Revision,
     ) -> Self {
         Self {
-            store_id: coordinator.client.coordination_store.audited_id(),
-            coordinator,
+            store_id: client.coordination_store.audited_id(),
+            client,
             lease,
             delay: options.delay,
             allows_lost_holders: options.allows_lost_holders,
@@ -96,12 +94,8 @@ impl SessionState {
         self.lease.lease()
     }
 
-    pub(crate) fn coordinator(&self) -> &CoordinatorState {
-        &self.coordinator
-    }
-
     pub(crate) fn client(&self) -> &StoreClient {
-        &self.coordinator.client
+        &self.client
     }
 
     pub(crate) fn runtime(&self) -> &AnyRuntime {
@@ -117,10 +111,6 @@ impl SessionState {
         Backoff::new(self.client())
     }
 
-    pub(crate) fn withdrawals(&self) -> &Arc<Withdrawals> {
-        &self.coordinator.withdrawals
-    }
-
     pub(crate) const fn claims(&self) -> &Arc<Claims> {
         &self.claims
     }
@@ -133,11 +123,6 @@ impl SessionState {
     /// Returns a number that is unique among this session's attempts.
     pub(crate) fn next_attempt(&self) -> u64 {
         self.attempts.fetch_add(1, Ordering::Relaxed) + 1
-    }
-
-    /// Returns a number that is unique among the coordinator's observers.
-    pub(crate) fn next_observer(&self) -> u64 {
-        self.coordinator.observers.fetch_add(1, Ordering::Relaxed) + 1
     }
 
     /// Returns the time, on the holder's clock, until which it relies on the session.

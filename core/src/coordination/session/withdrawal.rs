@@ -1,18 +1,16 @@
 //! Background removal of withdrawn queue entries.
 
 use std::collections::VecDeque;
-use std::pin::pin;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 use futures_util::future::join_all;
 
-use super::coordinator_state::{CoordinatorState, watch_sessions};
 use super::state::SessionState;
 use crate::coordination::keyspace::EntryKeys;
 use crate::coordination::resource::Resource;
 use crate::failure::Severity;
-use crate::process::{Context, ExitReason};
 use crate::runtime::AnyRuntime;
 use crate::store::{
     Compare, Key, KeyRange, LeaseId, Operand, Operation, Relation, TransactError, Transaction,
@@ -81,6 +79,18 @@ impl Withdrawals {
         state.taken += 1;
         drop(state);
         Ok(Slot(Some(self.clone())))
+    }
+
+    /// Carries out the withdrawals of both lanes.
+    pub(super) async fn run(&self) -> Infallible {
+        let work = async |lane| -> Infallible {
+            loop {
+                let batch = self.next(lane).await;
+                join_all(batch.iter().map(remove)).await;
+                self.done(lane, batch.len());
+            }
+        };
+        first(work(Lane::Entered), work(Lane::Uncertain)).await
     }
 
     /// Waits for the next withdrawals of a lane. They stay in the queue until they are
@@ -158,26 +168,6 @@ impl Drop for Slot {
             withdrawals.release();
         }
     }
-}
-
-/// Runs the withdrawal process until it receives an exit signal. The coordinator's sessions
-/// stop afterwards, which deletes any remaining entries. Also watches the store for revoked
-/// sessions.
-pub(crate) async fn run_withdrawals(
-    context: Context,
-    coordinator: Arc<CoordinatorState>,
-) -> ExitReason {
-    let withdrawals = &coordinator.withdrawals;
-    let work = async |lane| -> ExitReason {
-        loop {
-            let batch = withdrawals.next(lane).await;
-            join_all(batch.iter().map(remove)).await;
-            withdrawals.done(lane, batch.len());
-        }
-    };
-    let lanes = pin!(first(work(Lane::Entered), work(Lane::Uncertain)));
-    let watching = pin!(async { match watch_sessions(&coordinator).await {} });
-    first(context.exit_requested(), first(watching, lanes)).await
 }
 
 /// Removes the entries of one request, or returns when their session ends, which also
