@@ -1,17 +1,15 @@
 //! A bound on the number of concurrent requests, watches or sessions.
 
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::{Poll, Waker};
 
+use super::wait_queue::{Ticket, WaitQueue};
 use crate::sync::Mutex;
 
 #[derive(Default)]
 struct State {
     held: usize,
-    last_ticket: u64,
-    waiters: BTreeMap<u64, Waker>,
+    waiters: WaitQueue,
 }
 
 /// Counts the permits that are held.
@@ -24,8 +22,8 @@ pub(crate) struct Permits(Arc<Mutex<State>>);
 /// A permit or a place in the queue, which is released when it is dropped.
 pub(crate) struct Permit {
     state: Arc<Mutex<State>>,
-    /// The key among the waiters, if it had to wait.
-    ticket: Option<u64>,
+    /// The place among the waiters, if it had to wait.
+    ticket: Option<Ticket>,
 }
 
 impl Permits {
@@ -46,24 +44,14 @@ impl Permits {
                 state.held += 1;
                 return self.permit(None);
             }
-            state.last_ticket += 1;
-            let ticket = state.last_ticket;
-            state.waiters.insert(ticket, Waker::noop().clone());
-            ticket
+            state.waiters.push()
         };
         let permit = self.permit(Some(ticket));
-        let granted = poll_fn(|task| match self.0.lock().waiters.get_mut(&ticket) {
-            Some(waker) => {
-                waker.clone_from(task.waker());
-                Poll::Pending
-            }
-            None => Poll::Ready(()),
-        });
-        granted.await;
+        poll_fn(|task| self.0.lock().waiters.poll_removed(ticket, task.waker())).await;
         permit
     }
 
-    fn permit(&self, ticket: Option<u64>) -> Permit {
+    fn permit(&self, ticket: Option<Ticket>) -> Permit {
         let state = self.0.clone();
         Permit { state, ticket }
     }
@@ -72,12 +60,14 @@ impl Permits {
 impl Drop for Permit {
     fn drop(&mut self) {
         let mut state = self.state.lock();
-        let waiting = self.ticket.and_then(|ticket| state.waiters.remove(&ticket));
-        if waiting.is_some() {
+        let was_waiting = self
+            .ticket
+            .is_some_and(|ticket| state.waiters.remove(ticket));
+        if was_waiting {
             return;
         }
         match state.waiters.pop_first() {
-            Some((_, next)) => {
+            Some(next) => {
                 drop(state);
                 next.wake();
             }

@@ -1,36 +1,20 @@
 //! Node-local locks by name.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
-use std::task::{Poll, Waker};
+use std::task::Poll;
 
 use crate::registry::data::{Key, RegistryError};
+use crate::store::{Ticket, WaitQueue};
 use crate::sync::Mutex;
 
-/// The ID of a claim. Never reused.
-type Ticket = u64;
-
-struct Waiter {
-    ticket: Ticket,
-    waker: Option<Waker>,
-}
-
-/// The holder of one key's lock and its FIFO queue of waiters.
-struct LockState {
-    holder: Ticket,
-    waiting: VecDeque<Waiter>,
-}
-
+/// The locks of one registry: the waiters for each locked key. An unlocked key uses no memory.
+///
+/// A key stays in the map for as long as it has a [`LockRequest`], and its holder is the one request
+/// that is not in its queue.
 #[derive(Default)]
-struct State {
-    last_ticket: Ticket,
-    locked: BTreeMap<Key, LockState>,
-}
-
-/// The locks of one registry. An unlocked key uses no memory.
-#[derive(Default)]
-pub(crate) struct KeyLocks(Mutex<State>);
+pub(crate) struct KeyLocks(Mutex<BTreeMap<Key, WaitQueue>>);
 
 impl KeyLocks {
     /// Maximum number of waiters per key.
@@ -42,28 +26,17 @@ impl KeyLocks {
         key: Key,
         waiters_max: usize,
     ) -> Result<LockRequest, RegistryError> {
-        let mut state = self.0.lock();
-        state.last_ticket += 1;
-        let ticket = state.last_ticket;
-        match state.locked.get_mut(&key) {
-            None => {
-                let waiting = VecDeque::new();
-                let holder = ticket;
-                state
-                    .locked
-                    .insert(key.clone(), LockState { holder, waiting });
-            }
-            Some(lock) if lock.waiting.len() >= waiters_max => {
+        let mut locked = self.0.lock();
+        let ticket = match locked.get_mut(&key) {
+            None => locked.entry(key.clone()).or_default().ticket(),
+            Some(waiters) if waiters.len() >= waiters_max => {
                 return Err(RegistryError::limit_reached(
                     format!("the wait queue for the lock on {key}"),
                     waiters_max,
                 ));
             }
-            Some(lock) => lock.waiting.push_back(Waiter {
-                ticket,
-                waker: None,
-            }),
-        }
+            Some(waiters) => waiters.push(),
+        };
         Ok(LockRequest {
             locks: self.clone(),
             key,
@@ -74,7 +47,7 @@ impl KeyLocks {
     /// Returns the number of locked keys.
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
-        self.0.lock().locked.len()
+        self.0.lock().len()
     }
 }
 
@@ -89,17 +62,9 @@ pub(crate) struct LockRequest {
 impl LockRequest {
     /// Waits until this claim holds the lock.
     pub(crate) async fn granted(&self) {
-        std::future::poll_fn(|context| {
-            let mut state = self.locks.0.lock();
-            let Some(lock) = state.locked.get_mut(&self.key) else {
-                return Poll::Ready(());
-            };
-            let mut waiting = lock.waiting.iter_mut();
-            let Some(waiter) = waiting.find(|waiter| waiter.ticket == self.ticket) else {
-                return Poll::Ready(());
-            };
-            waiter.waker = Some(context.waker().clone());
-            Poll::Pending
+        std::future::poll_fn(|context| match self.locks.0.lock().get_mut(&self.key) {
+            Some(waiters) => waiters.poll_removed(self.ticket, context.waker()),
+            None => Poll::Ready(()),
         })
         .await;
     }
@@ -107,29 +72,21 @@ impl LockRequest {
 
 impl Drop for LockRequest {
     fn drop(&mut self) {
-        let next = {
-            let mut state = self.locks.0.lock();
-            let Some(lock) = state.locked.get_mut(&self.key) else {
-                return;
-            };
-            if lock.holder == self.ticket {
-                match lock.waiting.pop_front() {
-                    Some(next) => {
-                        lock.holder = next.ticket;
-                        next.waker
-                    }
-                    None => {
-                        state.locked.remove(&self.key);
-                        None
-                    }
-                }
-            } else {
-                lock.waiting.retain(|waiter| waiter.ticket != self.ticket);
-                None
-            }
+        let mut locked = self.locks.0.lock();
+        let Some(waiters) = locked.get_mut(&self.key) else {
+            return;
         };
-        if let Some(next) = next {
-            next.wake();
+        let was_waiting = waiters.remove(self.ticket);
+        if was_waiting {
+            return;
+        }
+        // This request was the holder, so the lock passes to the oldest waiter.
+        match waiters.pop_first() {
+            Some(next) => {
+                drop(locked);
+                next.wake();
+            }
+            None => drop(locked.remove(&self.key)),
         }
     }
 }

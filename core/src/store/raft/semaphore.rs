@@ -1,17 +1,16 @@
 //! An asynchronous semaphore whose capacity can change.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::task::{Poll, Waker};
+use std::task::Poll;
 
+use crate::store::wait_queue::{Ticket, WaitQueue};
 use crate::sync::Mutex;
 
 #[derive(Default)]
 struct State {
     capacity: usize,
     used: usize,
-    tickets: u64,
-    waiting: BTreeMap<u64, Waker>,
+    waiting: WaitQueue,
 }
 
 /// A semaphore that admits the waiter with the oldest ticket first. A request that exceeds the
@@ -28,7 +27,7 @@ pub(crate) struct SemaphorePermit {
 /// An entry in the queue, which is removed when this is dropped.
 struct Waiter<'a> {
     semaphore: &'a Semaphore,
-    ticket: u64,
+    ticket: Ticket,
 }
 
 impl Semaphore {
@@ -37,7 +36,7 @@ impl Semaphore {
         let first = {
             let mut state = self.0.lock();
             change(&mut state);
-            state.waiting.values().next().cloned()
+            state.waiting.first().map(|(_, waker)| waker.clone())
         };
         if let Some(first) = first {
             first.wake();
@@ -53,29 +52,27 @@ impl Semaphore {
     }
 
     /// Returns a ticket that is younger than all earlier ones.
-    pub(crate) fn ticket(&self) -> u64 {
-        let mut state = self.0.lock();
-        state.tickets += 1;
-        state.tickets
+    pub(crate) fn ticket(&self) -> Ticket {
+        self.0.lock().waiting.ticket()
     }
 
     /// Waits for `amount` of the capacity. A ticket can be used repeatedly, by one waiter at a
     /// time. Cancel safe.
-    pub(crate) async fn acquire_with(&self, ticket: u64, amount: usize) -> SemaphorePermit {
+    pub(crate) async fn acquire_with(&self, ticket: Ticket, amount: usize) -> SemaphorePermit {
         let _waiter = Waiter {
             semaphore: self,
             ticket,
         };
         std::future::poll_fn(|task| {
             let mut state = self.0.lock();
-            let oldest = state.waiting.keys().next();
-            let is_first = oldest.is_none_or(|oldest| *oldest >= ticket);
+            let oldest = state.waiting.first();
+            let is_first = oldest.is_none_or(|(oldest, _)| oldest >= ticket);
             if is_first && (state.used == 0 || state.used + amount <= state.capacity) {
                 state.used += amount;
                 let semaphore = self.clone();
                 return Poll::Ready(SemaphorePermit { semaphore, amount });
             }
-            state.waiting.insert(ticket, task.waker().clone());
+            state.waiting.insert(ticket, task.waker());
             Poll::Pending
         })
         .await
@@ -106,8 +103,9 @@ impl Drop for SemaphorePermit {
 
 impl Drop for Waiter<'_> {
     fn drop(&mut self) {
-        self.semaphore
-            .change(|state| drop(state.waiting.remove(&self.ticket)));
+        self.semaphore.change(|state| {
+            state.waiting.remove(self.ticket);
+        });
     }
 }
 

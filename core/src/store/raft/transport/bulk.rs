@@ -16,6 +16,7 @@ use super::window::{Bounds, Window};
 use crate::runtime::{BoxFuture, Clock, NodeId, RequestError};
 use crate::store::raft::codec::{encode, encoded_len};
 use crate::store::raft::semaphore::{Semaphore, SemaphorePermit};
+use crate::store::wait_queue::Ticket;
 use crate::sync::Mutex;
 
 /// The timeouts of the attempts to transfer one chunk, in election timeouts. A transfer fails
@@ -101,7 +102,7 @@ struct Transfer<'a> {
     /// The link's [`chunks`](Link::chunks).
     semaphore: &'a Semaphore,
     /// One ticket for all chunks, so that this transfer precedes younger ones.
-    ticket: u64,
+    ticket: Ticket,
 }
 
 impl Transfer<'_> {
