@@ -12,13 +12,13 @@ use crate::store::{
 };
 
 /// The backoff state of one call, and whether an error has been reported.
-pub(crate) struct Backoff<'a> {
+pub(crate) struct CallBackoff<'a> {
     client: &'a StoreClient,
     next: Duration,
     reported: bool,
 }
 
-impl<'a> Backoff<'a> {
+impl<'a> CallBackoff<'a> {
     const INITIAL_DELAY: Duration = Duration::from_millis(10);
     const MAX_DELAY: Duration = Duration::from_millis(500);
 
@@ -136,7 +136,7 @@ impl IdempotentRetry {
     /// If the future is dropped, the change may or may not take effect.
     pub(crate) async fn transact(
         &mut self,
-        backoff: &mut Backoff<'_>,
+        backoff: &mut CallBackoff<'_>,
         change: Transaction,
         operation: &'static str,
     ) -> Result<Transacted, TransactError> {
@@ -180,7 +180,7 @@ pub(crate) struct RetryBudget<'a> {
     client: &'a StoreClient,
     started_at: Timestamp,
     within: Duration,
-    backoff: Backoff<'a>,
+    backoff: CallBackoff<'a>,
 }
 
 impl<'a> RetryBudget<'a> {
@@ -192,7 +192,7 @@ impl<'a> RetryBudget<'a> {
             client,
             started_at: client.runtime().now(),
             within,
-            backoff: Backoff::new(client),
+            backoff: CallBackoff::new(client),
         }
     }
 

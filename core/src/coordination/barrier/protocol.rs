@@ -11,7 +11,7 @@ use crate::coordination::queue::{
     Grant, QueueError, ReleaseError, UpdateOutcome, prepare_retry, reserve, with_timeout,
 };
 use crate::coordination::resource::{BarrierRole, Resource};
-use crate::coordination::retry::{Backoff, IdempotentRetry};
+use crate::coordination::retry::{CallBackoff, IdempotentRetry};
 use crate::coordination::session::{Hold, HoldEnd, SessionRef, Slot, Withdrawal};
 use crate::event::{BarrierEvent, CoordinationEvent};
 use crate::failure::Severity;
@@ -119,7 +119,10 @@ impl BarrierClient {
         }
     }
 
-    async fn read_state(&self, backoff: &mut Backoff<'_>) -> Result<BarrierState, BarrierError> {
+    async fn read_state(
+        &self,
+        backoff: &mut CallBackoff<'_>,
+    ) -> Result<BarrierState, BarrierError> {
         let range = self.keys.range();
         let read = Read::new(range.clone());
         let reading = backoff.read("reading a barrier", read).await;
@@ -409,7 +412,7 @@ impl EnterRequest {
     async fn step(
         &mut self,
         session: &SessionRef,
-        backoff: &mut Backoff<'_>,
+        backoff: &mut CallBackoff<'_>,
         step: Transaction,
     ) -> Result<Option<BarrierState>, BarrierError> {
         let read = Operation::Read(Read::new(self.barrier.keys.range()));

@@ -12,7 +12,7 @@ use super::grant::Grant;
 use crate::coordination::keyspace::{EntryKeys, Keyspace};
 use crate::coordination::permits::PermitRequest;
 use crate::coordination::resource::Resource;
-use crate::coordination::retry::{Backoff, is_retryable};
+use crate::coordination::retry::{CallBackoff, is_retryable};
 use crate::coordination::session::{Claim, Hold, SessionRef, Slot, Withdrawal};
 use crate::label::Label;
 use crate::runtime::{Clock as _, Observer as _, Timestamp, timeout};
@@ -334,7 +334,7 @@ impl Request {
     async fn enter(
         &mut self,
         session: &SessionRef,
-        backoff: &mut Backoff<'_>,
+        backoff: &mut CallBackoff<'_>,
         conditions: Vec<Compare>,
     ) -> Result<Attempt, QueueError> {
         if self.capacity == Capacity::ToBeSet {
@@ -366,7 +366,7 @@ impl Request {
     /// its entries exist or none do.
     async fn find_entry(
         &mut self,
-        backoff: &mut Backoff<'_>,
+        backoff: &mut CallBackoff<'_>,
         error: TransactError,
     ) -> Result<Attempt, QueueError> {
         let own = self.entries.first();
@@ -515,7 +515,7 @@ impl Drop for Request {
 /// effect after the next one.
 pub(crate) async fn prepare_retry(
     session: &SessionRef,
-    backoff: &mut Backoff<'_>,
+    backoff: &mut CallBackoff<'_>,
     operation: &'static str,
     error: TransactError,
 ) -> Result<(), QueueError> {

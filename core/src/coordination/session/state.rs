@@ -15,7 +15,7 @@ use super::options::SessionOptions;
 use crate::coordination::client::StoreClient;
 use crate::coordination::keyspace::Keyspace;
 use crate::coordination::resource::Resource;
-use crate::coordination::retry::Backoff;
+use crate::coordination::retry::CallBackoff;
 use crate::event::{CoordinationEvent, SessionEvent};
 use crate::label::Label;
 use crate::process::Held;
@@ -107,8 +107,8 @@ impl SessionState {
     }
 
     /// Returns a new backoff for the store requests of one call.
-    pub(crate) fn backoff(&self) -> Backoff<'_> {
-        Backoff::new(self.client())
+    pub(crate) fn backoff(&self) -> CallBackoff<'_> {
+        CallBackoff::new(self.client())
     }
 
     pub(crate) const fn claims(&self) -> &Arc<Claims> {

@@ -29,6 +29,24 @@ impl Backoff {
     /// The maximum number of multiplications. The delay is constant beyond this attempt.
     const STEPS_MAX: u32 = 4096;
 
+    /// Creates a backoff without jitter that doubles from `base` to `cap`, for the library's own
+    /// retries. Their loops reset the delay themselves.
+    pub(crate) const fn doubling(base: Duration, cap: Duration) -> Self {
+        Self {
+            base,
+            factor: 2.0,
+            cap,
+            jitter: 0.0,
+            reset_after: Duration::MAX,
+        }
+    }
+
+    /// Returns the delay that follows `delay`, without jitter.
+    pub(crate) fn after(&self, delay: Duration) -> Duration {
+        let next = nanoseconds(delay) * self.factor;
+        Duration::from_nanos(next as u64).min(self.cap)
+    }
+
     /// Returns `true` if `factor` and `jitter` are in range.
     #[must_use]
     pub fn is_valid(&self) -> bool {
@@ -95,6 +113,17 @@ mod tests {
         let backoff = backoff(500, 2.0, 300, 0.0);
         let ceilings = (1..=6).map(|attempt| backoff.ceiling(attempt).as_millis());
         assert_eq!(Vec::from_iter(ceilings), [300; 6]);
+    }
+
+    #[test]
+    fn doubling_is_exact_by_attempt_and_by_previous_delay() {
+        let backoff = Backoff::doubling(Duration::from_nanos(1_000_001), Duration::from_secs(600));
+        let mut delay = backoff.base;
+        for doublings in 0..30 {
+            assert_eq!(delay, (backoff.base * (1 << doublings)).min(backoff.cap));
+            assert_eq!(delay, backoff.ceiling(doublings + 1));
+            delay = backoff.after(delay);
+        }
     }
 
     #[test]

@@ -52,7 +52,7 @@ struct PendingLogin<T> {
 }
 
 /// The time after a failed login during which callers receive its error.
-struct Backoff {
+struct Cooldown {
     error: WireError,
     retry_at: Timestamp,
 }
@@ -62,7 +62,7 @@ struct State<T> {
     client: Option<(T, u64)>,
     pending: Option<PendingLogin<T>>,
     /// Set if the last login has failed.
-    failed: Option<Backoff>,
+    failed: Option<Cooldown>,
     next_backoff: Duration,
     /// The number of calls to [`Login::release_waiters`].
     releases: u64,
@@ -85,7 +85,7 @@ impl<T> State<T> {
                     self.next_backoff = BACKOFF_MAX.min(self.next_backoff * 2);
                 }
                 let error = failure.error;
-                self.failed = Some(Backoff { error, retry_at });
+                self.failed = Some(Cooldown { error, retry_at });
             }
         }
     }
@@ -165,7 +165,7 @@ impl<T: Clone + Send + 'static> Login<T> {
                 }
                 let now = self.clock.now();
                 // A caller that has waited for the failed login does not start another.
-                if let Some(Backoff { error, retry_at }) = &state.failed
+                if let Some(Cooldown { error, retry_at }) = &state.failed
                     && (waiting.is_some() || now < *retry_at)
                 {
                     return Some(Err(error.clone()));
