@@ -14,6 +14,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::cluster::{AlarmTime, DueTime};
 use crate::label::Label;
 use crate::store::Value;
+use crate::supervision::Backoff;
 
 const FORMAT_V4: u8 = 4;
 /// The maximum size of an actor's reminders, all of which each checkpoint writes.
@@ -300,10 +301,11 @@ impl Reminders {
         let is_pending = |failed: &Label| self.pending.iter().any(|other| other.name == *failed);
         self.retries
             .retain(|retry| retry.name != name && is_pending(&retry.name));
-        let delay = (RETRY_DELAY * 2_u32.saturating_pow(failures)).min(RETRY_DELAY_MAX);
+        let failures = failures.saturating_add(1);
+        let delay = Backoff::doubling(RETRY_DELAY, RETRY_DELAY_MAX).ceiling(failures);
         self.retries.push(Retry {
             name,
-            failures: failures.saturating_add(1),
+            failures,
             due: DueTime::after(now(), delay),
         });
         true

@@ -26,6 +26,7 @@ use crate::store::{
     self, Consistency, EngineKind, Entry, KeyRange, Operation, Read, ReadError, Reading, Reserve,
     Revision, TransactError, Transaction, Value,
 };
+use crate::supervision::Backoff;
 use crate::sync::Semaphore;
 use crate::types::{FencingToken, Key};
 
@@ -34,6 +35,7 @@ pub(super) const MOVING: u8 = 0;
 /// The time for which the last save of an instance is retried.
 const FINAL_LIMIT: Duration = Duration::from_secs(3_600);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
+const SAVE_BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(1), RETRY_DELAY_MAX);
 /// The factor by which the delay is longer after a rejection. A full store still writes each attempt
 /// to its log.
 const REJECTED_FACTOR: u32 = 5;
@@ -411,7 +413,7 @@ impl Slot {
     ) -> Result<(), SlotError> {
         let runtime = self.directory.runtime().clone();
         let deadline = runtime.now() + runtime.time_limit("steadfast.limit.save", urgency.limit());
-        let mut delay = Duration::from_millis(1);
+        let mut delay = SAVE_BACKOFF.base;
         let mut is_retry = false;
         let mut conflicts = 0;
         loop {
@@ -475,7 +477,7 @@ impl Slot {
             let factor = if is_rejected { REJECTED_FACTOR } else { 1 };
             let pause = runtime.interval("actor.saves.retry", delay * factor);
             runtime.sleep(pause).await;
-            delay = (delay * 2).min(RETRY_DELAY_MAX);
+            delay = SAVE_BACKOFF.after(delay);
             if is_rejected {
                 Box::pin(self.await_room(value.as_ref())).await;
             }

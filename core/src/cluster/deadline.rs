@@ -6,6 +6,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Timestamp};
+use crate::supervision::Backoff;
 
 /// A timer that is replaced only if an earlier deadline is needed.
 #[derive(Default)]
@@ -38,14 +39,14 @@ pub(super) struct Deadline<'a> {
 }
 
 impl<'a> Deadline<'a> {
-    const BACKOFF_MAX: Duration = Duration::from_millis(50);
+    const BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(1), Duration::from_millis(50));
 
     pub(super) fn new(runtime: &'a AnyRuntime, limit: Duration) -> Self {
         Self {
             runtime,
             limit,
             at: runtime.now() + limit,
-            backoff: Duration::from_millis(1),
+            backoff: Self::BACKOFF.base,
         }
     }
 
@@ -68,7 +69,7 @@ impl<'a> Deadline<'a> {
     pub(super) async fn back_off(&mut self) -> bool {
         let delay = self.runtime.interval("cluster.backoff", self.backoff);
         self.runtime.sleep(delay.min(self.remaining())).await;
-        self.backoff = (self.backoff * 2).min(Self::BACKOFF_MAX);
+        self.backoff = Self::BACKOFF.after(self.backoff);
         !self.remaining().is_zero()
     }
 }

@@ -10,6 +10,9 @@ use crate::store::{
     Change, Key, KeyRange, Read, ReadError, Reading, Revision, Store, TransactError, Transacted,
     Transaction, Unknown, WatchError,
 };
+use crate::supervision::Backoff;
+
+const BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(10), Duration::from_millis(500));
 
 /// The backoff state of one call, and whether an error has been reported.
 pub(crate) struct CallBackoff<'a> {
@@ -19,13 +22,10 @@ pub(crate) struct CallBackoff<'a> {
 }
 
 impl<'a> CallBackoff<'a> {
-    const INITIAL_DELAY: Duration = Duration::from_millis(10);
-    const MAX_DELAY: Duration = Duration::from_millis(500);
-
     pub(crate) const fn new(client: &'a StoreClient) -> Self {
         Self {
             client,
-            next: Self::INITIAL_DELAY,
+            next: BACKOFF.base,
             reported: false,
         }
     }
@@ -49,7 +49,7 @@ impl<'a> CallBackoff<'a> {
     ) -> Duration {
         let runtime = self.client.runtime();
         let delay = runtime.interval("coordination.retry", self.next);
-        self.next = (self.next * 2).min(Self::MAX_DELAY);
+        self.next = BACKOFF.after(self.next);
         if !self.reported {
             self.reported = true;
             self.client.report(Severity::Warning, operation, error);

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::format::Preamble;
 use crate::runtime::{Incarnation, Timestamp};
+use crate::supervision::Backoff;
 
 /// The time within which the peer must acknowledge a segment or the handshake.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(3);
@@ -244,8 +245,9 @@ impl Link {
     }
 
     fn retry_delay(&self) -> Duration {
-        let backoff = self.retry_min * (1 << self.retries.min(3));
-        backoff.max(self.round_trip * 2)
+        let backoff = Backoff::doubling(self.retry_min, self.retry_min * 8);
+        let delay = backoff.ceiling(self.retries.saturating_add(1));
+        delay.max(self.round_trip * 2)
     }
 
     /// Returns the time at which the link fails unless the peer responds.

@@ -13,7 +13,7 @@ use super::endpoint::Endpoints;
 use super::frame::Mode;
 use super::letter::{Delivered, Letter};
 use super::peer::{Effects, QueueId, Settled};
-use super::queue::{Alarm, BACKOFF_MAX, Queue};
+use super::queue::{Alarm, BACKOFF, Queue};
 use super::transport::Transport;
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{Rejection, RemoteError};
@@ -65,8 +65,8 @@ impl Slot {
     fn next_timer(&self, runtime: &AnyRuntime, now: Timestamp) -> Option<Timestamp> {
         let delay = match self.queue.alarm() {
             // The earlier delays are not shortened, because `Policy::Fail` waits for their sum.
-            Some(Alarm::Retry(backoff)) if backoff == BACKOFF_MAX => {
-                runtime.interval("cluster.outbox.retry", BACKOFF_MAX)
+            Some(Alarm::Retry(backoff)) if backoff == BACKOFF.cap => {
+                runtime.interval("cluster.outbox.retry", BACKOFF.cap)
             }
             Some(Alarm::Retry(backoff)) => backoff,
             Some(Alarm::Linger) => runtime.tuned("cluster.outbox.linger", LINGER, LINGER / 100),

@@ -15,9 +15,10 @@ use super::frame::{Lane, Mode};
 use crate::cluster::error::{Interruption, Rejection, RemoteError};
 use crate::process::ProcessId;
 use crate::runtime::{NodeId, Timestamp};
+use crate::supervision::Backoff;
 
-const BACKOFF_MIN: Duration = Duration::from_millis(1);
-pub(super) const BACKOFF_MAX: Duration = Duration::from_millis(50);
+pub(super) const BACKOFF: Backoff =
+    Backoff::doubling(Duration::from_millis(1), Duration::from_millis(50));
 /// The least backoff during an activation, which wakes the queue unless it fails.
 const ACTIVATION_BACKOFF: Duration = Duration::from_millis(20);
 /// The least time for which a detached message waits for a child.
@@ -212,7 +213,7 @@ impl<L> Queue<L> {
             rejected_at: None,
             detached: Volume::default(),
             node: own,
-            backoff: BACKOFF_MIN,
+            backoff: BACKOFF.base,
         }
     }
 
@@ -317,7 +318,7 @@ impl<L> Queue<L> {
         if self.is_empty() {
             self.instance = Instance::Unknown;
         }
-        self.backoff = (self.backoff * 2).min(BACKOFF_MAX);
+        self.backoff = BACKOFF.after(self.backoff);
         self.advance(carrier);
         self.review(carrier);
     }
@@ -475,7 +476,7 @@ impl<L> Queue<L> {
 
     fn accepted(&mut self) {
         self.phase = Phase::Flowing;
-        self.backoff = BACKOFF_MIN;
+        self.backoff = BACKOFF.base;
     }
 
     fn block(&mut self, cause: Rejection) {
@@ -494,7 +495,7 @@ impl<L> Queue<L> {
             return self.block(cause);
         }
         if !self.is_moving() {
-            self.backoff = BACKOFF_MIN;
+            self.backoff = BACKOFF.base;
         }
         self.phase = Phase::Moving(cause);
         self.rejected_at = Some(now);
@@ -554,7 +555,7 @@ impl<L> Queue<L> {
             let is_expired = if entry.is_detached {
                 carrier.now() >= self.expiry(&entry)
             } else {
-                self.backoff == BACKOFF_MAX && carrier.policy(&entry.letter) == Policy::Fail
+                self.backoff == BACKOFF.cap && carrier.policy(&entry.letter) == Policy::Fail
             };
             // A message that waits in a local mailbox has a receiver, so it keeps its place.
             if is_expired && !entry.is_offered {

@@ -216,7 +216,7 @@ impl State {
             }
             Event::Wake => queue.advance(world),
             Event::Tick if queue.alarm().is_some() => {
-                queue.backoff = BACKOFF_MAX;
+                queue.backoff = BACKOFF.cap;
                 queue.tick(world);
             }
             Event::Cancel(letter) if letter < world.submitted => {
@@ -276,7 +276,7 @@ impl State {
         let Self(queue, world) = self;
         let mut hasher = DefaultHasher::new();
         let phase = (discriminant(&queue.phase), discriminant(&queue.cause()));
-        let has_waited = policy == Policy::Fail && queue.backoff == BACKOFF_MAX;
+        let has_waited = policy == Policy::Fail && queue.backoff == BACKOFF.cap;
         (world, phase, queue.instance, has_waited).hash(&mut hasher);
         let in_flight = queue
             .in_flight

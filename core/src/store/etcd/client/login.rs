@@ -11,13 +11,13 @@ use std::time::Duration;
 use crate::runtime::{BoxFuture, Clock as _, Timestamp, timeout};
 use crate::store::clock::AnyClock;
 use crate::store::etcd::wire::{WireError, WireRefusal};
+use crate::supervision::Backoff;
 use crate::sync::{Mutex, Notify};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The delay after a failed login, which doubles with each further one up to the maximum.
-const BACKOFF_MIN: Duration = Duration::from_millis(100);
-const BACKOFF_MAX: Duration = Duration::from_secs(5);
+const BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(100), Duration::from_secs(5));
 
 /// A failed login.
 pub(super) struct LoginFailure {
@@ -76,13 +76,13 @@ impl<T> State<T> {
                 let token = self.client.as_ref().map_or(1, |(_, token)| token + 1);
                 self.client = Some((client, token));
                 self.failed = None;
-                self.next_backoff = BACKOFF_MIN;
+                self.next_backoff = BACKOFF.base;
             }
             Err(failure) => {
                 let mut retry_at = now;
                 if failure.may_have_hashed {
                     retry_at = now + self.next_backoff;
-                    self.next_backoff = BACKOFF_MAX.min(self.next_backoff * 2);
+                    self.next_backoff = BACKOFF.after(self.next_backoff);
                 }
                 let error = failure.error;
                 self.failed = Some(Cooldown { error, retry_at });
@@ -114,7 +114,7 @@ impl<T: Clone + Send + 'static> Login<T> {
             client: None,
             pending: None,
             failed: None,
-            next_backoff: BACKOFF_MIN,
+            next_backoff: BACKOFF.base,
             releases: 0,
         };
         Self {
@@ -271,7 +271,7 @@ mod tests {
                 if self.logins() != logins {
                     return self.clock.now().since(started_at) - HASHING;
                 }
-                self.clock.sleep(BACKOFF_MIN).await;
+                self.clock.sleep(BACKOFF.base).await;
             }
         }
     }
@@ -348,7 +348,7 @@ mod tests {
             let error = member.request(None, Reaction::Hang).await.unwrap_err();
             let expected = "login to etcd failed: timed out after 30s";
             assert!(error.contains(expected), "{error}");
-            member.clock.sleep(BACKOFF_MIN).await;
+            member.clock.sleep(BACKOFF.base).await;
             assert_eq!(member.request(None, Reaction::Accept).await, Ok(2));
         });
     }
@@ -360,7 +360,7 @@ mod tests {
                 let backoff = member.backoff(None, Reaction::Reject).await;
                 assert_eq!(backoff.as_millis(), millis);
             }
-            member.clock.sleep(BACKOFF_MAX).await;
+            member.clock.sleep(BACKOFF.cap).await;
             member.request(None, Reaction::Accept).await.unwrap();
             for millis in [0, 100] {
                 let backoff = member.backoff(Some(1), Reaction::Reject).await;

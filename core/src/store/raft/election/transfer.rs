@@ -17,6 +17,7 @@ use crate::store::raft::adapter::Vote;
 use crate::store::raft::replica::Replica;
 use crate::store::raft::replication::TransferGuard;
 use crate::store::raft::transport::{Metadata, Request, Response};
+use crate::supervision::Backoff;
 
 /// Leadership was not transferred. Unless the error is [`Unavailable`], this node is still the
 /// leader.
@@ -164,7 +165,8 @@ async fn pause_writes(
     to: NodeId,
     deadline: Timestamp,
 ) -> Result<Option<TransferGuard>, TransferError> {
-    let mut pause = replica.timeouts.election * 2;
+    let backoff = Backoff::doubling(replica.timeouts.election * 2, Duration::MAX);
+    let mut pause = backoff.base;
     // The end of the log at the previous pause.
     let mut awaited = 0;
     let runtime = replica.runtime();
@@ -200,7 +202,7 @@ async fn pause_writes(
             }
         }
         awaited = replica.raft.metrics().borrow().last_log_index.unwrap_or(0);
-        pause = pause.saturating_mul(2);
+        pause = backoff.after(pause);
     }
 }
 

@@ -16,6 +16,7 @@ use crate::store::raft::identity;
 use crate::store::raft::options::RaftOptions;
 use crate::store::raft::replica::{Problem, Replica};
 use crate::store::raft::storage::{Condition, SharedLog};
+use crate::supervision::Backoff;
 
 /// The pause for each byte that was read, for a rate of just under 1 MiB per second.
 const TIME_PER_BYTE: Duration = Duration::from_micros(1);
@@ -142,10 +143,10 @@ impl Scrubber {
             file: file.clone(),
         };
         replica.report_own(problem, severity);
-        for attempt in 0..ATTEMPTS_MAX {
+        let backoff = Backoff::doubling(replica.timeouts.election, Duration::MAX);
+        for attempt in 1..=ATTEMPTS_MAX {
             replica.ok_or_report(self.rewrite(file, kind).await);
-            let pause = replica.timeouts.election * (1 << attempt);
-            replica.runtime().sleep(pause).await;
+            replica.runtime().sleep(backoff.ceiling(attempt)).await;
             if let Ok(Condition::Intact(_) | Condition::Unused) = self.verify(file, kind).await {
                 // An idle store would keep the replaced files until its next write.
                 replica.ok_or_report(self.log.obsolete.remove(&replica.files).await);
