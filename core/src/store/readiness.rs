@@ -1,14 +1,12 @@
 //! Tracking and awaiting a store's readiness on its node.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use super::error::Unavailable;
 use crate::process::{Context, ExitReason};
 use crate::runtime::{BoxFuture, Clock, Timestamp, timeout};
-use crate::sync::Mutex;
+use crate::sync::{Mutex, Notify};
 
 /// The time allowed for a supervisor to restart a store that it stopped in a group restart.
 const RESTART_LIMIT: Duration = Duration::from_secs(1);
@@ -33,23 +31,25 @@ struct State {
     until: Option<Timestamp>,
     /// The number of changes, so that a waiter does not miss one before it has registered.
     changes: u64,
-    last_waiter: u64,
-    waiting: BTreeMap<u64, Waker>,
+}
+
+#[derive(Default)]
+struct Shared {
+    state: Mutex<State>,
+    changed: Notify,
 }
 
 /// The readiness state of one store, shared by its process and its clients.
 #[derive(Clone, Default)]
-pub(crate) struct Readiness(Arc<Mutex<State>>);
+pub(crate) struct Readiness(Arc<Shared>);
 
 impl Readiness {
     fn change(&self, change: impl FnOnce(&mut State)) {
-        let woken = {
-            let mut state = self.0.lock();
-            change(&mut state);
-            state.changes += 1;
-            std::mem::take(&mut state.waiting)
-        };
-        woken.into_values().for_each(Waker::wake);
+        let mut state = self.0.state.lock();
+        change(&mut state);
+        state.changes += 1;
+        drop(state);
+        self.0.changed.notify_all();
     }
 
     /// Records that the store process has started.
@@ -91,7 +91,7 @@ impl Readiness {
         let mut deadline = None;
         loop {
             let (until, seen) = {
-                let state = self.0.lock();
+                let state = self.0.state.lock();
                 let until = match state.stage {
                     Stage::Serving => return Ok(()),
                     Stage::Starting => None,
@@ -113,36 +113,8 @@ impl Readiness {
 
     /// Waits until the change counter differs from `seen`.
     async fn changed(&self, seen: u64) {
-        let mut wait = Wait {
-            readiness: self,
-            number: None,
-        };
-        std::future::poll_fn(|task| {
-            let mut state = self.0.lock();
-            if state.changes != seen {
-                return Poll::Ready(());
-            }
-            let number = *wait.number.get_or_insert_with(|| {
-                state.last_waiter += 1;
-                state.last_waiter
-            });
-            state.waiting.insert(number, task.waker().clone());
-            Poll::Pending
-        })
-        .await;
-    }
-}
-
-struct Wait<'a> {
-    readiness: &'a Readiness,
-    number: Option<u64>,
-}
-
-impl Drop for Wait<'_> {
-    fn drop(&mut self) {
-        if let Some(number) = self.number {
-            self.readiness.0.lock().waiting.remove(&number);
-        }
+        let has_changed = || self.0.state.lock().changes != seen;
+        self.0.changed.until(has_changed).await;
     }
 }
 
