@@ -1,19 +1,18 @@
 //! Sending to a name, on whichever node its holder runs.
 
 use std::fmt;
-use std::future::poll_fn;
 use std::marker::PhantomData;
 use std::sync::Arc;
-use std::task::{Poll, Waker};
+use std::task::Waker;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use serde::de::DeserializeOwned;
 
 use super::deadline::Deadline;
 use super::error::{Interruption, ReceiverError, Rejection, RemoteError};
 use super::format::{Format, Payload};
 use super::handle::Cluster;
-use super::jobs::Jobs;
 use super::message::{DecodeError, Message};
 use super::messaging::{
     Caller, Delivered, Destination, Envelope, Holder, Lane, Letter, Mode, Parcel, Policy, QueueId,
@@ -316,26 +315,12 @@ impl<M: Message> ClusterAddress<M> {
         };
         let members = registry.members(&key.scope, &key.name);
         let members = members.map_err(|error| invalid(Some(error)))?;
-        let mut jobs = Jobs::new();
-        let mut results = Vec::new();
-        for (id, member) in (0..).zip(members) {
-            let address = self.clone();
-            let process = member.process;
-            let message = message.clone();
-            let send = async move {
-                let sent = address.send_to(Some(process), limit, message);
-                (process, sent.await)
-            };
-            jobs.insert(id, Box::pin(send));
+        let mut sends = Vec::new();
+        for member in members {
+            let (process, message) = (member.process, message.clone());
+            sends.push(async move { (process, self.send_to(Some(process), limit, message).await) });
         }
-        poll_fn(|task| {
-            results.extend(std::iter::from_fn(|| Some(jobs.next(task.waker())?.1)));
-            match jobs.len() {
-                0 => Poll::Ready(()),
-                _ => Poll::Pending,
-            }
-        })
-        .await;
+        let mut results = join_all(sends).await;
         results.sort_by_key(|(process, _)| *process);
         Ok(results)
     }
