@@ -9,8 +9,6 @@ use serde::de::{self, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use steadfast::__private::control::{ActorState, REQUEST_LEN_MAX};
 
-use crate::text::hex;
-
 /// A state as `actor show` prints it: with its version, or as its stored bytes.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -47,7 +45,7 @@ impl Document {
 
     pub(crate) fn stored(state: &ActorState) -> Self {
         Self {
-            stored: Some(hex(&state.stored)),
+            stored: Some(hex::encode(&state.stored)),
             ..Self::default()
         }
     }
@@ -86,7 +84,10 @@ pub(crate) fn parse(json: &[u8]) -> Result<(Option<u32>, Vec<u8>), String> {
                 mark.into_iter().chain(encode(&state)).collect(),
             ))
         }
-        (None, None, Some(stored)) => Ok((None, unhex(&stored).ok_or("invalid hex digits")?)),
+        (None, None, Some(stored)) => Ok((
+            None,
+            hex::decode(stored).map_err(|error| format!("invalid hex digits: {error}"))?,
+        )),
         _ => Err(usage.to_owned()),
     }
 }
@@ -107,14 +108,6 @@ fn encode(value: &Value) -> Vec<u8> {
     bytes
 }
 
-fn unhex(text: &str) -> Option<Vec<u8>> {
-    let byte = |pair: &[u8]| {
-        let digit = |index: usize| char::from(*pair.get(index)?).to_digit(16);
-        u8::try_from(digit(0)? * 16 + digit(1)?).ok()
-    };
-    text.as_bytes().chunks(2).map(byte).collect()
-}
-
 /// Returns the key and the value of a map whose only key starts with `$`.
 fn tagged(entries: &[(Value, Value)]) -> Option<(&str, &Value)> {
     let [(key, value)] = entries else { return None };
@@ -124,9 +117,9 @@ fn tagged(entries: &[(Value, Value)]) -> Option<(&str, &Value)> {
 /// Returns the value that a tagged object stands for.
 fn untag(tag: &str, value: &Value) -> Option<Value> {
     match tag {
-        "$bytes" => unhex(value.as_str()?).map(Value::Binary),
+        "$bytes" => hex::decode(value.as_str()?).ok().map(Value::Binary),
         "$float" => value.as_str()?.parse().ok().map(Value::F64),
-        "$msgpack" => decode(&unhex(value.as_str()?)?),
+        "$msgpack" => decode(&hex::decode(value.as_str()?).ok()?),
         "$map" => {
             let entry = |pair: &Value| <[Value; 2]>::try_from(pair.as_array()?.clone()).ok();
             let pairs = value.as_array()?;
@@ -164,7 +157,7 @@ impl Serialize for Json<&Value> {
             Value::String(text) if text.is_str() => {
                 return output.serialize_str(text.as_str().unwrap_or_default());
             }
-            Value::Binary(bytes) => ("$bytes", hex(bytes)),
+            Value::Binary(bytes) => ("$bytes", hex::encode(bytes)),
             Value::Array(items) => return output.collect_seq(items.iter().map(Json)),
             Value::Map(entries) => {
                 let pairs = entries.iter().map(|(key, value)| (Json(key), Json(value)));
@@ -176,7 +169,7 @@ impl Serialize for Json<&Value> {
                 };
             }
             Value::F32(_) | Value::F64(_) | Value::String(_) | Value::Ext(..) => {
-                ("$msgpack", hex(&encode(self.0)))
+                ("$msgpack", hex::encode(encode(self.0)))
             }
         };
         output.collect_map([(tag, text)])

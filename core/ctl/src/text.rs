@@ -1,7 +1,6 @@
 //! Keys, values and names as text that cannot control a terminal.
 
 use std::ffi::OsString;
-use std::fmt::Write as _;
 use std::os::unix::ffi::OsStringExt as _;
 
 use serde_json::{Value, json};
@@ -88,15 +87,7 @@ fn unescape(text: &[u8]) -> Option<Vec<u8>> {
 
 /// Returns bytes as a JSON string if they are UTF-8, and otherwise as `{"hex": "…"}`.
 pub(crate) fn json_bytes(bytes: &[u8]) -> Value {
-    str::from_utf8(bytes).map_or_else(|_invalid| json!({ "hex": hex(bytes) }), Value::from)
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    let mut hex = String::with_capacity(bytes.len() * 2);
-    for byte in bytes {
-        write!(hex, "{byte:02x}").expect("writing to a String cannot fail");
-    }
-    hex
+    str::from_utf8(bytes).map_or_else(|_invalid| json!({ "hex": hex::encode(bytes) }), Value::from)
 }
 
 /// Returns JSON on one line.
