@@ -1,4 +1,7 @@
 //! Keys, values and names as text that cannot control a terminal.
+//!
+//! `bstr` has similar escapes, but keeps an invalid one as literal text. A mistyped argument would
+//! then name another key.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;

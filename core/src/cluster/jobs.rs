@@ -1,4 +1,7 @@
 //! A set of futures that one task polls, each only when it has been woken.
+//!
+//! Unlike in `FuturesUnordered`, a future has an ID, by which it is dropped at once or polled for the
+//! last time. A peer can cancel any one of its 65,536 requests, so that must not search the set.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

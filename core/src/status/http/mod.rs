@@ -103,6 +103,7 @@ async fn serve(
     context.ready();
     let runtime = context.runtime().clone();
     let responder = Arc::new(Responder::new(sources, local, token));
+    // Oldest first. `FuturesUnordered` could not drop the oldest connection for a new one.
     let mut connections: Vec<BoxFuture<'static, ()>> = Vec::new();
     std::future::poll_fn(|task| {
         connections.retain_mut(|connection| connection.as_mut().poll(task).is_pending());

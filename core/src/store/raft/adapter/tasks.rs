@@ -1,8 +1,11 @@
-//! Runs openraft's tasks in one process. Unlike `FuturesUnordered`, it polls new tasks
-//! first, and recorded traces depend on that order.
+//! Runs openraft's tasks in one process.
 //!
 //! openraft spawns several tasks per read, which would be expensive as separate processes.
-//! Tasks are polled only when woken, in wake-up order.
+//! New tasks are polled first, and the others only when woken, in wake-up order.
+//!
+//! In production, other threads can run between any two of these polls. The simulator reaches those
+//! interleavings by lowering the runner's budget. `FuturesUnordered` has no such budget, and would
+//! poll all woken tasks in one step of a simulation.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
