@@ -305,11 +305,62 @@ const ACTOR_LAYERS: &[&str] = &[
     "model",
 ];
 
-const LAYERED_DIRECTORIES: [(&str, &[&str]); 5] = [
+/// The layers of the cluster, the lowest first.
+const CLUSTER_LAYERS: &[&str] = &[
+    "deadline jobs stack_guard error",
+    "message",
+    "format",
+    "remote_reply",
+    "positional",
+    "encoding",
+    "wire",
+    "messaging",
+    // `Cluster` creates addresses and monitors, and has methods of the supervisor. They all use it.
+    "address handle liveness monitor removal supervisor",
+];
+
+/// The layers of the encoding of users' values, the lowest first.
+const ENCODING_LAYERS: &[&str] = &[
+    "contents order parts",
+    "scan shape sites",
+    "fields",
+    "body",
+    "check",
+    "draft positions",
+];
+
+/// The layers of sessions, the lowest first.
+const SESSION_LAYERS: &[&str] = &[
+    "claims error holders options",
+    "hold",
+    "expulsion",
+    "state",
+    "held_entries withdrawal",
+    "coordinator_state",
+    "handle",
+    "driver",
+];
+
+/// The layers of the control socket, the lowest first.
+const CONTROL_LAYERS: &[&str] = &[
+    "failure socket",
+    "protocol",
+    "connection",
+    "backup",
+    "handler",
+    "actors changes",
+    "server",
+];
+
+const LAYERED_DIRECTORIES: [(&str, &[&str]); 9] = [
     ("core/src/actor/", ACTOR_LAYERS),
     ("core/src/", CORE_LAYERS),
+    ("core/src/cluster/", CLUSTER_LAYERS),
+    ("core/src/cluster/encoding/", ENCODING_LAYERS),
     ("core/src/cluster/messaging/", MESSAGING_LAYERS),
     ("core/src/cluster/supervisor/", SUPERVISOR_LAYERS),
+    ("core/src/control/", CONTROL_LAYERS),
+    ("core/src/coordination/session/", SESSION_LAYERS),
     ("sim/src/", SIM_LAYERS),
 ];
 
