@@ -52,6 +52,25 @@ fn healthy_service_emits_no_health_event() {
 }
 
 #[test]
+fn status_changes_at_its_threshold_and_is_emitted_once() {
+    for_all_seeds(|node, control| async move {
+        let boot = checked(&node, &control).await;
+        node.runtime().sleep(millis(500)).await;
+        control.set("web?", Action::Exit(ExitReason::failed("no route")));
+        node.runtime().sleep(seconds(1)).await;
+        // One failure is below the threshold.
+        assert_eq!(boot.status().overall(), HealthStatus::Healthy);
+        node.runtime().sleep(seconds(8)).await;
+        assert_eq!(boot.status().overall(), HealthStatus::Unhealthy);
+        control.release("web?");
+        node.runtime().sleep(seconds(8)).await;
+        assert_eq!(boot.status().overall(), HealthStatus::Healthy);
+        assert_health_changes(&node, &[WEB_FAILED, WEB_RECOVERED]);
+        assert_eq!(details(&node), ["check failed: error: no route", "good"]);
+    });
+}
+
+#[test]
 fn degraded_service_reports_its_detail_and_degrades_the_boot() {
     for_all_seeds(|node, control| async move {
         let boot = checked(&node, &control).await;
@@ -140,6 +159,21 @@ fn status_reports_the_uptime_of_the_current_process() {
         assert_eq!(running_for("web"), None);
         let text = boot.status().to_string();
         assert!(text.starts_with("boot stopped, unhealthy\nbase/web down, unhealthy: not running"));
+    });
+}
+
+#[test]
+fn killed_boot_is_reported_as_stopped() {
+    for_all_seeds(|node, control| async move {
+        let boot = checked(&node, &control).await;
+        node.runtime().sleep(seconds(1)).await;
+        let top = boot.supervisor().unwrap();
+        node.kill(top.id());
+        node.exited(top.id()).await;
+        assert_eq!(node.process_count(), 0);
+        assert_eq!(boot.status().state, BootState::Stopped);
+        assert_eq!(boot.service("web").unwrap().process, None);
+        assert_eq!(boot.status().overall(), HealthStatus::Unhealthy);
     });
 }
 

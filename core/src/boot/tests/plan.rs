@@ -27,6 +27,30 @@ fn error_text(services: Vec<PlannedService>) -> String {
 }
 
 #[test]
+fn dependents_are_transitive_and_in_start_order() {
+    let plan = plan(vec![
+        service("web", "late", &["store"]),
+        service("disk", "early", &[]),
+        service("store", "late", &["disk"]),
+        service("clock", "early", &[]),
+    ])
+    .unwrap();
+    assert_eq!(plan.dependents("disk"), ["store", "web"]);
+    assert!(plan.dependents("web").is_empty());
+    assert!(plan.dependents("unknown").is_empty());
+}
+
+#[test]
+fn duplicate_dependency_is_listed_once() {
+    let plan = plan(vec![
+        service("disk", "early", &[]),
+        service("store", "early", &["disk", "disk"]),
+    ])
+    .unwrap();
+    assert_eq!(plan.services()[1].dependencies, ["disk"]);
+}
+
+#[test]
 fn duplicate_names_and_unknown_phases_are_rejected() {
     let twice = vec![service("web", "late", &[]), service("web", "early", &[])];
     assert_eq!(error_text(twice), "service `web` is declared twice");

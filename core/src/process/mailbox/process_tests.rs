@@ -1,8 +1,9 @@
 //! Tests of mailboxes of running processes.
 
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::{DeliveryError, DurableMailbox, FullPolicy, LendError, mailbox};
+use super::{CallError, DeliveryError, DurableMailbox, FullPolicy, LendError, Reply, mailbox};
 use crate::event::{Event, ProcessEvent};
 use crate::process::{ExitReason, Node, ProcessId, ProcessSpec};
 use crate::testing::{self, TestRuntime};
@@ -47,6 +48,21 @@ fn kill_terminates_a_process_whose_mailbox_is_never_empty() {
 }
 
 #[test]
+fn discards_are_emitted_with_their_running_count() {
+    on_node(|node| async move {
+        let started = node.start(ProcessSpec::new("worker"), async |context| {
+            let (address, _mailbox) = context.mailbox(1, FullPolicy::DropNewest);
+            for number in 0..3 {
+                address.try_send(number).unwrap();
+            }
+        });
+        let process = started.unwrap();
+        node.exited(process).await;
+        assert_eq!(discards(&node), [(process, 1), (process, 2)]);
+    });
+}
+
+#[test]
 fn timed_out_send_returns_the_message() {
     on_node(|node| async move {
         let (address, mut mailbox) = mailbox(1, FullPolicy::Wait);
@@ -56,6 +72,85 @@ fn timed_out_send_returns_the_message() {
         assert_eq!(late, Err(DeliveryError::Full(2)));
         assert_eq!(mailbox.receive().await, Some(1));
         assert_eq!(mailbox.try_receive(), None);
+    });
+}
+
+#[test]
+fn call_returns_the_reply_or_the_reason_for_its_absence() {
+    enum Request {
+        Double(u32, Reply<u32>),
+        Forget(Reply<u32>),
+        Keep(Reply<u32>),
+    }
+    on_node(|node| async move {
+        let (address, mut mailbox) = mailbox(4, FullPolicy::Wait);
+        node.start(ProcessSpec::new("server"), async move |_| {
+            let mut kept = Vec::new();
+            while let Some(request) = mailbox.receive().await {
+                match request {
+                    Request::Double(number, reply) => reply.answer(number * 2),
+                    Request::Forget(reply) => drop(reply),
+                    Request::Keep(reply) => kept.push(reply),
+                }
+            }
+        })
+        .unwrap();
+        let clock = node.runtime();
+        let double = |reply| Request::Double(21, reply);
+        let doubled = address.call(clock, LONG, double).await;
+        assert!(matches!(doubled, Ok(42)));
+        let forgotten = address.call(clock, LONG, Request::Forget).await;
+        assert!(matches!(forgotten, Err(CallError::Unanswered)));
+        let kept = address.call(clock, SHORT, Request::Keep).await;
+        assert!(matches!(kept, Err(CallError::TimedOut { .. })));
+    });
+}
+
+type Batches = Arc<Mutex<Vec<Vec<u32>>>>;
+
+/// Returns a durable mailbox, and the batches that its undelivered hook receives.
+fn durable_with_hook() -> (Arc<DurableMailbox<u32>>, Batches) {
+    let batches = Batches::default();
+    let writer = batches.clone();
+    let hook = move |messages| writer.lock().unwrap().push(messages);
+    let durable = DurableMailbox::new(8, FullPolicy::Reject).on_undelivered(hook);
+    (Arc::new(durable), batches)
+}
+
+/// Starts one incarnation of a worker that handles messages until it receives a poison
+/// message.
+fn start_worker(
+    node: &Node<TestRuntime>,
+    mailbox: &Arc<DurableMailbox<u32>>,
+    handled: &Arc<Mutex<Vec<u32>>>,
+) -> ProcessId {
+    let mailbox = mailbox.clone();
+    let handled = handled.clone();
+    let body = async move |context| {
+        let mut lent = mailbox.lend(&context)?;
+        drop(mailbox);
+        while let Some(message) = lent.receive().await {
+            assert_ne!(message, 13, "poison");
+            handled.lock().unwrap().push(message);
+        }
+        Ok::<(), LendError>(())
+    };
+    node.start(ProcessSpec::new("worker"), body).unwrap()
+}
+
+#[test]
+fn undelivered_hook_waits_until_the_borrower_exits() {
+    on_node(|node| async move {
+        let (durable, undelivered) = durable_with_hook();
+        for message in [1, 13, 2] {
+            durable.address().try_send(message).unwrap();
+        }
+        let handled = Arc::default();
+        let worker = start_worker(&node, &durable, &handled);
+        drop(durable);
+        node.exited(worker).await;
+        assert_eq!(*handled.lock().unwrap(), [1]);
+        assert_eq!(*undelivered.lock().unwrap(), [[2]]);
     });
 }
 

@@ -2,10 +2,35 @@
 
 use super::fixture::*;
 use crate::supervision::{
-    ChildKind, ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, RestartChildError, Strategy,
-    SupervisorFlags, SupervisorSpec, WhichChildError,
+    ChildKind, ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisorSpec, Restart,
+    RestartChildError, StartChildError, Strategy, SupervisorCallError, SupervisorFlags,
+    SupervisorSpec, WhichChildError,
 };
 use crate::sync::join;
+
+#[test]
+fn hung_restart_does_not_block_calls() {
+    with_control(|node, control| async move {
+        let child = control.scripted("a");
+        let spec = one_for_one().child(child.clone()).child(idle("b"));
+        let supervisor = start(&node, spec).await.with_limit(millis(1));
+        control.plan("a", &[Start::Hang]);
+        control.crash_and_sleep("a", &node, millis(10)).await;
+        assert_eq!(status(&supervisor, "a").await, ChildStatus::Starting);
+        assert_eq!(supervisor.which_children().await.unwrap().len(), 2);
+        let rejected = supervisor.start_child(child).await.unwrap_err();
+        assert_eq!(rejected, StartChildError::AlreadyPresent);
+        let rejected = supervisor.restart_child("a").await.unwrap_err();
+        assert_eq!(rejected, RestartChildError::Restarting);
+        let rejected = supervisor.delete_child("a").await.unwrap_err();
+        assert_eq!(rejected, DeleteChildError::Restarting);
+        let mut cursor = EventCursor::at_end(&node);
+        supervisor.terminate_child("a").await.unwrap();
+        assert_eq!(cursor.read(), "^a .a -a");
+        assert_eq!(status(&supervisor, "a").await, ChildStatus::Stopped);
+        supervisor.restart_child("a").await.unwrap();
+    });
+}
 
 #[test]
 fn cancelled_start_in_a_group_restart_still_starts_siblings() {
@@ -21,6 +46,26 @@ fn cancelled_start_in_a_group_restart_still_starts_siblings() {
         supervisor.terminate_child("a").await.unwrap();
         sleep(&node, millis(1)).await;
         assert_eq!(cursor.read(), "^a .a -a +b");
+    });
+}
+
+#[test]
+fn call_that_times_out_in_the_queue_has_no_effect() {
+    with_control(|node, control| async move {
+        let spec = one_for_one().child(control.scripted("a"));
+        let supervisor = start(&node, spec).await;
+        control.plan("a", &[Start::Ready(seconds(10))]);
+        control.crash_and_sleep("a", &node, seconds(1)).await;
+        let short_timeout = supervisor.clone().with_limit(seconds(1));
+        let limit = seconds(1);
+        let late = short_timeout.start_child(idle("b")).await.unwrap_err();
+        assert_eq!(late, SupervisorCallError::TimedOut { limit }.into());
+        sleep(&node, seconds(20)).await;
+        assert_eq!(
+            supervisor.which_child("b").await,
+            Err(WhichChildError::NotFound)
+        );
+        process(&supervisor, "a").await;
     });
 }
 

@@ -189,3 +189,16 @@ fn slow() -> Backoff {
         reset_after: seconds(10),
     }
 }
+
+#[test]
+fn terminated_child_does_not_restart_with_a_dependency_that_an_upgrade_removed() {
+    with_control(|node, control| async move {
+        let spec = || SupervisorSpec::new(Strategy::DependentsForOne).child(control.worker("a"));
+        let supervisor = start(&node, spec().child(idle("b").depends_on(["a"]))).await;
+        supervisor.terminate_child("b").await.unwrap();
+        supervisor.upgrade(spec().child(idle("b"))).await.unwrap();
+        control.crash_and_sleep("a", &node, seconds(10)).await;
+        let child = supervisor.which_child("b").await.unwrap();
+        assert_eq!((child.process, child.starts), (None, 1));
+    });
+}

@@ -5,7 +5,8 @@ use crate::event::{Event, SupervisionEvent};
 use crate::failure::Severity;
 use crate::process::{ExitReason, Node};
 use crate::supervision::{
-    Backoff, ChildStatus, DynamicSupervisorSpec, ShutdownPolicy, Strategy, SupervisorSpec,
+    AutoShutdown, Backoff, ChildStatus, DynamicSupervisorSpec, Restart, ShutdownPolicy, Strategy,
+    SupervisorSpec,
 };
 
 fn delays(node: &Node<Rt>) -> Vec<std::time::Duration> {
@@ -142,6 +143,22 @@ fn child_abandoned_in_a_group_restart_does_not_block_siblings() {
 }
 
 #[test]
+fn abandoned_significant_child_triggers_auto_shutdown() {
+    with_control(|node, control| async move {
+        let own = restart_limit(0, seconds(60));
+        let child = control.worker("a").restart(Restart::Transient);
+        let spec = spec(Strategy::OneForOne)
+            .auto_shutdown(AutoShutdown::AnySignificant)
+            .child(child.significant(true).limit(own))
+            .child(idle("b"));
+        let (supervisor, mut cursor) = start_observed(&node, spec).await;
+        control.exit("a", crash());
+        assert_eq!(supervisor.ended().await, ExitReason::SHUTDOWN);
+        assert_eq!(cursor.read(), "!a limit:a auto:a stopping .b -b stopped");
+    });
+}
+
+#[test]
 fn flapping_dynamic_child_does_not_stop_its_siblings() {
     with_control(|node, control| async move {
         // The limit of 10 restarts in 60 s applies to each child, not to all children
@@ -163,6 +180,23 @@ fn flapping_dynamic_child_does_not_stop_its_siblings() {
         let left = agents.which_children().await.unwrap().into_iter().rev();
         let left = left.map(|child| child.process.unwrap()).collect::<Vec<_>>();
         assert_eq!(left, others);
+    });
+}
+
+#[test]
+fn terminating_a_child_in_backoff_starts_its_siblings() {
+    with_control(|node, control| async move {
+        let spec = spec(Strategy::OneForAll)
+            .backoff(growing(0.0))
+            .child(idle("a"))
+            .child(control.worker("b"))
+            .child(idle("c"));
+        let (supervisor, mut cursor) = start_observed(&node, spec).await;
+        control.crash_and_sleep("b", &node, millis(500)).await;
+        supervisor.terminate_child("b").await.unwrap();
+        sleep(&node, seconds(10)).await;
+        assert_eq!(cursor.read(), "!b ~b .c -c .a -a ^b +a +c");
+        assert_eq!(status(&supervisor, "b").await, ChildStatus::Stopped);
     });
 }
 

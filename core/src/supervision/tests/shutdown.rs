@@ -3,7 +3,7 @@
 use super::fixture::*;
 use crate::process::ExitReason;
 use crate::runtime::Clock;
-use crate::supervision::{ChildSpec, ShutdownPolicy, SupervisorSpec};
+use crate::supervision::{ChildSpec, ShutdownPolicy, Supervisor, SupervisorSpec};
 
 /// Returns a child that takes `time` to stop and then exits with `reason`.
 fn slow(id: &str, time: std::time::Duration, reason: ExitReason) -> ChildSpec<Rt> {
@@ -63,6 +63,19 @@ fn stop_interrupts_a_hung_restart() {
         assert_eq!(supervisor.stop(seconds(60)).await, Ok(ExitReason::SHUTDOWN));
         assert_eq!(node.runtime().now(), started_at);
         assert_eq!(cursor.read(), "stopping .b -b .a -a stopped");
+    });
+}
+
+#[test]
+fn dropping_the_start_future_stops_the_supervisor() {
+    with_control(|node, control| async move {
+        control.plan("b", &[Start::Hang]);
+        let spec = one_for_one().child(idle("a")).child(control.scripted("b"));
+        let start = Supervisor::start(&node, "top", spec);
+        let limited = crate::runtime::timeout(node.runtime(), millis(10), start).await;
+        assert!(limited.is_err());
+        sleep(&node, millis(1)).await;
+        assert_eq!(node.process_count(), 0);
     });
 }
 

@@ -9,6 +9,33 @@ use crate::supervision::{Strategy, Supervisor, SupervisorSpec};
 use crate::testing::{self, PanicOnDrop};
 
 #[test]
+fn unawaited_failure_is_reported_once() {
+    settles(&[Settlement::Reported], |context, tasks| async move {
+        tasks
+            .start_child(&context, "bad", |_| async {
+                Err::<(), _>(ExitReason::failed("no disk"))
+            })
+            .unwrap();
+        context.runtime().sleep(SHORT).await;
+    });
+}
+
+#[test]
+fn dropped_handle_stops_its_task() {
+    each_seed(
+        TaskSupervisorOptions::default(),
+        |context, tasks| async move {
+            let linked = tasks.spawn_async(&context, "linked", |_| forever());
+            let loose = tasks.spawn_async_nolink(&context, "loose", |_| forever());
+            drop((linked, loose));
+            context.runtime().sleep(SHORT).await;
+            assert_eq!(tasks.task_count(), 0);
+        },
+        exits_normally,
+    );
+}
+
+#[test]
 fn killed_caller_stops_its_owned_tasks_but_not_detached_ones() {
     testing::for_each_seed(SEEDS, LONG, |node| async move {
         let tasks = TaskSupervisor::start(&node, "tasks", Default::default()).unwrap();
@@ -29,6 +56,26 @@ fn killed_caller_stops_its_owned_tasks_but_not_detached_ones() {
         assert_eq!(left[0].1, "child#2");
         tasks.stop().await;
     });
+}
+
+#[test]
+fn start_above_max_children_is_rejected() {
+    each_seed(
+        TaskSupervisorOptions::default().max_children(2),
+        |context, tasks| async move {
+            let first = tasks.spawn_async(&context, "first", |_| forever()).unwrap();
+            tasks
+                .start_child(&context, "second", |_| forever())
+                .unwrap();
+            let third = tasks.start_child(&context, "third", |_| forever());
+            assert_eq!(third, Err(StartTaskError::MaxChildren { limit: 2 }));
+            assert_eq!(first.kill().await, Ok(None));
+            tasks
+                .start_child(&context, "fourth", |_| forever())
+                .unwrap();
+        },
+        exits_normally,
+    );
 }
 
 #[test]
