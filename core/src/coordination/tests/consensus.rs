@@ -45,6 +45,17 @@ async fn check(fixture: &Fixture) -> Decision {
 }
 
 #[test]
+fn proposal_with_a_lost_response_is_decided_once() {
+    for_all_seeds(async |fixture| {
+        let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
+        let decision = over(&faulty).propose("a", WITHIN).await.unwrap();
+        assert_eq!(decision.value, "a".into());
+        assert_eq!(check(&fixture).await, decision);
+        fixture.finish().await;
+    });
+}
+
+#[test]
 fn late_proposal_does_not_change_the_decision() {
     for_all_seeds(async |fixture| {
         let faulty = FaultyStore::scripted(&fixture, &[Fault::Late]);

@@ -80,6 +80,33 @@ fn lost_addition_is_retried_after_a_concurrent_one() {
 }
 
 #[test]
+fn lost_requests_return_unknown_at_the_timeout() {
+    for_all_seeds(async |fixture| {
+        let slow = over(&FaultyStore::always(&fixture, Fault::RequestLost));
+        let started_at = fixture.node.runtime().now();
+        let result = slow.add(7, WITHIN).await;
+        assert_matches!(result, Err(CounterError::Unknown { .. }));
+        assert_eq!(fixture.node.runtime().now().since(started_at), WITHIN);
+        let (counter, by) = ("hits".into(), 7);
+        let expected = [CounterEvent::Unknown { counter, by }];
+        assert_eq!(events!(fixture, Counter), expected);
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn late_request_does_not_count_twice() {
+    for_all_seeds(async |fixture| {
+        let faulty = FaultyStore::scripted(&fixture, &[Fault::Late]);
+        let slow = over(&faulty);
+        assert_eq!(slow.add(1, WITHIN).await, Ok(1));
+        faulty.flush().await;
+        assert_eq!(counter(&fixture).load(LONG).await, Ok(1));
+        fixture.finish().await;
+    });
+}
+
+#[test]
 fn compacted_history_makes_the_outcome_unknown() {
     for_all_seeds(async |fixture| {
         let slow = over(&FaultyStore::scripted(&fixture, &[Fault::ResponseLost]));

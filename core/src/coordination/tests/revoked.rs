@@ -1,9 +1,10 @@
 //! Tests of holders whose lease or key is removed directly in the store.
 
-use super::fixture::{LONG, SECOND, for_all_seeds};
+use super::fixture::{LONG, SECOND, TTL, for_all_seeds};
 use super::participants::spawn_entrants;
 use crate::coordination::{
-    Barrier, Election, LossCause, MultiLock, Mutex, ReadWriteLock, Semaphore,
+    Barrier, Coordinator, CoordinatorOptions, Election, LossCause, MultiLock, Mutex, ReadWriteLock,
+    Semaphore, SessionEnd, SessionOptions,
 };
 use crate::store::KeyRange;
 
@@ -66,6 +67,27 @@ fn revoked_barrier_is_lost_before_a_local_waiter_passes() {
         fixture.store.revoke(staying.session().id()).await.unwrap();
         leaving.leave(LONG).await.unwrap();
         assert!(!staying.is_inside());
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn remote_holder_detects_revocation_before_its_next_renewal() {
+    for_all_seeds(async |fixture| {
+        // A separate coordinator, as on another node, that shares no sessions with the
+        // first.
+        let store = fixture.store.clone();
+        let options = CoordinatorOptions::default();
+        let other = Coordinator::start(&fixture.node, "other", store, options);
+        let other = other.await.unwrap();
+        let a = fixture.session().await;
+        let b = other.session(SessionOptions::ttl(TTL)).await.unwrap();
+        let first = Mutex::new(&a, "x").lock(LONG).await.unwrap();
+        fixture.store.revoke(a.id()).await.unwrap();
+        let second = Mutex::new(&b, "x").lock(LONG).await.unwrap();
+        fixture.settle().await;
+        assert!(second.is_held() && !first.is_held());
+        assert_eq!(a.end(), Some(SessionEnd::Gone));
         fixture.finish().await;
     });
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::fixture::{Fixture, LONG, SECOND, for_all_seeds};
+use super::fixture::{Fixture, LONG, SECOND, TTL, for_all_seeds};
 use crate::coordination::{
     Barrier, Consensus, CoordinatorOptions, Counter, DoubleBarrier, Election, LockError, Mutex,
     Semaphore, SessionError, SessionOptions,
@@ -33,6 +33,21 @@ fn stopping_the_coordinator_ends_sessions_and_wakes_waiters() {
         assert_eq!(fixture.keys().await.len(), 0);
         let next = fixture.coordinator.session(SessionOptions::default()).await;
         assert_matches!(next, Err(SessionError::NotRunning));
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn invalid_session_options_are_rejected() {
+    for_all_seeds(async |fixture| {
+        for options in [
+            SessionOptions::ttl(Duration::ZERO),
+            SessionOptions::ttl(TTL).delay(TTL * 2),
+        ] {
+            let rejected = fixture.coordinator.session(options).await;
+            let rejected = matches!(rejected, Err(SessionError::Options { .. }));
+            assert!(rejected, "{options:?}");
+        }
         fixture.finish().await;
     });
 }

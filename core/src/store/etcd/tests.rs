@@ -241,6 +241,20 @@ fn requests(description: &str, endpoints: &[usize]) -> Vec<(usize, String)> {
 }
 
 #[test]
+fn transaction_with_a_lost_response_is_not_retried() {
+    run(1, |node| async move {
+        let wire = Scripted::new([Fail(lost())]);
+        let put = wire.store(&node).put("a", "1").await;
+        let unknown = matches!(
+            put,
+            Err(TransactError::Unknown(Unknown::ConnectionLost { .. }))
+        );
+        assert!(unknown, "{put:?}");
+        assert_eq!(wire.requests(), requests("txn", &[0]));
+    });
+}
+
+#[test]
 fn transaction_that_times_out_has_an_unknown_outcome() {
     run(1, |node| async move {
         let wire = Scripted::new([Hang]);

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use super::{Applied, Command, LeaseChange, Machine, Proposal, Refusal, Response, Stamp};
-use crate::store::{KeyRange, LeaseId, Limits, Operation, Transaction};
+use super::{
+    Applied, Command, LeaseChange, Machine, Proposal, Refusal, Response, SessionId, Stamp,
+};
+use crate::store::{KeyRange, LeaseId, Limits, Operation, Read, Revision, Transaction};
 
 fn machine() -> Machine {
     Machine::new(Limits::default())
@@ -23,25 +25,101 @@ fn transact(operation: Operation) -> Proposal {
     Command::Transact(Transaction::of([operation])).into()
 }
 
+fn value(machine: &Machine, key: &str) -> Option<String> {
+    let reading = machine.read(&Read::new(KeyRange::key(key))).unwrap();
+    let entry = reading.into_first()?;
+    Some(String::from_utf8(entry.value.to_vec()).unwrap())
+}
+
+fn session(machine: &mut Machine) -> SessionId {
+    match machine.apply(Command::OpenSession.into()).answer {
+        Ok(Response::Opened(session)) => session,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn stamped(session: SessionId, serial: u64, answered: u64, proposal: Proposal) -> Proposal {
+    let stamp = Some(Stamp {
+        session,
+        serial,
+        answered,
+    });
+    Proposal { stamp, ..proposal }
+}
+
+#[test]
+fn retried_command_is_applied_once_and_returns_the_same_response() {
+    let mut machine = machine();
+    let session = session(&mut machine);
+    let first = stamped(session, 1, 0, put("a", "1"));
+    let response = machine.apply(first.clone()).answer;
+    machine.apply(put("a", "2"));
+    let again = machine.apply(first);
+    assert_eq!(again.answer, response);
+    assert_eq!(again.before, machine.revision(), "the retry was applied");
+    assert_eq!(value(&machine, "a").as_deref(), Some("2"));
+}
+
 #[test]
 fn rejection_is_cached_like_any_response() {
     let mut machine = machine();
-    let opened = machine.apply(Command::OpenSession.into()).answer;
-    let Ok(Response::Opened(session)) = opened else {
-        panic!("{opened:?}");
-    };
-    let stamp = Some(Stamp {
-        session,
-        serial: 1,
-        answered: 0,
-    });
-    let command = Command::Revoke(LeaseId(5));
-    let revoke = Proposal { stamp, command };
+    let session = session(&mut machine);
+    let revoke = stamped(session, 1, 0, Command::Revoke(LeaseId(5)).into());
     let rejected = Err(Refusal::LeaseNotFound(LeaseId(5)));
     assert_eq!(machine.apply(revoke.clone()).answer, rejected);
     machine.apply(grant(LeaseId(5)));
     assert_eq!(machine.apply(revoke).answer, rejected);
     assert!(machine.lease_ttl(LeaseId(5)).is_some());
+}
+
+#[test]
+fn commands_of_one_session_may_arrive_out_of_order() {
+    let mut machine = machine();
+    let session = session(&mut machine);
+    for serial in [3, 1, 2] {
+        let proposal = stamped(session, serial, 0, put("a", &serial.to_string()));
+        assert!(machine.apply(proposal).answer.is_ok());
+    }
+    assert_eq!(value(&machine, "a").as_deref(), Some("2"));
+}
+
+#[test]
+fn command_with_a_discarded_response_is_not_applied_again() {
+    let mut machine = machine();
+    let session = session(&mut machine);
+    machine.apply(stamped(session, 1, 0, put("a", "1")));
+    machine.apply(stamped(session, 2, 1, put("a", "2")));
+    let late = machine.apply(stamped(session, 1, 0, put("a", "1")));
+    assert_eq!(late.answer, Err(Refusal::SessionForgotten));
+    let unknown = machine.apply(stamped(SessionId(99), 1, 0, put("a", "3")));
+    assert_eq!(unknown.answer, Err(Refusal::SessionForgotten));
+    assert_eq!(value(&machine, "a").as_deref(), Some("2"));
+}
+
+#[test]
+fn cached_responses_and_sessions_are_bounded() {
+    let limits = Limits {
+        sessions_max: 2,
+        session_answers_max: 3,
+        ..Limits::default()
+    };
+    let mut machine = Machine::new(limits);
+    let first = session(&mut machine);
+    for serial in 1..=5 {
+        machine.apply(stamped(first, serial, 0, put("a", "x")));
+    }
+    let forgotten = machine.apply(stamped(first, 2, 0, put("a", "x")));
+    assert_eq!(forgotten.answer, Err(Refusal::SessionForgotten));
+    let kept = machine.apply(stamped(first, 3, 0, put("a", "x")));
+    assert!(kept.answer.is_ok());
+    let second = session(&mut machine);
+    // Used again, so that the second is the older one.
+    machine.apply(stamped(first, 6, 0, put("a", "x")));
+    session(&mut machine);
+    let evicted = machine.apply(stamped(second, 1, 0, put("a", "x")));
+    assert_eq!(evicted.answer, Err(Refusal::SessionForgotten));
+    let kept = machine.apply(stamped(first, 7, 0, put("a", "x")));
+    assert!(kept.answer.is_ok());
 }
 
 #[test]
@@ -58,6 +136,48 @@ fn rejected_transaction_changes_nothing() {
     let rejected = machine.apply(Command::Transact(Transaction::of(operations)).into());
     assert_eq!(rejected.answer, Err(Refusal::LeaseNotFound(lease)));
     assert_eq!(machine, before);
+}
+
+#[test]
+fn full_store_rejects_puts_and_accepts_deletes() {
+    let mut machine = Machine::new(Limits::default().bytes_max(10));
+    assert!(machine.apply(put("a", "123456")).answer.is_ok());
+    let rejected = machine.apply(put("b", "1234")).answer;
+    let full = Refusal::Full {
+        bytes: 12,
+        bytes_max: 10,
+    };
+    assert_eq!(rejected, Err(full));
+    assert!(
+        machine.apply(put("a", "12")).answer.is_ok(),
+        "a put that frees space is accepted"
+    );
+    assert!(machine.apply(put("b", "1234")).answer.is_ok());
+    assert!(
+        machine
+            .apply(transact(Operation::delete("a")))
+            .answer
+            .is_ok()
+    );
+    assert!(machine.apply(put("c", "12")).answer.is_ok());
+}
+
+#[test]
+fn history_is_bounded_in_bytes() {
+    let limits = Limits {
+        history_bytes_max: 100,
+        ..Limits::default()
+    };
+    let mut machine = Machine::new(limits);
+    for _ in 0..50 {
+        machine.apply(put("key", "a value of 20 bytes."));
+    }
+    assert!(
+        machine.compacted() >= Revision(45),
+        "{}",
+        machine.compacted()
+    );
+    assert!(machine.compacted() < machine.revision());
 }
 
 #[test]

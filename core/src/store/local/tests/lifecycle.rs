@@ -10,6 +10,7 @@ use crate::store::{
     KeepAlive, KeyRange, LeaseEnd, LeaseState, LocalOptions, LocalStore, ReadError, TransactError,
     Unavailable, WatchError,
 };
+use crate::sync::join;
 use crate::testing::{self, TestRuntime};
 
 const SEEDS: u64 = 20;
@@ -30,6 +31,21 @@ fn stopped_store_fails_every_operation_as_unavailable() {
         let put = store.put("a", "2").await;
         assert_eq!(put, Err(TransactError::from(stopped.clone())));
         assert_eq!(watch.next().await, Err(WatchError::from(stopped)));
+    });
+}
+
+#[test]
+fn pending_watch_fails_when_the_store_stops() {
+    for_each_seed(|node| async move {
+        let store = LocalStore::start(&node, "store", LocalOptions::default()).unwrap();
+        let mut watch = store.watch(KeyRange::all()).await.unwrap();
+        let clock = node.runtime().clone();
+        let stopping = async {
+            clock.sleep(Duration::from_millis(10)).await;
+            node.stop(Duration::from_secs(1)).await
+        };
+        let (next, _) = join(watch.next(), stopping).await;
+        assert_eq!(next, Err(WatchError::from(Unavailable::NotRunning)));
     });
 }
 
@@ -79,5 +95,19 @@ fn lease_lapses_at_its_deadline_when_renewals_fail() {
         assert_eq!(end, LeaseEnd::Lapsed);
         assert_eq!(clock.now(), until);
         assert!(!handle.is_valid_at(clock.now()));
+    });
+}
+
+#[test]
+fn watches_are_limited_and_dropping_one_frees_its_slot() {
+    for_each_seed(|node| async move {
+        let options = LocalOptions::default().watches_max(2);
+        let store = LocalStore::start(&node, "store", options).unwrap();
+        let first = store.watch(KeyRange::all()).await.unwrap();
+        let _second = store.watch(KeyRange::all()).await.unwrap();
+        let rejected = store.watch(KeyRange::all()).await.unwrap_err();
+        assert_eq!(rejected, WatchError::TooMany { limit: 2 });
+        drop(first);
+        store.watch(KeyRange::all()).await.unwrap();
     });
 }
