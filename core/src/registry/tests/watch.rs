@@ -42,6 +42,28 @@ fn drain_summary(subscription: &mut RegistrySubscription) -> String {
 }
 
 #[test]
+fn removed_filter_drops_its_queued_notices() {
+    for_all_backends(async |fixture| {
+        let process = fixture.idle_process();
+        let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
+        subscription.add("names", Query::all()).unwrap();
+        subscription.add("names", Query::all().name("b")).unwrap();
+        assert_eq!(drain_summary(&mut subscription), "||");
+        fixture.register("names", "a", process).await;
+        fixture.register("names", "b", process).await;
+        // Queued notices that match only the removed filter are dropped too.
+        assert!(subscription.remove("names", &Query::all()));
+        assert!(!subscription.remove("names", &Query::all()));
+        assert_eq!(drain_summary(&mut subscription), "+b|");
+        fixture.register("names", "c", process).await;
+        assert_eq!(drain_summary(&mut subscription), "");
+        assert_eq!(fixture.registry.filter_count(), 1);
+        drop(subscription);
+        assert_eq!(fixture.registry.filter_count(), 0);
+    });
+}
+
+#[test]
 fn update_is_delivered_only_if_the_old_or_new_entry_matches() {
     for_all_backends(async |fixture| {
         let process = fixture.holder_of("a").await;
@@ -174,6 +196,29 @@ fn change_right_after_the_snapshot_is_delivered() {
         *fixture.faults.after_snapshot.lock().unwrap() = Some(next);
         let mut subscription = fixture.watch();
         assert_eq!(drain_summary(&mut subscription), "=a|+b|");
+    });
+}
+
+#[test]
+fn await_registered_returns_without_delay_and_removes_its_filter() {
+    for_all_backends(async |fixture| {
+        let process = fixture.holder_of("a").await;
+        let runtime = fixture.node.runtime().clone();
+        let started_at = runtime.now();
+        let found = fixture.registry.await_registered("names", "a", LIMIT).await;
+        assert_eq!(found.unwrap().process, process);
+        assert_eq!(runtime.now(), started_at);
+
+        let registry = fixture.registry.clone();
+        let waiting = fixture.spawn(async move {
+            let found = registry.await_registered("names", "b", LIMIT).await;
+            (found.unwrap().process, registry.node().runtime().now())
+        });
+        runtime.sleep(Duration::from_millis(1_234)).await;
+        fixture.register("names", "b", process).await;
+        let registered_at = runtime.now();
+        assert_eq!(waiting.result().await, Some((process, registered_at)));
+        assert_eq!(fixture.registry.filter_count(), 0);
     });
 }
 

@@ -4,22 +4,24 @@ use std::time::Duration;
 
 use steadfast::registry::replicated::ReplicatedConfig;
 use steadfast::registry::{
-    Keys, Metadata, Notice, Query, RegistryChange, RegistrySubscription, Update,
+    Keys, Metadata, MetadataValue, Notice, Query, RegistryChange, RegistrySubscription, Update,
 };
 use steadfast::runtime::{Network as _, NodeId};
 use steadfast_sim::fault::{Fault, Target};
 
 use super::fixture::{Fixture, NAMES, Setup, cluster_cases, nodes};
-use crate::conformance::harness::assert_matches;
+use crate::conformance::harness::{SECOND, assert_matches};
 
 cluster_cases! {
     one_way_partition_loses_no_entries: one_way(),
     changes_of_one_node_are_replicated_in_order: nodes(2).lossy(),
     changes_that_overtake_a_snapshot_converge: reordering(),
+    closing_a_scope_removes_only_its_entries_on_peers: nodes(2),
     close_and_reopen_of_a_scope_are_replicated_in_order: nodes(2).lossy(),
     delayed_changes_do_not_refill_a_closed_scope: congested(),
     congested_link_does_not_block_local_callers: congested(),
     restarted_driver_sends_pending_changes: nodes(2),
+    registry_values_and_their_deletion_are_replicated: nodes(3).lossy(),
     redundant_or_unreachable_joins_change_nothing: nodes(2),
     malformed_and_incompatible_messages_are_counted_and_ignored: nodes(2),
 }
@@ -119,6 +121,17 @@ async fn changes_that_overtake_a_snapshot_converge(fixture: Fixture) {
     }
 }
 
+async fn closing_a_scope_removes_only_its_entries_on_peers(fixture: Fixture) {
+    let process = fixture.register(1, "k").await.unwrap();
+    fixture.join(process).await;
+    fixture.converge_on("k", Some(process)).await;
+    let closed = fixture.registry(1).close_scope(NAMES).await;
+    assert_eq!(closed, Ok(1));
+    let gone = || fixture.holder(2, "k").is_none();
+    assert!(fixture.world.until(SECOND * 10, gone).await);
+    assert_eq!(fixture.group_size(2), 1);
+}
+
 async fn close_and_reopen_of_a_scope_are_replicated_in_order(fixture: Fixture) {
     fixture.replicate(1, "k").await;
     let mut subscription = watch(&fixture, 2);
@@ -171,6 +184,23 @@ async fn restarted_driver_sends_pending_changes(fixture: Fixture) {
         fixture.converge_on(&name, Some(process)).await;
         fixture.converge_on(&late, Some(after)).await;
     }
+}
+
+async fn registry_values_and_their_deletion_are_replicated(fixture: Fixture) {
+    let all_see = async |value: Option<i64>| {
+        let value = value.map(MetadataValue::Int);
+        let seen = || (1..=3).all(|node| fixture.registry(node).meta("f") == value);
+        assert!(fixture.world.until(SECOND * 20, seen).await);
+    };
+    let put = fixture.registry(1).put_meta("f", 1).await;
+    assert_eq!(put, Ok(None));
+    all_see(Some(1)).await;
+    let put = fixture.registry(2).put_meta("f", 2).await;
+    assert_eq!(put, Ok(Some(MetadataValue::Int(1))));
+    all_see(Some(2)).await;
+    let deleted = fixture.registry(3).delete_meta("f").await;
+    assert_eq!(deleted, Ok(Some(MetadataValue::Int(2))));
+    all_see(None).await;
 }
 
 async fn redundant_or_unreachable_joins_change_nothing(fixture: Fixture) {

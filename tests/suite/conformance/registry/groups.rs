@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use steadfast::process::{Context, ExitReason, ProcessId};
-use steadfast::registry::{Query, Registration, RegistryError, Removal};
+use steadfast::registry::{Query, Registration, RegistryError, RegistryKey, Removal};
 
 use super::fixture::{Fixture, GROUPS};
 use super::registry_cases;
@@ -12,6 +12,7 @@ use crate::conformance::harness::assert_matches;
 registry_cases! {
     each_join_adds_one_entry_and_each_leave_removes_one,
     concurrent_joins_and_leaves_leave_no_entry,
+    leave_without_a_join_fails,
     empty_group_uses_no_memory,
 }
 
@@ -56,6 +57,24 @@ async fn concurrent_joins_and_leaves_leave_no_entry(fixture: Fixture) {
         .await;
     assert_eq!(results, [(true, true); 20]);
     assert_eq!(members(&fixture, "g"), []);
+    fixture.assert_no_entries(p);
+}
+
+async fn leave_without_a_join_fails(fixture: Fixture) {
+    let p = fixture.process("p");
+    let q = fixture.process("q");
+    fixture.join("g", p).await;
+    fixture.join("g", p).await;
+    let not_joined = |process| {
+        Some(RegistryError::NotJoined {
+            key: RegistryKey::new(GROUPS, "g"),
+            process,
+        })
+    };
+    assert_eq!(leave(&fixture, "g", q).await, not_joined(q));
+    assert_eq!(leave(&fixture, "g", p).await, None);
+    assert_eq!(leave(&fixture, "g", p).await, None);
+    assert_eq!(leave(&fixture, "g", p).await, not_joined(p));
     fixture.assert_no_entries(p);
 }
 

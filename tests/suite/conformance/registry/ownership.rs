@@ -4,21 +4,26 @@ use futures_util::FutureExt as _;
 use steadfast::event::RegistryEvent;
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
 use steadfast::registry::{
-    Metadata, Query, Registration, Registry, RegistryError, RegistryKey, Removal,
+    Keys, Metadata, Query, Registration, Registry, RegistryError, RegistryKey, Removal,
 };
 
-use super::fixture::{Fixture, NAMES, assert_taken, register_self, tier};
+use super::fixture::{Fixture, GROUPS, NAMES, assert_taken, register_self, tier};
 use super::registry_cases;
 use crate::conformance::harness::{Command, SharedLog};
 
 registry_cases! {
     registering_a_free_name_succeeds,
+    registering_a_held_name_fails_without_effect,
     one_concurrent_registration_wins_and_the_rest_see_the_holder,
     name_is_free_once_the_exit_of_its_holder_is_observable,
     rejected_registrations_use_no_memory,
     every_exit_reason_removes_all_entries,
     exiting_process_cannot_register,
+    dead_process_cannot_register,
+    rejected_process_leaves_no_entry_when_it_exits,
+    entries_outlive_the_first_user_of_the_registry,
     unregister_racing_with_an_exit_removes_the_name_once,
+    registering_again_replaces_metadata,
 }
 
 async fn registering_a_free_name_succeeds(fixture: Fixture) {
@@ -30,6 +35,18 @@ async fn registering_a_free_name_succeeds(fixture: Fixture) {
     assert_eq!(fixture.registry.held_by(p), [RegistryKey::new(NAMES, "k")]);
     assert_eq!(fixture.entries(), [result.entry]);
     fixture.assert_consistent();
+}
+
+async fn registering_a_held_name_fails_without_effect(fixture: Fixture) {
+    let p = fixture.process("p");
+    let q = fixture.process("q");
+    let owned_by = |owner: &str| Metadata::new().with("of", owner);
+    fixture.register_with("k", p, owned_by("p")).await;
+    let before = fixture.entries();
+    let registration = Registration::new(NAMES, "k", q).metadata(owned_by("q"));
+    assert_taken(&fixture.registry.register(registration).await, p);
+    assert_eq!(fixture.entries(), before);
+    fixture.assert_no_entries(q);
 }
 
 async fn one_concurrent_registration_wins_and_the_rest_see_the_holder(fixture: Fixture) {
@@ -180,6 +197,46 @@ async fn exiting_process_cannot_register(fixture: Fixture) {
     assert_eq!(fixture.holder("late"), None);
 }
 
+async fn dead_process_cannot_register(fixture: Fixture) {
+    let p = fixture.process("p");
+    fixture.exit("p", p, ExitReason::Normal).await;
+    for scope in [NAMES, GROUPS] {
+        let result = fixture.try_register(scope, "k", p).await;
+        assert_eq!(result, Err(RegistryError::NoProcess { process: p }));
+    }
+    fixture.assert_no_entries(p);
+}
+
+async fn rejected_process_leaves_no_entry_when_it_exits(fixture: Fixture) {
+    let p = fixture.process("p");
+    fixture.register("k", p).await;
+    let register = |context: Context, registry: Registry| async move {
+        let registration = Registration::new(NAMES, "k", context.id());
+        (context.id(), registry.register(registration).await)
+    };
+    let (q, result) = fixture.race(1, register).await.remove(0);
+    assert_taken(&result, p);
+    assert!(!fixture.bench.node().is_alive(q));
+    fixture.assert_no_entries(q);
+    assert_eq!(fixture.holder("k"), Some(p));
+}
+
+async fn entries_outlive_the_first_user_of_the_registry(fixture: Fixture) {
+    let first = fixture.process("first");
+    fixture.open("young", Keys::Unique).await;
+    let registration = Registration::new("young", "first", first);
+    fixture.registry.register(registration).await.unwrap();
+    let second = fixture.process("second");
+    let registration = Registration::new("young", "second", second);
+    fixture.registry.register(registration).await.unwrap();
+    fixture
+        .exit("first", first, ExitReason::failed("gone"))
+        .await;
+    let holder = fixture.registry.whereis("young", "second");
+    assert_eq!(holder, Ok(Some(second)));
+    fixture.assert_no_entries(first);
+}
+
 async fn unregister_racing_with_an_exit_removes_the_name_once(fixture: Fixture) {
     let mark = fixture.bench.mark();
     for _ in 0..20 {
@@ -195,4 +252,15 @@ async fn unregister_racing_with_an_exit_removes_the_name_once(fixture: Fixture) 
     let mut events = fixture.events(mark);
     events.retain(|event| matches!(event, RegistryEvent::NameUnregistered { .. }));
     assert_eq!(events.len(), 20);
+}
+
+async fn registering_again_replaces_metadata(fixture: Fixture) {
+    let p = fixture.holder_of_k(Metadata::new().with("old", 1)).await;
+    let registration = Registration::new(NAMES, "k", p).metadata(Metadata::new().with("new", 2));
+    let again = fixture.registry.register(registration).await.unwrap();
+    assert!(!again.fresh);
+    assert_eq!(again.entry.metadata, Metadata::new().with("new", 2));
+    assert_eq!(fixture.entries(), [again.entry]);
+    assert_eq!(fixture.select(&Query::all().is("old", 1)), []);
+    fixture.assert_consistent();
 }

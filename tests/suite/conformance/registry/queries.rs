@@ -12,9 +12,13 @@ use crate::conformance::harness::{LONG, assert_matches};
 registry_cases! {
     special_characters_in_names_are_literal,
     select_returns_the_entries_that_match_all_conditions,
+    count_equals_the_length_of_select,
+    unregister_matching_removes_only_matching_own_entries,
     invalid_query_is_rejected,
+    prefix_limit_applies_across_partitions,
     every_call_rejects_an_unknown_scope,
     statistics_count_entries_with_any_name,
+    indexed_query_matches_a_full_scan,
 }
 
 /// Starts a process with 40 names that differ in tier and roles.
@@ -75,6 +79,40 @@ async fn select_returns_the_entries_that_match_all_conditions(fixture: Fixture) 
     }
 }
 
+async fn count_equals_the_length_of_select(fixture: Fixture) {
+    let p = register_workers(&fixture).await;
+    for limit in [1, 7, 40, 100] {
+        // `select` also compares the count with the list.
+        let found = fixture.select(&Query::all().limit(limit));
+        assert_eq!(found.len(), limit.min(40));
+        let found = fixture.select(&Query::all().is("tier", 0).limit(limit));
+        assert_eq!(found.len(), limit.min(14));
+    }
+    fixture.join("g", p).await;
+    fixture.join("g", p).await;
+    let query = Query::all().held_by(p);
+    let count = fixture.registry.count(GROUPS, &query);
+    assert_eq!(count, Ok(2));
+}
+
+async fn unregister_matching_removes_only_matching_own_entries(fixture: Fixture) {
+    let p = register_workers(&fixture).await;
+    let q = fixture.process("q");
+    fixture.register_with("w/q", q, tier(1)).await;
+    let query = Query::all().is("tier", 1);
+    let gone = fixture.registry.unregister_matching(NAMES, &query, p).await;
+    let gone = gone.unwrap();
+    assert_eq!(gone.len(), 13);
+    assert!(gone.iter().all(|entry| entry.process == p));
+    assert!(gone.iter().all(|entry| query.matches(entry)));
+    assert_eq!(fixture.entries().len(), 40 - 13 + 1);
+    assert_eq!(Fixture::names_of(&fixture.select(&query)), ["w/q"]);
+    fixture.assert_consistent();
+    let query = Query::all().limit(1);
+    let limited = fixture.registry.unregister_matching(NAMES, &query, p).await;
+    assert_matches!(limited, Err(RegistryError::InvalidQuery { .. }));
+}
+
 async fn invalid_query_is_rejected(fixture: Fixture) {
     let p = register_workers(&fixture).await;
     let invalid = [
@@ -96,6 +134,20 @@ async fn invalid_query_is_rejected(fixture: Fixture) {
     }
     assert_eq!(fixture.entries().len(), 40);
     assert_eq!(Query::all().is("tier", 1).limit(1).check(), Ok(()));
+}
+
+async fn prefix_limit_applies_across_partitions(fixture: Fixture) {
+    register_workers(&fixture).await;
+    let p = fixture.process("other");
+    for name in ["w", "w0", "v/1", "x/1"] {
+        fixture.register(name, p).await;
+    }
+    let found = fixture.select(&Query::all().prefix("w/").limit(5));
+    let expected: Vec<_> = (0..5).map(|number| format!("w/{number:02}")).collect();
+    assert_eq!(Fixture::names_of(&found), expected);
+    let found = fixture.select(&Query::all().prefix("w/"));
+    assert_eq!(found.len(), 40);
+    assert_eq!(fixture.select(&Query::all().prefix("nothing/")), []);
 }
 
 async fn every_call_rejects_an_unknown_scope(fixture: Fixture) {
@@ -154,4 +206,30 @@ async fn statistics_count_entries_with_any_name(fixture: Fixture) {
     assert_eq!(stats.entries(), 0);
     let removed: u64 = stats.partitions.iter().map(|part| part.removed).sum();
     assert_eq!(removed, 52);
+}
+
+async fn indexed_query_matches_a_full_scan(fixture: Fixture) {
+    let p = register_workers(&fixture).await;
+    for number in (0..40).step_by(2) {
+        let name = format!("w/{number:02}");
+        let metadata = tier(number % 5).with("roles", vec!["new"]);
+        fixture.replace(&name, metadata).await;
+        if number % 8 == 0 {
+            fixture.unregister(&name).await;
+        }
+    }
+    let all = fixture.entries();
+    for query in [
+        Query::all().is("tier", 0),
+        Query::all().is("tier", 1),
+        Query::all().is("tier", 4).held_by(p),
+        Query::all().is("roles", "web"),
+        Query::all().is("roles", "new").is("tier", 3),
+        Query::all().is("roles", "db").prefix("w/1").limit(2),
+    ] {
+        let matching = all.iter().filter(|entry| query.matches(entry)).cloned();
+        let expected: Vec<_> = matching.take(query.most().unwrap_or(usize::MAX)).collect();
+        assert_eq!(fixture.select(&query), expected);
+    }
+    fixture.assert_consistent();
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use steadfast::process::Context;
+use steadfast::process::{Context, ExitReason};
 use steadfast::registry::{
     Caller, Metadata, MetadataUpdate, MetadataValue, Query, Registration, RegistryError,
     RegistryKey, Removal, Update,
@@ -15,12 +15,16 @@ use crate::conformance::harness::assert_matches;
 
 registry_cases! {
     owner_only_mode_rejects_changes_by_others,
+    default_mode_allows_changes_by_others,
     update_function_runs_once_and_returns_old_and_new_metadata,
     panicking_update_function_changes_nothing,
     concurrent_update_functions_lose_no_update,
+    compare_and_set_fails_on_unexpected_metadata,
     update_and_whereis_on_a_group_are_unsupported,
     every_write_rejects_an_invalid_key,
+    unregistered_holder_is_never_returned_again,
     absent_registry_value_differs_from_null,
+    oversized_keys_and_metadata_are_rejected_without_effect,
 }
 
 async fn owner_only_mode_rejects_changes_by_others(fixture: Fixture) {
@@ -62,6 +66,21 @@ async fn owner_only_mode_rejects_changes_by_others(fixture: Fixture) {
     assert_eq!(gone.map(|entry| entry.metadata.clone()), Ok(tier(2)));
     let removal = Removal::new(GROUPS, "g").of(p);
     assert!(fixture.registry.unregister(removal).await.is_ok());
+}
+
+async fn default_mode_allows_changes_by_others(fixture: Fixture) {
+    let p = fixture.holder_of_k(tier(1)).await;
+    let update = Update::replace(NAMES, "k", tier(2));
+    let updated = fixture.registry.update(update).await.unwrap();
+    assert_eq!(updated.before, tier(1));
+    let gone = fixture.registry.unregister(Removal::new(NAMES, "k")).await;
+    assert_eq!(gone.map(|entry| entry.process), Ok(p));
+    assert_eq!(fixture.holder("k"), None);
+    let again = fixture.registry.unregister(Removal::new(NAMES, "k")).await;
+    let not_registered = RegistryError::NotRegistered {
+        key: RegistryKey::new(NAMES, "k"),
+    };
+    assert_eq!(again, Err(not_registered));
 }
 
 async fn update_function_runs_once_and_returns_old_and_new_metadata(fixture: Fixture) {
@@ -125,6 +144,20 @@ async fn concurrent_update_functions_lose_no_update(fixture: Fixture) {
     assert_eq!(fixture.entries()[0].metadata, tier(20));
 }
 
+async fn compare_and_set_fails_on_unexpected_metadata(fixture: Fixture) {
+    fixture.holder_of_k(tier(1)).await;
+    let set = |from, to| Update::compare_and_set(NAMES, "k", tier(from), tier(to));
+    let result = fixture.registry.update(set(1, 2)).await;
+    assert_eq!(result.map(|updated| updated.before), Ok(tier(1)));
+    let result = fixture.registry.update(set(1, 3)).await;
+    let changed = RegistryError::Changed {
+        key: RegistryKey::new(NAMES, "k"),
+        actual: tier(2),
+    };
+    assert_eq!(result, Err(changed));
+    assert_eq!(fixture.entries()[0].metadata, tier(2));
+}
+
 async fn update_and_whereis_on_a_group_are_unsupported(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.join("g", p).await;
@@ -133,6 +166,26 @@ async fn update_and_whereis_on_a_group_are_unsupported(fixture: Fixture) {
     assert_matches!(result, Err(RegistryError::Unsupported { .. }));
     let whereis = fixture.registry.whereis(GROUPS, "g");
     assert_matches!(whereis, Err(RegistryError::Unsupported { .. }));
+}
+
+async fn unregistered_holder_is_never_returned_again(fixture: Fixture) {
+    let p = fixture.process("p");
+    let q = fixture.process("q");
+    for _ in 0..20 {
+        fixture.register("k", p).await;
+        assert_eq!(fixture.holder("k"), Some(p));
+        let removal = Removal::new(NAMES, "k").of(p);
+        fixture.registry.unregister(removal).await.unwrap();
+        assert_eq!(fixture.holder("k"), None);
+        fixture.register("k", q).await;
+        assert_eq!(fixture.holder("k"), Some(q));
+        let removal = Removal::new(NAMES, "k").of(p);
+        let not_p = fixture.registry.unregister(removal).await;
+        assert!(not_p.is_err(), "{not_p:?}");
+        fixture.unregister("k").await;
+    }
+    fixture.exit("p", p, ExitReason::Normal).await;
+    assert_eq!(fixture.holder("k"), None);
 }
 
 async fn absent_registry_value_differs_from_null(fixture: Fixture) {
@@ -168,4 +221,22 @@ async fn every_write_rejects_an_invalid_key(fixture: Fixture) {
     }
     fixture.register("a/b", p).await;
     assert_eq!(fixture.select(&Query::all().prefix("a/")).len(), 1);
+}
+
+async fn oversized_keys_and_metadata_are_rejected_without_effect(fixture: Fixture) {
+    let p = fixture.process("p");
+    let long = "x".repeat(RegistryKey::LEN_MAX + 1);
+    for name in ["", "prefix/", &long] {
+        let result = fixture.try_register(NAMES, name, p).await;
+        assert_matches!(result, Err(RegistryError::InvalidKey { .. }));
+    }
+    let heavy = Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX));
+    let registration = Registration::new(NAMES, "k", p).metadata(heavy.clone());
+    let result = fixture.registry.register(registration).await;
+    assert_matches!(result, Err(RegistryError::InvalidMetadata { .. }));
+    fixture.assert_no_entries(p);
+    fixture.register("k", p).await;
+    let update = Update::replace(NAMES, "k", heavy);
+    let result = fixture.registry.update(update).await;
+    assert_matches!(result, Err(RegistryError::InvalidMetadata { .. }));
 }

@@ -117,6 +117,21 @@ fn store_outage_rejects_writes_and_expires_names() {
 }
 
 #[test]
+fn driver_restarted_within_the_ttl_keeps_all_names() {
+    run(&ConsistentConfig::default(), async |fixture| {
+        let holder = fixture.register("k").await.unwrap();
+        let driver = fixture.child("session").await;
+        fixture.kill(driver).await;
+        // Wait longer than the previous driver's session could have lasted.
+        fixture.sleep(3 * TTL).await;
+        assert_eq!(fixture.holder("k"), Some(holder));
+        assert!(fixture.in_store("k").await);
+        assert!(fixture.node.is_alive(holder));
+        fixture.assert_audit_passes();
+    });
+}
+
+#[test]
 fn driver_crash_during_an_outage_still_expires_names() {
     let config = ConsistentConfig::default().on_loss(OnLoss::Tell);
     run(&config, async |fixture| {
@@ -163,6 +178,22 @@ fn exit_during_an_in_flight_registration_leaves_no_entry() {
         assert_eq!(fixture.holder("k"), None);
         fixture.sleep(Duration::from_secs(1)).await;
         assert!(!fixture.in_store("k").await);
+        fixture.assert_audit_passes();
+    });
+}
+
+#[test]
+fn cancelled_queued_change_is_not_applied() {
+    run(&ConsistentConfig::default(), async |fixture| {
+        let process = fixture.process();
+        let request = Registration::new("s", "k", process);
+        let mut pending = Box::pin(fixture.registry.register(request));
+        let mut task = std::task::Context::from_waker(std::task::Waker::noop());
+        assert!(pending.as_mut().poll(&mut task).is_pending());
+        drop(pending);
+        fixture.sleep(Duration::from_millis(1)).await;
+        assert!(!fixture.in_store("k").await);
+        assert_eq!(fixture.holder("k"), None);
         fixture.assert_audit_passes();
     });
 }

@@ -14,6 +14,12 @@ fn body(message: &Message) -> Body {
     packet.expect("the packet is valid").body
 }
 
+fn snapshots(network: &mut Network, node: u32) -> usize {
+    let events = network.node(node).events.iter();
+    let synced = events.filter(|event| matches!(event, RegistryEvent::PeerSynced { .. }));
+    synced.count()
+}
+
 #[test]
 fn out_of_order_changes_are_buffered_and_the_gap_is_pulled() {
     let mut network = Network::with_nodes(2);
@@ -28,6 +34,31 @@ fn out_of_order_changes_are_buffered_and_the_gap_is_pulled() {
     assert_eq!(pulls.count(), 1, "the gap is pulled immediately");
     network.deliver_all();
     assert_eq!(network.node(2).seen.len(), 3);
+}
+
+#[test]
+fn lost_change_is_repaired_without_a_snapshot() {
+    let mut network = Network::with_nodes(2);
+    let process = network.claim(1, "k");
+    network.flush(1);
+    network.in_flight.clear();
+    let synced = snapshots(&mut network, 2);
+    network.round();
+    assert_eq!(network.holder(2, "k"), Some(process));
+    let later = snapshots(&mut network, 2);
+    assert_eq!(later, synced, "one change needs no snapshot");
+}
+
+#[test]
+fn peer_behind_the_log_fetches_a_snapshot() {
+    let config = ReplicatedConfig::default().log(4, 1 << 20);
+    let mut network = Network::new(2, config);
+    let synced = snapshots(&mut network, 2);
+    network.split(&[1]);
+    network.claim_many(1, 20);
+    network.heal_and_settle();
+    assert!(snapshots(&mut network, 2) > synced);
+    assert_eq!(network.node(2).seen.len(), 20);
 }
 
 #[test]
@@ -96,6 +127,19 @@ fn changes_that_overtake_a_snapshot_are_applied_after_it() {
     network.deliver_all();
     assert_eq!(network.holder(2, "old"), None);
     assert_eq!(network.holder(2, "new"), Some(process));
+}
+
+#[test]
+fn changes_of_an_unreachable_owner_are_relayed() {
+    // Nodes 2 and 3 cannot reach each other, but consider each other members.
+    let mut network = Network::with_nodes(3);
+    network.link(2, 3, false);
+    let process = network.claim(2, "k");
+    network.rounds(12);
+    assert_eq!(network.holder(3, "k"), Some(process));
+    network.release(2, "k");
+    network.rounds(12);
+    assert_eq!(network.holder(3, "k"), None);
 }
 
 #[test]
@@ -174,6 +218,24 @@ fn pull_that_overflows_the_buffer_is_repeated_without_a_timeout() {
     let holder = network.claim(1, "last");
     network.push(1);
     network.assert_holder("last", Some(holder));
+}
+
+#[test]
+fn lag_beyond_the_limit_is_reported() {
+    let mut network = Network::with_nodes(2);
+    network.claim(1, "lost");
+    network.flush(1);
+    network.in_flight.clear();
+    network.claim(1, "k");
+    network.flush(1);
+    network.deliver(0);
+    network.in_flight.clear();
+    let late = |network: &Network| !lagging_peers(network.replica(2), network.now).0.is_empty();
+    assert!(!late(&network));
+    network.pass(Duration::from_secs(11));
+    assert!(late(&network));
+    network.settle();
+    assert!(!late(&network));
 }
 
 #[test]

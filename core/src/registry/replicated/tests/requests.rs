@@ -4,6 +4,8 @@ use super::network::{GROUPS, Network, SCOPE};
 use crate::registry::data::{
     Cause, Handle, Key, Keys, Metadata, Registration, RegistryChange, RegistryError, Update,
 };
+use crate::registry::replicated::inspection::{export, import};
+use crate::registry::replicated::replica::Replica;
 use crate::testing::assert_matches;
 
 #[test]
@@ -57,6 +59,26 @@ fn handle_is_dropped_with_its_registration() {
 }
 
 #[test]
+fn batch_is_atomic() {
+    let mut network = Network::with_nodes(2);
+    network.claim(2, "b");
+    network.settle();
+    let process = network.process(1);
+    let request = |name| Registration::new(SCOPE, name, process);
+    let all = |network: &mut Network, names: &[&'static str]| {
+        let batch = names.iter().map(|name| request(*name)).collect();
+        network.on(1, |replica| replica.register_all(batch, &|_| true))
+    };
+    network.changes(1);
+    let rejected = all(&mut network, &["a", "b", "c"]);
+    assert_matches!(rejected, Err((1, RegistryError::AlreadyRegistered { .. })));
+    assert!(network.changes(1).is_empty());
+    assert_eq!(all(&mut network, &["a", "c", "a"]).unwrap().len(), 3);
+    let changes = network.changes(1);
+    assert_eq!(changes.len(), 2, "the third row repeats the first");
+}
+
+#[test]
 fn locally_closed_scope_stays_closed_while_peers_use_it() {
     let mut network = Network::with_nodes(2);
     network.claim(1, "a");
@@ -86,4 +108,24 @@ fn locally_closed_scope_stays_closed_while_peers_use_it() {
     assert_eq!(network.open(1, SCOPE, Keys::Unique), Ok(()));
     network.settle();
     assert!(network.holder(1, "b").is_some() && network.holder(1, "c").is_some());
+}
+
+#[test]
+fn imported_entries_are_replicated_by_the_next_replica() {
+    let mut network = Network::with_nodes(2);
+    let process = network.claim(1, "k");
+    network.claim(2, "far");
+    network.settle();
+    let replica = network.replica(1);
+    let snapshot = export(replica);
+    assert_eq!((snapshot.entries.len(), snapshot.remote_entries), (1, 1));
+    network.try_on(1, Replica::end);
+    network.deliver_all();
+    assert_eq!(network.holder(2, "k"), None, "the replica has terminated");
+    network.replace(1);
+    network.node(1).alive.insert(process);
+    let imported = network.try_on(1, |replica| import(replica, snapshot));
+    assert_eq!(imported, Some(Ok(())));
+    network.heal_and_settle();
+    assert_eq!(network.holder(2, "k"), Some(process));
 }
