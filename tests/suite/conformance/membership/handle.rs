@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use steadfast::event::{Event, FailureEvent, MembershipEvent};
 use steadfast::failure::Severity;
-use steadfast::membership::{LeaveError, MemberChange};
+use steadfast::membership::{LeaveError, MemberChange, MembershipConfig};
 use steadfast::runtime::{Clock as _, Network as _, NodeId};
 use steadfast_sim::trace::TraceEvent;
 use steadfast_sim::{TestError, World};
@@ -75,6 +75,20 @@ fn driver_crash_loses_no_member_or_subscriber() {
 }
 
 #[test]
+fn driver_crash_does_not_undo_a_leave() {
+    let cluster = Cluster::membership(3).once_converged(|world| async move {
+        let leaver = view(&world, 3).membership;
+        leaver.leave(SECOND).await?;
+        kill_driver(&world, 3).await?;
+        world.sleep(3 * SECOND).await;
+        converge(&world, &[1, 2], MILLISECOND).await?;
+        leaver.join(NodeId(1))?;
+        converge(&world, &[1, 2, 3], SECOND).await
+    });
+    cluster.passes(10);
+}
+
+#[test]
 fn failed_leave_is_not_retried_by_the_next_driver() {
     let cluster = Cluster::membership(3).once_converged(|world| async move {
         let view = view(&world, 3);
@@ -126,6 +140,31 @@ fn lagging_subscriber_receives_a_new_snapshot() {
             Ok(())
         });
     cluster.passes(10);
+}
+
+#[test]
+fn foreign_cluster_is_rejected_and_reported_once() {
+    let cluster = Cluster::membership(4)
+        .configured(|node| {
+            let name = if node == NodeId(4) { "other" } else { "test" };
+            MembershipConfig::fast(name).seeds([NodeId(1)])
+        })
+        .drive(|world| async move {
+            world.sleep_until(5 * SECOND).await;
+            converge(&world, &[1, 2, 3], MILLISECOND).await?;
+            converge(&world, &[4], MILLISECOND).await?;
+            let rejected = view(&world, 1).membership.counts().foreign;
+            assert!(rejected > 5, "only {rejected} were rejected");
+            Ok(())
+        });
+    for seed in 0..5 {
+        let history = cluster.run(seed);
+        assert_eq!(incidents(&history, "n4 belongs to another cluster"), 1);
+        let named = history.observations().into_iter().filter(|observation| {
+            observation.event == MembershipEvent::ForeignCluster { peer: NodeId(4) }
+        });
+        assert_eq!(named.count(), 1);
+    }
 }
 
 #[test]

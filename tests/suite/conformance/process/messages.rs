@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use steadfast::process::{
-    Address, Context, DeliveryError, DurableMailbox, ExitReason, FullPolicy, Next, ProcessId,
-    ProcessSpec, Signal,
+    Address, CallError, Context, DeliveryError, DurableMailbox, ExitReason, FullPolicy, Next,
+    ProcessId, ProcessSpec, Reply, Signal,
 };
 use steadfast::runtime::Clock as _;
-use steadfast::supervision::{ChildSpec, Restart, SupervisorSpec};
+use steadfast::supervision::{ChildSpec, Restart, ShutdownPolicy, SupervisorSpec};
 
 use crate::conformance::harness::{
     Bench, Command, LONG, LONG_BACKOFF, Mark, NO_RESTARTS, SECOND, STEP, STRATEGIES, SharedLog,
@@ -18,11 +18,18 @@ use crate::conformance::harness::{
 cases! {
     exit_requests_precede_signals_which_precede_messages,
     kill_preempts_queued_messages_and_signals,
+    graceful_stop_drains_the_queue_and_rejects_new_messages,
     durable_mailbox_loses_only_the_message_that_caused_the_crash,
     durable_mailbox_survives_a_kill_and_accepts_messages_in_backoff,
     undelivered_messages_are_reported_once_when_the_supervisor_exits,
     messages_of_an_abandoned_child_are_kept_until_its_spec_is_deleted,
     undelivered_messages_are_reported_when_a_temporary_child_exits,
+}
+
+/// A message for the process under test.
+enum Request {
+    Work(u32),
+    Call(Reply<u32>),
 }
 
 /// Works for a second, then records every message and signal.
@@ -109,6 +116,80 @@ async fn kill_preempts_queued_messages_and_signals(bench: Bench) {
     // Neither the current work nor the queue delays the kill.
     assert!(bench.now().since(started_at) < STEP);
     assert_eq!(seen.len(), 0);
+}
+
+/// Handles one request per second until it receives an exit request, then drains its mailbox.
+async fn drain(
+    context: Context,
+    addresses: SharedLog<Address<Request>>,
+    handled: SharedLog<u32>,
+) -> ExitReason {
+    let (address, mut mailbox) = context.mailbox(3, FullPolicy::Wait);
+    addresses.write(address);
+    let mut reason = ExitReason::Normal;
+    loop {
+        match context.next(&mut mailbox).await {
+            Next::Message(Request::Work(number)) => {
+                context.runtime().sleep(SECOND).await;
+                handled.write(number);
+            }
+            Next::Message(Request::Call(reply)) => reply.answer(7),
+            Next::Signal(Signal::Exit {
+                reason: requested, ..
+            }) => {
+                reason = requested;
+                mailbox.close();
+            }
+            Next::Signal(Signal::Down { .. } | Signal::ChildExited { .. }) => {}
+            Next::Closed => return reason,
+        }
+    }
+}
+
+async fn graceful_stop_drains_the_queue_and_rejects_new_messages(bench: Bench) {
+    let addresses = SharedLog::default();
+    let handled = SharedLog::default();
+    let address_writer = addresses.clone();
+    let writer = handled.clone();
+    let body = move |context| drain(context, address_writer.clone(), writer.clone());
+    let child = ChildSpec::worker("a", body)
+        .trap_exit(true)
+        .shutdown(ShutdownPolicy::Timeout(10 * SECOND));
+    let top = bench.supervise_child(child).await;
+    bench.settle().await;
+    let address: Address<Request> = addresses.take_one();
+    let limit = 5 * SECOND;
+    let call = || address.call(bench.node().runtime(), limit, Request::Call);
+    assert_matches!(call().await, Ok(7));
+
+    // One is being handled, three are queued, and one waits for room.
+    for number in 1..=4 {
+        address.send(Request::Work(number)).await.unwrap();
+    }
+    let waiting = address.clone();
+    let rejected = SharedLog::default();
+    let writer = rejected.clone();
+    let sender = bench.start(ProcessSpec::new("sender"), |_| async move {
+        writer.write(waiting.send(Request::Work(5)).await);
+    });
+    bench.sleep(SECOND / 2).await;
+    let mark = bench.mark();
+    assert_eq!(rejected.len(), 0);
+    bench.node().exit(child_of(&bench), &ExitReason::SHUTDOWN);
+
+    // The child sees the exit request after its current message.
+    bench.exit_of(sender).await;
+    let sent = rejected.take_one();
+    assert!(matches!(sent, Err(DeliveryError::Closed(Request::Work(5)))));
+    let late = address.try_send(Request::Work(6));
+    assert!(matches!(late, Err(DeliveryError::Closed(Request::Work(6)))));
+    let late = call().await;
+    assert!(matches!(late, Err(CallError::Closed(Request::Call(_)))));
+    assert!(address.is_closed());
+    assert_eq!(handled.take(), [1]);
+    let expected = ["exit a: shutdown", "start a"];
+    bench.assert_log(top.id(), mark, &expected).await;
+    assert_eq!(handled.take(), [2, 3, 4]);
 }
 
 /// Returns the process of the child `a`.

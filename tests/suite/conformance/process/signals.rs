@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, FullPolicy, ProcessSpec, Signal, mailbox};
 
-use crate::conformance::harness::{Bench, SharedLog, cases, panicked};
+use crate::conformance::harness::{Bench, Command, SharedLog, cases, panicked};
 
 cases! {
+    monitor_of_a_dead_process_fires_immediately,
     panic_before_first_poll_exits_only_that_process,
     duplicate_exit_requests_are_coalesced,
     failures_that_a_process_never_reads_are_reported,
@@ -17,6 +18,23 @@ async fn collect(context: Context, received: SharedLog<Signal>) -> ExitReason {
         let signal = context.signal().await;
         received.write(signal);
     }
+}
+
+async fn monitor_of_a_dead_process_fires_immediately(bench: Bench) {
+    let target = bench.start_scripted("target");
+    bench.command("target", Command::Exit(ExitReason::Normal));
+    bench.exit_of(target).await;
+    let received = SharedLog::default();
+    let collected = received.clone();
+    bench.start(ProcessSpec::new("watcher"), |context| async move {
+        context.monitor(target);
+        collect(context, collected).await
+    });
+    bench.settle().await;
+    let Signal::Down { reason, .. } = received.take_one() else {
+        panic!("the signal is not from the monitor");
+    };
+    assert_eq!(reason, ExitReason::NoProcess);
 }
 
 async fn panic_before_first_poll_exits_only_that_process(bench: Bench) {

@@ -13,6 +13,7 @@ use crate::conformance::harness::{
 };
 
 cases! {
+    delay_grows_by_the_factor_up_to_the_cap,
     factor_one_keeps_the_delay_and_factor_zero_removes_it,
     jitter_only_shortens_the_delay,
     failed_start_increases_the_delay_and_uptime_resets_it,
@@ -75,6 +76,12 @@ async fn restart_delays(bench: &Bench, backoff: Backoff, times: usize) -> Vec<Du
     }
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     delays
+}
+
+async fn delay_grows_by_the_factor_up_to_the_cap(bench: Bench) {
+    let delays = restart_delays(&bench, exponential(2.0, 0.0), 6).await;
+    let expected = [1, 2, 4, 8, 8, 8].map(|seconds| seconds * SECOND);
+    assert_eq!(delays, expected.to_vec());
 }
 
 async fn factor_one_keeps_the_delay_and_factor_zero_removes_it(bench: Bench) {

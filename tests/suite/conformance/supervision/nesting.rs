@@ -7,7 +7,7 @@ use steadfast::supervision::{
 };
 
 use crate::conformance::harness::{
-    Bench, Command, LONG, Mark, STOP_LIMIT, SharedLog, cases, one_for_one, panicked,
+    Bench, Command, LONG, Mark, OnStart, STOP_LIMIT, SharedLog, cases, one_for_one, panicked,
 };
 
 cases! {
@@ -16,6 +16,7 @@ cases! {
     insignificant_inner_supervisor_leaves_the_outer_one_running,
     permanent_inner_supervisor_restarts_after_auto_shutdown,
     init_that_returns_ignore_starts_no_supervisor,
+    invalid_spec_or_failed_child_is_returned_without_a_signal,
     init_panic_is_returned_with_its_message,
     nested_supervisor_that_cannot_start_is_a_failed_child,
 }
@@ -135,6 +136,27 @@ async fn init_that_returns_ignore_starts_no_supervisor(bench: Bench) {
     let exits = bench.exits(Mark::default());
     assert_eq!(exits[0].1, ExitReason::Normal);
     assert_eq!(bench.incidents(Mark::default()), []);
+}
+
+async fn invalid_spec_or_failed_child_is_returned_without_a_signal(bench: Bench) {
+    let duplicate = bench.worker("a");
+    let init = move || {
+        let spec = one_for_one().child(duplicate.clone());
+        spec.child(duplicate).into()
+    };
+    let result = start_from_a_process(&bench, init).await;
+    let error = SpecError::DuplicateId { child: "a".into() };
+    assert_eq!(result, Some(StartError::Invalid(error)));
+
+    // A failing child is also returned as an error, without a signal.
+    bench.script_starts("b", [OnStart::Fail("no")]);
+    let spec = bench.with_workers(one_for_one(), &["a", "b"]);
+    let result = start_from_a_process(&bench, move || spec.into()).await;
+    let error = StartError::ChildFailed {
+        child: "b".into(),
+        reason: ExitReason::failed("no"),
+    };
+    assert_eq!(result, Some(error));
 }
 
 async fn init_panic_is_returned_with_its_message(bench: Bench) {

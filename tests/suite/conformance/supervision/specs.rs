@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use steadfast::event::Event;
+use steadfast::event::{Event, SupervisionEvent};
 use steadfast::supervision::{
     AutoShutdown, Backoff, ChildKind, ChildSpec, DynamicSupervisorSpec, Restart, RestartLimit,
-    ShutdownPolicy, SpecError, StartError, Strategy, Supervisor, SupervisorSpec,
+    ShutdownPolicy, SpecError, StartChildError, StartError, Strategy, Supervisor, SupervisorSpec,
 };
 
 use crate::conformance::harness::{Bench, LONG_BACKOFF, Mark, SECOND, cases, one_for_one};
@@ -14,6 +14,7 @@ cases! {
     spec_defaults_match_otp,
     invalid_spec_is_rejected_and_starts_nothing,
     invalid_nested_spec_fails_the_outer_start,
+    invalid_child_is_rejected_and_siblings_keep_running,
 }
 
 async fn spec_defaults_match_otp(_bench: Bench) {
@@ -125,4 +126,19 @@ async fn invalid_nested_spec_fails_the_outer_start(bench: Bench) {
     }
     bench.settle().await;
     assert_eq!(bench.node().process_count(), 0);
+}
+
+async fn invalid_child_is_rejected_and_siblings_keep_running(bench: Bench) {
+    let top = bench.supervise_worker("good").await;
+    let mark = bench.mark();
+    let rejected = top.start_child(bench.worker("")).await.err();
+    let missing = StartChildError::Invalid(SpecError::MissingId);
+    assert_eq!(rejected, Some(missing));
+    let significant = bench.worker("s").restart(Restart::Temporary);
+    let rejected = top.start_child(significant.significant(true)).await.err();
+    let under_never = SpecError::SignificantUnderNever { child: "s".into() };
+    assert_eq!(rejected, Some(StartChildError::Invalid(under_never)));
+    bench.assert_log(top.id(), mark, &[]).await;
+    let added = |event: &SupervisionEvent| matches!(event, SupervisionEvent::ChildAdded { .. });
+    assert_eq!(bench.count_supervision(mark, added), 0);
 }

@@ -22,6 +22,7 @@ cases! {
     duplicate_child_id_is_rejected,
     restart_and_delete_errors_reflect_the_child_state,
     terminate_child_is_idempotent,
+    restarting_dynamic_child_can_be_terminated,
 }
 
 /// Returns the status of a child.
@@ -237,4 +238,26 @@ async fn terminate_child_is_idempotent(bench: Bench) {
     assert_eq!(status(&top, "t").await, None);
     let unknown = Err(TerminateChildError::NotFound);
     assert_eq!(top.terminate_child("t").await, unknown);
+}
+
+async fn restarting_dynamic_child_can_be_terminated(bench: Bench) {
+    let spec = DynamicSupervisorSpec::new().backoff(LONG_BACKOFF);
+    let top = bench.supervise_dynamic(spec).await;
+    let a = top.start_child(bench.worker("a")).await.unwrap();
+    let b = top.start_child(bench.worker("b")).await.unwrap();
+    let mark = bench.mark();
+    bench.crash_and_settle("a").await;
+    // It is identified by its previous process.
+    assert_eq!(top.terminate_child(a.process).await, Ok(()));
+    assert_eq!(top.terminate_child(b.process).await, Ok(()));
+    bench.sleep(LONG).await;
+    let expected = ["exit a#1: panic: boom", "exit b#2: shutdown"];
+    bench.assert_log(top.id(), mark, &expected).await;
+    bench.assert_summary(mark, "!a#1 ~a#1 ^a#1 ]a#1 .b#2 -b#2 ]b#2");
+    // A terminated dynamic child is removed, so a second call returns `NotFound`, as in
+    // Elixir.
+    let unknown = Err(TerminateChildError::NotFound);
+    assert_eq!(top.terminate_child(a.process).await, unknown);
+    assert_eq!(top.terminate_child(b.process).await, unknown);
+    assert_eq!(top.count_children().await.unwrap().specs, 0);
 }

@@ -24,6 +24,7 @@ cases! {
     killing_a_supervisor_kills_all_descendants,
     killed_subtree_exits_before_it_restarts,
     stopping_supervisor_rejects_changes,
+    stopping_dynamic_supervisor_rejects_changes,
     stop_cancels_a_start_in_progress,
     stopping_task_supervisor_rejects_tasks,
     stopping_node_rejects_processes,
@@ -206,6 +207,21 @@ async fn stopping_supervisor_rejects_changes(bench: Bench) {
     assert!(!summary.contains('['), "a spec was added: {summary}");
     let late = top.start_child(bench.worker("late")).await;
     assert_eq!(late.err(), Some(SupervisorCallError::Gone.into()));
+}
+
+async fn stopping_dynamic_supervisor_rejects_changes(bench: Bench) {
+    let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
+    let slow = bench.scripted("slow", OnStop::ExitAfter(2 * SECOND));
+    let slow = top.start_child(slow).await.unwrap().process;
+    bench.node().exit(top.id(), &ExitReason::SHUTDOWN);
+    wait_until_stopping(&bench, top.id()).await;
+    let mark = bench.mark();
+    let started = top.start_child(bench.worker("new")).await;
+    assert_eq!(started.err(), Some(SupervisorCallError::Stopping.into()));
+    let terminated = top.terminate_child(slow).await;
+    assert_eq!(terminated, Err(SupervisorCallError::Stopping.into()));
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
+    assert_eq!(spawns(&bench, mark), 0);
 }
 
 async fn stop_cancels_a_start_in_progress(bench: Bench) {

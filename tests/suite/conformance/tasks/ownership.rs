@@ -1,19 +1,20 @@
 //! Tasks: ownership, failure propagation and termination.
 
 use steadfast::failure::{Settlement, Severity};
-use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec};
+use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
 use steadfast::runtime::Clock as _;
 use steadfast::supervision::tasks::{StreamOptions, TaskError};
 
 use super::{forever, run_caller, task_supervisor};
 use crate::conformance::harness::{
-    Bench, LONG, SECOND, STEP, SharedLog, cases, cases_on_threads, panicked,
+    Bench, LONG, SECOND, STEP, SharedLog, assert_matches, cases, cases_on_threads, panicked,
 };
 
 cases! {
     task_runs_under_its_supervisor_and_returns_its_value,
     task_is_linked_to_its_caller_until_ignored,
     linked_task_panic_fails_its_caller,
+    linked_task_panic_signals_a_caller_that_traps_exits,
     unlinked_task_panic_is_returned_only_to_its_caller,
     task_sees_its_chain_of_callers,
     killed_supervisor_kills_all_its_tasks,
@@ -89,6 +90,25 @@ async fn linked_task_panic_fails_its_caller(bench: Bench) {
     assert_eq!(bench.exits(mark).len(), 2);
     assert_eq!(bench.incidents(mark), []);
     assert_eq!(bench.settlements(mark), [Settlement::Escalated]);
+}
+
+async fn linked_task_panic_signals_a_caller_that_traps_exits(bench: Bench) {
+    run_caller(&bench, |context, tasks, _| async move {
+        context.trap_exit(true);
+        let task = tasks.spawn_async(&context, "bad", |_| async { panic!("boom") });
+        let task = task.unwrap();
+        let process = task.id();
+        let result: Result<(), _> = task.wait(LONG).await;
+        assert_matches!(result, Err(TaskError::Exited { .. }));
+        let signal = Signal::Exit {
+            from: Some(process),
+            reason: panicked("boom"),
+            linked: true,
+        };
+        assert_eq!(context.try_signal(), Some(signal));
+        assert_eq!(context.try_signal(), None);
+    })
+    .await;
 }
 
 async fn unlinked_task_panic_is_returned_only_to_its_caller(bench: Bench) {

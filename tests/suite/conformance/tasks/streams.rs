@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use steadfast::failure::Settlement;
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
 use steadfast::runtime::Clock as _;
-use steadfast::supervision::tasks::{OnTimeout, StreamOptions, TaskError};
+use steadfast::supervision::tasks::{OnTimeout, StreamOptions, StreamOptionsError, TaskError};
 
 use super::{forever, run_caller, task_supervisor};
 use crate::conformance::harness::{
@@ -14,12 +15,17 @@ use crate::conformance::harness::{
 };
 
 cases! {
+    stream_respects_max_concurrency,
+    ordered_stream_yields_in_input_order,
+    unordered_stream_yields_in_completion_order,
     buffered_results_are_bounded,
     dropped_stream_stops_its_tasks_silently,
     crashed_consumer_stops_the_remaining_tasks,
+    exhausted_stream_leaves_no_task_or_signal,
     timed_out_task_is_killed_and_yields_its_input,
     default_timeout_policy_exits_the_caller,
     task_failure_is_yielded_or_fails_a_linked_caller,
+    invalid_options_are_rejected_and_start_nothing,
 }
 
 /// Sleeps for `seconds` and returns that number.
@@ -48,6 +54,65 @@ fn peak_concurrency(bench: &Bench, mark: Mark) -> usize {
         }
         peak
     })
+}
+
+async fn stream_respects_max_concurrency(bench: Bench) {
+    let mark = bench.mark();
+    run_caller(&bench, |context, tasks, _| async move {
+        let running = Arc::new(AtomicUsize::new(0));
+        let work = move |ctx: Context, seconds: u32| {
+            let running = running.clone();
+            async move {
+                let others = running.fetch_add(1, Ordering::Relaxed);
+                ctx.runtime().sleep(seconds * SECOND).await;
+                running.fetch_sub(1, Ordering::Relaxed);
+                others + 1
+            }
+        };
+        let inputs = (0..40).map(|number| number % 7);
+        let mut stream = tasks.stream(&context, inputs, options(4), work).unwrap();
+        let mut seen = Vec::new();
+        while let Some(item) = stream.next().await {
+            seen.push(item.unwrap());
+        }
+        assert_eq!(seen.len(), 40);
+        assert_eq!(seen.into_iter().max(), Some(4));
+    })
+    .await;
+    assert_eq!(peak_concurrency(&bench, mark), 4);
+}
+
+async fn ordered_stream_yields_in_input_order(bench: Bench) {
+    run_caller(&bench, |context, tasks, bench| async move {
+        let started_at = bench.now();
+        let inputs = [9, 1, 5, 2];
+        let mut stream = tasks.stream(&context, inputs, options(2), work).unwrap();
+        let mut result = Vec::new();
+        while let Some(item) = stream.next().await {
+            result.push(item.unwrap());
+        }
+        assert_eq!(result, [9, 1, 5, 2]);
+        // The first task runs concurrently with the other three.
+        bench.assert_elapsed(started_at, 9 * SECOND);
+        assert!(stream.next().await.is_none());
+    })
+    .await;
+}
+
+async fn unordered_stream_yields_in_completion_order(bench: Bench) {
+    run_caller(&bench, |context, tasks, bench| async move {
+        let started_at = bench.now();
+        let mut stream = tasks
+            .stream(&context, [9, 1, 5, 2], options(2).ordered(false), work)
+            .unwrap();
+        let mut result = Vec::new();
+        while let Some(item) = stream.next().await {
+            let second = bench.now().since(started_at).as_secs();
+            result.push((item.unwrap(), second));
+        }
+        assert_eq!(result, [(1, 1), (5, 6), (2, 8), (9, 9)]);
+    })
+    .await;
 }
 
 async fn buffered_results_are_bounded(bench: Bench) {
@@ -114,6 +179,23 @@ async fn crashed_consumer_stops_the_remaining_tasks(bench: Bench) {
     bench.settle().await;
     assert!(count.take_one() > 0, "others were running");
     assert_eq!(tasks.task_count(), 0);
+}
+
+async fn exhausted_stream_leaves_no_task_or_signal(bench: Bench) {
+    run_caller(&bench, |context, tasks, _| async move {
+        context.trap_exit(true);
+        let mut stream = tasks.stream(&context, 0..5, options(2), work).unwrap();
+        while let Some(item) = stream.next().await {
+            item.unwrap();
+        }
+        assert_eq!(tasks.task_count(), 0);
+        assert_eq!(context.try_signal(), None);
+        let mut empty = tasks
+            .stream(&context, std::iter::empty(), options(2), work)
+            .unwrap();
+        assert_eq!(empty.next().await, None);
+    })
+    .await;
 }
 
 async fn timed_out_task_is_killed_and_yields_its_input(bench: Bench) {
@@ -233,4 +315,24 @@ async fn task_failure_is_yielded_or_fails_a_linked_caller(bench: Bench) {
     bench.settle().await;
     // The caller and two tasks have exited. The third task never started.
     assert_eq!(bench.exits(mark).len(), 3);
+}
+
+async fn invalid_options_are_rejected_and_start_nothing(bench: Bench) {
+    let mark = bench.mark();
+    run_caller(&bench, |context, tasks, _| async move {
+        let zero = Duration::ZERO;
+        let instant = |policy| StreamOptions::new(1).timeout(zero, policy);
+        let no_room = StreamOptions::new(1).waiting_max(0);
+        for (options, error) in [
+            (StreamOptions::new(0), StreamOptionsError::NoConcurrency),
+            (instant(OnTimeout::Kill), StreamOptionsError::NoTime),
+            (instant(OnTimeout::Exit), StreamOptionsError::NoTime),
+            (no_room, StreamOptionsError::NoRoom),
+        ] {
+            let rejected = tasks.stream(&context, [1], options, work);
+            assert_eq!(rejected.err(), Some(error));
+        }
+    })
+    .await;
+    assert_eq!(peak_concurrency(&bench, mark), 0);
 }

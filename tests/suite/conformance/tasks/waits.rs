@@ -1,11 +1,14 @@
-//! Waiting for tasks: timeouts, late results and stops.
+//! Waiting for tasks: timeouts, late results, stops, and waiting for several tasks.
 
 use std::time::Duration;
 
+use steadfast::event::SupervisionEvent;
 use steadfast::process::{Context, ExitReason, ProcessSpec};
 use steadfast::runtime::{AnyRuntime, Clock as _};
 use steadfast::supervision::ShutdownPolicy;
-use steadfast::supervision::tasks::{Task, TaskError, TaskSupervisorRef};
+use steadfast::supervision::tasks::{
+    LateTasks, Task, TaskError, TaskSupervisorRef, WaitMany, Waited, wait_many,
+};
 
 use super::{forever, run_caller, task_supervisor};
 use crate::conformance::harness::{
@@ -21,7 +24,10 @@ cases! {
     shutdown_returns_an_available_result,
     shutdown_without_a_result_returns_none,
     shutdown_of_a_failed_task_returns_its_failure,
+    shutdown_timeout_kills_the_task,
     task_handle_can_be_moved_but_not_cloned,
+    wait_many_returns_once_the_count_is_reached,
+    late_tasks_are_kept_ignored_or_killed_by_policy,
 }
 
 /// Spawns a task that returns `number` after that many seconds.
@@ -218,6 +224,27 @@ async fn shutdown_of_a_failed_task_returns_its_failure(bench: Bench) {
     assert_eq!(bench.incidents(Mark::default()), []);
 }
 
+async fn shutdown_timeout_kills_the_task(bench: Bench) {
+    run_caller(&bench, |context, tasks, bench| async move {
+        let task = tasks.spawn_async(&context, "trapping", |ctx| async move {
+            ctx.trap_exit(true);
+            forever().await;
+        });
+        let task = task.unwrap();
+        // As in Elixir, a task that had to be killed exits with `Killed`.
+        let failed = exited(&task, ExitReason::Killed);
+        bench.settle().await;
+        let started_at = bench.now();
+        let result = task.shutdown(ShutdownPolicy::Timeout(3 * SECOND)).await;
+        bench.assert_elapsed(started_at, 3 * SECOND);
+        assert_eq!(result, Err(failed));
+        assert_eq!(context.try_signal(), None);
+    })
+    .await;
+    let is_kill = |event: &SupervisionEvent| matches!(event, SupervisionEvent::ChildKilled { .. });
+    assert_eq!(bench.count_supervision(Mark::default(), is_kill), 1);
+}
+
 /// Proves at compile time that a type is not `Clone`. A cloned handle would let two owners
 /// wait for one result.
 trait AmbiguousIfClone<A> {
@@ -250,4 +277,71 @@ async fn task_handle_can_be_moved_but_not_cloned(bench: Bench) {
     assert_eq!(bench.exit_of(second).await, ExitReason::Normal);
     assert_eq!(results.take_one(), Ok(3));
     assert!(bench.node().is_alive(first));
+}
+
+/// Returns a short description of each task's outcome.
+fn outcomes(waited: &[Waited<AnyRuntime, u32>]) -> Vec<String> {
+    let outcomes = waited.iter().map(|waited| match waited {
+        Waited::Done(Ok(number)) => number.to_string(),
+        Waited::Done(Err(error)) => error.to_string(),
+        Waited::Pending(_) => "pending".to_owned(),
+        Waited::Ignored => "ignored".to_owned(),
+        Waited::Killed(TaskError::TimedOut { .. }) => "killed".to_owned(),
+        Waited::Killed(error) => format!("killed: {error}"),
+    });
+    outcomes.collect()
+}
+
+async fn wait_many_returns_once_the_count_is_reached(bench: Bench) {
+    run_caller(&bench, |context, tasks, bench| async move {
+        let started = [5, 1, 9, 3, 7].map(|number| spawn_sleeper(&tasks, &context, number));
+        let started_at = bench.now();
+        let options = WaitMany::new(LONG).count(3).late(LateTasks::Kill);
+        let waited = wait_many(started.into(), options).await;
+        bench.assert_elapsed(started_at, 5 * SECOND);
+        assert_eq!(outcomes(&waited), ["5", "1", "pending", "3", "pending"]);
+        // Pending tasks keep running and can be awaited again.
+        let left = waited.into_iter().filter_map(|waited| match waited {
+            Waited::Pending(task) => Some(task),
+            Waited::Done(_) | Waited::Ignored | Waited::Killed(_) => None,
+        });
+        let waited = wait_many(left.collect(), WaitMany::new(LONG)).await;
+        assert_eq!(outcomes(&waited), ["9", "7"]);
+        bench.assert_elapsed(started_at, 9 * SECOND);
+        let waited = wait_many::<AnyRuntime, u32>(Vec::new(), options).await;
+        assert!(waited.is_empty());
+    })
+    .await;
+}
+
+async fn late_tasks_are_kept_ignored_or_killed_by_policy(bench: Bench) {
+    run_caller(&bench, |context, tasks, bench| async move {
+        for (late, word, left) in [
+            (LateTasks::Keep, "pending", 2),
+            (LateTasks::Ignore, "ignored", 2),
+            (LateTasks::Kill, "killed", 0),
+        ] {
+            let started = [1, 50, 2, 60].map(|number| spawn_sleeper(&tasks, &context, number));
+            let processes = started.each_ref().map(Task::id);
+            let started_at = bench.now();
+            let options = WaitMany::new(10 * SECOND).late(late);
+            let waited = wait_many(started.into(), options).await;
+            bench.assert_elapsed(started_at, 10 * SECOND);
+            assert_eq!(outcomes(&waited), ["1", word, "2", word]);
+            assert_eq!(tasks.task_count(), left, "{late:?}");
+            // Ignored tasks run to completion; dropped tasks are stopped.
+            drop(waited);
+            bench.sleep(LONG).await;
+            assert_eq!(tasks.task_count(), 0);
+            let reason = match late {
+                LateTasks::Keep => ExitReason::SHUTDOWN,
+                LateTasks::Ignore => ExitReason::Normal,
+                LateTasks::Kill => ExitReason::Killed,
+            };
+            assert_eq!(bench.exit_of(processes[3]).await, reason);
+            assert_eq!(context.try_signal(), None);
+        }
+    })
+    .await;
+    assert_eq!(bench.incidents(Mark::default()), []);
 }
