@@ -214,6 +214,34 @@ fn states_move_to_a_database_in_a_rolling_restart() {
 }
 
 #[test]
+fn interrupted_move_resumes_and_a_row_takes_precedence() {
+    one_node("resumed_move").run_systems(async |world, all| {
+        let store = all[0].store()?;
+        let database = world.shared_state::<Database>();
+        // These are states in version 1, and a leading zero marks one that is moving.
+        for (key, value, row) in [
+            ("0", vec![0, 1, 5], None),
+            ("1", vec![0, 1, 5], Some(vec![1, 5])),
+            ("2", vec![1, 9], Some(vec![1, 5])),
+        ] {
+            let stored_key = format!("steadfast-actors/accounts/{key}");
+            let revision = store.put(stored_key, value).await?;
+            let row = Checkpoint::new(key, FencingToken(revision), 0, row);
+            database.table().rows.insert(key.into(), row);
+        }
+        assert_eq!(call_all(&all[0], 0..3, || READ).await, vec![Ok(5); 3]);
+        let kept = store.get("steadfast-superseded/accounts/2").await?;
+        assert_eq!(*kept.unwrap().value, [1, 9]);
+        let cluster = all[0].cluster()?;
+        let report = cluster.convert_states(Account::NAME, LIMIT).await?;
+        assert_eq!((report.current, report.outdated), (3, 0));
+        let balances = call_all(&all[0], 0..3, || Request::Deposit(1)).await;
+        assert_eq!(balances, vec![Ok(6); 3]);
+        Ok(())
+    });
+}
+
+#[test]
 fn conversion_moves_the_state_of_an_actor_that_is_passivated_meanwhile() {
     let test = with_deployments(short("passivated_move", 100), &[1, 2, 3]).seeds(0..1);
     test.system(with_database_in_release_1).run(async |world| {

@@ -6,6 +6,7 @@ use futures_util::future::{Either, join_all, select};
 use serde::{Deserialize, Serialize};
 use steadfast::cluster::{ChildError, ChildLocation, ReceiverError, Rejection};
 use steadfast::prelude::*;
+use steadfast::runtime::timeout;
 use steadfast::store::KeyRange;
 use steadfast_sim::{Test, TestError, World};
 use tracing::span::{Attributes, Id};
@@ -27,6 +28,7 @@ const PACE: Duration = Duration::from_millis(20);
 #[derive(Default, Serialize, Deserialize)]
 struct Clerk {
     jobs: u64,
+    notes: Vec<u8>,
 }
 
 #[derive(Default)]
@@ -39,6 +41,12 @@ enum Job {
     Confirm,
     /// Deletes its own record, as if it had been replaced, and then confirms.
     ConfirmStale,
+    /// Awaits a checkpoint, and fails after another change.
+    StoreAndFail,
+    /// Abandons the checkpoint of a change, undoes the change, and requests a checkpoint.
+    StoreAndUndo,
+    /// Adds this many bytes to the state.
+    Grow(usize),
     Fail,
     Panic,
 }
@@ -75,6 +83,22 @@ impl Actor for Clerk {
                 context.system()?.store()?.delete(record).await?;
                 context.checkpoint();
             }
+            Job::StoreAndFail => {
+                self.jobs += 1;
+                context.checkpoint_now(self).await?;
+                self.jobs += 1;
+                return Err("the clerk has failed".into());
+            }
+            Job::StoreAndUndo => {
+                self.jobs += 1;
+                let runtime = context.runtime().clone();
+                let store = context.checkpoint_now(self);
+                timeout(&runtime, PACE / 100, store).await.unwrap_err();
+                context.sleep(TENTH).await;
+                self.jobs -= 1;
+                context.checkpoint();
+            }
+            Job::Grow(len) => self.notes.resize(self.notes.len() + len, 1),
             Job::Fail => return Err("the clerk has failed".into()),
             Job::Panic => panic!("the clerk has panicked"),
         }
@@ -350,6 +374,29 @@ fn unchanged_checkpoint_writes_nothing_and_fails_in_a_stale_instance() {
 }
 
 #[test]
+fn awaited_checkpoint_survives_a_failure_of_its_handler() {
+    clerks("checkpoint_now", 20).run(async |world| {
+        let [local, _, clerk] = every_route(&world).await?;
+        for (clerk, expected) in [(local, 0), (clerk, 1)] {
+            clerk.call(Job::StoreAndFail).await.unwrap_err();
+            assert_eq!(clerk.call(Job::Confirm).await?, expected);
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn checkpoint_after_a_cancelled_one_is_written_although_the_state_is_as_before() {
+    clerks("cancelled", 20).run(async |world| {
+        let [.., clerk] = every_route(&world).await?;
+        clerk.call(Job::StoreAndUndo).await?;
+        clerk.call(Job::Fail).await.unwrap_err();
+        assert_eq!(clerk.call(Job::Confirm).await?, 0);
+        Ok(())
+    });
+}
+
+#[test]
 fn actor_that_cannot_start_on_some_nodes_runs_on_another_and_stays_there() {
     clerks("unstartable", 60).run_first(async |world, system| {
         *world.shared_state::<Broken>().0.lock().unwrap() = vec![1, 2];
@@ -461,6 +508,20 @@ fn stuck_handler_and_full_mailbox_each_raise_one_warning() {
         let busiest = world.system(NodeId(1)).await.status().await.actors.busiest;
         assert!(busiest[0].name.contains("Clerk"), "{busiest:?}");
         clerk.call(QUICK).await?;
+        Ok(())
+    });
+}
+
+#[test]
+fn state_near_its_size_limit_raises_one_warning() {
+    clerks("large_state", 20).run_first(async |world, system| {
+        let clerk = system.actor::<Clerk>("a")?;
+        // The threshold is 80% of 128 KiB.
+        for (len, warnings) in [(100_000, 0), (10_000, 1), (1, 1)] {
+            clerk.call(Job::Grow(len)).await?;
+            let count = count_incidents(&world, "the state of the actor clerks/a");
+            assert_eq!(count, warnings, "after adding {len} bytes");
+        }
         Ok(())
     });
 }

@@ -6,6 +6,8 @@ use futures_util::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
 use steadfast::actor::Resumed;
 use steadfast::prelude::*;
+use steadfast::store::{KeyRange, Read};
+use steadfast_scenarios::__private::Connection;
 use steadfast_sim::fault::Target;
 use steadfast_sim::{Test, TestError, World};
 
@@ -13,6 +15,8 @@ use super::actor_replies::failure_of;
 use super::actors::{allow_lost_changes, is_reported, move_actor, selected_durability};
 use super::cluster_moves::{CRASH, LIMIT, TENTH, TestExt as _, on_note, shared, short};
 use super::harness::{SECOND, SharedLog, assert_contains, has_incident};
+
+const ALARMS: &str = "steadfast-cluster/alarms/";
 
 /// Replies with the number of times that it has rung.
 #[derive(Default, Serialize, Deserialize)]
@@ -38,6 +42,7 @@ enum Request {
     Add,
     /// Counts a ring, and cancels a reminder that does not exist.
     AddAndCancel,
+    Delete,
     Read,
 }
 
@@ -54,6 +59,9 @@ impl Actor for Bell {
         if context.key() == "stubborn" {
             context.cancel_reminder("bad");
             context.remind("bad", Duration::ZERO, Request::Panic)?;
+        } else if context.key() == "eager" {
+            context.remind("start", LIMIT, Request::Ring("replaced".into()))?;
+            context.remind("start", SECOND * 5, Request::Ring("start".into()))?;
         } else if context.key().starts_with("broken") && context.resumed() != Resumed::New {
             return Err("requested".into());
         } else if context.key() == "tidy" {
@@ -109,6 +117,7 @@ impl Actor for Bell {
                 context.sleep(TENTH).await;
             }
             Request::Sleep(time) => context.sleep(time).await,
+            Request::Delete => context.delete(),
             Request::Read => {}
         }
         Ok(self.0)
@@ -127,6 +136,10 @@ fn in_store() -> ActorType<Bell> {
     ActorType::new().passivate_after(SECOND)
 }
 
+fn in_database() -> ActorType<Bell> {
+    in_store().checkpoints(Connection)
+}
+
 fn bells(name: &'static str, settings: fn() -> ActorType<Bell>) -> Test {
     short(name, 60)
         .end_early()
@@ -142,10 +155,46 @@ async fn rung_within(world: &World, time: Duration) -> Vec<String> {
     world.shared_state::<SharedLog<String>>().take()
 }
 
+async fn count_alarms(system: &System) -> Result<usize, TestError> {
+    let alarms = Read::new(KeyRange::prefix(ALARMS));
+    Ok(system.store()?.read(alarms).await?.count)
+}
+
 /// Returns the numbers of actors with a failing and with an overdue reminder.
 async fn count_troubled(system: &System) -> Option<(usize, usize)> {
     let bells = system.status().await.messaging?.reminders.pop()?;
     Some((bells.failing, bells.overdue))
+}
+
+#[test]
+fn reminder_activates_its_actor_unless_it_is_replaced_cancelled_or_deleted() {
+    for settings in [in_store, in_database] {
+        bells("reminders", settings).run_first(async |world, system| {
+            let bell = system.actor::<Bell>("a")?;
+            for request in [
+                ring("deleted", 3),
+                Request::Delete,
+                ring("cancelled", 3),
+                ring("later", 3),
+                ring("sooner", 50),
+                Request::Cancel("cancelled".into()),
+                ring("later", 10),
+                ring("sooner", 5),
+                // This changes neither the state nor the first reminder.
+                ring("last", 16),
+            ] {
+                bell.call(request).await?;
+            }
+            for name in ["sooner", "later", "last"] {
+                assert_eq!(rung_within(&world, SECOND * 4).await, [""; 0]);
+                assert_eq!(system.cluster()?.children(), []);
+                assert_eq!(rung_within(&world, TENTH * 14).await, [name]);
+            }
+            assert_eq!(bell.call(Request::Read).await?, 3);
+            assert_eq!(count_alarms(&system).await?, 0);
+            Ok(())
+        });
+    }
 }
 
 #[test]
@@ -355,6 +404,34 @@ fn backoff_outlasts_a_start_hook_that_replaces_the_reminder() {
         let bell = all[0].actor::<Bell>("stubborn")?;
         bell.call(Request::Read).await?;
         assert_eq!(rung_within(&world, SECOND * 5).await, ["panic"; 3]);
+        Ok(())
+    });
+}
+
+#[test]
+fn start_hook_does_not_postpone_the_reminder_that_has_activated_it() {
+    lone_bell("eager").run_systems(async |world, all| {
+        all[0].actor::<Bell>("eager")?.call(Request::Read).await?;
+        assert_eq!(rung_within(&world, SECOND * 6).await, ["start"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn conversion_restores_a_missing_alarm_and_an_instance_removes_a_stale_one() {
+    let test = short("alarms", 60).nodes(1).end_early().system(|builder| {
+        let builder = builder.configure(|config| config.allow_fencing_token_reset = true);
+        builder.actors_with(in_database())
+    });
+    test.run_first(async |world, system| {
+        system.actor::<Bell>("a")?.call(ring("due", 5)).await?;
+        let store = system.store()?;
+        store.delete(KeyRange::prefix(ALARMS)).await?;
+        store.put(format!("{ALARMS}bells/stale"), "").await?;
+        assert_eq!(rung_within(&world, LIMIT).await, [""; 0]);
+        system.cluster()?.convert_states(Bell::NAME, LIMIT).await?;
+        assert_eq!(rung_within(&world, SECOND).await, ["due"]);
+        assert_eq!(count_alarms(&system).await?, 0);
         Ok(())
     });
 }

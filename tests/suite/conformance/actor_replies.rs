@@ -27,6 +27,7 @@ enum Request {
     Wait(ReplyTo<String>),
     Release(String),
     Watch(ProcessId),
+    Unwatch(ProcessId),
     Ignore(ReplyTo<usize>),
     /// Passes the caller to the published desk of this node.
     Forward(ReplyTo<ProcessId>),
@@ -68,6 +69,7 @@ impl<const NAMED: bool> Actor for Desk<NAMED> {
             Request::Watch(process) => {
                 context.watch(process, |down: Down| Request::Release(format!("{down:?}")))?;
             }
+            Request::Unwatch(process) => context.unwatch(process),
             Request::Ignore(_) => {}
             Request::Forward(reply) => {
                 let name = this_node().to_string();
@@ -107,7 +109,7 @@ pub(super) fn failure_of(test: impl FnOnce()) -> String {
 }
 
 /// Checks each way in which the deferred replies of one actor end, through all its addresses.
-async fn check_deferred(system: &System, addresses: Vec<ActorRef<Desk<true>>>) {
+async fn check_deferred<const NAMED: bool>(system: &System, addresses: Vec<ActorRef<Desk<NAMED>>>) {
     let failed = |cause| Err(ActorError::Failed(cause));
     let exited = ReceiverError::Exited("requested".into());
     for (event, expected) in [
@@ -145,6 +147,30 @@ fn deferred_reply_in_the_named_encoding_arrives_or_fails_promptly() {
 }
 
 #[test]
+fn deferred_reply_in_the_positional_encoding_arrives_or_fails_promptly() {
+    desks("deferred_positional").run_systems(async |_, all| {
+        let mut addresses = Vec::new();
+        for system in &all {
+            addresses.push(system.actor::<Desk>("a")?);
+        }
+        check_deferred(&all[0], addresses).await;
+        Ok(())
+    });
+}
+
+#[test]
+fn deferred_reply_of_a_published_actor_arrives_or_fails_promptly() {
+    desks("deferred_published").run_systems(async |_, all| {
+        let mut addresses = vec![all[0].spawn(<Desk>::default).await?];
+        for system in &all {
+            addresses.push(system.actor_named("names", "1")?);
+        }
+        check_deferred(&all[0], addresses).await;
+        Ok(())
+    });
+}
+
+#[test]
 fn typed_reply_is_withheld_if_its_checkpoint_fails() {
     desks("withheld").run(async |world| {
         for (len, system) in (1..).zip(systems(&world).await) {
@@ -162,6 +188,26 @@ fn actor_with_typed_replies_is_its_own_model() {
     short("asking", 20)
         .seeds(0..1)
         .run_actor_asking::<Desk, _>(|_, reply| Request::Grow(1, reply));
+}
+
+#[test]
+fn name_follows_a_restart_but_an_entry_does_not() {
+    desks("published").run_systems(async |world, all| {
+        all[1].spawn(<Desk>::default).await?;
+        let by_name = all[0].actor_named::<Desk>("names", "2")?;
+        let first = by_name.ask(Request::Identify).await?;
+        let entry = all[0].registry()?.lookup("names", "2")?.unwrap();
+        let by_entry = all[0].actor_at::<Desk>(&entry)?;
+        assert_eq!(by_entry.ask(Request::Identify).await?, first);
+
+        let failed = by_entry.call(Request::Fail).await;
+        assert_matches!(failed, Err(ActorError::Failed(_)));
+        world.sleep(SECOND).await;
+        assert_ne!(by_name.ask(Request::Identify).await?, first);
+        let stale = by_entry.ask(Request::Identify).await;
+        assert_eq!(stale, Err(ActorError::NotDelivered(Rejection::NoReceiver)));
+        Ok(())
+    });
 }
 
 #[test]
@@ -186,7 +232,7 @@ fn published_actor_skips_a_call_that_expires_behind_its_full_mailbox() {
 }
 
 #[test]
-fn watch_reports_a_lost_node_or_an_earlier_exit() {
+fn watch_reports_a_lost_node_or_an_earlier_exit_unless_it_is_cancelled() {
     let test = desks("watches").fault_on_note(CRASH, Target::Node(NodeId(3)), LIMIT);
     test.run_systems(async |world, all| {
         let watcher = all[0].spawn(<Desk>::default).await?;
@@ -197,6 +243,8 @@ fn watch_reports_a_lost_node_or_an_earlier_exit() {
             sent.and(down)
         };
         let process = exiting.ask(Request::Identify).await?;
+        watcher.call(Request::Watch(process)).await?;
+        watcher.call(Request::Unwatch(process)).await?;
         let events = async {
             exiting.stop().await.unwrap();
             world.sleep(TENTH * 5).await;

@@ -15,7 +15,7 @@ use steadfast_sim::{Test, TestError, World};
 
 use super::actors::is_reported;
 use super::cluster_moves::{LIMIT, TestExt as _, on_note, shared, short, systems};
-use super::harness::{SECOND, assert_matches};
+use super::harness::{SECOND, assert_contains, assert_matches};
 
 /// Returns the release with which a node starts.
 pub(super) fn release() -> u32 {
@@ -196,6 +196,22 @@ fn version_1_is_written_while_an_old_host_runs_and_is_converted_afterwards() {
         assert_eq!(cluster.children().len(), 1);
         let all = deploy(&world, 1, 1).await;
         assert_eq!(call::<Extended>(&all, None).await?["debt"], 7);
+        Ok(())
+    });
+}
+
+customer!(WriteOnly {
+    #[serde(rename(serialize = "b"), skip_serializing_if = "Option::is_none")]
+    a: Option<Value>
+} hooks {} state {});
+
+#[test]
+fn checkpoint_that_could_not_be_loaded_fails_and_keeps_the_last_state() {
+    one_node_with::<WriteOnly>("unloadable", 10).run_systems(async |_, all| {
+        call::<WriteOnly>(&all, Some(&json!({}))).await?;
+        let refused = call::<WriteOnly>(&all, Some(&json!({ "a": 1 }))).await;
+        assert_contains(refused.unwrap_err(), "could not be loaded");
+        assert_eq!(call::<WriteOnly>(&all, None).await?, json!({}));
         Ok(())
     });
 }
@@ -393,6 +409,27 @@ fn value_that_decoding_has_converted_is_stored_by_a_checkpoint_or_a_conversion()
         assert_eq!(cluster.check_states("customers", LIMIT).await?.outdated, 1);
         assert_eq!(cluster.convert_states("customers", LIMIT).await?.current, 2);
         assert_ne!(*store.get(inactive).await?.unwrap().value, with_null);
+        Ok(())
+    });
+}
+
+#[test]
+fn deleted_actor_stays_deleted_until_its_state_changes() {
+    disks::<false>("deleted").run_first(async |world, system| {
+        let disk = system.actor::<Disk<false>>("ann")?;
+        disk.call(Some(1)).await?;
+        disk.call(None).await?;
+        disk.call(Some(0)).await?;
+        for _ in 0..2 {
+            disk.send(Some(0)).await?;
+            world.sleep(SECOND).await;
+            let report = system.cluster()?.check_states("customers", LIMIT).await?;
+            assert_eq!(report.current, 0);
+            restart(&system).await?;
+        }
+        // This instance cannot know of the deletion, and acknowledges the checkpoint.
+        disk.call(Some(0)).await?;
+        assert!(system.store()?.get(KEY).await?.is_some());
         Ok(())
     });
 }

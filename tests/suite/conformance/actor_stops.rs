@@ -33,6 +33,8 @@ enum Job {
     Chain(u32),
     /// Sends this many messages to itself after 2 seconds.
     Burst(u32),
+    /// Sleeps, and requests a checkpoint.
+    Checkpoint(Duration),
     /// Awaits a checkpoint and then sleeps for this time, this many times.
     Save(u32, Duration),
     /// Always has a timer that is due.
@@ -54,6 +56,8 @@ enum Job {
 struct Worker {
     done: u32,
     #[serde(skip)]
+    at_start: Option<Job>,
+    #[serde(skip)]
     at_stop: Vec<Job>,
 }
 
@@ -72,6 +76,10 @@ impl Actor for Worker {
             Job::Burst(count) => {
                 context.sleep(SECOND * 2).await;
                 (0..count).try_for_each(|_| context.send_self(Job::Chain(0)))?;
+            }
+            Job::Checkpoint(duration) => {
+                context.sleep(duration).await;
+                context.checkpoint();
             }
             Job::Save(count, pause) => {
                 for _ in 0..count {
@@ -101,6 +109,13 @@ impl Actor for Worker {
         }
         self.done += 1;
         Ok(self.done)
+    }
+
+    async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
+        if let Some(job) = self.at_start.take() {
+            self.handle(job, context).await?;
+        }
+        Ok(())
     }
 
     async fn stop(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
@@ -183,6 +198,23 @@ fn busy_actor_sees_its_timers_and_signals_promptly() {
             world.within(SECOND, all[0].stop()).await,
             Some(Ok(()))
         ));
+        Ok(())
+    });
+}
+
+#[test]
+fn actor_that_cannot_start_can_be_stopped() {
+    nodes("never_starts", 1).run_systems(async |world, all| {
+        let broken = || Worker {
+            at_start: Some(Job::Fail),
+            ..Worker::default()
+        };
+        let worker = all[0].spawn(broken).await?;
+        worker.send(Job::Chain(0)).await?;
+        worker.stop().await?;
+        world.sleep(LIMIT).await;
+        assert!(is_reported(&world, "without handling 1 messages"));
+        assert!(worker.send(Job::Chain(0)).await.is_err());
         Ok(())
     });
 }
@@ -321,6 +353,26 @@ fn stop_that_ends_the_quorum_is_clean_while_actors_are_activated() {
         assert!(stopped.is_ok(), "{:?}", world.incidents());
         Ok(())
     });
+}
+
+#[test]
+fn failure_during_a_stop_loses_a_state_only_if_it_had_unsaved_changes() {
+    for has_changes in [true, false] {
+        nodes("failing_stop", 1).run(move |world| async move {
+            allow_lost_changes(&world);
+            let (all, worker) = on_first_node(&world).await?;
+            let before = if has_changes {
+                Job::Sleep(SECOND * 2)
+            } else {
+                Job::Checkpoint(SECOND * 2)
+            };
+            send_all(&worker, [before, Job::Fail]).await;
+            assert!(all[0].stop().await.is_err());
+            let is_lost = is_reported(&world, "is lost");
+            assert_eq!(is_lost, has_changes, "{:?}", world.incidents());
+            Ok(())
+        });
+    }
 }
 
 #[test]

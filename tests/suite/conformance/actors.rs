@@ -40,6 +40,9 @@ pub(super) enum Request {
     Bytes(Vec<u8>),
     FailWithIo,
     FailWithAnyhow,
+    Delete,
+    /// Adds 1 at once and 10 after this delay, and cancels a timer that would add 100.
+    SetTimers(Duration),
 }
 
 pub(super) const READ: Request = Request::Add(0);
@@ -77,6 +80,17 @@ impl Actor for Account {
             Request::Bytes(_) => {}
             Request::FailWithIo => io_failure()?,
             Request::FailWithAnyhow => anyhow_failure()?,
+            Request::Delete => {
+                context.delete();
+                // This must not cancel the deletion.
+                context.checkpoint();
+            }
+            Request::SetTimers(delay) => {
+                context.send_self(Request::Add(1))?;
+                context.send_after(delay, Request::Add(10))?;
+                let cancelled = context.send_after(delay / 2, Request::Add(100))?;
+                assert!(context.cancel(cancelled).is_some());
+            }
         }
         Ok(self.0)
     }
@@ -171,6 +185,20 @@ pub(super) async fn spawn(world: &World) -> Result<(System, ActorRef<Account>), 
 }
 
 #[test]
+fn local_address_and_queued_messages_survive_a_restart() {
+    one_node("local_restart").run(async |world| {
+        let (_, account) = spawn(&world).await?;
+        let sleep = Request::Sleep(SECOND);
+        for request in [Request::Add(1), sleep, Request::FailWithIo, Request::Add(2)] {
+            account.send(request).await?;
+        }
+        assert_eq!(account.call(READ).await?, 2);
+        assert_eq!(hooks(&world), ["New 0", "New 0"]);
+        Ok(())
+    });
+}
+
+#[test]
 fn errors_of_a_handler_reach_the_caller_with_their_causes() {
     one_node("handler_errors").run(async |world| {
         let (system, account) = spawn(&world).await?;
@@ -199,6 +227,37 @@ fn io_and_anyhow_errors_of_workers_are_reported() {
     test.run_systems(async |_, all| {
         assert!(has_incident(&all[0], "the disk is gone").await);
         assert!(has_incident(&all[0], "cannot connect: no route").await);
+        Ok(())
+    });
+}
+
+#[test]
+fn timers_and_messages_to_itself_arrive_unless_cancelled() {
+    one_node("timers").run(async |world| {
+        let (_, account) = spawn(&world).await?;
+        account.call(Request::SetTimers(SECOND)).await?;
+        world.sleep(TENTH * 9).await;
+        assert_eq!(account.call(READ).await?, 1);
+        world.sleep(TENTH * 2).await;
+        assert_eq!(account.call(READ).await?, 11);
+        Ok(())
+    });
+}
+
+#[test]
+fn stopped_actor_handles_its_accepted_messages_and_runs_its_stop_hook() {
+    one_node("local_stop").run(async |world| {
+        let (system, stopped) = spawn(&world).await?;
+        stopped.send(Request::Add(1)).await?;
+        stopped.stop().await?;
+        world.sleep(SECOND).await;
+        let closed = ActorError::NotDelivered(Rejection::NoReceiver);
+        assert_eq!(stopped.call(READ).await, Err(closed));
+        let running = system.spawn(Account::default).await?;
+        running.send(Request::Sleep(SECOND)).await?;
+        running.send(Request::Add(2)).await?;
+        system.stop().await?;
+        assert_eq!(hooks(&world), ["New 0", "stop 1", "New 0", "stop 2"]);
         Ok(())
     });
 }
@@ -249,6 +308,22 @@ pub(super) fn cluster(
 
 pub(super) fn short_lived() -> ActorType<Account> {
     ActorType::new().passivate_after(SECOND)
+}
+
+#[test]
+fn idle_actor_is_passivated_with_its_state_unless_it_has_a_timer() {
+    cluster("passivation", 20, short_lived).run_systems(async |world, all| {
+        let active = || all[0].cluster().unwrap().children().len();
+        let account = all[0].actor::<Account>("a")?;
+        assert_eq!(active(), 0);
+        account.call(Request::SetTimers(SECOND * 4)).await?;
+        world.sleep(SECOND * 3).await;
+        assert_eq!(active(), 1);
+        assert!(world.until(SECOND * 3, || active() == 0).await);
+        assert_eq!(all[1].actor::<Account>("a")?.call(READ).await?, 11);
+        assert_eq!(hooks(&world), ["New 0", "stop 11", "Handover 11"]);
+        Ok(())
+    });
 }
 
 #[test]
@@ -303,6 +378,23 @@ fn actor_resumes_from_its_checkpoint_after_a_failure_or_a_crash() {
             "Checkpoint 3",
         ];
         assert_eq!(hooks(&world), expected);
+        Ok(())
+    });
+}
+
+#[test]
+fn deleted_actor_is_reset_and_leaves_no_stored_state() {
+    cluster("delete", 10, short_lived).run_systems(async |world, all| {
+        let store = all[0].store()?;
+        let account = all[0].actor::<Account>("a")?;
+        account.call(Request::Deposit(1)).await?;
+        assert!(store.get("steadfast-actors/accounts/a").await?.is_some());
+        account.call(Request::Delete).await?;
+        assert_eq!(account.call(READ).await?, 0);
+        world.sleep(SECOND * 2).await;
+        assert_eq!(store.get("steadfast-actors/accounts/a").await?, None);
+        account.call(READ).await?;
+        assert_eq!(hooks(&world), ["New 0", "stop 0", "New 0"]);
         Ok(())
     });
 }

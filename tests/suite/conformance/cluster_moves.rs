@@ -393,6 +393,13 @@ fn node_that_cannot_decode_a_state_leaves_the_child_to_one_that_can() {
     });
 }
 
+#[derive(Clone, Copy)]
+enum Sending {
+    Sequential,
+    Cast,
+    Concurrent,
+}
+
 async fn journal(context: Context, mut child: Child<Request, u8>) -> Result<u8, ExitReason> {
     while let Some(Request::Credit(number)) = child.mailbox.receive().await {
         shared::<SharedLog<usize>>().write(number);
@@ -402,7 +409,7 @@ async fn journal(context: Context, mut child: Child<Request, u8>) -> Result<u8, 
 }
 
 /// Sends 200 numbers, one every 2 milliseconds.
-async fn sender(context: Context) -> Result<(), ExitReason> {
+async fn sender(context: Context, sending: Sending) -> Result<(), ExitReason> {
     while !shared::<AtomicBool>().load(Relaxed) {
         context.sleep(TENTH / 10).await;
     }
@@ -410,7 +417,13 @@ async fn sender(context: Context) -> Result<(), ExitReason> {
     let mut sends: Vec<Pin<Box<dyn Future<Output = ()> + Send + '_>>> = Vec::new();
     for number in 0..200 {
         let message = Request::Credit(number);
-        sends.push(Box::pin(async { to.send(LIMIT, message).await.unwrap() }));
+        match sending {
+            Sending::Sequential => to.send(LIMIT, message).await?,
+            Sending::Cast => to.cast(LIMIT, message).await?,
+            Sending::Concurrent => {
+                sends.push(Box::pin(async { to.send(LIMIT, message).await.unwrap() }));
+            }
+        }
         let mut pause = pin!(context.sleep(if number < 199 { TENTH / 50 } else { LIMIT }));
         poll_fn(|task| {
             sends.retain_mut(|send| send.as_mut().poll(task).is_pending());
@@ -421,12 +434,11 @@ async fn sender(context: Context) -> Result<(), ExitReason> {
     pending().await
 }
 
-#[test]
-fn concurrent_sends_arrive_in_order_during_a_move() {
-    let system = |builder: SystemBuilder| {
+fn assert_order_during_a_move(sending: Sending) {
+    let system = move |builder: SystemBuilder| {
         let journals = ChildType::new("journals", journal).placement(|_, nodes| nodes[0]);
         match (this_node(), builder.child_type(journals)) {
-            (3, builder) => builder.worker("sender", sender),
+            (3, builder) => builder.worker("sender", move |context| sender(context, sending)),
             (_, builder) => builder,
         }
     };
@@ -441,8 +453,24 @@ fn concurrent_sends_arrive_in_order_during_a_move() {
         world.sleep(SECOND * 3).await;
         let handled = world.shared_state::<SharedLog<usize>>().take();
         assert_eq!(handled, Vec::from_iter(0..200));
+        assert!(!has_incident(&all[2], "cast messages").await);
         Ok(())
     });
+}
+
+#[test]
+fn sequential_sends_arrive_in_order_during_a_move() {
+    assert_order_during_a_move(Sending::Sequential);
+}
+
+#[test]
+fn casts_arrive_in_order_during_a_move() {
+    assert_order_during_a_move(Sending::Cast);
+}
+
+#[test]
+fn concurrent_sends_arrive_in_order_during_a_move() {
+    assert_order_during_a_move(Sending::Concurrent);
 }
 
 #[test]
@@ -463,23 +491,34 @@ fn children_that_message_each_other_or_themselves_during_a_stop_keep_their_state
     });
 }
 
-#[test]
-fn children_are_rebalanced_after_a_rolling_restart() {
+/// Restarts each node in turn, and checks the numbers of children that they have afterwards.
+fn rolling_restart(accounts: fn() -> ChildType, is_expected: fn([usize; 3]) -> bool) {
     let restart = |node| {
         let at = SECOND * (4 + 3 * node);
         let target = Target::Node(NodeId(node));
         Episode::during(Fault::Stop, target, at..at + SECOND)
     };
     let test = short("rolling_restart", 25).faults(move |_| (1..=3).map(restart).collect());
-    test.system(spread).run(async |world| {
+    let test = test.system(move |builder| builder.child_type(accounts()));
+    test.run(move |world| async move {
         open::<usize>(systems(&world).await[0].cluster()?, 60).await?;
         world.sleep_until(SECOND * 22).await;
         let first = world.system(NodeId(1)).await;
         let cluster = first.cluster()?;
         let counts = [1, 2, 3].map(|node| count_on(cluster, node));
-        assert!(counts.iter().all(|count| *count >= 10), "{counts:?}");
+        assert!(is_expected(counts), "{counts:?}");
         assert_balances(cluster, 60, 100).await
     });
+}
+
+#[test]
+fn children_are_rebalanced_after_a_rolling_restart() {
+    rolling_restart(accounts, |counts| counts.iter().all(|count| *count >= 10));
+}
+
+#[test]
+fn restarted_node_stays_empty_without_rebalancing() {
+    rolling_restart(|| accounts().rebalance(0), |counts| counts[2] == 0);
 }
 
 fn remove_and_stop(keeps_running: bool) {
@@ -623,6 +662,44 @@ fn stuck_child_fails_the_stop_and_its_unhandled_messages_are_reported() {
         }
         assert!(all[0].stop().await.is_err());
         assert!(has_incident(&all[0], "without handling 2 messages").await);
+        assert_balances(cluster, 1, 100).await
+    });
+}
+
+#[test]
+fn drained_node_has_no_children_until_it_is_undrained() {
+    with_system("drain", 15, spread).run_systems(async |world, all| {
+        let cluster = all[0].cluster()?;
+        open::<usize>(cluster, 12).await?;
+        cluster.drain(NodeId(2), LIMIT).await?;
+        cluster.drain(NodeId(3), LIMIT).await?;
+        assert!(world.until(SECOND, || count_on(cluster, 1) == 12).await);
+        assert_eq!(cluster.drained(), [NodeId(2), NodeId(3)]);
+        let moved = cluster.move_child(ACCOUNTS, "0", NodeId(2), LIMIT).await;
+        assert_eq!(moved, Err(ChildError::UnavailableNode(NodeId(2))));
+        let last = cluster.drain(NodeId(1), LIMIT).await;
+        assert_matches!(last, Err(ChildError::NoOtherNode(_)));
+        cluster.undrain(NodeId(2), LIMIT).await?;
+        assert!(world.until(LIMIT, || count_on(cluster, 2) == 12).await);
+        assert_balances(cluster, 12, 100).await
+    });
+}
+
+#[test]
+fn moved_child_stays_on_its_node_until_it_is_restarted() {
+    with_system("move_child", 15, on_first_node).run_systems(async |world, all| {
+        let cluster = all[1].cluster()?;
+        assert_eq!(cluster.find_child(ACCOUNTS, "0", LIMIT).await?, None);
+        let missing = cluster.restart_child(ACCOUNTS, "0", LIMIT).await;
+        assert_matches!(missing, Err(ChildError::NotFound(_)));
+        open::<usize>(cluster, 1).await?;
+        cluster.move_child(ACCOUNTS, "0", NodeId(3), LIMIT).await?;
+        world.sleep(SECOND * 6).await;
+        let moved = cluster.find_child(ACCOUNTS, "0", LIMIT).await?;
+        assert_eq!(moved.unwrap().location, ChildLocation::Node(NodeId(3)));
+        cluster.restart_child(ACCOUNTS, "0", LIMIT).await?;
+        let restarted = cluster.find_child(ACCOUNTS, "0", LIMIT).await?;
+        assert_eq!(restarted.unwrap().location, ChildLocation::Node(NodeId(1)));
         assert_balances(cluster, 1, 100).await
     });
 }

@@ -1,6 +1,8 @@
 //! Cluster children: their lifecycle, and their moves after a shutdown or a fault.
 
-use steadfast::cluster::{Child, ChildError, ChildType, Cluster, Down};
+use std::future::pending;
+
+use steadfast::cluster::{Child, ChildError, ChildLocation, ChildType, Cluster, Down, Rejection};
 use steadfast::process::ExitReason;
 use steadfast::runtime::NodeId;
 use steadfast::{Context, SystemBuilder};
@@ -9,7 +11,7 @@ use steadfast_sim::{TestError, test};
 
 use super::{
     FAULT_START, LIMIT, LONG_TIMEOUT, Request, connected_cluster, handle, increment, isolate_third,
-    three_nodes,
+    rejection, three_nodes,
 };
 use crate::conformance::harness::{SECOND, has_incident};
 
@@ -111,6 +113,46 @@ fn host_that_cannot_follow_the_store_gives_up_its_children() {
         child.send(LIMIT, Request::Fail).await?;
         world.sleep(SECOND).await;
         assert_eq!(child.call(LONG_TIMEOUT * 2, Request::Count).await?, 7);
+        Ok(())
+    });
+}
+
+/// Adds a child type whose body returns at once, and a singleton that never does.
+fn with_further_types(builder: SystemBuilder) -> SystemBuilder {
+    let finishes = ChildType::new("finishes", async |_, _: Child| Ok::<_, ExitReason>(()));
+    let idle = |_, _: Child| pending::<Result<(), ExitReason>>();
+    let builder = supervising(builder).child_type(finishes);
+    builder.singleton("idle", idle)
+}
+
+#[test]
+fn children_are_started_once_given_up_revived_and_removed() {
+    three_nodes("child_lifecycle", with_further_types).run(async |world| {
+        let cluster = connected_cluster(&world).await?;
+        let start = || cluster.start_child("counters", "a", LIMIT, 1_usize);
+        start().await?;
+        assert!(matches!(start().await, Err(ChildError::AlreadyStarted(_))));
+        let wrong = cluster.start_child("counters", "b", LIMIT, 1_i32).await;
+        assert!(matches!(wrong, Err(ChildError::Invalid(_))));
+        let unknown = cluster.start_child("typo", "b", LIMIT, ()).await;
+        assert_eq!(unknown, Err(ChildError::UnknownType("typo".into())));
+        let child = cluster.address("counters", "a");
+        for _ in 0..4 {
+            child.send(LIMIT, Request::Fail).await?;
+            world.sleep(SECOND / 2).await;
+        }
+        let given_up = Rejection::GivenUp("error: requested failure".into());
+        assert_eq!(rejection(child.send(LIMIT, increment()).await), given_up);
+        start().await?;
+        let monitor = cluster.monitor(child.process(LIMIT).await?);
+        cluster.stop_child("counters", "a", LIMIT).await?;
+        assert_eq!(monitor.await, Down::Exited(ExitReason::Normal));
+        cluster.start_child("finishes", "a", LIMIT, ()).await?;
+        world.sleep(SECOND).await;
+        let [singleton] = &cluster.children()[..] else {
+            panic!("{:?}", cluster.children());
+        };
+        assert!(singleton.name == "idle" && matches!(singleton.location, ChildLocation::Node(_)));
         Ok(())
     });
 }

@@ -2,6 +2,7 @@
 
 use std::future::pending;
 use std::pin::pin;
+use std::time::Duration;
 
 use futures_util::future::{Either, join, select, try_join_all};
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
@@ -16,20 +17,23 @@ use steadfast::{Context, Node, System, SystemBuilder, SystemError};
 use steadfast_sim::test;
 
 use super::{
-    LIMIT, LONG_TIMEOUT, Request, connected_cluster, handle, increment, increment_with_padding,
-    rejection, three_nodes,
+    FAULT_START, LIMIT, LONG_TIMEOUT, Request, connected_cluster, handle, increment,
+    increment_with_padding, isolate_third, rejection, three_nodes,
 };
 use crate::conformance::harness::{SECOND, assert_contains, has_incident, on_local_network};
 
 /// The number of unconfirmed messages that a node may send to one receiver.
 const CREDIT: usize = 2_048;
+/// The documented 3.5 seconds within which a monitor reports an unreachable node, plus a margin.
+const DETECTION_LIMIT: Duration = Duration::from_millis(3_600);
 
-/// A value that claims to be a [`Request`].
+/// A value that claims to be version `V` of [`Request`].
 #[derive(Serialize, Deserialize)]
-struct Foreign(u8);
+struct Foreign<const V: u32>(u8);
 
-impl Message for Foreign {
+impl<const V: u32> Message for Foreign<V> {
     const NAME: &str = "request";
+    const VERSION: u32 = V;
 }
 
 #[derive(Serialize, Deserialize)]
@@ -80,13 +84,28 @@ fn invalid_messages_are_rejected_and_the_receiver_keeps_running() {
         let cluster = connected_cluster(&world).await?;
         let to = cluster.address("names", "waits-2");
         to.send(LIMIT, increment_with_padding(1_000_000)).await?;
+        let large = rejection(to.send(LIMIT, increment_with_padding(1 << 20)).await);
+        assert!(matches!(large, Rejection::TooLarge { .. }), "{large}");
+        let other = cluster.address("names", "waits-2").send(LIMIT, ()).await;
+        assert_eq!(rejection(other), Rejection::UnknownType("()".into()));
+        let newer = cluster.address("names", "waits-2");
+        let newer = rejection(newer.send(LIMIT, Foreign::<2>(4)).await);
+        let (sent, accepted) = (2, 1);
+        assert_eq!(newer, Rejection::Version { sent, accepted });
         let foreign = cluster.address("names", "waits-2");
         // An unknown variant, a truncated one, and a call that is not sent as one.
         for variant in [9, 0, 1] {
-            let cause = rejection(foreign.send(LIMIT, Foreign(variant)).await);
+            let cause = rejection(foreign.send(LIMIT, Foreign::<1>(variant)).await);
             assert!(matches!(cause, Rejection::Undecodable(_)), "{cause}");
         }
+        foreign.cast(LIMIT, Foreign(9)).await?;
+        let result = to.call(LIMIT, |reply| Request::Text(1 << 20, reply)).await;
+        let Err(RemoteError::Failed(ReceiverError::InvalidResult(_))) = result else {
+            panic!("an oversized reply was not rejected");
+        };
         assert_eq!(to.call(LIMIT, Request::Count).await?, 1);
+        let sender = world.system(NodeId(1)).await;
+        assert!(has_incident(&sender, "1 cast messages to n2 failed").await);
         Ok(())
     });
 }
@@ -182,6 +201,26 @@ fn excess_task_is_refused_and_blocks_no_call() {
         assert!(has_incident(&sender, "65536 tasks").await);
         let bystander = cluster.address("names", "waits-2");
         assert_eq!(bystander.call(LIMIT, Request::Count).await, Ok(0));
+    });
+}
+
+#[test]
+fn partition_fires_monitors_and_kills_tasks() {
+    let test = three_nodes("partitioned_task", messaging).faults(isolate_third);
+    test.run(async |world| {
+        let cluster = connected_cluster(&world).await?;
+        let third = world.system(NodeId(3)).await;
+        let process = cluster.address::<Request>("names", "waits-3");
+        let monitor = cluster.monitor(process.process(LIMIT).await?);
+        let before = third.node().process_count();
+        let lost = RemoteError::Unknown(Interruption::Disconnected(NodeId(3)));
+        let result = cluster.run(NodeId(3), LONG_TIMEOUT * 2, Forever).await;
+        assert_eq!(result, Err(lost));
+        assert_eq!(monitor.await, Down::Unreachable);
+        assert!(world.time() < FAULT_START + DETECTION_LIMIT);
+        world.sleep(SECOND).await;
+        assert_eq!(third.node().process_count(), before);
+        Ok(())
     });
 }
 

@@ -30,6 +30,8 @@ const FAULT_START: Duration = Duration::from_secs(10);
 enum Request {
     Add(String),
     Count(Reply<usize>),
+    /// Replies with a text of this length.
+    Text(usize, Reply<String>),
     Ignore(Reply<()>),
     Hang,
     Fail,
@@ -43,6 +45,7 @@ async fn handle(request: Request, count: &mut usize) -> Result<(), ExitReason> {
     match request {
         Request::Add(_) => *count += 1,
         Request::Count(reply) => reply.answer(*count),
+        Request::Text(len, reply) => reply.answer(" ".repeat(len)),
         Request::Ignore(reply) => drop(reply),
         Request::Hang => pending().await,
         Request::Fail => return Err("requested failure".into()),

@@ -66,6 +66,25 @@ async fn await_give_up(world: &World, system: &System) {
 }
 
 #[test]
+fn sends_follow_the_actor_through_failed_starts_in_order_and_once() {
+    counters_once("travelling_mail", 3).run_systems(async |world, all| {
+        let counter = failing_counter(&world, &all[0]).await?;
+        for count in 3..=12 {
+            world.sleep(SECOND / 2).await;
+            counter.send(Job::Expect(count)).await?;
+        }
+        script_starts(&world, &[1, 2, 3], Start::Succeeds);
+        world.sleep(SECOND).await;
+        assert_eq!(counter.call(Job::Expect(13)).await?.count, 13);
+        let cluster = all[0].cluster()?;
+        cluster.restart_child(Counter::NAME, "a", LIMIT).await?;
+        assert_eq!(counter.call(Job::Read).await?.count, 13);
+        assert!(!is_reported(&world, "messages"));
+        Ok(())
+    });
+}
+
+#[test]
 fn given_up_actor_keeps_the_sends_that_fit_and_reports_the_other() {
     counters_once("given_up_mail", 1).run_systems(async |world, all| {
         let counter = failing_counter(&world, &all[0]).await?;

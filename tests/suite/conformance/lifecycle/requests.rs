@@ -1,19 +1,20 @@
 //! The results and timeouts of `drain`, `move_child`, `restart_child` and `stop_child`.
 
 use std::future::pending;
+use std::time::Duration;
 
 use futures_util::future::{join, try_join_all};
 use serde::{Deserialize, Serialize};
 use steadfast::actor::{Actor, ActorContext, ActorResult, ActorType, ClusterActor};
-use steadfast::cluster::{Child, ChildError, ChildLocation, ChildType};
+use steadfast::cluster::{Child, ChildError, ChildLocation, ChildType, Cluster};
 use steadfast::process::ExitReason;
 use steadfast::runtime::NodeId;
 use steadfast::{Context, System, SystemBuilder};
 use steadfast_sim::{TestError, World};
 
 use super::{
-    Counter, Job, Start, Starts, Status, counter_on, counters, counters_once, nodes, reaching,
-    script_starts,
+    Counter, Job, START_ERROR, Start, Starts, Status, counter_on, counters, counters_once, nodes,
+    reaching, script_starts,
 };
 use crate::conformance::actor_states::{deploy, release, with_deployments};
 use crate::conformance::actors::{Account, is_reported, move_actor};
@@ -35,6 +36,25 @@ fn move_and_drain_return_after_the_start_hook_on_the_new_node() {
         assert_eq!(starts.completed.take(), [2]);
         cluster.drain(NodeId(2), LIMIT).await?;
         assert_eq!(starts.completed.take(), [1]);
+        Ok(())
+    });
+}
+
+#[test]
+fn drain_fails_and_the_actor_returns_until_another_node_can_start_it() {
+    counters("drain_without_start", 3).run_systems(async |world, all| {
+        let cluster = all[0].cluster()?;
+        let counter = counter_on(&all[0], "a", 1).await?;
+        let starts = world.shared_state::<Starts>();
+        starts.script(&[2, 3], Start::Fails);
+        let drained = cluster.drain(NodeId(1), LIMIT).await;
+        assert_matches!(drained, Err(ChildError::NoOtherNode(child)) if child.name == "a");
+        assert_eq!(counter.call(Job::Add).await?, Status { node: 1, count: 2 });
+
+        starts.script(&[2, 3], Start::Succeeds);
+        cluster.drain(NodeId(1), LIMIT).await?;
+        let Status { node, count } = counter.call(Job::Read).await?;
+        assert_matches!((node, count), (2 | 3, 2));
         Ok(())
     });
 }
@@ -115,6 +135,37 @@ fn drain_fails_and_the_actor_returns_until_another_node_can_decode_its_state() {
         deploy(&world, 2, 1).await;
         cluster.drain(NodeId(1), LIMIT).await?;
         assert_eq!(counter.call(Job::Read).await?, Status { node: 2, count: 2 });
+        Ok(())
+    });
+}
+
+#[test]
+fn move_to_a_node_that_cannot_start_the_actor_fails_and_another_node_runs_it() {
+    counters("failed_move", 3).run_systems(async |world, all| {
+        let cluster = all[0].cluster()?;
+        let counter = counter_on(&all[0], "a", 1).await?;
+        script_starts(&world, &[2], Start::Fails);
+        let moved = cluster.move_child(Counter::NAME, "a", NodeId(2), LIMIT);
+        assert_matches!(
+            moved.await,
+            Err(ChildError::CannotStart { child, node: NodeId(2), reason, .. })
+                if child.name == "a" && reason.contains(START_ERROR)
+        );
+        let Status { node, count } = counter.call(Job::Read).await?;
+        assert_matches!((node, count), (1 | 3, 1));
+        Ok(())
+    });
+}
+
+#[test]
+fn drain_succeeds_after_a_failed_handler_if_all_earlier_changes_are_stored() {
+    counters("harmless_failure", 2).run_systems(async |_, all| {
+        let counter = counter_on(&all[0], "a", 1).await?;
+        for job in [Job::Sleep(SECOND * 2), Job::Checkpoint, Job::Fail] {
+            counter.send(job).await?;
+        }
+        all[0].cluster()?.drain(NodeId(1), LIMIT).await?;
+        assert_eq!(counter.call(Job::Read).await?, Status { node: 2, count: 3 });
         Ok(())
     });
 }
@@ -225,12 +276,58 @@ enum Request {
     Move,
 }
 
+impl Request {
+    async fn send(
+        self,
+        cluster: &Cluster,
+        kind: &str,
+        name: &str,
+        timeout: Duration,
+    ) -> Result<(), ChildError> {
+        match self {
+            Self::Stop => cluster.stop_child(kind, name, timeout).await,
+            Self::Restart => cluster.restart_child(kind, name, timeout).await,
+            Self::Move => cluster.move_child(kind, name, NodeId(2), timeout).await,
+        }
+    }
+}
+
 /// Hangs at its first message.
 async fn sleeper(_: Context, mut child: Child<(), u8>) -> Result<u8, ExitReason> {
     if child.mailbox.receive().await.is_some() {
         pending::<()>().await;
     }
     Ok(child.state)
+}
+
+fn assert_hung_child_ends_in_time(name: &'static str, request: Request) {
+    let test = nodes(name, 2).seeds(0..1).system(|builder| {
+        builder.child_type(ChildType::new(SLEEPERS, sleeper).placement(|_, hosts| hosts[0]))
+    });
+    test.run_systems(move |_, all| async move {
+        let cluster = all[1].cluster()?;
+        for seconds in [6_u32, 10, 30] {
+            let name = seconds.to_string();
+            cluster.start_child(SLEEPERS, &name, LIMIT, 0_u8).await?;
+            let child = cluster.address::<()>(SLEEPERS, &name);
+            child.send(LIMIT, ()).await?;
+            let hung = child.process(LIMIT).await?;
+            assert!(all[0].node().is_alive(hung));
+            let timeout = SECOND * seconds;
+            let result = request.send(cluster, SLEEPERS, &name, timeout).await;
+            let is_killed = matches!(result, Err(ChildError::WorkLost(_)));
+            assert!(is_killed, "{result:?} with a timeout of {timeout:?}");
+            assert!(!all[0].node().is_alive(hung));
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn stop_restart_and_move_end_a_hung_child_within_their_timeouts() {
+    assert_hung_child_ends_in_time("hung_stop", Request::Stop);
+    assert_hung_child_ends_in_time("hung_restart", Request::Restart);
+    assert_hung_child_ends_in_time("hung_move", Request::Move);
 }
 
 #[test]
@@ -271,12 +368,7 @@ fn timeout_of_five_seconds_or_less_does_not_shorten_the_handover() {
             let counter = counter_on(&all[1], &key, 1).await?;
             counter.send(Job::Sleep(SECOND * 20)).await?;
             counter.send(Job::Add).await?;
-            let (kind, name) = (Counter::NAME, key.as_str());
-            let result = match request {
-                Request::Stop => cluster.stop_child(kind, name, timeout).await,
-                Request::Restart => cluster.restart_child(kind, name, timeout).await,
-                Request::Move => cluster.move_child(kind, name, NodeId(2), timeout).await,
-            };
+            let result = request.send(cluster, Counter::NAME, &key, timeout).await;
             assert_eq!(result, Err(ChildError::TimedOut(timeout)), "{key}");
             world.sleep(SECOND * 20).await;
             assert_eq!(counter.call(Job::Read).await?.count, 3, "{key}");
