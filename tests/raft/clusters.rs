@@ -13,9 +13,10 @@ use steadfast::coordination::{
 use steadfast::event::{Event, FailureEvent};
 use steadfast::process::Node;
 use steadfast::runtime::tokio::{LocalNetwork, TokioRuntime};
-use steadfast::runtime::{Clock as _, NodeId};
+use steadfast::runtime::{Clock as _, NodeId, timeout};
 use steadfast::store::{
-    Backup, ClusterId, Consistency, Entry, KeyRange, RaftOptions, RaftStore, Read,
+    Backup, ClusterId, Consistency, Entry, KeyRange, RaftOptions, RaftStore, Read, ReadError,
+    Unavailable,
 };
 use tempfile::TempDir;
 use xxhash_rust::xxh3::Xxh3;
@@ -127,6 +128,19 @@ async fn lock_can_be_acquired_right_after_the_store_starts() -> Result<(), Failu
     let (a, b, c) = tokio::join!(acquire(&nodes[0]), acquire(&nodes[1]), acquire(&nodes[2]));
     a.and(b).and(c)?;
     stop(nodes).await;
+    Ok(())
+}
+
+#[tokio::test]
+async fn stopped_store_fails_immediately() -> Result<(), Failure> {
+    let root = TempDir::new()?;
+    let started = Started::alone(root.path(), &[NodeId(1)])?;
+    let store = started.raft.store().within(Duration::from_secs(3_600));
+    store.put("a", "1").await?;
+    started.stop().await;
+    let clock = TokioRuntime::builder(NodeId(2)).build()?;
+    let response = timeout(&clock, LIMIT, store.get("a")).await?;
+    assert_eq!(response, Err(ReadError::from(Unavailable::NotRunning)));
     Ok(())
 }
 

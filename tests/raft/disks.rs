@@ -10,8 +10,8 @@ use steadfast_sim::{Key, TestError, World};
 
 use crate::crashes::run_clients;
 use crate::fixture::{
-    CRASH, CUT, NODES, SECOND, SimReplicas, WIPE, bare_simulation, default_boot, ensure, leader,
-    put, simulation,
+    CRASH, CUT, NODES, SECOND, SimReplicas, WIPE, bare_simulation, cut, default_boot, ensure,
+    leader, put, simulation, store_of,
 };
 
 /// Waits until all nodes belong to one cluster and returns its ID.
@@ -37,6 +37,49 @@ async fn put_with_retries(world: &World, node: NodeId, key: &str) -> Result<Revi
             Err(_) => world.sleep(SECOND / 20).await,
         }
     }
+}
+
+/// Node 3 is isolated while the others write. Then node 2 loses its disk, and node 1, the only one
+/// with all writes, is down.
+async fn wipe_one_while_another_lags(world: World) -> Result<(), TestError> {
+    let first = cluster(&world).await?;
+    world.sleep_until(SECOND * 2 + SECOND / 10).await;
+    let mut last = Revision::NONE;
+    for number in 0..20 {
+        last = put_with_retries(&world, NODES[0], &format!("k{number}")).await?;
+    }
+    world.sleep_until(SECOND * 7).await;
+    for node in [NODES[1], NODES[2]] {
+        let store = store_of(&world, node)?.within(SECOND * 2);
+        if let Ok(revision) = store.put("forgotten", "1").await {
+            return Err(format!("{node} acknowledged {revision} after {last}").into());
+        }
+    }
+    world.sleep_until(SECOND * 15).await;
+    for node in NODES {
+        let next = put_with_retries(&world, node, "next").await?;
+        ensure!(next > last, "{next} at {node} after {last}");
+        let store = store_of(&world, node)?;
+        for number in 0..20 {
+            let found = store.get(format!("k{number}")).await?;
+            ensure!(found.is_some(), "k{number} is lost at {node}");
+        }
+    }
+    assert_eq!(cluster(&world).await?, first);
+    Ok(())
+}
+
+#[test]
+fn wiped_node_commits_nothing_while_the_node_with_the_data_is_down() {
+    simulation("raft_disk_lost_others_behind", 0..6)
+        .faults(|_| {
+            vec![
+                cut(Target::Node(NODES[2]), SECOND * 2..SECOND * 5),
+                Episode::during(CRASH, Target::Node(NODES[0]), SECOND * 4..SECOND * 14),
+                Episode::during(WIPE, Target::Node(NODES[1]), SECOND * 4..SECOND * 9 / 2),
+            ]
+        })
+        .run(wipe_one_while_another_lags);
 }
 
 #[test]

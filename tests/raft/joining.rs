@@ -1,4 +1,5 @@
-//! A cluster bootstrapped on one node: joins during a removal and after a restore.
+//! A cluster bootstrapped on one node: automatic joins, replacement and removal of nodes, and
+//! restore from a backup.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -6,15 +7,19 @@ use std::time::Duration;
 
 use steadfast::Label;
 use steadfast::process::Node;
-use steadfast::runtime::{Identity as _, NodeId};
-use steadfast::store::{Backup, ClusterId, FoundError, Limits, RaftOptions, RaftStatus, RaftStore};
+use steadfast::runtime::{Identity as _, NodeId, timeout};
+use steadfast::store::{
+    Backup, ChangeMembersError, ClusterId, FoundError, KeyRange, Limits, RaftOptions, RaftStatus,
+    RaftStore, WatchError,
+};
 use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::{SimRuntime, TestError, World};
 
 use crate::fixture::{
-    CUT, WIPE, boot_with, ensure, leader, lock, make_leader, nodes, on_note, replica_of,
-    simulation_without_boot, status, until_status,
+    CUT, WIPE, boot_with, ensure, leader, lock, make_leader, nodes, on_note, put, replica_of,
+    simulation_without_boot, status, store_of, until_status,
 };
+use crate::matching::assert_matches;
 
 const LIMIT: Duration = Duration::from_secs(5);
 
@@ -77,6 +82,64 @@ fn replaced(target: Target, note: &'static str) -> Episode {
     on_note(note, WIPE, target, Duration::from_millis(500))
 }
 
+async fn add_and_remove_nodes(world: World) -> Result<(), TestError> {
+    let all = nodes(&[1, 2, 3, 4, 5]);
+    until_status(&world, NodeId(5), "five voters", votes(&all)).await?;
+    put(&world, NodeId(5), "a").await?;
+
+    // Replace a voter: same node ID, new disk.
+    world.note("replace");
+    let down = || !world.is_up(NodeId(2));
+    ensure!(world.until(LIMIT, down).await, "n2 did not crash");
+    ensure!(world.until(LIMIT, || !down()).await, "n2 did not restart");
+    let bootstrapped = lock(&world.shared_state::<SharedState>().clusters).clone();
+    until_status(&world, NodeId(2), "a copy", |status| {
+        status.cluster == bootstrapped.first().copied() && status.voters == all
+    })
+    .await?;
+
+    // Remove the leader through a follower.
+    let removed = leader(&world).await?.node();
+    let other = all
+        .iter()
+        .find(|node| **node != removed && **node != NodeId(2));
+    let other = replica_of(&world, *other.ok_or("no other node")?)?;
+    let leaving = replica_of(&world, removed)?;
+    let mut changes = leaving.raft.store().watch(KeyRange::prefix("x")).await?;
+    other.raft.remove_node(removed, LIMIT).await?;
+    other.raft.remove_node(removed, LIMIT).await?;
+    let mut rest = all.clone();
+    rest.remove(&removed);
+    until_status(&world, other.node(), "four voters", votes(&rest)).await?;
+    // The removed node can no longer use the store, and its watches end.
+    let written = put(&world, removed, "b").await;
+    ensure!(written.is_err(), "{removed} has written after its removal");
+    let ended = timeout(leaving.node.runtime(), LIMIT * 4, changes.next()).await;
+    assert_matches!(ended, Ok(Err(_)));
+    // It does not rejoin automatically.
+    world.sleep(Duration::from_secs(4)).await;
+    until_status(&world, other.node(), "four voters still", votes(&rest)).await?;
+    let learners = status(&world, other.node())?.learners;
+    ensure!(learners.is_empty(), "unexpected learners {learners:?}");
+
+    // With an empty disk, it does.
+    if removed == FIRST {
+        world.note("again");
+        until_status(&world, other.node(), "five voters again", votes(&all)).await?;
+    }
+    Ok(())
+}
+
+#[test]
+fn nodes_join_automatically_and_can_be_replaced_or_removed() {
+    let lost = |node, note| replaced(Target::Node(node), note);
+    simulation_without_boot("raft_joining", 0..5)
+        .nodes(5)
+        .boot(boot)
+        .faults(move |_| vec![lost(NodeId(2), "replace"), lost(FIRST, "again")])
+        .run(add_and_remove_nodes);
+}
+
 /// The time at which the fifth node starts.
 const LATE: Duration = Duration::from_secs(4);
 
@@ -120,6 +183,52 @@ fn removal_keeps_a_node_that_joins_at_the_same_time() {
         .run(remove_during_a_join);
 }
 
+async fn restore_after_total_loss(world: World) -> Result<(), TestError> {
+    let shared = world.shared_state::<SharedState>();
+    until_status(&world, NodeId(3), "three voters", votes(&nodes(&[1, 2, 3]))).await?;
+    put(&world, FIRST, "kept").await?;
+    let replica = replica_of(&world, NodeId(3))?;
+    let backup = replica.raft.backup(LIMIT).await?;
+    let last = put(&world, NodeId(2), "lost").await?;
+    ensure!(backup.revision() < last, "{backup:?}, {last}");
+    *lock(&shared.backup) = Some(backup.to_bytes());
+    *lock(&shared.files) = Some("restored".into());
+    world.note("lose all");
+    let bootstrapped = || lock(&shared.clusters).len() == 2;
+    let is_restored = world.until(LIMIT, bootstrapped).await;
+    ensure!(is_restored, "nothing was restored");
+
+    let clusters = lock(&shared.clusters).clone();
+    assert_eq!(backup.cluster(), Some(clusters[0]));
+    assert_ne!(clusters[0], clusters[1]);
+    let restored = nodes(&[1, 2, 3]);
+    until_status(
+        &world,
+        NodeId(2),
+        "three voters of the new cluster",
+        |status| status.cluster == Some(clusters[1]) && votes(&restored)(status),
+    )
+    .await?;
+    let store = store_of(&world, NodeId(2))?;
+    let kept = store.get("kept").await?;
+    let lost = store.get("lost").await?;
+    ensure!(kept.is_some() && lost.is_none(), "{kept:?}, {lost:?}");
+    let resumed = store.watch_from(KeyRange::all(), last).await;
+    assert_matches!(resumed, Err(WatchError::Compacted { .. }));
+    let next = put(&world, NodeId(2), "next").await?;
+    ensure!(next > last, "{next} was reissued after {last}");
+    Ok(())
+}
+
+#[test]
+fn restored_cluster_continues_above_the_old_revisions() {
+    simulation_without_boot("raft_restored", 0..5)
+        .nodes(3)
+        .boot(boot)
+        .faults(|_| vec![replaced(Target::All, "lose all")])
+        .run(restore_after_total_loss);
+}
+
 #[test]
 fn node_of_the_old_cluster_does_not_block_a_join_after_a_restore() {
     let lost = |node| replaced(Target::Node(NodeId(node)), "lose two");
@@ -141,4 +250,20 @@ fn node_of_the_old_cluster_does_not_block_a_join_after_a_restore() {
             })
             .await
         });
+}
+
+async fn remove_the_last(world: World) -> Result<(), TestError> {
+    let first = leader(&world).await?;
+    let rejected = first.raft.remove_node(FIRST, LIMIT).await;
+    assert_matches!(rejected, Err(ChangeMembersError::Refused { .. }));
+    put(&world, FIRST, "a").await?;
+    Ok(())
+}
+
+#[test]
+fn only_voter_cannot_be_removed() {
+    simulation_without_boot("raft_only_voter", 0..2)
+        .nodes(1)
+        .boot(boot)
+        .run(remove_the_last);
 }

@@ -25,6 +25,7 @@ mod members;
 mod new_cluster;
 mod on_tokio;
 mod outages;
+mod outside;
 mod reads;
 mod removed;
 mod repair;

@@ -44,6 +44,54 @@ async fn leader_with_a_write(world: &World) -> Result<Replica<SimRuntime>, TestE
     Ok(first)
 }
 
+async fn add_and_remove_nodes(world: World) -> Result<(), TestError> {
+    let replicas = world.shared_state::<SimReplicas>();
+    let first = leader_with_a_write(&world).await?;
+    // A node that is not yet a learner cannot become a voter.
+    let all = NODES.into_iter().chain([NEW]);
+    let early = first.raft.change_voters(all.clone(), LIMIT).await;
+    assert_matches!(early, Err(ChangeMembersError::Refused { .. }));
+    first.raft.add_learner(NEW, LIMIT).await?;
+    let learners = status(&world, first.node())?.learners;
+    ensure!(learners.contains(&NEW), "the learners are {learners:?}");
+    first.raft.change_voters(all, LIMIT).await?;
+    let removal = first.raft.remove_learner(NEW, LIMIT).await;
+    assert_matches!(removal, Err(ChangeMembersError::Refused { .. }));
+    put(&world, NEW, "b").await?;
+
+    // Remove the leader. The others elect a new one, and the old one does not disrupt them.
+    let rest = NODES.into_iter().chain([NEW]);
+    let rest: Vec<NodeId> = rest.filter(|node| *node != first.node()).collect();
+    first.raft.change_voters(rest.clone(), LIMIT).await?;
+    let is_led = world.until(LIMIT, || leads(&world, &rest)).await;
+    let statuses = replicas.statuses();
+    ensure!(is_led, "no leader among {rest:?}: {statuses:?}");
+    put(&world, rest[0], "c").await?;
+    let term = status(&world, rest[0])?.term;
+    world.sleep(Duration::from_secs(3)).await;
+    put(&world, rest[0], "d").await?;
+    let later = status(&world, rest[0])?;
+    assert_eq!((later.term, Vec::from_iter(later.voters)), (term, rest));
+    Ok(())
+}
+
+#[test]
+fn learner_is_promoted_and_removed_leader_does_not_disrupt() {
+    with_spares("raft_members", 3, 1).run(add_and_remove_nodes);
+}
+
+#[test]
+fn removed_learner_is_no_longer_listed() {
+    with_spares("raft_members_learner", 2, 1).run(async |world| {
+        let first = leader_with_a_write(&world).await?;
+        first.raft.add_learner(NEW, LIMIT).await?;
+        first.raft.remove_learner(NEW, LIMIT).await?;
+        let learners = status(&world, first.node())?.learners;
+        ensure!(learners.is_empty(), "the learners are still {learners:?}");
+        Ok(())
+    });
+}
+
 async fn change_without_quorum(world: World) -> Result<(), TestError> {
     let first = leader_with_a_write(&world).await?;
     first.raft.add_learner(NEW, LIMIT).await?;
@@ -151,6 +199,11 @@ fn change_of_a_crashed_leader_is_completed_by_the_next() {
     with_spares("raft_members_orphaned", 5, 1)
         .faults(|_| vec![on_note("crash", CRASH, Target::Leader, SECOND * 10)])
         .run(|world| abandon_change(world, Ending::Inherited));
+}
+
+fn leads(world: &World, nodes: &[NodeId]) -> bool {
+    let leader = world.shared_state::<SimReplicas>().leader();
+    leader.is_some_and(|leader| nodes.contains(&leader))
 }
 
 async fn promote_crashed_nodes(world: World) -> Result<(), TestError> {

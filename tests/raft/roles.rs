@@ -5,11 +5,13 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 use steadfast::runtime::timeout;
 use steadfast::store::contract::Harness as _;
+use steadfast::store::{Consistency, KeyRange, Operation, Read, Transaction};
 use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{TestError, World};
 
 use crate::fixture::{
-    Cluster, NODES, SECOND, bare_simulation, cut, default_boot, ensure, leader, put, simulation,
+    CUT, Cluster, NODES, SECOND, another, bare_simulation, cut, default_boot, ensure, leader, put,
+    replica_of, simulation, status, store_of,
 };
 
 /// Returns the start and end of a node's fault. The intervals do not overlap.
@@ -25,6 +27,37 @@ fn in_turn(fault: &Fault) -> Vec<Episode> {
         Episode::during(*fault, Target::Node(NODES[node]), begin..end)
     });
     episodes.collect()
+}
+
+async fn isolate_each(world: World) -> Result<(), TestError> {
+    for (index, node) in NODES.into_iter().enumerate() {
+        let (begin, end) = turn(index);
+        world.sleep_until(begin - SECOND).await;
+        let led = leader(&world).await?.node();
+        let before = status(&world, led)?.term;
+        world.sleep_until(end - SECOND).await;
+        // The others stay available, electing a new leader if necessary.
+        put(&world, another(&[node]), "meanwhile").await?;
+        let alone = store_of(&world, node)?.within(SECOND / 2);
+        if let Ok(found) = alone.get("meanwhile").await {
+            return Err(format!("{node} served a read while isolated: {found:?}").into());
+        }
+        world.sleep_until(end + SECOND * 2).await;
+        put(&world, node, "back").await?;
+        let now = leader(&world).await?.node();
+        ensure!(led != node || now != node, "{node} was not replaced");
+        if led != node && (now, status(&world, now)?.term) != (led, before) {
+            return Err(format!("{node} returned and deposed {led}").into());
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn isolated_leader_is_replaced_and_returning_follower_causes_no_election() {
+    simulation("raft_isolated_in_turn", 0..4)
+        .faults(|_| in_turn(&CUT))
+        .run(isolate_each);
 }
 
 async fn pause_each(world: World) -> Result<(), TestError> {
@@ -69,6 +102,31 @@ fn pending_writes_complete_when_the_leader_is_deposed() {
     simulation("raft_deposed", 0..6).run(depose_with_pending_writes);
 }
 
+/// Reads more in one transaction than fits in a message.
+async fn read_large_response(world: World) -> Result<(), TestError> {
+    let store = leader(&world).await?.raft.store();
+    let many = 20;
+    let value = vec![0_u8; store.limits().value_len_max];
+    let key = |number: usize| format!("l{number:02}");
+    for number in 0..many {
+        store.put(key(number), value.clone()).await?;
+    }
+    for node in NODES {
+        let store = store_of(&world, node)?;
+        let all = (0..many).map(|number| Operation::read(key(number)));
+        let response = store.transact(Transaction::of(all)).await?;
+        let readings = response.readings();
+        let found: usize = readings.map(|reading| reading.entries.len()).sum();
+        ensure!(found == many, "{node} received {found} entries");
+    }
+    Ok(())
+}
+
+#[test]
+fn response_larger_than_a_message_reaches_every_node() {
+    simulation("raft_large_response", 0..1).run(read_large_response);
+}
+
 const CUT_AT: Duration = Duration::from_secs(3);
 const HEALED: Duration = Duration::from_secs(63);
 
@@ -103,4 +161,35 @@ fn log_of_an_isolated_leader_stays_bounded() {
         .faults(|_| vec![cut(Target::All, CUT_AT..HEALED)])
         .plan(|plan| plan.limits.safety = Duration::from_secs(90))
         .run(write_without_quorum);
+}
+
+#[test]
+fn node_behind_the_purged_log_catches_up_from_a_snapshot() {
+    simulation("raft_snapshot", 0..3)
+        .faults(|_| vec![cut(Target::Node(NODES[2]), SECOND..SECOND * 9)])
+        .run(|world| async move {
+            // Wait for the first node to boot.
+            Cluster::from_world(&world).await;
+            world.sleep_until(Duration::from_millis(1_500)).await;
+            let store = store_of(&world, NODES[0])?;
+            let mut last = None;
+            for number in 0..200_u64 {
+                if let Ok(revision) = store.put("a", number.to_string()).await {
+                    last = Some(revision);
+                }
+            }
+            let away = replica_of(&world, NODES[2])?.raft;
+            let snapshot = away.status().and_then(|status| status.snapshot_index);
+            ensure!(snapshot <= Some(60), "n3 was not isolated");
+            let read = away.store().within(SECOND / 2).get("a").await;
+            ensure!(read.is_err(), "n3 served a read while isolated: {read:?}");
+            world.sleep_until(Duration::from_secs(12)).await;
+            let local = Read::new(KeyRange::key("a")).consistency(Consistency::Local);
+            let found = away.store().read(local).await?.into_first();
+            let found = found.map(|entry| entry.mod_revision);
+            ensure!(found == last, "n3 is behind: {:?}", away.status());
+            let status = away.status().ok_or("n3 is not running")?;
+            ensure!(status.purged_index.is_some(), "no snapshot: {status:?}");
+            Ok(())
+        });
 }
