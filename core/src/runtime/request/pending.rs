@@ -164,6 +164,26 @@ mod tests {
     }
 
     #[test]
+    fn second_response_is_counted_as_late() {
+        let mut pending = Pending::new(Incarnation(1), 0);
+        let number = pending.begin(NodeId(1)).unwrap();
+        pending.dispatch(message(1, Kind::Declined, 1, number));
+        pending.dispatch(message(1, Kind::Response, 1, number));
+        assert_eq!(outcome(&mut pending, number), Some(Outcome::Declined));
+        assert_eq!(pending.late, 1);
+    }
+
+    #[test]
+    fn close_fails_pending_requests_and_rejects_new_ones() {
+        let mut pending = Pending::new(Incarnation(1), 0);
+        let number = pending.begin(NodeId(1)).unwrap();
+        assert_eq!(outcome(&mut pending, number), None);
+        assert_eq!(pending.close().len(), 1);
+        assert_eq!(outcome(&mut pending, number), Some(Outcome::Closed));
+        assert_eq!(pending.begin(NodeId(1)), None);
+    }
+
+    #[test]
     fn message_that_is_not_a_response_is_counted_as_garbage() {
         let mut pending = Pending::new(Incarnation(1), 0);
         let number = pending.begin(NodeId(1)).unwrap();

@@ -112,6 +112,57 @@ fn unpolled_request_does_not_block_others() {
 }
 
 #[test]
+fn late_response_is_dropped_and_counted() {
+    with_nodes(async |nodes| {
+        let mut responder = nodes.responder();
+        let requester = nodes.requester();
+        let result = requester.request(SERVER, SERVER_PORT, vec![1], SHORT).await;
+        let timed_out = RequestError::TimedOut {
+            peer: SERVER,
+            limit: SHORT,
+        };
+        assert_eq!(result, Err(timed_out));
+        assert_eq!(requester.in_flight(), 0);
+        let request = responder.receive().await.unwrap();
+        request.answer(b"late").unwrap();
+        assert_eq!(requester.counts().late, 1);
+    });
+}
+
+#[test]
+fn declined_request_fails_immediately() {
+    with_nodes(async |nodes| {
+        let mut responder = nodes.responder();
+        let _task = nodes.server.spawn(Label::from("server"), async move {
+            if let Some(request) = responder.receive().await {
+                request.decline().unwrap();
+            }
+        });
+        let requester = nodes.requester();
+        let result = requester.request(SERVER, SERVER_PORT, vec![1], LONG).await;
+        assert_eq!(result, Err(RequestError::Declined { peer: SERVER }));
+    });
+}
+
+#[test]
+fn request_above_the_in_flight_limit_is_rejected_until_a_slot_is_free() {
+    with_nodes(async |nodes| {
+        let _echo = nodes.echo();
+        let limits = limits().in_flight_max(1);
+        let requester = Requester::open(&nodes.client, CLIENT_PORT, limits).unwrap();
+        // The server does not listen on this port, so the request stays in flight.
+        let mut first = Box::pin(requester.request(SERVER, Port(99), vec![1], LONG));
+        assert!(first.as_mut().now_or_never().is_none());
+        let rejected = requester.request(SERVER, SERVER_PORT, vec![2], LONG).await;
+        assert_eq!(rejected, Err(RequestError::TooManyInFlight { limit: 1 }));
+        // Dropping a request frees its slot immediately.
+        drop(first);
+        let accepted = requester.request(SERVER, SERVER_PORT, vec![3], LONG).await;
+        assert_eq!(accepted, Ok(vec![3]));
+    });
+}
+
+#[test]
 fn closing_the_runtime_fails_pending_requests() {
     with_nodes(async |nodes| {
         let requester = nodes.requester();
