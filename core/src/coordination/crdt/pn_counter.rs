@@ -151,6 +151,8 @@ impl_into_exit_reason!(PnCounterError);
 
 #[cfg(test)]
 mod tests {
+    use std::ops::Range;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -163,15 +165,25 @@ mod tests {
         merged
     }
 
+    /// Generates additions by the given participants.
+    fn changes(participants: Range<u8>) -> impl Strategy<Value = Vec<(u8, i64)>> {
+        prop::collection::vec((participants, -9..10_i64), 0..8)
+    }
+
+    fn with_changes(mut counter: Count, changes: &[(u8, i64)]) -> Count {
+        for (participant, by) in changes {
+            counter.add(*participant, *by).unwrap();
+        }
+        counter
+    }
+
+    fn sum(changes: &[(u8, i64)]) -> i128 {
+        changes.iter().map(|(_, by)| i128::from(*by)).sum()
+    }
+
     /// Generates replicas in which each participant's part may be arbitrarily stale.
     fn replica() -> impl Strategy<Value = Count> {
-        prop::collection::vec((0..3_u8, -9..10_i64), 0..8).prop_map(|changes| {
-            let mut counter = Count::new();
-            for (participant, by) in changes {
-                counter.add(participant, by).unwrap();
-            }
-            counter
-        })
+        changes(0..3).prop_map(|changes| with_changes(Count::new(), &changes))
     }
 
     #[test]
@@ -202,6 +214,21 @@ mod tests {
             prop_assert_eq!(merged(&a, &a), a.clone());
             let both = merged(&a, &b);
             prop_assert_eq!(merged(&both, &a), both);
+        }
+
+        #[test]
+        fn merge_after_a_partition_keeps_all_updates(
+            before in changes(0..4), left in changes(0..2), right in changes(2..4),
+        ) {
+            let whole = with_changes(Count::new(), &before);
+            let a = with_changes(whole.clone(), &left);
+            let b = with_changes(whole.clone(), &right);
+            let healed = merged(&a, &b);
+            prop_assert_eq!(healed.value(), sum(&before) + sum(&left) + sum(&right));
+            let of_each: i128 = (0..4).map(|participant| healed.value_of(&participant)).sum();
+            prop_assert_eq!(of_each, healed.value());
+            // An old copy that arrives late changes nothing.
+            prop_assert_eq!(merged(&healed, &whole), healed);
         }
 
         #[test]

@@ -177,6 +177,21 @@ mod tests {
     }
 
     #[test]
+    fn receipt_of_a_message_is_after_its_sending() {
+        let mut a = Clock::new();
+        let mut b = Clock::new();
+        a.increment(1).unwrap();
+        b.increment(2).unwrap();
+        assert_eq!(a.compare(&b), Causality::Concurrent);
+        assert_eq!(a.partial_cmp(&b), None);
+        b.merge(&a);
+        assert_eq!(b.increment(2), Ok(2));
+        assert_eq!(a.compare(&b), Causality::Before);
+        assert_eq!(b.compare(&a), Causality::After);
+        assert_eq!(b.iter().collect::<Vec<_>>(), [(&1, 1), (&2, 2)]);
+    }
+
+    #[test]
     fn overflow_fails_and_leaves_the_clock_unchanged() {
         let full = Clock::from(BTreeMap::from([(7, u64::MAX)]));
         let mut clock = full.clone();

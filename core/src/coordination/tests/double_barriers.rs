@@ -6,6 +6,7 @@ use super::cancel::poll_and_drop;
 use super::fixture::{Fixture, LONG, for_all_seeds, for_all_seeds_remote};
 use super::participants::{JoinHandle, participant_keys, spawn_enter_with, spawn_entrants};
 use crate::coordination::{BarrierError, DoubleBarrier, DoubleBarrierGuard};
+use crate::runtime::timeout;
 use crate::store::{Operation, Transaction};
 use crate::testing::assert_matches;
 
@@ -88,6 +89,56 @@ fn participant_dropped_at_any_poll_leaves_no_key() {
 
 /// Long enough for all work to finish, including retries.
 const SETTLE_REMOTE: Duration = Duration::from_secs(5);
+
+#[test]
+fn concurrent_first_participants_share_a_generation() {
+    for lost in [0, 20] {
+        for_all_seeds_remote(lost, async |fixture| {
+            let entering = spawn_entrants(&fixture, 6, 6).await;
+            fixture.sleep(SETTLE_REMOTE).await;
+            let mut generations = Vec::new();
+            let mut leaving = Vec::new();
+            for participant in entering {
+                let guard = participant.take().unwrap().unwrap();
+                generations.push(guard.generation());
+                let leave = async move { guard.leave(LONG).await };
+                leaving.push(JoinHandle::spawn(&fixture, leave));
+            }
+            assert_eq!(generations, [generations[0]; 6]);
+            fixture.sleep(SETTLE_REMOTE).await;
+            for participant in leaving {
+                assert_eq!(participant.take(), Some(Ok(())));
+            }
+            assert_eq!(participant_keys(&fixture).await, 0);
+            fixture.finish().await;
+        });
+    }
+}
+
+#[test]
+fn participant_dropped_at_any_time_is_not_counted() {
+    for lost in [0, 30] {
+        for_all_seeds_remote(lost, async |fixture| {
+            let clock = fixture.node.runtime().clone();
+            let session = fixture.session().await;
+            let dropped = DoubleBarrier::new(&session, "x", 2);
+            let alone = DoubleBarrier::new(&session, "y", 1);
+            for moment in 0..12 {
+                let moment = Duration::from_millis(moment);
+                drop(timeout(&clock, moment, dropped.enter(LONG)).await);
+                if let Ok(inside) = timeout(&clock, moment, alone.enter(LONG)).await {
+                    drop(timeout(&clock, moment / 2, inside.unwrap().leave(LONG)).await);
+                }
+                fixture.sleep(SETTLE_REMOTE).await;
+                assert_eq!(participant_keys(&fixture).await, 0, "after {moment:?}");
+            }
+            let waiting = spawn_entrants(&fixture, 1, 2).await.remove(0);
+            fixture.sleep(SETTLE_REMOTE).await;
+            assert!(!waiting.is_done());
+            fixture.finish().await;
+        });
+    }
+}
 
 #[test]
 fn concurrent_arrivals_admit_only_the_expected_count() {
