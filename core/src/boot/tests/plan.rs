@@ -62,6 +62,25 @@ fn duplicate_names_and_unknown_phases_are_rejected() {
 }
 
 #[test]
+fn cycle_error_lists_exactly_the_cycle() {
+    let services = vec![
+        service("entrance", "early", &["a"]),
+        service("a", "early", &["b"]),
+        service("b", "early", &["free", "c"]),
+        service("c", "early", &["a"]),
+        service("free", "early", &[]),
+    ];
+    assert_eq!(error_text(services), "dependency cycle: a -> b -> c -> a");
+}
+
+#[test]
+fn independent_services_start_in_declaration_order() {
+    let names = ["web", "clock", "store", "disk"];
+    let services = names.map(|name| service(name, "early", &[]));
+    assert_eq!(plan(services.into()).unwrap().order(), names);
+}
+
+#[test]
 fn long_chain_does_not_overflow_the_stack() {
     let name = |number: u32| format!("service {number}");
     let chain = |number: u32| {

@@ -3,7 +3,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::{CallError, DeliveryError, DurableMailbox, FullPolicy, LendError, Reply, mailbox};
+use super::{
+    CallError, DeliveryError, DurableMailbox, FullPolicy, LendError, Next, Reply, mailbox,
+};
 use crate::event::{Event, ProcessEvent};
 use crate::process::{ExitReason, Node, ProcessId, ProcessSpec};
 use crate::testing::{self, TestRuntime};
@@ -136,6 +138,30 @@ fn start_worker(
         Ok::<(), LendError>(())
     };
     node.start(ProcessSpec::new("worker"), body).unwrap()
+}
+
+#[test]
+fn call_to_a_dropped_mailbox_fails_with_closed() {
+    on_node(|node| async move {
+        let (address, mailbox) = mailbox::<Reply<u32>>(4, FullPolicy::Wait);
+        drop(mailbox);
+        let rejected = address.call(node.runtime(), LONG, |reply| reply).await;
+        assert!(matches!(rejected, Err(CallError::Closed(_))));
+    });
+}
+
+#[test]
+fn next_returns_closed_after_a_closed_mailbox_is_drained() {
+    on_node(|node| async move {
+        let started = node.start(ProcessSpec::new("worker"), async |context| {
+            let (address, mut mailbox) = context.mailbox(4, FullPolicy::Reject);
+            address.try_send(1).unwrap();
+            mailbox.close();
+            assert_eq!(context.next(&mut mailbox).await, Next::Message(1));
+            assert_eq!(context.next(&mut mailbox).await, Next::Closed);
+        });
+        assert_eq!(node.exited(started.unwrap()).await, ExitReason::Normal);
+    });
 }
 
 #[test]

@@ -1,9 +1,12 @@
 //! Dynamic supervisors.
 
 use super::fixture::*;
+use crate::event::{Event, ProcessEvent, SupervisionEvent};
 use crate::process::ExitReason;
 use crate::runtime::Clock;
-use crate::supervision::{DynamicSupervisorSpec, Restart, SpecError, StartChildError};
+use crate::supervision::{
+    DynamicSupervisorSpec, Restart, SpecError, StartChildError, SupervisorCallError,
+};
 use crate::sync::join;
 
 fn lenient() -> DynamicSupervisorSpec<Rt> {
@@ -33,6 +36,18 @@ fn restart_policy_restarts_or_removes_the_child() {
 }
 
 #[test]
+fn failure_restarts_only_that_child() {
+    with_control(|node, control| async move {
+        let pool = pool(&node, lenient()).await;
+        pool.start_child(idle("b")).await.unwrap();
+        pool.start_child(control.worker("a")).await.unwrap();
+        let mut cursor = EventCursor::at_end(&node);
+        control.crash_and_sleep("a", &node, seconds(1)).await;
+        assert_eq!(cursor.read(), "!a#2 ~a#2 +a#2");
+    });
+}
+
+#[test]
 fn slow_start_does_not_block_other_starts() {
     with_control(|node, control| async move {
         let pool = pool(&node, lenient().max_children(2)).await;
@@ -51,6 +66,37 @@ fn slow_start_does_not_block_other_starts() {
         slow.unwrap();
         assert_eq!(quick, seconds(1));
         assert_eq!(node.runtime().now().since(started_at), seconds(5));
+    });
+}
+
+#[test]
+fn stop_during_starts_and_backoff_observes_every_exit() {
+    with_control(|node, control| async move {
+        let backoff = constant_backoff(seconds(10));
+        let pool = pool(&node, lenient().backoff(backoff)).await;
+        pool.start_child(control.worker("a")).await.unwrap();
+        control.exit("a", crash());
+        control.plan("b", &[Start::Hang]);
+        let hung = pool.start_child(control.scripted("b"));
+        let stop = async {
+            sleep(&node, seconds(1)).await;
+            pool.stop(seconds(60)).await
+        };
+        let (hung, stopped) = join(hung, stop).await;
+        assert_eq!(hung.unwrap_err(), SupervisorCallError::Stopping.into());
+        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+        let events = node.runtime().events();
+        let spawns = events
+            .iter()
+            .filter(|event| matches!(event, Event::Process(ProcessEvent::Spawned { .. })));
+        let exits = events.iter().filter(|event| {
+            matches!(
+                event,
+                Event::Supervision(SupervisionEvent::ChildExited { .. })
+            )
+        });
+        // The pool itself has no supervisor.
+        assert_eq!(spawns.count(), exits.count() + 1);
     });
 }
 

@@ -3,7 +3,9 @@
 use super::fixture::*;
 use crate::process::ExitReason;
 use crate::runtime::Clock;
-use crate::supervision::{ChildSpec, ShutdownPolicy, Supervisor, SupervisorSpec};
+use crate::supervision::{
+    ChildSpec, ShutdownPolicy, StopError, Supervisor, SupervisorCallError, SupervisorSpec,
+};
 
 /// Returns a child that takes `time` to stop and then exits with `reason`.
 fn slow(id: &str, time: std::time::Duration, reason: ExitReason) -> ChildSpec<Rt> {
@@ -13,6 +15,26 @@ fn slow(id: &str, time: std::time::Duration, reason: ExitReason) -> ChildSpec<Rt
         reason
     })
     .trap_exit(true)
+}
+
+#[test]
+fn children_stop_sequentially_in_reverse_order() {
+    for_all_seeds(|node| async move {
+        let spec = one_for_one()
+            .child(idle("a"))
+            .child(slow("b", seconds(1), ExitReason::SHUTDOWN))
+            .child(slow("c", seconds(2), ExitReason::Normal));
+        let (supervisor, mut cursor) = start_observed(&node, spec).await;
+        let started_at = node.runtime().now();
+        assert_eq!(supervisor.stop(seconds(60)).await, Ok(ExitReason::SHUTDOWN));
+        assert_eq!(cursor.read(), "stopping .c -c .b -b .a -a stopped");
+        assert_eq!(node.runtime().now().since(started_at), seconds(3));
+        assert_eq!(node.process_count(), 0);
+        assert_eq!(incidents(&node), []);
+        assert_eq!(supervisor.stop(seconds(1)).await, Err(StopError::Gone));
+        let children = supervisor.which_children().await;
+        assert_eq!(children, Err(SupervisorCallError::Gone));
+    });
 }
 
 #[test]
@@ -92,5 +114,19 @@ fn second_exit_request_has_no_effect() {
         node.exit(supervisor.id(), &crash());
         assert_eq!(supervisor.ended().await, ExitReason::SHUTDOWN);
         assert_eq!(cursor.read(), "stopping .b kb -b .a -a stopped");
+    });
+}
+
+#[test]
+fn call_racing_with_a_stop_starts_nothing() {
+    for_all_seeds(|node| async move {
+        let supervisor = start(&node, one_for_one()).await;
+        node.exit(supervisor.id(), &ExitReason::SHUTDOWN);
+        let rejected = supervisor.start_child(idle("a")).await.unwrap_err();
+        let gone = [
+            SupervisorCallError::Gone.into(),
+            SupervisorCallError::Stopping.into(),
+        ];
+        assert!(gone.contains(&rejected), "{rejected}");
     });
 }
