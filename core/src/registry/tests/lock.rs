@@ -5,9 +5,10 @@ use std::sync::{Arc, Mutex};
 use futures_util::FutureExt as _;
 
 use super::fixture::{LIMIT, for_all_backends};
+use crate::registry::RegistryError;
 use crate::registry::facade::{KeyLocks, LockRequest};
 use crate::runtime::Clock;
-use crate::testing::millis;
+use crate::testing::{assert_matches, millis};
 
 #[test]
 fn name_locks_are_fifo_and_independent() {
@@ -40,6 +41,21 @@ fn name_locks_are_fifo_and_independent() {
         assert_eq!(order, [0, 1, 2, 3, 4, 5]);
         assert_eq!(runtime.now().since(started_at), millis(301));
         assert_eq!(fixture.registry.shared().locks.len(), 0);
+    });
+}
+
+#[test]
+fn lock_fails_at_its_timeout_or_in_an_unknown_scope() {
+    for_all_backends(async |fixture| {
+        let registry = &fixture.registry;
+        let guard = registry.lock("names", "a", LIMIT).await.unwrap();
+        let limit = millis(1);
+        let timed_out = registry.lock("names", "a", limit).await.map(drop);
+        assert_eq!(timed_out, Err(RegistryError::DeadlineExceeded { limit }));
+        let unknown = registry.lock("none", "a", limit).await.map(drop);
+        assert_matches!(unknown, Err(RegistryError::UnknownScope { .. }));
+        drop(guard);
+        assert_eq!(registry.shared().locks.len(), 0);
     });
 }
 

@@ -10,14 +10,14 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use self::Reaction::{Fail, Hang, Serve};
-use super::WireRefusal::{Compacted, Future, LeaseNotFound};
+use super::WireRefusal::{Compacted, Full, Future, LeaseNotFound};
 use super::{Call, EtcdOptions, EtcdStore, Wire, WireError, WireEvent, WireRefusal, WireWatch};
 use crate::process::Node;
 use crate::runtime::{Clock, timeout};
 use crate::store::{
     Change, Changes, Class, CompactError, Compare, Consistency, Granted, Invalid, KeepAlive,
-    KeyRange, LeaseId, LeaseInfo, LeaseState, Limits, Operation, Read, ReadError, Reading,
-    Revision, Store, TransactError, Transacted, Transaction, Unavailable, Unknown, Watch,
+    KeyRange, LeaseError, LeaseId, LeaseInfo, LeaseState, Limits, Operation, Read, ReadError,
+    Reading, Revision, Store, TransactError, Transacted, Transaction, Unavailable, Unknown, Watch,
     WatchError,
 };
 use crate::sync::join;
@@ -308,6 +308,22 @@ fn denied_request_is_not_retried() {
         let get = wire.store(&node).get("a").await;
         assert_eq!(get, Err(ReadError::from(Unavailable::Failed { reason })));
         assert_eq!(wire.requests(), requests("range a", &[0]));
+    });
+}
+
+#[test]
+fn write_rejected_over_quota_has_an_unknown_outcome() {
+    run(1, |node| async move {
+        let wire = Scripted::new([refuse(Full), refuse(Full)]);
+        let store = wire.store(&node);
+        let put = store.put("a", "1").await.unwrap_err();
+        assert_matches!(put, TransactError::Unknown(Unknown::Full { .. }));
+        for advice in ["compacted", "defragmented", "disarmed"] {
+            assert!(put.to_string().contains(advice), "{put}");
+        }
+        let granted = store.grant(Duration::from_secs(1)).await;
+        assert_matches!(granted, Err(LeaseError::Unknown(Unknown::Full { .. })));
+        assert_eq!(wire.requests(), [(0, "txn".into()), (0, "grant".into())]);
     });
 }
 

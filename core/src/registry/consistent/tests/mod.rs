@@ -3,6 +3,7 @@
 mod compaction;
 mod failed_switch;
 mod fixture;
+mod full_store;
 mod search;
 mod sessions;
 mod switch;

@@ -62,6 +62,21 @@ fn peer_behind_the_log_fetches_a_snapshot() {
 }
 
 #[test]
+fn peer_behind_the_log_does_not_delay_another_and_catches_up() {
+    let mut network = Network::new(3, ReplicatedConfig::default().log(4, 1 << 20));
+    network.link(1, 3, false);
+    network.link(2, 3, false);
+    for number in 1..=20 {
+        network.claim(1, &number.to_string());
+        network.push(1);
+        assert_eq!(network.node(2).seen.len(), number);
+    }
+    assert_eq!(network.node(3).seen.len(), 0);
+    network.heal_and_settle();
+    assert_eq!(network.node(3).seen.len(), 20);
+}
+
+#[test]
 fn burst_larger_than_the_log_is_pulled_immediately_despite_a_lagging_peer() {
     let config = ReplicatedConfig::default().log(4, 1 << 20);
     let mut network = Network::new(3, config);

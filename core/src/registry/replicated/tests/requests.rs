@@ -2,7 +2,8 @@
 
 use super::network::{GROUPS, Network, SCOPE};
 use crate::registry::data::{
-    Cause, Handle, Key, Keys, Metadata, Registration, RegistryChange, RegistryError, Update,
+    Cause, Handle, Key, Keys, Metadata, Registration, RegistryChange, RegistryError, Removal,
+    Update,
 };
 use crate::registry::replicated::inspection::{export, import};
 use crate::registry::replicated::replica::Replica;
@@ -56,6 +57,25 @@ fn handle_is_dropped_with_its_registration() {
     network.exit(process);
     network.changes(1);
     assert_eq!(std::sync::Arc::strong_count(&value), 1);
+}
+
+#[test]
+fn leave_removes_the_oldest_join_first() {
+    let mut network = Network::with_nodes(2);
+    let process = network.process(1);
+    let request = Registration::new(GROUPS, "g", process);
+    let first = network.submit(1, request.clone()).unwrap();
+    let second = network.submit(1, request).unwrap();
+    network.settle();
+    assert_eq!(network.node(2).seen.len(), 2);
+    let removal = Removal::new(GROUPS, "g").of(process);
+    let mut leave = || network.on(1, |replica| replica.unregister(&removal));
+    assert_eq!(leave(), Ok(first.entry));
+    assert_eq!(leave(), Ok(second.entry));
+    let key = Key::new(GROUPS, "g");
+    assert_eq!(leave(), Err(RegistryError::NotJoined { key, process }));
+    network.settle();
+    assert!(network.node(2).seen.is_empty());
 }
 
 #[test]
