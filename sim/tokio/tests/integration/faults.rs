@@ -63,6 +63,15 @@ fn killed_process_truncates_response_without_error() {
 }
 
 #[test]
+fn read_without_timeout_hangs_after_power_failure() {
+    let client = || async {
+        drop(connect().await?.read_exact(&mut [0; 8]).await);
+        Done::Ok(())
+    };
+    assert_fails(crashing("no_timeout").client("client", client), "stalled");
+}
+
+#[test]
 fn client_with_timeout_and_length_detects_every_crash() {
     let client = || async {
         let mut stream = connect().await?;

@@ -12,7 +12,7 @@ use steadfast_sim::{SimRuntime, Test, test};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The start of a location in this file, as a report prints it.
@@ -307,4 +307,27 @@ fn unsupported_runtime_calls_name_the_alternative() {
             assert_contains(text, &["`.await` the future"]);
         })
         .run_programs();
+}
+
+#[test]
+fn drifting_clock_agrees_with_its_timers() {
+    quick("drifts")
+        .faults(|seed| {
+            let rate_ppm = if seed % 2 == 0 { 50_000 } else { -50_000 };
+            let fault = Fault::ClockDrift { rate_ppm };
+            vec![Episode::during(fault, SERVER, SECOND..4 * SECOND)]
+        })
+        .host("server", || async {
+            for _ in 0..20 {
+                let start = Instant::now();
+                sleep(SECOND / 5).await;
+                let slept = start.elapsed();
+                assert!((200..=202).contains(&slept.as_millis()), "{slept:?}");
+            }
+            pending::<()>().await;
+        })
+        .run(|world| async move {
+            world.sleep(4 * SECOND).await;
+            Ok(())
+        });
 }

@@ -112,6 +112,39 @@ fn episode_after_the_safety_phase_never_starts() {
 }
 
 #[test]
+fn all_faults_combined_are_deterministic() {
+    let mean = ms(3);
+    let everywhere = [
+        Fault::Drop { probability: 0.1 },
+        Fault::Delay(crate::fault::Delay::Exponential { mean }),
+        Fault::Duplicate { probability: 0.2 },
+        Fault::Reorder {
+            probability: 0.2,
+            window: ms(7),
+        },
+        Fault::Slow { factor: 1.5 },
+        Fault::ClockOffset { offset_ms: 900 },
+        Fault::ClockDrift { rate_ppm: -3_000 },
+        Fault::TornTail,
+        Fault::DiskError { probability: 0.1 },
+        Fault::DiskFull,
+    ];
+    let mut episodes: Vec<_> = everywhere
+        .into_iter()
+        .zip(0..)
+        .map(|(fault, k)| episode(fault, Target::All, 20 * k, 700 + 20 * k))
+        .collect();
+    episodes.push(episode(Fault::Hold, node(1), 100, 300));
+    episodes.push(episode(Fault::Cut { in_flight: true }, node(2), 200, 400));
+    episodes.push(episode(Fault::Pause, node(3), 300, 500));
+    episodes.push(episode(Fault::Crash { wipe_disk: true }, node(1), 350, 450));
+    let runs = [(); 2].map(|()| chatter().run(&plan(episodes.clone())));
+    assert_eq!(runs[0].report.outcome, Outcome::Passed);
+    assert_eq!(runs[0].report, runs[1].report);
+    assert_eq!(runs[0].trace, runs[1].trace);
+}
+
+#[test]
 fn random_faults_are_deterministic_and_pass_the_standard_checkers() {
     let swarm = Swarm::of(FaultKind::MESSAGES)
         .unhealed(0.1)
