@@ -27,7 +27,7 @@ use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, Node, ProcessId};
 use crate::registry::{ClusterLiveness, Registry};
 use crate::runtime::NodeId;
-use crate::runtime::audit::ExtendedEvidence;
+use crate::runtime::audit::{ClusterEvidence, Evidence};
 use crate::supervision::{ChildSpec, ShutdownPolicy, Strategy, SupervisorSpec};
 use crate::types::Key;
 
@@ -639,9 +639,8 @@ impl Cluster {
     pub(crate) async fn close(&self) {
         if let Some(directory) = &self.0.directory {
             if let Some(host) = self.0.senders.host() {
-                directory
-                    .runtime()
-                    .attest_extended(|| ExtendedEvidence::HostStops(host));
+                let stops = Evidence::Cluster(ClusterEvidence::HostStops(host));
+                directory.runtime().attest(|| stops);
             }
             directory.close().await;
         }

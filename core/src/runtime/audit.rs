@@ -41,8 +41,6 @@ pub enum Evidence {
 pub enum ExtendedEvidence {
     /// A subject of the next incident.
     About(Concern),
-    /// The host with this process takes no more cluster children, because its node stops.
-    HostStops(ProcessId),
     /// A node has accounted for work that it had accepted, and neither done nor passed on.
     Lost {
         /// The node.
@@ -477,6 +475,12 @@ pub enum ClusterEvidence {
         /// The time to live of its lease.
         session_ttl: Duration,
     },
+    /// The host with this process takes no more cluster children, because its node stops.
+    HostStops(ProcessId),
+    /// The stop of a voter ends the store's quorum, so no host can run a cluster child.
+    QuorumEnds,
+    /// A voter has found that the quorum remains, or has returned.
+    QuorumRemains,
     /// A cluster child must be running, or need not be.
     ChildWanted {
         /// The child's type and name.

@@ -24,7 +24,7 @@ use super::record::{self, LOST, SUSPENDED};
 use super::view::View;
 use crate::failure::Severity;
 use crate::process::Loss;
-use crate::runtime::audit::Concern;
+use crate::runtime::audit::{ClusterEvidence, Concern, Evidence};
 use crate::runtime::{BoxFuture, Clock as _, Identity as _, Observer as _, timeout};
 use crate::store::{
     Compare, Consistency, KeyRange, LeaseId, Operation, Read, Reserve, Revision, Store, Transaction,
@@ -85,10 +85,11 @@ async fn resume(directory: &Directory, voter: &dyn Voter, limit: Duration) {
         return;
     };
     if voter.probe(limit).await == Quorum::Lasting {
+        let runtime = directory.runtime();
+        runtime.attest(|| Evidence::Cluster(ClusterEvidence::QuorumRemains));
         let delete = Transaction::when([Compare::mod_revision(SUSPENDED, key.mod_revision)]);
         let done = store.transact(delete.then([Operation::delete(SUSPENDED)]));
         let has_resumed = done.await.is_ok_and(|done| done.succeeded);
-        let runtime = directory.runtime();
         runtime.sometimes("steadfast.cluster.suspension_is_ended", has_resumed);
     }
 }
@@ -140,6 +141,7 @@ async fn depart(directory: &Directory, voter: &dyn Voter) {
     if !is_last {
         return;
     }
+    runtime.attest(|| Evidence::Cluster(ClusterEvidence::QuorumEnds));
     runtime.attest_mode(format_args!(
         "the node suspends all hosts, because its stop ends the quorum"
     ));
@@ -159,6 +161,7 @@ async fn depart(directory: &Directory, voter: &dyn Voter) {
     let mut lost = marked.map_err(report).unwrap_or_default();
     if has_quorum {
         runtime.reached("steadfast.cluster.quorum_returns_during_a_stop");
+        runtime.attest(|| Evidence::Cluster(ClusterEvidence::QuorumRemains));
         // The hosts that are still alive report their own losses from now on.
         let alive = other_hosts(directory);
         others.retain(|host| !alive.contains(host));

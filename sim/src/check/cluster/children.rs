@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use steadfast::__private::audit::{
-    ClusterEvidence, CoordinationEvidence, Evidence, ExtendedEvidence,
-};
+use steadfast::__private::audit::{ClusterEvidence, CoordinationEvidence, Evidence};
 use steadfast::Label;
 use steadfast::event::{CoordinationEvent, Event, ProcessEvent, SessionEvent};
 use steadfast::process::ProcessId;
@@ -44,7 +42,8 @@ const INSPECTION_INTERVAL: Duration = Duration::from_secs(1);
 /// "Promptly" excludes the time for which the old instance's node is paused or slowed. The first
 /// invariant is not checked after clocks have drifted by more than 8% in total. Neither is checked
 /// after a disk is wiped, a live session is revoked, or the supervisor's keys are deleted. The
-/// second needs evidence.
+/// second needs evidence. It does not apply from the stop that ends the store's quorum until a node
+/// starts.
 #[derive(Debug)]
 pub struct ClusterChildren {
     /// The live processes with the path [`HOST`].
@@ -70,6 +69,8 @@ pub struct ClusterChildren {
     faults: BTreeSet<u32>,
     /// The nodes that are down, paused or stopping.
     down: BTreeSet<NodeId>,
+    /// Whether the program has stopped so many voters that the store has no quorum.
+    has_stopped_quorum: bool,
     /// The sum of all drifts so far, healed or not.
     drift_ppm: u64,
     /// Whether the store has lost data or revoked a session, which ends the check.
@@ -109,6 +110,7 @@ impl ClusterChildren {
             sessions: BTreeSet::new(),
             faults: BTreeSet::new(),
             down: BTreeSet::new(),
+            has_stopped_quorum: false,
             drift_ppm: 0,
             is_disabled: false,
             clocks: ClockTolerance::new(),
@@ -154,6 +156,48 @@ impl ClusterChildren {
                     self.sessions.remove(session)
                 }
             };
+        }
+    }
+
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the rest concerns messages and tasks"
+    )]
+    fn cluster_evidence(&mut self, evidence: &ClusterEvidence) {
+        match evidence {
+            ClusterEvidence::ChildWanted {
+                child,
+                revision,
+                is_wanted,
+            } => {
+                let reported = StoredChild {
+                    revision: *revision,
+                    is_retired: !is_wanted,
+                };
+                let known = self.stored.entry(child.clone()).or_default();
+                *known = reported.max(*known);
+            }
+            ClusterEvidence::Hosts {
+                process,
+                child_type,
+                session_ttl,
+            } => {
+                let child_types = self.hosts.entry(*process).or_default();
+                child_types.push(child_type.clone());
+                self.session_ttl = self.session_ttl.max(*session_ttl);
+                // A node that starts may restore the quorum.
+                self.has_stopped_quorum = false;
+            }
+            // The trace does not show the stops that the program itself requests.
+            ClusterEvidence::HostStops(host) => {
+                self.hosts.remove(host);
+            }
+            ClusterEvidence::QuorumEnds => {
+                self.has_stopped_quorum = true;
+                self.missing.clear();
+            }
+            ClusterEvidence::QuorumRemains => self.has_stopped_quorum = false,
+            _ => {}
         }
     }
 
@@ -210,7 +254,7 @@ impl ClusterChildren {
 
     /// Looks for lost children, at most once per [`INSPECTION_INTERVAL`].
     fn inspect(&mut self, now: u64, findings: &mut Findings) {
-        let is_stable = self.faults.is_empty() && self.down.is_empty();
+        let is_stable = self.faults.is_empty() && self.down.is_empty() && !self.has_stopped_quorum;
         if !is_stable
             || Duration::from_nanos(now.saturating_sub(self.inspected_at)) < INSPECTION_INTERVAL
         {
@@ -285,35 +329,9 @@ impl Checker for ClusterChildren {
         }
     }
 
-    fn audit_extended(&mut self, _time: u64, evidence: &ExtendedEvidence) {
-        // The trace does not show a stop that the program itself requests.
-        if let ExtendedEvidence::HostStops(host) = evidence {
-            self.hosts.remove(host);
-        }
-    }
-
     fn audit(&mut self, _time: u64, evidence: &Evidence) {
-        if let Evidence::Cluster(ClusterEvidence::ChildWanted {
-            child,
-            revision,
-            is_wanted,
-        }) = evidence
-        {
-            let reported = StoredChild {
-                revision: *revision,
-                is_retired: !is_wanted,
-            };
-            let known = self.stored.entry(child.clone()).or_default();
-            *known = reported.max(*known);
-        } else if let Evidence::Cluster(ClusterEvidence::Hosts {
-            process,
-            child_type,
-            session_ttl,
-        }) = evidence
-        {
-            let child_types = self.hosts.entry(*process).or_default();
-            child_types.push(child_type.clone());
-            self.session_ttl = self.session_ttl.max(*session_ttl);
+        if let Evidence::Cluster(evidence) = evidence {
+            self.cluster_evidence(evidence);
         } else if let Evidence::Coordination(evidence) = evidence {
             self.is_disabled |= match evidence {
                 CoordinationEvidence::Namespace(_) => false,
@@ -322,6 +340,69 @@ impl Checker for ClusterChildren {
                     has_supervisor_keys(start, end.as_deref())
                 }
             };
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::fixture::{NONE, Trace};
+
+    const TTL: Duration = Duration::from_secs(5);
+
+    impl Trace {
+        fn cluster(self, evidence: ClusterEvidence) -> Self {
+            self.audited(Evidence::Cluster(evidence))
+        }
+
+        fn hosts_accounts(self, process: u64) -> Self {
+            let hosts = ClusterEvidence::Hosts {
+                process: self.process(process),
+                child_type: "accounts".into(),
+                session_ttl: TTL,
+            };
+            self.cluster(hosts)
+        }
+    }
+
+    /// Returns a trace with a host, and a stored child that it has not started.
+    fn with_missing_child() -> Trace {
+        let wanted = ClusterEvidence::ChildWanted {
+            child: RegistryKey::new("accounts", "a"),
+            revision: 1,
+            is_wanted: true,
+        };
+        let host = Trace::top().hosts_accounts(1);
+        host.cluster(wanted).idle(1_000)
+    }
+
+    /// Returns the violations after a wait that exceeds the time for a recovery.
+    fn violated_later(trace: Trace) -> Vec<String> {
+        let trace = trace.idle(1_000).idle(30_000);
+        trace.violated(&mut ClusterChildren::new())
+    }
+
+    #[test]
+    fn missing_child_is_reported_unless_its_only_host_stops() {
+        assert_eq!(violated_later(with_missing_child()), ["no_lost_child"]);
+        let stops = ClusterEvidence::HostStops(Trace::new().process(1));
+        assert_eq!(violated_later(with_missing_child().cluster(stops)), NONE);
+    }
+
+    #[test]
+    fn missing_child_is_not_reported_while_stops_have_ended_the_quorum() {
+        let stopped = with_missing_child().cluster(ClusterEvidence::QuorumEnds);
+        assert_eq!(violated_later(stopped.clone()), NONE);
+
+        let stopped = stopped.idle(30_000);
+        let returned = stopped.clone().cluster(ClusterEvidence::QuorumRemains);
+        let restarted = stopped.hosts_accounts(2);
+        for trace in [returned, restarted] {
+            // The time for the recovery begins now.
+            let early = trace.clone().idle(1_000).idle(20_000);
+            assert_eq!(early.violated(&mut ClusterChildren::new()), NONE);
+            assert_eq!(violated_later(trace), ["no_lost_child"]);
         }
     }
 }

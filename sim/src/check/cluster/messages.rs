@@ -250,6 +250,9 @@ impl Checker for RemoteMessages {
             | ClusterEvidence::View { .. }
             | ClusterEvidence::TaskReleased { .. }
             | ClusterEvidence::Hosts { .. }
+            | ClusterEvidence::HostStops(_)
+            | ClusterEvidence::QuorumEnds
+            | ClusterEvidence::QuorumRemains
             | ClusterEvidence::ChildWanted { .. } => {}
         }
     }
