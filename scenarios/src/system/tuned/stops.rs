@@ -1,11 +1,13 @@
 //! The scenario `system_stops`: all nodes stop while actors have work near a limit, and start again.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{join, join_all, try_join_all};
 use steadfast::System;
 use steadfast::actor::ClusterActor as _;
+use steadfast::cluster::{ChildLocation, ClusterChild};
 use steadfast::runtime::NodeId;
 use steadfast_sim::fault::Target;
 use steadfast_sim::{Operation, Plan, Scenario, World};
@@ -183,25 +185,54 @@ async fn stop_all(
     is_clean
 }
 
-/// Drains `host`, which crashes within `work`, and returns whether the drain has succeeded.
+/// The outcome of a drain whose node crashes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Drain {
+    Succeeded,
+    Failed,
+    /// The drain had succeeded, but the actor could start on no other node, and had returned at the
+    /// time of the crash. Only the stop can then report the loss of its messages.
+    Undone,
+}
+
+/// Drains `host`, which crashes within `work`.
 async fn drain_with_crash(
     world: &World,
     host: NodeId,
     work: Duration,
     rng: &mut Rng,
-) -> Checked<bool> {
+) -> Checked<Drain> {
     let all = systems(world).await?;
     let operator = all.iter().find(|system| system.config().id != host);
     let cluster = operator.ok_or("the plan has only one node")?.cluster()?;
+    let drained = all.iter().find(|system| system.config().id == host);
+    let view_of_host = drained
+        .ok_or("the drained node is not running")?
+        .cluster()?;
     // The drain answers only for the messages that have arrived.
     world.sleep(Settings::of(world.plan()).round_trip * 2).await;
+    let has_succeeded = AtomicBool::new(false);
+    let drain = async {
+        let result = cluster.drain(host, LONG).await;
+        has_succeeded.store(result.is_ok(), Ordering::Relaxed);
+    };
     let crash = async {
         world.sleep(rng.time(ms(0), work)).await;
+        let is_on_host = |child: &ClusterChild| child.location == ChildLocation::Node(host);
+        let has_returned =
+            has_succeeded.load(Ordering::Relaxed) && view_of_host.children().iter().any(is_on_host);
         drain_cue(world.plan()).fire(world);
         world.sleep(DOWNTIME).await;
+        has_returned
     };
-    let (drained, ()) = join(cluster.drain(host, LONG), crash).await;
-    Ok(drained.is_ok())
+    let ((), has_returned) = join(drain, crash).await;
+    Ok(if has_returned {
+        Drain::Undone
+    } else if has_succeeded.into_inner() {
+        Drain::Succeeded
+    } else {
+        Drain::Failed
+    })
 }
 
 async fn drive(world: World) -> Checked {
@@ -267,9 +298,9 @@ async fn round(world: &World, operation: &Operation, counts: &mut Vec<u32>) -> C
             .sleep(rng.time(ms(0), hooks.duration * hooks.failures))
             .await;
     }
-    let is_drained = match drained {
-        Some(host) => drain_with_crash(world, host, hop.work * copies, &mut rng).await?,
-        None => true,
+    let drain = match drained {
+        Some(host) => Some(drain_with_crash(world, host, hop.work * copies, &mut rng).await?),
+        None => None,
     };
     let all = systems(world).await?;
     let last = (first.is_none() && rng.chance(0.4)).then(|| rng.one_of(&hosts));
@@ -292,9 +323,9 @@ async fn round(world: &World, operation: &Operation, counts: &mut Vec<u32>) -> C
         && hop.padding + OVERHEAD_MAX <= STATE_LEN_MAX;
     let problem = if stored > sent {
         "a stop repeats a message"
-    } else if is_clean && is_drained && stored < sent {
+    } else if is_clean && drain != Some(Drain::Failed) && stored < sent {
         "a clean stop or drain loses work"
-    } else if !is_clean && is_within_limits {
+    } else if !is_clean && is_within_limits && drain != Some(Drain::Undone) {
         "a stop within the limits is unclean"
     } else {
         return Ok(());
