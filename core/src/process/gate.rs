@@ -100,7 +100,7 @@ struct State {
     write: Option<Job>,
     staged: Change,
     stored: Change,
-    /// The unstored changes of messages that have no caller to get an error.
+    /// The unstored changes of messages that have no caller to get an error, in ascending order.
     changes_of_sends: VecDeque<Change>,
     /// The sends that have left the queue, and have no outcome yet.
     delivering: BTreeSet<Position>,
@@ -402,7 +402,8 @@ impl Gate {
         let mut state = self.state.lock();
         assert!(state.stored < change, "writes end in their order");
         state.stored = change;
-        state.changes_of_sends.retain(|of_send| *of_send > change);
+        let stored = (state.changes_of_sends).partition_point(|of_send| *of_send <= change);
+        state.changes_of_sends.drain(..stored);
         state.is_stored() && !state.is_handling
     }
 

@@ -94,20 +94,16 @@ impl<A: ClusterActor> Instance<A> {
         }
     }
 
-    /// Passes the state to the gate, unless it is stored or staged already. `is_of_send` means that
-    /// the sender of the message would not learn of a failure.
-    pub(super) fn stage_if_changed(&mut self, is_of_send: bool) -> ActorResult {
+    /// Passes the state to the gate and returns `true`, unless it is stored or staged already.
+    pub(super) fn stage_if_changed(&mut self) -> ActorResult<bool> {
         let draft = format::draft(&self.actor).map_err(boxed)?;
         let storage = self.storage();
         if storage.is_stored(Some(storage.fingerprint(&draft))) {
-            return Ok(());
+            return Ok(false);
         }
         let write = self.runner.context.prepare_write(&self.actor, Ok(draft))?;
         self.runner.context.stage(write);
-        if is_of_send && let Some(gate) = &self.gate {
-            gate.attribute_to_send();
-        }
-        Ok(())
+        Ok(true)
     }
 
     /// Stages a state that no handler has produced, before an output can show it: the changes of the
@@ -122,7 +118,7 @@ impl<A: ClusterActor> Instance<A> {
                 self.storage().saved = None;
             }
         }
-        self.stage_if_changed(false)
+        self.stage_if_changed().map(drop)
     }
 
     /// Releases the outputs of the `start` hook, behind its changes.

@@ -536,7 +536,15 @@ impl<A: ClusterActor> Instance<A> {
         if result.is_ok() && must_stage {
             let is_of_send = !request.reply.has_caller()
                 && matches!(request.origin, Origin::Mailbox | Origin::Repeat);
-            result = self.stage_if_changed(is_of_send).and(result);
+            let staged = self.stage_if_changed();
+            // The sender of such a message would not learn of a failed write.
+            if is_of_send
+                && matches!(staged, Ok(true))
+                && let Some(gate) = &self.gate
+            {
+                gate.attribute_to_send();
+            }
+            result = staged.and(result);
         }
         self.refuse_if_too_large(&result, &mut request.reply, request.origin);
         let mut evidence = ReplyEvidence::default();

@@ -2,12 +2,12 @@
 //!
 //! No leader promotes such a node. It is a voter only if the founders listed it, if it was one
 //! before its configuration changed, or after a manual change. It then requests its own removal,
-//! and `membership/join.rs` has it added again, with its data. Leaders of earlier releases serve
-//! both requests.
+//! and `membership/join.rs` has it added again, with its data.
 //!
 //! The log of a removed node also lists it as a voter, so the leader must first confirm that the
 //! node is a member. The empty file `resigning` records that, so that a restart between the removal
-//! and the addition repeats the steps.
+//! and the addition repeats the steps. The node cannot tell its own removal from one that an operator
+//! makes while it is down in between. It then joins as a learner, like a node with an empty directory.
 
 use std::sync::Arc;
 use std::time::Duration;
