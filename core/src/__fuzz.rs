@@ -8,7 +8,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::actor::{self, ClusterActor, Replacement};
-use crate::cluster::encoding::Readers;
 use crate::cluster::{self, Format};
 use crate::control;
 use crate::label::Label;
@@ -124,11 +123,11 @@ pub fn edited_state<A: ClusterActor>(bytes: &[u8]) {
         version: Some(A::STATE_VERSION),
         bytes: bytes.to_vec().into(),
     };
-    if let Ok(accepted) = actor::accept::<A>(&replacement, Readers::All) {
+    if let Ok(accepted) = actor::accept::<A>(&replacement) {
         load::<A>(&accepted).expect("an accepted state can be loaded");
     }
 }
 
 fn load<A: ClusterActor>(bytes: &[u8]) -> Result<Option<store::Value>, Label> {
-    actor::convert::<A>(bytes, Readers::All)
+    actor::convert::<A>(bytes)
 }

@@ -43,7 +43,7 @@ pub fn replay<A: ClusterActor>(
         panic!("an actor that waits cannot be its own model: use `Clients` instead");
     };
     context.send_replies();
-    let state = format::encode(&actor, format::Readers::All).ok()?.to_vec();
+    let state = format::encode(&actor).ok()?.to_vec();
     Some(((context.save != Save::Delete).then_some(state), reply.ok()?))
 }
 

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use super::checkpoint::Database;
 use super::definition::ClusterActor;
+use super::format;
 use super::format::edit::{self, Named, Replacement};
-use super::format::{self, Readers};
 use super::reminders::{Reminder, Reminders};
 use super::saver::{Saver, prefix};
 use super::slot::{MOVING, Slot, Urgency};
@@ -58,7 +58,7 @@ pub(super) struct Codec {
     saver: Arc<Saver>,
     check: fn(&[u8]) -> Result<(), Label>,
     names: fn(&[u8]) -> Result<Named, Label>,
-    accept: fn(&Replacement, Readers) -> Result<Value, Label>,
+    accept: fn(&Replacement) -> Result<Value, Label>,
 }
 
 impl Codec {
@@ -281,7 +281,7 @@ impl Actors {
             edit,
         };
         if let Edit::Replace(replacement) = edit {
-            repair.accept(replacement, Readers::All)?;
+            repair.accept(replacement)?;
         }
         Ok(repair)
     }
@@ -302,8 +302,8 @@ pub(crate) struct Loaded {
 }
 
 impl Repair<'_> {
-    fn accept(&self, replacement: &Replacement, readers: Readers) -> Result<Value, RepairError> {
-        (self.codec.accept)(replacement, readers).map_err(RepairError::Rejected)
+    fn accept(&self, replacement: &Replacement) -> Result<Value, RepairError> {
+        (self.codec.accept)(replacement).map_err(RepairError::Rejected)
     }
 
     /// Returns the value that replaces `previous`.
@@ -323,9 +323,7 @@ impl Repair<'_> {
                 Ok(Some(reminders.join(state.to_vec().into())))
             }
             Edit::Replace(replacement) => {
-                let is_legacy = matches!(state, [] | [1, ..]);
-                let readers = Deployment::of(self.directory, &self.key.scope).readers(is_legacy);
-                let value = self.accept(replacement, readers)?;
+                let value = self.accept(replacement)?;
                 // It keeps the reminders, unless it is a stored value that has its own.
                 let has_own = !Reminders::split(&value).0.pending().is_empty();
                 Ok(Some(if has_own {

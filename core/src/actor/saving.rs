@@ -4,10 +4,10 @@ use super::context::ActorContext;
 use super::definition::ClusterActor;
 use super::error::{ActorResult, boxed};
 use super::evidence::Step;
-use super::format::{self, Draft, Layout, Readers};
+use super::format::{self, Draft, Layout};
 use super::slot::Urgency;
 use super::storage::Absence;
-use crate::cluster::{Activity, Deployment, Report, STATE_LEN_MAX};
+use crate::cluster::{Activity, Report, STATE_LEN_MAX};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::runtime::Clock as _;
@@ -41,7 +41,6 @@ pub(super) enum Write {
     Put {
         value: Value,
         fingerprint: u128,
-        layout: Layout,
         step: Step,
     },
     Delete,
@@ -106,16 +105,10 @@ impl<A: ClusterActor> ActorContext<A> {
         if storage.has_exactly(fingerprint, draft.values()) {
             return Ok(Write::Unchanged);
         }
-        let is_legacy = matches!(storage.layout, None | Some(Layout::Legacy));
-        let readers = Deployment::of(&storage.directory, &storage.actor.scope).readers(is_legacy);
-        let layout = match readers {
-            Readers::Legacy => Layout::Legacy,
-            Readers::WithoutCompact | Readers::All => Layout::Current,
-        };
         let len = draft.len_above(actor, LARGE);
-        let value = match format::encode_draft(actor, &draft, len, &storage.reminders, readers) {
+        let value = match format::encode_draft(actor, &draft, len, &storage.reminders) {
             Ok(value) => value,
-            Err(problem) if format::is_too_large(actor, &draft, len, readers) => {
+            Err(problem) if format::is_too_large(actor, &draft, len) => {
                 return Err(TooLarge(problem).into());
             }
             Err(problem) => return Err(boxed(problem)),
@@ -138,7 +131,6 @@ impl<A: ClusterActor> ActorContext<A> {
         Ok(Write::Put {
             value,
             fingerprint,
-            layout,
             step: Step::new(self).value(StepPart::Saved, actor),
         })
     }
@@ -149,7 +141,6 @@ impl<A: ClusterActor> ActorContext<A> {
         let Write::Put {
             value,
             fingerprint,
-            layout,
             step,
         } = write
         else {
@@ -165,7 +156,7 @@ impl<A: ClusterActor> ActorContext<A> {
         };
         let node = self.node().clone();
         let storage = self.storage();
-        storage.layout = Some(layout);
+        storage.layout = Some(Layout::Current);
         storage.saved = Some(fingerprint);
         storage.converted = None;
         let (slot, activity) = (storage.slot.clone(), storage.activity.clone());
@@ -216,13 +207,12 @@ impl<A: ClusterActor> ActorContext<A> {
             Write::Put {
                 value,
                 fingerprint,
-                layout,
                 step,
             } => {
                 let len = value.len();
                 let started_at = self.runtime().now();
                 let storage = self.storage();
-                storage.layout = Some(layout);
+                storage.layout = Some(Layout::Current);
                 let saved = storage.save(Some(value), Some(fingerprint), urgency).await;
                 let metrics = self.node().reporter().actor_metrics(A::NAME);
                 if let Some(metrics) = metrics {

@@ -337,11 +337,8 @@ impl Slot {
                     .await?;
             }
         }
-        // Release 0.1.3 does not know that the type is external, but refuses an unknown format.
-        let needs_mark = deployment.has_old_host && (row.is_none() || value.is_some());
-        let remainder = needs_mark.then(|| Value::from(vec![MOVING]));
-        if value != remainder {
-            self.write(Destination::Store, remainder, Urgency::Checkpoint)
+        if value.is_some() {
+            self.write(Destination::Store, None, Urgency::Checkpoint)
                 .await?;
         }
         self.is_in_database = true;

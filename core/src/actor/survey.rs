@@ -14,7 +14,7 @@ use super::checkpoint::{CallTimeout, Checkpoint, Database};
 use super::definition::ClusterActor;
 use super::error::ActorResult;
 use super::evidence::attest_fact;
-use super::format::{self, Layout, Readers};
+use super::format::{self, Layout};
 use super::reminders::Reminders;
 use super::saver::{Saver, prefix};
 use super::slot::{MOVING, Slot};
@@ -132,13 +132,13 @@ struct Cursor {
 }
 
 /// [`format::convert`] for one actor type.
-type Convert = fn(&[u8], Readers) -> Result<Option<Value>, Label>;
+type Convert = fn(&[u8]) -> Result<Option<Value>, Label>;
 
 struct Surveyor {
     cluster: Cluster,
     directory: Arc<Directory>,
     saver: Arc<Saver>,
-    inspect: fn(&[u8], Readers) -> Result<Layout, Label>,
+    inspect: fn(&[u8]) -> Result<Layout, Label>,
     convert: Convert,
     attest_stored: fn(&AnyRuntime, &Label),
 }
@@ -150,8 +150,8 @@ impl Surveyor {
         let refuse = |problem: &str| Err(ChildError::States(problem.into()));
         if deployment.is_external && database.is_none() {
             return refuse("they are in a `CheckpointStore`, which this node lacks");
-        } else if converts && deployment.has_old_host {
-            return refuse("a node still has Steadfast 0.1.3 or earlier: upgrade it first");
+        } else if converts && deployment.has_outdated_host {
+            return refuse("a node still has a Steadfast release before 0.1.7: upgrade it first");
         } else if converts && database.is_some() && deployment.has_host_without_database {
             return refuse("a node still lacks the `CheckpointStore`: restart it with one first");
         }
@@ -208,18 +208,12 @@ impl Surveyor {
         page(&self.directory, actor_type, database, after, len).await
     }
 
-    fn readers(&self) -> Readers {
-        Deployment::of(&self.directory, &self.saver.actor_type).readers(false)
-    }
-
     fn must_move(&self, item: &Item) -> bool {
         matches!(item, Item::Entry(..)) && self.saver.database.is_some()
     }
 
     fn count(&self, item: &Item, failure: Option<Label>, report: &mut StateReport) {
-        let layout = item
-            .state()
-            .map(|state| (self.inspect)(state, self.readers()));
+        let layout = item.state().map(|state| (self.inspect)(state));
         report.unnamed += usize::from(layout == Some(Ok(Layout::Legacy)));
         let (count, problem) = match layout {
             None => return,
@@ -262,7 +256,7 @@ impl Surveyor {
                 let moved = Box::pin(self.move_to_database(item.key(), fence)).await;
                 return moved.map_err(|error| ErrorCause::new(&*error).to_string().into());
             }
-            Some(state) => match (self.convert)(state, self.readers())? {
+            Some(state) => match (self.convert)(state)? {
                 None => return Ok(()),
                 Some(converted) => Some(converted),
             },
@@ -308,7 +302,7 @@ impl Surveyor {
             // The load rejects the delayed writes of earlier instances and conversions, which could
             // restore their layout. That of an active actor has already done so.
             let state = self.saver.load(runtime, &row.key, token).await?;
-            let converted = state.map(|state| (self.convert)(&state, self.readers()));
+            let converted = state.map(|state| (self.convert)(&state));
             let Some(value) = converted.transpose()?.flatten() else {
                 return Ok(());
             };

@@ -561,7 +561,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// Also returns [`ChildError::States`] while another node has Steadfast 0.1.3 or earlier, or
+    /// Also returns [`ChildError::States`] while another node has a release before 0.1.7, or
     /// lacks this node's database.
     ///
     /// # Cancel safety

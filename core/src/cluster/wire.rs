@@ -7,9 +7,7 @@
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::encoding::{
-    self, Body, Draft, Encoded, Form, Order, Orders, Readers, Shape, is_as_by_position,
-};
+use super::encoding::{self, Body, Draft, Encoded, Form, Order, Orders, Shape, is_as_by_position};
 use super::error::Rejection;
 use super::format::{Format, Payload, Preamble};
 use super::message::{self, DecodeError, LEN_MAX, Message, catch_errors};
@@ -185,8 +183,7 @@ fn encode_named_in<T: Serialize + DeserializeOwned>(
     format: Format,
 ) -> Result<Vec<u8>, EncodeError> {
     let encode = || {
-        let encoded =
-            draft(value, replies)?.encode(value, is_as_by_position, Readers::All, LEN_MAX);
+        let encoded = draft(value, replies)?.encode(value, is_as_by_position, LEN_MAX);
         encoded
             .map_err(Rejection::Unencodable)
             .map_err(EncodeError::Other)

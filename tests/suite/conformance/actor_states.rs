@@ -122,9 +122,12 @@ where
     Ok(reply.parse().unwrap())
 }
 
+/// The record of a host on n9 that runs no type.
+const HOST_OF_0_1_6: &[u8] = &[1, 9, 0, 0, 0, 1, 0, 1, 0, 1];
+
 /// Stores the record of a host that does not run, and returns its lease.
-pub(super) async fn announce_host(store: &Store, record: Vec<u8>) -> Result<LeaseId, TestError> {
-    let lease = store.grant(LIMIT).await?.lease;
+async fn announce_host(store: &Store, record: Vec<u8>) -> Result<LeaseId, TestError> {
+    let lease = store.grant(LIMIT * 3).await?.lease;
     let host = format!("steadfast-cluster/hosts/{:016x}", lease.0);
     let put = Operation::put_leased(host, record, lease);
     store.transact(Transaction::of([put])).await?;
@@ -176,19 +179,19 @@ fn state_of_another_version_is_migrated_or_refused() {
 }
 
 #[test]
-fn version_1_is_written_while_an_old_host_runs_and_is_converted_afterwards() {
+fn version_1_is_converted_once_no_host_has_a_release_before_0_1_7() {
     releases("old_host").run_systems(async |world, all| {
         let store = all[0].store()?;
         let cluster = all[0].cluster()?;
-        let lease = announce_host(store, vec![1, 9, 0]).await?;
-        call::<First>(&all, Some(&first_state())).await?;
-        let stored = store.get(KEY).await?.unwrap().value;
-        assert_eq!(*stored, [1, 0xe8, 7, 7]);
+        let stored = vec![1, 0xe8, 7, 7];
+        store.put(KEY, stored.clone()).await?;
+        assert_eq!(call::<First>(&all, None).await?, first_state());
+        let lease = announce_host(store, HOST_OF_0_1_6.to_vec()).await?;
         let convert = || cluster.convert_states(First::NAME, LIMIT);
         assert_matches!(convert().await, Err(ChildError::States(_)));
         store.revoke(lease).await?;
         for number in 0..150 {
-            store.put(format!("{KEY}{number}"), &stored).await?;
+            store.put(format!("{KEY}{number}"), stored.clone()).await?;
         }
         let report = cluster.check_states(First::NAME, LIMIT).await?;
         assert_eq!(report.outdated, 151);
@@ -212,6 +215,22 @@ fn checkpoint_that_could_not_be_loaded_fails_and_keeps_the_last_state() {
         let refused = call::<WriteOnly>(&all, Some(&json!({ "a": 1 }))).await;
         assert_contains(refused.unwrap_err(), "could not be loaded");
         assert_eq!(call::<WriteOnly>(&all, None).await?, json!({}));
+        Ok(())
+    });
+}
+
+#[test]
+fn node_runs_no_actor_beside_a_host_of_a_release_before_0_1_7() {
+    releases("outdated_host").run_systems(async |world, all| {
+        call::<First>(&all, Some(&first_state())).await?;
+        let lease = announce_host(all[0].store()?, HOST_OF_0_1_6.to_vec()).await?;
+        let all = deploy(&world, 1, 1).await;
+        let refused = call::<Extended>(&all, None).await;
+        assert_matches!(refused, Err(ActorError::NotDelivered(_)));
+        assert!(is_reported(&world, "upgrade n9 to 0.1.7 first"));
+
+        all[0].store()?.revoke(lease).await?;
+        assert_eq!(call::<Extended>(&all, None).await?["debt"], 7);
         Ok(())
     });
 }
@@ -372,24 +391,10 @@ fn each_checkpoint_of_a_state_with_a_rounded_readable_form_loads_exactly() {
         }
         restart(&system).await?;
         assert_eq!(disk.call(Some(0)).await?, (0, 1_234_569));
+        let format = system.store()?.get(KEY).await?.unwrap().value[0];
+        assert_eq!(format, 3, "only the compact form is exact");
         let report = system.cluster()?.check_states("customers", LIMIT).await?;
         assert_eq!(report.current, 1, "{report:?}");
-        Ok(())
-    });
-}
-
-#[test]
-fn compact_form_is_avoided_while_one_host_cannot_read_it() {
-    disks::<false>("compact").run_first(async |world, system| {
-        let store = system.store()?;
-        let of_release_4 = vec![1, 9, 0, 0, 0, 1, 0];
-        let lease = announce_host(store, of_release_4).await?;
-        system.actor::<Disk<false>>("ann")?.call(Some(1)).await?;
-        assert_eq!(store.get(KEY).await?.unwrap().value[0], 2);
-        store.revoke(lease).await?;
-        world.sleep(SECOND).await;
-        system.cluster()?.convert_states("customers", LIMIT).await?;
-        assert_eq!(store.get(KEY).await?.unwrap().value[0], 3);
         Ok(())
     });
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rmpv::{Integer, Value as Tree};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use super::{Readers, StoredState, decode, encode};
+use super::{StoredState, decode, encode};
 use crate::actor::definition::ClusterActor;
 use crate::cluster::encoding::{Body, Encoded, Form, check_fields, from_named, to_named};
 use crate::cluster::{catch_errors, truncated};
@@ -44,17 +44,14 @@ pub(in crate::actor) fn stored_names(value: &[u8]) -> Result<Option<Named>, Labe
 pub(in crate::actor) fn typed_names<A: ClusterActor>(value: &[u8]) -> Result<Named, Label> {
     let (actor, _) = decode::<A>(value)?;
     let problem = "it has a value such as `Some(None)`, or is too large with its names";
-    stored_names(&encode(&actor, Readers::All)?)?.ok_or_else(|| problem.into())
+    stored_names(&encode(&actor)?)?.ok_or_else(|| problem.into())
 }
 
 /// Returns the value to store for a replacement, unless the type would reject or alter it.
-pub(crate) fn accept<A: ClusterActor>(
-    replacement: &Replacement,
-    readers: Readers,
-) -> Result<Value, Label> {
+pub(crate) fn accept<A: ClusterActor>(replacement: &Replacement) -> Result<Value, Label> {
     let Some(version) = replacement.version else {
         let (actor, _) = decode::<A>(&replacement.bytes)?;
-        return encode(&actor, readers).map(|_| replacement.bytes.clone());
+        return encode(&actor).map(|_| replacement.bytes.clone());
     };
     let (form, bytes) = match &*replacement.bytes {
         [COMPACT, bytes @ ..] => (Form::Compact, bytes),
@@ -64,7 +61,7 @@ pub(crate) fn accept<A: ClusterActor>(
     if version != A::STATE_VERSION {
         let body = Body::Named;
         let encoded = Encoded { form, body, bytes };
-        return encode::<A>(&StoredState { version, encoded }.load()?.0, readers);
+        return encode::<A>(&StoredState { version, encoded }.load()?.0);
     }
     let actor: A = from_named(bytes, form)?;
     if let Some(name) = check_fields(bytes, form, &actor)?.dropped {
@@ -74,7 +71,7 @@ pub(crate) fn accept<A: ClusterActor>(
         let path = truncated(&path);
         return Err(format!("it would alter or drop a value at state{path}").into());
     }
-    encode(&actor, readers)
+    encode(&actor)
 }
 
 fn tree(mut bytes: &[u8]) -> Result<Tree, Label> {

@@ -7,8 +7,8 @@
 //! | 3 | `3`, and then the same, but types have their compact serde forms |
 //! | 4 | `4`, the [reminders](super::reminders), and then one of the above |
 //!
-//! Version 3 is written only for a state that version 2 could not keep with its names, so that
-//! release 0.1.4 can read all others. [`encoding`](crate::cluster::encoding) describes the bodies.
+//! Version 1 is only read. Version 3 is written only for a state that version 2 could not keep with its
+//! names. [`encoding`](crate::cluster::encoding) describes the bodies.
 
 #[cfg(all(unix, feature = "control"))]
 pub(super) mod edit;
@@ -25,7 +25,7 @@ use super::definition::ClusterActor;
 use super::reminders::{Reminder, Reminders};
 use super::stored::StoredState;
 use crate::cluster::encoding::{Body, Encoded, Form};
-pub(super) use crate::cluster::encoding::{Draft, Layout, Readers};
+pub(super) use crate::cluster::encoding::{Draft, Layout};
 use crate::cluster::{Format, Preamble, STATE_LEN_MAX, catch_errors, truncated, wire};
 use crate::label::Label;
 use crate::store::Value;
@@ -113,7 +113,7 @@ pub(super) fn convert_messages<A: ClusterActor>(reminders: &mut Reminders) -> bo
 
 /// Like [`decode`], but also decodes the reminders. A state without names is outdated if it could now
 /// have them.
-pub(super) fn inspect<A: ClusterActor>(value: &[u8], readers: Readers) -> Result<Layout, Label> {
+pub(super) fn inspect<A: ClusterActor>(value: &[u8]) -> Result<Layout, Label> {
     let (actor, layout) = decode::<A>(value)?;
     let (mut reminders, _) = Reminders::split(value);
     for reminder in reminders.pending() {
@@ -123,16 +123,13 @@ pub(super) fn inspect<A: ClusterActor>(value: &[u8], readers: Readers) -> Result
         StoredState::parse(&value)
             .is_ok_and(|state| !matches!(state.encoded.body, Body::Positional(_)))
     };
-    let is_outdated = layout == Layout::Positional && encode(&actor, readers).is_ok_and(has_names)
+    let is_outdated = layout == Layout::Positional && encode(&actor).is_ok_and(has_names)
         || layout != Layout::Legacy && convert_messages::<A>(&mut reminders);
     Ok(if is_outdated { Layout::Other } else { layout })
 }
 
 /// Encodes a stored value again, or returns `None` if it is current.
-pub(crate) fn convert<A: ClusterActor>(
-    value: &[u8],
-    readers: Readers,
-) -> Result<Option<Value>, Label> {
+pub(crate) fn convert<A: ClusterActor>(value: &[u8]) -> Result<Option<Value>, Label> {
     let (actor, layout) = decode::<A>(value)?;
     let (mut reminders, _) = Reminders::split(value);
     let before = reminders.fingerprint();
@@ -141,7 +138,7 @@ pub(crate) fn convert<A: ClusterActor>(
         return Ok(None);
     }
     // The other layouts can hide a conversion, even if they do not count as outdated.
-    let converted = encode_with(&actor, &reminders, readers)?;
+    let converted = encode_with(&actor, &reminders)?;
     Ok((*converted != *value).then_some(converted))
 }
 
@@ -154,29 +151,23 @@ pub(super) fn draft(actor: &impl ClusterActor) -> Result<Draft, Label> {
 }
 
 /// Returns a value that [`decode`] turns into the same state.
-pub(super) fn encode<A: ClusterActor>(actor: &A, readers: Readers) -> Result<Value, Label> {
-    encode_with(actor, &Reminders::default(), readers)
+pub(super) fn encode<A: ClusterActor>(actor: &A) -> Result<Value, Label> {
+    encode_with(actor, &Reminders::default())
 }
 
 pub(super) fn encode_with<A: ClusterActor>(
     actor: &A,
     reminders: &Reminders,
-    readers: Readers,
 ) -> Result<Value, Label> {
     let draft = draft(actor)?;
     let len = draft.len_above(actor, STATE_LEN_MAX);
-    encode_draft(actor, &draft, len, reminders, readers)
+    encode_draft(actor, &draft, len, reminders)
 }
 
 /// Returns `true` if only its size keeps [`encode_draft`] from encoding a state.
-pub(super) fn is_too_large<A: ClusterActor>(
-    actor: &A,
-    draft: &Draft,
-    len: Option<usize>,
-    readers: Readers,
-) -> bool {
+pub(super) fn is_too_large<A: ClusterActor>(actor: &A, draft: &Draft, len: Option<usize>) -> bool {
     len.is_some_and(|len| len > STATE_LEN_MAX)
-        || (draft.encode(actor, A::is_equivalent, readers, usize::MAX)).is_ok()
+        || (draft.encode(actor, A::is_equivalent, usize::MAX)).is_ok()
 }
 
 /// Like [`encode`]. `actor` must be unchanged since its draft. `len` is the result of
@@ -186,19 +177,12 @@ pub(super) fn encode_draft<A: ClusterActor>(
     draft: &Draft,
     len: Option<usize>,
     reminders: &Reminders,
-    readers: Readers,
 ) -> Result<Value, Label> {
     if let Some(len) = len.filter(|len| *len > STATE_LEN_MAX) {
         return Err(format!("the state has {len} bytes, but the limit is {STATE_LEN_MAX}").into());
     }
-    if readers == Readers::Legacy
-        && A::STATE_VERSION == 1
-        && let Some(body) = draft.encode_by_position(actor, A::is_equivalent, STATE_LEN_MAX)
-    {
-        return Ok(reminders.join([&[FORMAT_V1], &*body].concat().into()));
-    }
     let len_max = BODY_LEN_MAX.saturating_sub(reminders.size());
-    let encoded = draft.encode(actor, A::is_equivalent, readers, len_max);
+    let encoded = draft.encode(actor, A::is_equivalent, len_max);
     let Encoded { form, body, bytes } = encoded.map_err(|problem| unloadable(&problem))?;
     let format = match form {
         Form::Readable => FORMAT_V2,

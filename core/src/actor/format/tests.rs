@@ -116,10 +116,6 @@ fn at_most_nine<'de, D: serde::Deserializer<'de>>(input: D) -> Result<u8, D::Err
     Ok(u8::deserialize(input)?.min(9))
 }
 
-fn encode<A: ClusterActor>(actor: &A) -> Result<Value, Label> {
-    super::encode(actor, Readers::All)
-}
-
 macro_rules! data {
     ($($item:item)*) => {$(
         #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -221,8 +217,7 @@ fn all_versions_have_a_fixed_encoding() {
     let state = State(FIRST);
     let named = b"\x02\x01\x00\x82\xa6credit\xcd\x03\xe8\xa4debt\x07";
     assert_eq!(*encode(&state).unwrap(), *named);
-    let legacy = super::encode(&state, Readers::Legacy).unwrap();
-    assert_eq!(*legacy, [1, 0xe8, 7, 7]);
+    let legacy = [1, 0xe8, 7, 7];
     let (copy, layout) = decode::<State<First>>(&legacy).unwrap();
     assert_eq!((copy.0, layout), (FIRST, Layout::Legacy));
     let map = BTreeMap::from([('a', Ok::<_, ()>(1))]);
@@ -339,14 +334,17 @@ fn positions_of_variants_and_nested_options_are_distinguished() {
 }
 
 #[test]
-fn inexact_readable_form_is_stored_by_position_until_every_host_reads_the_compact_one() {
+fn inexact_readable_form_that_release_0_1_4_has_stored_by_position_is_outdated() {
     let state = State(Quota { used: Size(1_234) });
-    let value = super::encode(&state, Readers::WithoutCompact).unwrap();
-    assert_eq!(value[0], FORMAT_V2);
+    let digest = draft(&state).unwrap().shape(&state).unwrap().digest;
+    let header = Header {
+        state_version: 1,
+        body: Body::Positional(Some(digest)),
+    };
+    let value = postcard::serialize_with_flavor(&(header, &state), vec![FORMAT_V2]).unwrap();
     assert_eq!(decode::<State<Quota>>(&value).unwrap().0.0, state.0);
-    let layouts = [Readers::WithoutCompact, Readers::All]
-        .map(|readers| inspect::<State<Quota>>(&value, readers).unwrap());
-    assert_eq!(layouts, [Layout::Positional, Layout::Other]);
+    assert_eq!(inspect::<State<Quota>>(&value), Ok(Layout::Other));
+    assert_eq!(encode(&state).unwrap()[0], FORMAT_V3);
     assert_current(Steps(vec![2, 1]));
 }
 
@@ -357,7 +355,7 @@ fn compact_state_is_unchanged_after_it_is_shown_and_replaced() {
     let (version, bytes) = edit::stored_names(&value).unwrap().unwrap();
     let (version, bytes) = (Some(version), bytes.into());
     let replacement = edit::Replacement { version, bytes };
-    let accepted = edit::accept::<State<Quota>>(&replacement, Readers::All);
+    let accepted = edit::accept::<State<Quota>>(&replacement);
     assert_eq!(accepted, Ok(value));
 }
 
@@ -466,7 +464,7 @@ fn message_that_normalizes_itself_is_sent_as_it_is_by_position() {
 #[test]
 fn value_that_differs_each_time_makes_a_state_outdated_only_beside_another_change() {
     let value = encode(&State((Stamped::default(), FIRST))).unwrap();
-    let same = inspect::<State<(Stamped, First)>>(&value, Readers::All);
-    let renamed = inspect::<State<(Stamped, Renamed)>>(&value, Readers::All);
+    let same = inspect::<State<(Stamped, First)>>(&value);
+    let renamed = inspect::<State<(Stamped, Renamed)>>(&value);
     assert_eq!((same, renamed), (Ok(Layout::Similar), Ok(Layout::Other)));
 }

@@ -35,9 +35,7 @@ use super::saver::Saver;
 use super::slot::{Slot, SlotError, Urgency};
 use super::storage::{Absence, Storage};
 use crate::cluster::encoding::{Shape, digests_of, values_of};
-use crate::cluster::{
-    Activity, Body, Deployment, Ending, Origin, Report, StartArgs, Timer, truncated,
-};
+use crate::cluster::{Activity, Body, Ending, Origin, Report, StartArgs, Timer, truncated};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::gate::Gate;
@@ -261,7 +259,6 @@ impl<A: ClusterActor> Instance<A> {
         };
         storage.layout = layout;
         if layout == Some(Layout::Legacy)
-            && !Deployment::of(&storage.directory, &storage.actor.scope).has_old_host
             && !shared.has_reported_legacy.swap(true, Ordering::Relaxed)
         {
             let node = runner.context.node();
@@ -610,7 +607,7 @@ impl<A: ClusterActor> Instance<A> {
 
     /// Returns the hash of the state as it would be after a checkpoint and a restart.
     fn reloaded_values(&self) -> Option<u64> {
-        let encoded = format::encode(&self.actor, format::Readers::All).ok()?;
+        let encoded = format::encode(&self.actor).ok()?;
         values_of(&format::decode::<A>(&encoded).ok()?.0)
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::super::context::Save;
 use super::super::definition::ClusterActor;
 use super::super::error::ActorResult;
-use super::super::format::{self, Draft, Readers};
+use super::super::format::{self, Draft};
 use super::super::saving::Write;
 use super::super::slot::{SlotError, Urgency};
 use super::Instance;
@@ -59,7 +59,7 @@ impl<A: ClusterActor> Instance<A> {
 
     pub(super) fn can_be_stored(&mut self) -> bool {
         let reminders = &self.runner.context.storage().reminders;
-        format::encode_with(&self.actor, reminders, Readers::All).is_ok()
+        format::encode_with(&self.actor, reminders).is_ok()
     }
 
     pub(super) fn is_stored(&mut self) -> bool {

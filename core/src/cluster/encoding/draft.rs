@@ -12,16 +12,6 @@ use crate::cluster::positional::to_positional;
 use crate::cluster::remote_reply;
 use crate::label::Label;
 
-/// The encodings that every node can read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Readers {
-    /// postcard without a digest, as in release 0.1.3.
-    Legacy,
-    /// All but [`Form::Compact`], as in release 0.1.4.
-    WithoutCompact,
-    All,
-}
-
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fallback {
     Compact,
@@ -93,14 +83,13 @@ impl Draft {
         &self,
         value: &T,
         is_equivalent: IsEquivalent<T>,
-        readers: Readers,
         len_max: usize,
     ) -> Result<Encoded<Vec<u8>>, Label> {
         let check = self.check(value, is_equivalent, len_max);
-        let fallbacks = match readers {
-            _ if !self.contents.traits.has_two_forms => &[Fallback::Positional][..],
-            Readers::All => &[Fallback::Compact, Fallback::Positional],
-            Readers::Legacy | Readers::WithoutCompact => &[Fallback::Positional, Fallback::Compact],
+        let fallbacks: &[Fallback] = if self.contents.traits.has_two_forms {
+            &[Fallback::Compact, Fallback::Positional]
+        } else {
+            &[Fallback::Positional]
         };
         with_stack(self.contents.traits.is_deep, || {
             let (first, problem) = match check.named(Form::Readable) {
@@ -124,17 +113,6 @@ impl Draft {
             }
             reordered.ok_or_else(|| problem.unwrap_or_else(|| check.alteration()))
         })
-    }
-
-    /// Returns postcard of at most `len_max` bytes, if that decodes to the value.
-    pub(crate) fn encode_by_position<T: Serialize + DeserializeOwned>(
-        &self,
-        value: &T,
-        is_equivalent: IsEquivalent<T>,
-        len_max: usize,
-    ) -> Option<Vec<u8>> {
-        let candidate = self.check(value, is_equivalent, len_max).positional()?;
-        Some(candidate.encoded.bytes)
     }
 
     /// Like [`encode`](Self::encode), for a type that this node cannot decode. It therefore

@@ -39,7 +39,7 @@ pub(crate) use body::{check_fields, from_named, to_named};
 pub(crate) use check::is_as_by_position;
 pub(crate) use contents::digests_of;
 pub use contents::values_of;
-pub(crate) use draft::{Draft, Readers};
+pub(crate) use draft::Draft;
 pub(crate) use fields::Layout;
 pub(crate) use order::{Order, Orders, is_reordered};
 pub(crate) use parts::{SHIFTED, check_parts, later_variants};

@@ -256,7 +256,7 @@ impl<'a> Children<'a> {
             policy: &child_type.policy,
             initial: child_type.initial_state(key),
             stored: snapshot.stored.as_ref(),
-            mail_place: snapshot.mail_place,
+            awaits_mail: snapshot.awaits_mail,
             hosts: &snapshot.hosts,
             hosts_at: snapshot.hosts_at,
             children: snapshot.children,

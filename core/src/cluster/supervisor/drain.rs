@@ -110,7 +110,7 @@ impl Requests<'_> {
     }
 
     /// Returns one of `children` that was interrupted on a host that cannot record this, because it
-    /// has crashed or is of an earlier release. Replaces them with those that the node still has.
+    /// has crashed. Replaces them with those that the node still has.
     fn find_unmarked_loss(&self, node: NodeId, children: &mut Vec<(Key, LeaseId)>) -> Option<Key> {
         let view = self.directory.view.lock();
         let here = view.records.watched.iter().filter_map(|(key, stored)| {
@@ -120,14 +120,9 @@ impl Requests<'_> {
         let before = std::mem::replace(children, here.collect());
         before.into_iter().find_map(|(key, owner)| {
             let record = &view.records.watched.get(&key)?.record;
-            let host = view.hosts.record(owner);
-            let is_lost = if record.owner == Some(owner) {
-                host.is_none()
-            } else {
-                record.extension.was_interrupted
-                    && host.is_none_or(|host| host.extension.without_database.is_none())
-            };
-            is_lost.then_some(key)
+            let has_crashed = view.hosts.record(owner).is_none();
+            let is_interrupted = record.owner == Some(owner) || record.extension.was_interrupted;
+            (has_crashed && is_interrupted).then_some(key)
         })
     }
 

@@ -10,7 +10,7 @@
 //!
 //! Each attempt writes the record twice, so large mail has a key of its own, which changes in the same
 //! transaction. The record then has a [reference](Mail::reference), which slots never write themselves:
-//! the view resolves it, and the host creates it. While a host has release 0.1.6, mail is in the record.
+//! the view resolves it, and the host creates it.
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
@@ -107,7 +107,7 @@ impl Mail {
     }
 
     /// Returns the mail that stands for this one in a record. It has the size and a hash, and as many
-    /// messages, of a version that no type has. Release 0.1.6 therefore reports them as lost.
+    /// messages, of a version that no type has, so that they are reported as lost if the key is missing.
     pub(super) fn reference(&self) -> Box<Self> {
         let len = (self.encoded_len() as u32).to_be_bytes();
         let hash = xxh3_128(&postcard::to_vec(self).unwrap_or_default());

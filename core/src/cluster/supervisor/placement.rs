@@ -98,14 +98,12 @@ impl Hosts {
             !self.drained.contains_key(node) && !host.child_types.is_empty()
         };
         self.isolated = isolated(&unreachable.collect(), is_available);
-        // An earlier release would place children on a starting host that declines them.
-        let is_mixed = self.has_earlier_release();
         let offers = newest.into_iter().map(|(node, (lease, host))| {
             let offer = Offer {
                 lease,
                 child_types: host.child_types.clone(),
                 is_avoided: self.drained.contains_key(&node) || self.isolated.contains(&node),
-                is_starting: host.extension.is_starting && !is_mixed,
+                is_starting: host.extension.is_starting,
             };
             (node, offer)
         });
@@ -113,26 +111,10 @@ impl Hosts {
         before != self.offers
     }
 
-    /// Returns `true` if a host has release 0.1.4 or earlier, which drops the last fields of records.
-    pub(super) fn has_earlier_release(&self) -> bool {
-        self.records().any(|host| !host.extension.reads_compact)
-    }
-
-    /// Returns `true` if a host has release 0.1.5 or earlier.
-    pub(super) fn has_release_without_reminders(&self) -> bool {
-        self.records().any(|host| !host.extension.reads_reminders)
-    }
-
-    /// Returns `true` if a host has release 0.1.6 or earlier.
-    pub(super) fn has_release_without_backlog(&self) -> bool {
-        self.records().any(|host| !host.extension.reads_backlog)
-    }
-
-    /// Returns `true` if the mail of this type may have a key of its own. During a rolling rollback,
-    /// another host of the type must be left to return it to the record.
-    pub(super) fn may_separate_mail(&self, child_type: &Label) -> bool {
-        let is_replaceable = self.offers.len() == 1 || self.able(child_type, &[]).count() > 1;
-        is_replaceable && !self.has_release_without_backlog()
+    /// Returns a node whose host has a release before 0.1.7, which would drop parts of the records.
+    pub(super) fn outdated_node(&self) -> Option<NodeId> {
+        let outdated = self.records().find(|host| !host.extension.reads_backlog);
+        outdated.map(|host| host.node)
     }
 
     pub(super) fn is_alive(&self, lease: LeaseId) -> bool {
@@ -238,12 +220,7 @@ impl Hosts {
 
     /// Returns the node that activates an actor for its reminders, which usually also runs it.
     pub(super) fn responsible_for_alarm(&self, actor: &Key) -> Option<NodeId> {
-        let is_unable = |lease: &LeaseId| {
-            self.record(*lease)
-                .is_some_and(|host| !host.extension.reads_reminders)
-        };
-        let unable = Vec::from_iter(self.leases().filter(is_unable));
-        let nodes = self.preferred(&actor.scope, &unable, &[]);
+        let nodes = self.preferred(&actor.scope, &[], &[]);
         by_hash(actor, &Record::new(Vec::new().into()), &nodes)
     }
 
@@ -315,8 +292,6 @@ pub(super) mod tests {
                 node: NodeId(*node),
                 child_types: vec!["a".into()],
                 extension: HostExtension {
-                    reads_compact: true,
-                    reads_reminders: true,
                     unreachable: unreachable.iter().copied().map(NodeId).collect(),
                     ..HostExtension::default()
                 },

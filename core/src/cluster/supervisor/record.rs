@@ -265,8 +265,7 @@ pub(super) struct HostExtension {
     pub(super) survived: Vec<LeaseId>,
     /// The other hosts to which it cannot establish a link.
     pub(super) unreachable: BTreeSet<NodeId>,
-    /// The actor types for which it has no `CheckpointStore`. `None` for a host that reads only
-    /// version 1 of actors' states.
+    /// The actor types for which it has no `CheckpointStore`. `None` in a record of release 0.1.3.
     pub(super) without_database: Option<Vec<Label>>,
     /// Whether it reads version 3 of those states.
     pub(super) reads_compact: bool,
@@ -274,7 +273,8 @@ pub(super) struct HostExtension {
     pub(super) is_starting: bool,
     /// Whether it reads version 4 of actors' states, which have reminders, and a record's mail.
     pub(super) reads_reminders: bool,
-    /// Whether it resolves a record's reference to its mail.
+    /// Whether it resolves a record's reference to its mail. Every host since release 0.1.7 sets all
+    /// three `reads_` flags, without which that release would write earlier formats.
     pub(super) reads_backlog: bool,
 }
 

@@ -9,7 +9,6 @@ use super::child::ChildType;
 use super::directory::Directory;
 use super::handover::is_more_urgent;
 use super::listing::{ChildLocation, ClusterChild};
-use super::placement::Hosts;
 use super::record::{self, EncodedState, HostRecord, Phase, Record, StoredRecord};
 use super::states::encode_state;
 use super::view::View;
@@ -347,18 +346,11 @@ impl<'a> Requests<'a> {
                     return Some(Err(error));
                 }
             }
-            let has_lost = has_lost_since(&stored.record, &before.record, &view.hosts);
+            let has_lost = stored.record.extension.lost_start > before.record.extension.lost_start;
             Some(result(has_lost))
         };
         self.directory.changed.wait_for(outcome).await
     }
-}
-
-/// Returns `true` if the instance that ran at `before` has lost work.
-fn has_lost_since(record: &Record, before: &Record, hosts: &Hosts) -> bool {
-    let had_failed = before.extension.was_interrupted && before.restarts > 0;
-    record.extension.lost_start > before.extension.lost_start
-        || hosts.has_earlier_release() && record.extension.was_interrupted && !had_failed
 }
 
 /// Returns `true` if a child has restarted on its old host, from which it will still move to `node`.

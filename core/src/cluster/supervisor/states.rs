@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::directory::Directory;
 use super::record::{self, EncodedState, StartId, StoredRecord};
-use crate::cluster::encoding::{Readers, SHIFTED, Shape, is_shifted};
+use crate::cluster::encoding::{SHIFTED, Shape, is_shifted};
 use crate::cluster::error::{ChildError, Rejection};
 use crate::cluster::handle::Cluster;
 use crate::cluster::positional;
@@ -179,10 +179,8 @@ pub(crate) struct Survey {
 
 /// The facts that decide how and where the states of a type of actors are stored.
 pub(crate) struct Deployment {
-    /// Whether a host reads only version 1 of the state format.
-    pub(crate) has_old_host: bool,
-    /// Whether a host cannot read version 3.
-    has_host_without_compact: bool,
+    /// Whether a host has a release before 0.1.7, which may not read the current formats.
+    pub(crate) has_outdated_host: bool,
     pub(crate) has_host_without_database: bool,
     /// Whether an instance has ever used a `CheckpointStore`.
     pub(crate) is_external: bool,
@@ -193,28 +191,13 @@ impl Deployment {
     pub(crate) fn of(directory: &Directory, actor_type: &Label) -> Self {
         let view = directory.view.lock();
         let (_, hosts) = view.newest_hosts();
-        let lists = || {
-            hosts
-                .records()
-                .map(|host| host.extension.without_database.as_ref())
-        };
+        let mut lists = hosts
+            .records()
+            .filter_map(|host| host.extension.without_database.as_ref());
         Self {
-            has_old_host: lists().any(|types| types.is_none()),
-            has_host_without_compact: hosts.has_earlier_release(),
-            has_host_without_database: lists().flatten().any(|types| types.contains(actor_type)),
+            has_outdated_host: hosts.outdated_node().is_some(),
+            has_host_without_database: lists.any(|types| types.contains(actor_type)),
             is_external: view.external.contains(actor_type),
-        }
-    }
-
-    /// Returns the encodings for a state. `is_legacy` is set if it is new or has version 1 of the
-    /// format. It then stays readable by release 0.1.3 while a host has that.
-    pub(crate) const fn readers(&self, is_legacy: bool) -> Readers {
-        if self.has_old_host && is_legacy {
-            Readers::Legacy
-        } else if self.has_host_without_compact {
-            Readers::WithoutCompact
-        } else {
-            Readers::All
         }
     }
 

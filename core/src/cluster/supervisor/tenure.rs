@@ -14,7 +14,7 @@ use crate::coordination::{Session, SessionOptions};
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason};
 use crate::runtime::audit::{ClusterEvidence, FailureEvidence};
-use crate::runtime::{BoxFuture, Clock as _, Identity as _};
+use crate::runtime::{BoxFuture, Clock as _, Identity as _, NodeId};
 use crate::store::{
     Compare, Consistency, EngineKind, KeyRange, LeaseId, Read, Reserve, Revision, Transaction,
 };
@@ -26,6 +26,13 @@ const SURVIVED_MAX: usize = 16;
 #[derive(Debug, thiserror::Error)]
 #[error("cannot obtain a lease for cluster children; retrying")]
 struct JoinFailed(#[source] Box<dyn Error + Send + Sync>);
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "this node runs no cluster children while {0} has a host of a release before 0.1.7: upgrade \
+     {0} to 0.1.7 first, or stop it"
+)]
+struct OutdatedHost(NodeId);
 
 /// The body of the process, which must trap exits.
 pub(crate) async fn run_host(context: Context, settings: Arc<HostSettings>) -> ExitReason {
@@ -96,6 +103,15 @@ async fn join(
                 view.followed_at().is_some() && !is_lagging && !view.is_suspended
             })
             .await;
+        let outdated = directory.view.lock().hosts.outdated_node();
+        if let Some(node) = outdated {
+            let failure = settings.hub().node.failure(OutdatedHost(node));
+            failure.report(Severity::Warning);
+            directory
+                .until(|view| view.hosts.outdated_node().is_none())
+                .await;
+            continue;
+        }
         let attempt = async {
             let mut options = SessionOptions::ttl(settings.session_ttl);
             options.uses_reserve = true;

@@ -12,7 +12,6 @@ use super::placement::{Hosts, StoredHost};
 use super::record::{self, HostRecord, Phase, Record, StoredRecord};
 use super::records::Records;
 use super::removals::Removals;
-use super::slot::MailPlace;
 use crate::cluster::error::Rejection;
 use crate::label::Label;
 use crate::runtime::Timestamp;
@@ -39,7 +38,8 @@ pub(super) struct Snapshot {
     pub(super) reference: Option<Box<Mail>>,
     /// Whether the mail's key may exist. Release 0.1.6 leaves it behind when it drops a reference.
     pub(super) has_mail_key: bool,
-    pub(super) mail_place: MailPlace,
+    /// Whether the record refers to mail whose key the watch has yet to deliver.
+    pub(super) awaits_mail: bool,
     pub(super) hosts: Arc<Hosts>,
     /// The revision as of which `hosts` holds.
     pub(super) hosts_at: Revision,
@@ -139,7 +139,7 @@ impl View {
     pub(super) fn snapshot(&self, key: &Key) -> Snapshot {
         let (hosts_at, hosts) = self.newest_hosts();
         let mut stored = self.records.get(key).cloned();
-        let (mut reference, mut mail_place) = (None, MailPlace::Record);
+        let (mut reference, mut awaits_mail) = (None, false);
         if let Some(StoredRecord {
             record, modified, ..
         }) = &mut stored
@@ -148,11 +148,8 @@ impl View {
         {
             reference = Some(mail.clone());
             match self.mails.get(key) {
-                Some(known) if known.reference == *mail => {
-                    mail.clone_from(&known.resolved);
-                    mail_place = MailPlace::Key;
-                }
-                _ if self.watched_at() < *modified => mail_place = MailPlace::Unknown,
+                Some(known) if known.reference == *mail => mail.clone_from(&known.resolved),
+                _ if self.watched_at() < *modified => awaits_mail = true,
                 // The key is lost, which the next instance reports.
                 _ => {}
             }
@@ -161,7 +158,7 @@ impl View {
             stored,
             has_mail_key: reference.is_some() || self.mails.contains_key(key),
             reference,
-            mail_place,
+            awaits_mail,
             hosts: hosts.clone(),
             hosts_at,
             children: self.records.watched.len(),

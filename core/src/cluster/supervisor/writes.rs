@@ -139,11 +139,7 @@ impl<'a> Writes<'a> {
         }
         let next = write.record.as_ref();
         if over.has_mail_key || next.is_some_and(|next| next.mail_len() > 0) {
-            let inline_len_max = if over.hosts.may_separate_mail(&key.scope) {
-                runtime.tuned("cluster.host.mail", INLINE_LEN_MAX, 0)
-            } else {
-                usize::MAX
-            };
+            let inline_len_max = runtime.tuned("cluster.host.mail", INLINE_LEN_MAX, 0);
             write.mail = separate_mail(&mut write, over, inline_len_max);
         }
         // A batch leaves room only for the mark of one node.

@@ -12,7 +12,6 @@ use steadfast_sim::fault::Target;
 use steadfast_sim::{TestError, World};
 
 use super::{Counter, Job, Start, Starts, counters_once, nodes, script_starts};
-use crate::conformance::actor_states::announce_host;
 use crate::conformance::actors::{count_incidents, is_reported};
 use crate::conformance::cluster_moves::{CRASH, LIMIT, TestExt as _, systems};
 use crate::conformance::harness::SECOND;
@@ -30,7 +29,7 @@ async fn failing_counter(world: &World, system: &System) -> Result<ActorRef<Coun
 }
 
 #[test]
-fn large_send_is_stored_once_and_returns_to_the_record_for_release_0_1_6() {
+fn large_send_is_stored_once_under_a_key_of_its_own() {
     counters_once("large_mail", 3).run_first(async |world, system| {
         let store = system.store()?;
         let mut watch = store.watch(KeyRange::prefix("steadfast-cluster/")).await?;
@@ -45,12 +44,6 @@ fn large_send_is_stored_once_and_returns_to_the_record_for_release_0_1_6() {
             }
         }
         assert_eq!(large, [BACKLOG.as_bytes()]);
-        let lease = announce_host(store, vec![1, 9, 0, 0, 0, 1, 0, 1, 0, 1]).await?;
-        world.sleep(SECOND / 5).await;
-        let record = store.get("steadfast-cluster/children/counters/a").await?;
-        assert!(record.unwrap().value.len() > 50_000);
-        assert_eq!(store.get(BACKLOG).await?, None);
-        store.revoke(lease).await?;
         script_starts(&world, &[1, 2, 3], Start::Succeeds);
         world.sleep(SECOND * 40).await;
         assert_eq!(counter.call(Job::Read).await?.count, 3);
@@ -167,22 +160,22 @@ fn stored_sends_stay_in_the_store_while_brief_starts_fail_on_one_host() {
 }
 
 #[test]
-fn only_host_of_a_type_keeps_large_sends_in_the_record_and_deletes_a_leftover_key() {
+fn leftover_key_of_handled_sends_is_deleted_and_not_handled_again() {
     counters_once("single_host_mail", 1).run_first(async |world, system| {
         let store = system.store()?;
         let counter = failing_counter(&world, &system).await?;
         counter.send(Job::Bytes(vec![0; 50_000])).await?;
         await_give_up(&world, &system).await;
         let stored = store.get(BACKLOG).await?.unwrap();
-        // A host of this release that does not run the type.
-        let host = vec![1, 9, 0, 0, 0, 1, 0, 1, 0, 1, 1];
-        announce_host(store, host.clone()).await?;
-        world.sleep(SECOND * 9).await;
-        assert_eq!(store.get(BACKLOG).await?, None);
         script_starts(&world, &[1], Start::Succeeds);
-        announce_host(store, host).await?;
-        store.put(BACKLOG, stored.value).await?;
         world.sleep(SECOND * 9).await;
+        assert_eq!(counter.call(Job::Read).await?.count, 3);
+        assert_eq!(store.get(BACKLOG).await?, None);
+
+        // Release 0.1.6 has left such keys behind.
+        store.put(BACKLOG, stored.value).await?;
+        let cluster = system.cluster()?;
+        cluster.restart_child(Counter::NAME, "a", LIMIT).await?;
         assert_eq!(counter.call(Job::Read).await?.count, 3);
         assert_eq!(store.get(BACKLOG).await?, None);
         Ok(())

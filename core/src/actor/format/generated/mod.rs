@@ -129,7 +129,7 @@ fn check(generator: &mut Generator, ty: &Type) -> &'static str {
     let load = |value: &[u8]| decode::<State<Data>>(value).map(|(state, layout)| (state.0, layout));
     let needs_position = facts.has_nested_null || facts.has_inexact_size && facts.has_buffered_size;
     RELEASE.set(Release::First);
-    let saved = encode(&State(data.clone()), Readers::All);
+    let saved = encode(&State(data.clone()));
     let is_unstorable = needs_position && facts.needs_names;
     assert_eq!(saved.is_err(), is_unstorable, "{data:?}: {saved:?}");
     let Ok(value) = saved else { return "unsaved" };

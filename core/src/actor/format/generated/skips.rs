@@ -167,8 +167,6 @@ fn check(data: &Data) -> &'static str {
     let copy = cluster::decode::<Data>(&bytes);
     if copy.as_ref() != Ok(data) {
         assert!(encode_loadable(data).is_err(), "{data:?}");
-        let stored = encode(&State(data.clone()), Readers::Legacy);
-        assert!(!stored.is_ok_and(|bytes| bytes[0] == FORMAT_V1), "{data:?}");
     }
     if copy.as_ref().is_ok_and(|copy| copy != data) {
         assert!(sent.is_err(), "{data:?} arrives as {copy:?}");

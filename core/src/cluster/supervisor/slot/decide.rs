@@ -7,9 +7,7 @@ use super::super::handover::Reason;
 use super::super::mode::Mode;
 use super::super::plan::{self, Conditions, Run, Step, Termination};
 use super::super::record::{Phase, Record, StoredRecord};
-use super::{
-    Effect, Env, Instance, Interruption, LastWrite, Lost, MailPlace, Slot, State, Wait, Write,
-};
+use super::{Effect, Env, Instance, Interruption, LastWrite, Lost, Slot, State, Wait, Write};
 use crate::runtime::{NodeId, Timestamp};
 use crate::store::Revision;
 
@@ -74,11 +72,7 @@ impl Slot {
         if matches!(self.state, State::Killed { .. }) || !is_current && env.owned().is_none() {
             return Timestamp::MAX;
         }
-        // A host of 0.1.6 could claim it, so the mail must return to the record.
-        let must_inline = env.mail_place == MailPlace::Key
-            && record.owner.is_none()
-            && env.hosts.has_release_without_backlog();
-        if must_inline || self.write.is_some_and(|write| write.must_fence) {
+        if self.write.is_some_and(|write| write.must_fence) {
             return self.write(Some(record.clone()), env, fx);
         }
         let mut candidates = env
@@ -107,7 +101,7 @@ impl Slot {
             // instance.
             Step::Start | Step::Flush if is_in_doubt || !is_current => Timestamp::MAX,
             // A start without the mail would remove the reference to it, and lose the messages.
-            Step::Start | Step::Flush if env.mail_place == MailPlace::Unknown => Timestamp::MAX,
+            Step::Start | Step::Flush if env.awaits_mail => Timestamp::MAX,
             Step::Start => self.start(env, stored, false, fx),
             Step::Flush => self.start(env, stored, true, fx),
             Step::Stop => {

@@ -141,15 +141,6 @@ pub(super) enum MailChange {
     Delete,
 }
 
-/// The place at which the store has the mail of a record, if there is any.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum MailPlace {
-    Record,
-    Key,
-    /// The record has a reference, and the watch has yet to deliver the key.
-    Unknown,
-}
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Interruption {
     Mark,
@@ -176,7 +167,8 @@ pub(super) struct Env<'a> {
     /// The initial state, if the child is a singleton.
     pub(super) initial: Option<&'a EncodedState>,
     pub(super) stored: Option<&'a StoredRecord>,
-    pub(super) mail_place: MailPlace,
+    /// Whether the record refers to mail whose key the watch has yet to deliver.
+    pub(super) awaits_mail: bool,
     pub(super) hosts: &'a Hosts,
     /// The revision as of which `hosts` holds.
     pub(super) hosts_at: Revision,
@@ -349,12 +341,8 @@ struct Inherited {
 }
 
 impl Inherited {
-    fn new((created, starts): StartId, exit: &Exit, hosts: &Hosts) -> Self {
-        // An earlier release would drop the mail without a report.
-        let packed = exit
-            .packed
-            .clone()
-            .filter(|_| !hosts.has_release_without_reminders());
+    fn new((created, starts): StartId, exit: &Exit) -> Self {
+        let packed = exit.packed.clone();
         let has_sends = exit.remains.has_sends;
         Self {
             start: (created, starts + 1),
@@ -665,7 +653,7 @@ impl Slot {
             self.lost = Some(Lost::new(starts, is_drain, self.lost, env));
         }
         if remains.has_messages && is_inherited {
-            self.inherited = Some(Box::new(Inherited::new(instance.start, exit, env.hosts)));
+            self.inherited = Some(Box::new(Inherited::new(instance.start, exit)));
         } else if remains.has_messages {
             fx.push(Effect::DropMessages { stored: 0 });
         }

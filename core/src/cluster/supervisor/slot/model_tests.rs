@@ -148,10 +148,7 @@ fn hosts(offers: Offers, is_drained: bool) -> Hosts {
         let record = HostRecord {
             node,
             child_types: Vec::from_iter(accepts.then(|| "a".into())),
-            extension: HostExtension {
-                reads_reminders: true,
-                ..HostExtension::default()
-            },
+            extension: HostExtension::default(),
         };
         let host = StoredHost {
             created: Revision::NONE,
@@ -323,7 +320,7 @@ impl Model {
             policy: &POLICY,
             initial: None,
             stored: node.records.get(&self.key),
-            mail_place: MailPlace::Record,
+            awaits_mail: false,
             hosts,
             hosts_at: if self.ignores(Without::CurrentHosts) {
                 Revision(u64::MAX)
