@@ -188,6 +188,16 @@ impl Plan {
                     name: name.to_owned(),
                 });
             }
+            if let Start::On { event, .. } = &episode.start
+                && !event.can_be_stored()
+            {
+                return Err(PlanError::OutOfRange {
+                    what: format!("episode {index}: its trigger"),
+                    value: format!("{event:?}"),
+                    range: "a prefix that ends before the words `until`, `within` and `then`, and \
+                            does not begin with `@`",
+                });
+            }
             if episode.target.needs_event() && matches!(episode.start, Start::At(_)) {
                 return Err(PlanError::OutOfRange {
                     what: format!("episode {index}: its start"),

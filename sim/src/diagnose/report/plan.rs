@@ -157,13 +157,21 @@ fn describe_start(start: &Start) -> String {
         Trigger::LeaderStored => format!("on write {count} to the leader's disk"),
         Trigger::FollowerStored => format!("on write {count} to a follower's disk"),
         Trigger::LeaderApplied => format!("on commit {count} applied by the leader"),
-        Trigger::Note(text) => match (event.timing(), event.event_spec()) {
-            (Some((event, timing)), _) => {
-                let (delay, start) = (timing.delay, timing.window.start);
-                format!("{delay:?} after occurrence {count} of {event} since {start:?}")
-            }
-            (None, Some(event)) => format!("at occurrence {count} of {event}"),
-            (None, None) => format!("on note {count} {text:?}"),
-        },
+        Trigger::Note(text) => format!("on note {count} {text:?}"),
+        Trigger::Event(event) => format!("at occurrence {count} of {event}"),
+        Trigger::Between { first, last } => {
+            format!("at occurrence {count} of {first} until {last}")
+        }
+        Trigger::Sequence(events) => {
+            let events = Vec::from_iter(events.iter().map(|event| &**event));
+            format!("at occurrence {count} of {}", events.join(" then "))
+        }
+        Trigger::Timed(event, timing) => {
+            let (delay, start) = (timing.delay, timing.window.start);
+            format!("{delay:?} after occurrence {count} of {event} since {start:?}")
+        }
+        Trigger::Moment(_) => {
+            unreachable!("`describe_aim` describes the start of an aimed episode")
+        }
     }
 }

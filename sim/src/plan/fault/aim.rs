@@ -10,11 +10,7 @@ use std::time::Duration;
 use steadfast::runtime::NodeId;
 
 use super::episode::{Start, Target};
-use super::trigger::Trigger;
-
-/// The prefix that distinguishes an aim from the text of a note trigger. [`Start`] and [`Trigger`]
-/// are exhaustive, so the text is a stored format: `@moment NODE FROM UNTIL KIND`, in nanoseconds.
-const MARK: &str = "@moment ";
+use super::trigger::{MomentKind, Moments, Trigger};
 
 /// The moment at which an episode starts. Episodes with equal aims start together.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,46 +44,39 @@ impl Aim {
     /// Returns the aim of a start, if it has one.
     pub(crate) fn of(start: &Start) -> Option<Self> {
         let Start::On {
-            event: Trigger::Note(text),
+            event: Trigger::Moment(Moments { node, window, kind }),
             count,
         } = start
         else {
             return None;
         };
-        let mut parts = text.strip_prefix(MARK)?.splitn(4, ' ');
-        let node = NodeId(parts.next()?.parse().ok()?);
-        let mut time = || parts.next()?.parse().ok().map(Duration::from_nanos);
-        let window = time()?..time()?;
-        let moment = match parts.next()? {
-            "any" => Choice::Any,
-            "rare" => Choice::Rare,
-            "recovery" => Choice::Recovery,
-            "nth" => Choice::Nth(*count),
-            kind => Choice::Named(kind.to_owned(), *count),
+        let moment = match kind {
+            MomentKind::Any => Choice::Any,
+            MomentKind::Rare => Choice::Rare,
+            MomentKind::Recovery => Choice::Recovery,
+            MomentKind::Nth => Choice::Nth(*count),
+            MomentKind::Named(kind) => Choice::Named(kind.clone(), *count),
         };
         Some(Self {
-            node,
-            window,
+            node: *node,
+            window: window.clone(),
             moment,
         })
     }
 
     pub(crate) fn to_start(&self) -> Start {
-        let Range { start, end } = self.window;
-        let node = self.node.0;
         let (kind, count) = match &self.moment {
-            Choice::Any => ("any", 1),
-            Choice::Rare => ("rare", 1),
-            Choice::Recovery => ("recovery", 1),
-            Choice::Nth(count) => ("nth", *count),
-            Choice::Named(kind, count) => (kind.as_str(), *count),
+            Choice::Any => (MomentKind::Any, 1),
+            Choice::Rare => (MomentKind::Rare, 1),
+            Choice::Recovery => (MomentKind::Recovery, 1),
+            Choice::Nth(count) => (MomentKind::Nth, *count),
+            Choice::Named(kind, count) => (MomentKind::Named(kind.clone()), *count),
         };
-        let text = format!(
-            "{MARK}{node} {} {} {kind}",
-            start.as_nanos(),
-            end.as_nanos()
-        );
-        let event = Trigger::Note(text.into());
+        let event = Trigger::Moment(Moments {
+            node: self.node,
+            window: self.window.clone(),
+            kind,
+        });
         Start::On { event, count }
     }
 }
@@ -111,9 +100,10 @@ mod tests {
                 window: Duration::from_nanos(5)..Duration::from_nanos(70),
                 moment,
             };
-            let event = Trigger::Note(text.into());
-            assert_eq!(aim.to_start(), Start::On { event, count });
-            assert_eq!(Aim::of(&aim.to_start()), Some(aim));
+            let stored = serde_json::json!({ "On": { "event": { "Note": text }, "count": count } });
+            assert_eq!(serde_json::to_value(aim.to_start()).unwrap(), stored);
+            let start = serde_json::from_value(stored).unwrap();
+            assert_eq!(Aim::of(&start), Some(aim));
         }
     }
 }

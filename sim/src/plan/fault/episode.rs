@@ -46,6 +46,7 @@ pub struct Episode {
 /// The nodes or links that an episode affects. A node fault that targets links affects
 /// their senders.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Target {
     /// Every node and every link.
     All,
@@ -336,11 +337,14 @@ impl Start {
         }
     }
 
-    /// See [`Trigger::timing`].
+    /// Returns the timing of a [`Trigger::Timed`].
     pub(crate) fn timing(&self) -> Option<Timing> {
         match self {
-            Self::At(_) => None,
-            Self::On { event, .. } => Some(event.timing()?.1),
+            Self::On {
+                event: Trigger::Timed(_, timing),
+                ..
+            } => Some(timing.clone()),
+            Self::At(_) | Self::On { .. } => None,
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Placeholders: the nodes of a target that are chosen during the run.
 //!
-//! [`Target`](super::Target) is exhaustive and plans store it, so it holds a placeholder as a node ID
-//! that no real node has. This file has the only conversion between the two.
+//! A placeholder is a node ID that no real node has, so that it can stand for any node of any target, as
+//! in `Target::Node(Target::EVENT_NODE)`. This file has the only conversion between the two.
 
 use steadfast::runtime::NodeId;
 

@@ -5,7 +5,7 @@ use steadfast::event::{Event, ProcessEvent};
 use steadfast::runtime::NodeId;
 
 use super::event_subject::name;
-use crate::fault::{Aim, Start, Trigger, split_event};
+use crate::fault::{Start, Trigger, split_event};
 use crate::plan::event::{Kind, KindSet};
 use crate::trace::{NetEvent, TraceEvent};
 
@@ -41,14 +41,6 @@ impl EventPattern {
         let Start::On { event, .. } = start else {
             return (Vec::new(), None);
         };
-        // An aim is encoded as a note trigger, but waits for a moment and not for a note.
-        if Aim::of(start).is_some() {
-            return (Vec::new(), None);
-        }
-        if let Some((start_events, end_event)) = event.events() {
-            let start_events = start_events.into_iter().map(Self::named).collect();
-            return (start_events, end_event.map(Self::named));
-        }
         let (kind, filter) = match event {
             Trigger::Restart => (Kind::ChildRestartScheduled, Filter::Any),
             Trigger::ChildStarted(child) => (Kind::ChildStarted, Filter::Named(child.clone())),
@@ -61,6 +53,20 @@ impl EventPattern {
             Trigger::FollowerStored => (Kind::StoreStored, Filter::OfFollower),
             Trigger::LeaderApplied => (Kind::StoreApplied, Filter::OfLeader),
             Trigger::Note(prefix) => (Kind::Note, Filter::Prefix(prefix.clone())),
+            Trigger::Event(event) | Trigger::Timed(event, _) => {
+                return (vec![Self::named(event)], None);
+            }
+            Trigger::Between { first, last } => {
+                return (vec![Self::named(first)], Some(Self::named(last)));
+            }
+            Trigger::Sequence(events) => {
+                return (
+                    events.iter().map(|event| Self::named(event)).collect(),
+                    None,
+                );
+            }
+            // Moments are not in the trace.
+            Trigger::Moment(_) => return (Vec::new(), None),
         };
         let kinds = KindSet::from_kinds(&[kind]);
         (vec![Self { kinds, filter }], None)

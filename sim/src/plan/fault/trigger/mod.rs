@@ -1,7 +1,6 @@
 //! The events that start and end episodes.
-//!
-//! [`Trigger`] is exhaustive and stored in capsules, so the triggers for named events are encoded in
-//! the text of a [`Trigger::Note`]. Only this file prints and parses that text.
+
+mod stored;
 
 use std::ops::Range;
 use std::time::Duration;
@@ -10,30 +9,35 @@ use serde::{Deserialize, Serialize};
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
-/// The prefix that distinguishes an event trigger from the text of a note trigger.
-const MARK: &str = "@event ";
-
-/// The prefix of a trigger that is a sequence of events, and the separator of those events.
-const SEQUENCE_MARK: &str = "@sequence ";
-const THEN: &str = " then ";
-
-/// The separator between the start event and the end event.
-const UNTIL: &str = " until ";
-
-/// The separators of a [`Timing`], which follows the event as `within 5..900 ms, plus 70 us`.
-const WITHIN: &str = " within ";
-const PLUS: &str = " ms, plus ";
-const MICROS: &str = " us";
-
 /// The times at which an event counts, and the delay from the event to the start of its episode.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Timing {
+pub struct Timing {
     pub(crate) window: Range<Duration>,
     pub(crate) delay: Duration,
 }
 
+/// The moments of a node that an episode waits for. `aim.rs` describes them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Moments {
+    pub(super) node: NodeId,
+    pub(super) window: Range<Duration>,
+    pub(super) kind: MomentKind,
+}
+
+/// A [`Choice`](super::Choice) without its count, which the start of the episode has.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum MomentKind {
+    Any,
+    Rare,
+    Recovery,
+    Nth,
+    Named(String),
+}
+
 /// An event that starts an episode. For any other trace event, use [`Trigger::event`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "stored::Trigger", into = "stored::Trigger")]
+#[non_exhaustive]
 pub enum Trigger {
     /// A supervisor scheduled a restart.
     Restart,
@@ -63,6 +67,23 @@ pub enum Trigger {
     LeaderApplied,
     /// The workload recorded a note that starts with this text.
     Note(Label),
+    /// Any trace event. See [`Trigger::event`].
+    Event(Label),
+    /// An event, and another that ends the episode. See [`Trigger::between`].
+    Between {
+        /// The event that starts the episode.
+        first: Label,
+        /// The event that ends it.
+        last: Label,
+    },
+    /// Several events in this order. See [`Trigger::sequence`].
+    Sequence(Vec<Label>),
+    /// An event within a window of time, and a delay after it. Only a [`Swarm`](super::Swarm) creates
+    /// this trigger.
+    Timed(Label, Timing),
+    /// A system call of a process host, or a step of any node. Only a [`Swarm`](super::Swarm) creates
+    /// this trigger.
+    Moment(Moments),
 }
 
 impl Trigger {
@@ -91,7 +112,7 @@ impl Trigger {
     /// ```
     #[must_use]
     pub fn event(event: &str) -> Self {
-        Self::Note(format!("{MARK}{event}").into())
+        Self::Event(event.into())
     }
 
     /// Creates a trigger like [`event`](Self::event), with a second event that ends the
@@ -107,7 +128,8 @@ impl Trigger {
     /// ```
     #[must_use]
     pub fn between(first: &str, last: &str) -> Self {
-        Self::Note(format!("{MARK}{first}{UNTIL}{last}").into())
+        let (first, last) = (first.into(), last.into());
+        Self::Between { first, last }
     }
 
     /// Creates a trigger for the last of several [events](Self::event) that occur in this order.
@@ -125,54 +147,36 @@ impl Trigger {
     /// ```
     #[must_use]
     pub fn sequence(events: &[&str]) -> Self {
-        Self::Note(format!("{SEQUENCE_MARK}{}", events.join(THEN)).into())
+        Self::Sequence(events.iter().copied().map(Label::from).collect())
     }
 
     /// Creates a trigger like [`event`](Self::event), with a timing.
     pub(crate) fn timed(event: &str, Timing { window, delay }: &Timing) -> Self {
-        let (first, end) = (window.start.as_millis(), window.end.as_millis());
-        let delay = delay.as_micros();
-        Self::event(&format!(
-            "{event}{WITHIN}{first}..{end}{PLUS}{delay}{MICROS}"
-        ))
-    }
-
-    /// Returns the event and the timing of a trigger created by [`timed`](Self::timed).
-    pub(crate) fn timing(&self) -> Option<(&str, Timing)> {
-        let (event, timing) = self.event_spec()?.split_once(WITHIN)?;
-        let (window, delay) = timing.strip_suffix(MICROS)?.split_once(PLUS)?;
-        let (first, end) = window.split_once("..")?;
-        let millis = |text: &str| text.parse().ok().map(Duration::from_millis);
+        // The stored form has this precision, and a stored plan must run like the original.
+        let whole_millis = |time: Duration| Duration::from_millis(time.as_millis() as u64);
         let timing = Timing {
-            window: millis(first)?..millis(end)?,
-            delay: Duration::from_micros(delay.parse().ok()?),
+            window: whole_millis(window.start)..whole_millis(window.end),
+            delay: Duration::from_micros(delay.as_micros() as u64),
         };
-        Some((event, timing))
+        Self::Timed(event.into(), timing)
     }
 
-    /// Returns the start events and the optional end event of a trigger created by
-    /// [`event`](Self::event), [`between`](Self::between) or [`sequence`](Self::sequence).
+    /// Returns the start events and the optional end event, if the trigger names them in the syntax
+    /// of [`event`](Self::event).
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others name no event")]
     pub(crate) fn events(&self) -> Option<(Vec<&str>, Option<&str>)> {
-        if let Some((event, _)) = self.timing() {
-            return Some((vec![event], None));
+        match self {
+            Self::Event(event) | Self::Timed(event, _) => Some((vec![event], None)),
+            Self::Between { first, last } => Some((vec![first], Some(last))),
+            Self::Sequence(events) => Some((events.iter().map(Label::as_str).collect(), None)),
+            _ => None,
         }
-        let events = self.event_spec()?;
-        if matches!(self, Self::Note(text) if text.starts_with(SEQUENCE_MARK)) {
-            return Some((events.split(THEN).collect(), None));
-        }
-        Some(match events.split_once(UNTIL) {
-            Some((first, last)) => (vec![first], Some(last)),
-            None => (vec![events], None),
-        })
     }
 
-    /// Returns the text that names the events of such a trigger.
-    pub(crate) fn event_spec(&self) -> Option<&str> {
-        let Self::Note(text) = self else {
-            return None;
-        };
-        text.strip_prefix(MARK)
-            .or_else(|| text.strip_prefix(SEQUENCE_MARK))
+    /// Returns `false` if a stored plan would have another trigger, because a text of this one contains
+    /// the syntax of the stored form.
+    pub(crate) fn can_be_stored(&self) -> bool {
+        Self::from(stored::Trigger::from(self.clone())) == *self
     }
 }
 
