@@ -157,7 +157,7 @@ mod testing;
 pub use diagnose::explain::{Explanation, explain};
 pub use diagnose::{report, view};
 pub use plan::{Key, Limits, Operation, Plan, PlanError, Topology};
-pub use record::{Build, EpisodeReport, Outcome, Run, RunReport, Violation, trace};
+pub use record::{Build, EpisodeReport, Outcome, Run, RunReport, StallBound, Violation, trace};
 #[cfg(not(steadfast_minimal))]
 pub use run::etcd;
 pub use run::runtime::{Census, SimRuntime, sockets};

@@ -109,7 +109,7 @@ mod tests {
             CaughtBy::Stalled,
             CaughtBy::Panicked,
         ];
-        let (bound, live) = (steadfast_sim::sweep::WALL_CLOCK.to_owned(), Vec::new());
+        let (bound, live) = (steadfast_sim::StallBound::WallClock, Vec::new());
         assert!(!CaughtBy::Stalled.matches(&Outcome::Stalled { bound, live }));
         for other in others {
             assert!(!other.matches(&violated), "{other}");

@@ -11,11 +11,9 @@ use steadfast_sim::__private::{
     is_census, replay_stored, steepest, story_between, try_compare, try_digest,
 };
 use steadfast_sim::report::FailureReport;
-use steadfast_sim::sweep::{
-    Keep, PlannedRun, WALL_CLOCK, Watchdog, compare_with_capsule, run_isolated,
-};
+use steadfast_sim::sweep::{Keep, PlannedRun, Watchdog, compare_with_capsule, run_isolated};
 use steadfast_sim::trace::file;
-use steadfast_sim::{Build, Capsule, CapsuleOrigin, Outcome, Run, RunReport, Scenario};
+use steadfast_sim::{Build, Capsule, CapsuleOrigin, Outcome, Run, RunReport, Scenario, StallBound};
 
 use crate::capsules::{capsule_error, current_build, open_folder};
 use crate::catalogue::Catalogue;
@@ -304,7 +302,7 @@ fn run_in_new_process(
     let text = format!("the second process produced no trace ({status})");
     let has_code = |lost| status.code() == Some(ExitCode::of_lost(lost).number().into());
     let outcome = if has_code(LostRun::TimedOut) {
-        let (bound, live) = (WALL_CLOCK.to_owned(), Vec::new());
+        let (bound, live) = (StallBound::WallClock, Vec::new());
         Outcome::Stalled { bound, live }
     } else if has_code(LostRun::Crashed) {
         Outcome::Panicked { text, place: None }

@@ -533,7 +533,7 @@ pub(crate) mod tests {
     pub(crate) fn result(scenario: usize, seed: u64) -> SeedResult {
         let outcome = match (seed + scenario as u64) % 4 {
             0 => Outcome::Stalled {
-                bound: "liveness".to_owned(),
+                bound: steadfast_sim::StallBound::Liveness,
                 live: Vec::new(),
             },
             _ => Outcome::Passed,

@@ -6,7 +6,7 @@ use steadfast::runtime::{FileName, Incarnation};
 use steadfast::store::LeaseId;
 
 use super::explain;
-use crate::record::{Outcome, Subject};
+use crate::record::{Outcome, StallBound, Subject};
 use crate::trace::fixture::{self, granted, message, note, sent, stalled, violated};
 use crate::trace::{DiskEvent, NodeEvent, Record, TraceEvent};
 
@@ -87,7 +87,7 @@ fn stall_reports_stale_queue_entries_of_live_sessions() {
     });
     let events = [withdrawn(1), withdrawn(2), ended];
     let records = trace(events.map(|event| (1, TraceEvent::Core(Event::Coordination(event)))));
-    let stalled = stalled("liveness");
+    let stalled = stalled(StallBound::Liveness);
     let mut lines = explain(&records, &stalled).lines(9);
     lines.retain(|line| line.ends_with("never removed"));
     assert_eq!(lines.len(), 1, "{lines:?}");

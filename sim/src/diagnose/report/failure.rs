@@ -234,7 +234,10 @@ fn detail(plan: &Plan, report: &RunReport) -> Vec<String> {
                 .chain(detail.lines().map(str::to_owned))
                 .collect()
         }
-        Outcome::Stalled { live, .. } if report.outcome.is_stalled_on(StallBound::WallClock) => {
+        Outcome::Stalled {
+            bound: StallBound::WallClock,
+            live,
+        } => {
             let killed =
                 "the run was killed at its timeout (`--watchdog`, or `.watchdog(…)` in a test)";
             let mut lines = vec![killed.to_owned()];
@@ -242,7 +245,7 @@ fn detail(plan: &Plan, report: &RunReport) -> Vec<String> {
             lines
         }
         Outcome::Stalled { bound, live } => {
-            let mut lines = remedy(bound, plan, report);
+            let mut lines = remedy(*bound, plan, report);
             if !live.is_empty() {
                 let more = if live.len() < Outcome::TASKS_MAX {
                     ""
@@ -276,10 +279,10 @@ fn detail(plan: &Plan, report: &RunReport) -> Vec<String> {
 }
 
 /// Explains an exceeded plan limit and how to configure it.
-fn remedy(bound: &str, plan: &Plan, report: &RunReport) -> Vec<String> {
+fn remedy(bound: StallBound, plan: &Plan, report: &RunReport) -> Vec<String> {
     let limits = &plan.limits;
-    match report.outcome.stall_bound() {
-        Some(StallBound::Safety) => {
+    match bound {
+        StallBound::Safety => {
             let mut lines = vec![
                 format!(
                     "the workload did not finish within {:?} of simulated time: plan.limits.safety",
@@ -292,21 +295,19 @@ fn remedy(bound: &str, plan: &Plan, report: &RunReport) -> Vec<String> {
             lines.extend(obstacle(plan, report));
             lines
         }
-        Some(StallBound::Liveness) => vec![format!(
+        StallBound::Liveness => vec![format!(
             "the healed nodes had not converged after {:?} of simulated time: plan.limits.liveness",
             limits.liveness
         )],
-        Some(StallBound::Stop) => vec![format!(
+        StallBound::Stop => vec![format!(
             "the nodes did not shut down within {:?} each: plan.limits.stop",
             limits.stop
         )],
-        Some(StallBound::Records) => vec![format!(
+        StallBound::Records => vec![format!(
             "the trace has more than {} records: plan.limits.records_max",
             limits.records_max
         )],
-        Some(StallBound::WallClock | StallBound::Deadlock) | None => {
-            vec![bound.to_owned()]
-        }
+        StallBound::WallClock | StallBound::Deadlock => vec![bound.to_string()],
     }
 }
 

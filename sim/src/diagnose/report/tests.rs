@@ -8,7 +8,7 @@ use steadfast::runtime::NodeId;
 use super::{FailureReport, LINE_CHARS_MAX, LINES_MAX, describe_episode, describe_plan};
 use crate::fault::{Delay, Episode, Fault, Start, Target, Trigger};
 use crate::plan::{Operation, Plan};
-use crate::record::{EpisodeReport, Outcome, RunReport};
+use crate::record::{EpisodeReport, Outcome, RunReport, StallBound};
 use crate::sweep::PlannedRun;
 use crate::trace::Digest;
 use crate::trace::fixture::{CRASH, stalled, violation};
@@ -85,7 +85,7 @@ fn violation_report_fits_one_screen() {
 
 #[test]
 fn lost_run_is_reported_without_trace() {
-    let outcome = stalled("wall clock");
+    let outcome = stalled(StallBound::WallClock);
     let mut planned = planned(outcome, 0, 0);
     planned.run.report.records = 0;
     insta::assert_snapshot!(text(&planned, None), @r"
@@ -107,7 +107,7 @@ fn oversized_report_is_truncated_and_ends_with_command() {
         violated(&many),
         violated(&wide),
         Outcome::Stalled {
-            bound: wide.clone(),
+            bound: StallBound::Deadlock,
             live: vec!["top/worker".to_owned(); Outcome::TASKS_MAX],
         },
         Outcome::Diverged {

@@ -1,81 +1,11 @@
-//! The typed values that an [`Outcome`] holds as text.
+//! The typed values that an [`Outcome`](super::Outcome) holds as text.
 //!
-//! `Outcome` and [`Violation`] are exhaustive, and stored in capsules and journals, so they cannot get
-//! further fields. Each value is therefore printed into an existing string, and parsed back here.
+//! Capsules and journals store these texts. Each value is printed and parsed here.
 
-use super::{Outcome, Violation};
+use super::Violation;
 use crate::record::Syntax;
 
-/// The name of the bound that a run reports when it exceeds the timeout of its watchdog.
-pub const WALL_CLOCK: &str = "wall clock";
-
-/// The cause of an [`Outcome::Stalled`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum StallBound {
-    /// The timeout of the safety phase.
-    Safety,
-    /// The timeout of the liveness phase.
-    Liveness,
-    /// The timeout of the stop phase.
-    Stop,
-    /// The maximum number of trace records.
-    Records,
-    /// The timeout of the watchdog.
-    WallClock,
-    /// No task can make progress.
-    Deadlock,
-}
-
-impl StallBound {
-    const ALL: [Self; 6] = [
-        Self::Safety,
-        Self::Liveness,
-        Self::Stop,
-        Self::Records,
-        Self::WallClock,
-        Self::Deadlock,
-    ];
-
-    const fn name(self) -> &'static str {
-        match self {
-            Self::Safety => "safety",
-            Self::Liveness => "liveness",
-            Self::Stop => "stop",
-            Self::Records => "records_max",
-            Self::WallClock => WALL_CLOCK,
-            Self::Deadlock => "nothing can run",
-        }
-    }
-}
-
-impl Outcome {
-    pub(crate) fn stalled(bound: StallBound, live: Vec<String>) -> Self {
-        let bound = bound.name().to_owned();
-        Self::Stalled { bound, live }
-    }
-
-    /// Returns the cause of a stall, or `None` if the outcome is not from [`stalled`](Self::stalled).
-    pub(crate) fn stall_bound(&self) -> Option<StallBound> {
-        let Self::Stalled { bound, .. } = self else {
-            return None;
-        };
-        StallBound::ALL
-            .into_iter()
-            .find(|known| known.name() == bound)
-    }
-
-    /// Returns `true` if the run stalled because it exceeded `bound`.
-    pub(crate) fn is_stalled_on(&self, bound: StallBound) -> bool {
-        self.stall_bound() == Some(bound)
-    }
-
-    /// Returns `true` if the watchdog killed the run.
-    pub(crate) fn has_timed_out(&self) -> bool {
-        self.is_stalled_on(StallBound::WallClock)
-    }
-}
-
-/// A line of the live tasks in an [`Outcome::Stalled`].
+/// A line of the live tasks in an [`Outcome::Stalled`](super::Outcome::Stalled).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TaskLine<'a> {
     /// The whole line of a task whose waits are known.
@@ -177,15 +107,6 @@ impl Violation {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn stall_bounds_keep_their_stored_names() {
-        let stored = "safety, liveness, stop, records_max, wall clock, nothing can run";
-        assert_eq!(StallBound::ALL.map(StallBound::name).join(", "), stored);
-        for bound in StallBound::ALL {
-            assert!(Outcome::stalled(bound, Vec::new()).is_stalled_on(bound));
-        }
-    }
 
     #[test]
     fn task_lines_survive_their_encoding() {

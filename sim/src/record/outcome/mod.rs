@@ -1,13 +1,14 @@
 //! The outcome of a run.
 
 mod encoding;
+mod stall;
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-pub use encoding::WALL_CLOCK;
-pub(crate) use encoding::{Origin, StallBound, TaskLine};
+pub(crate) use encoding::{Origin, TaskLine};
+pub use stall::StallBound;
 
 /// The outcome of a run. Every run has exactly one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,8 +20,8 @@ pub enum Outcome {
     /// The run did not finish: no task could make progress, the healed quorum did not
     /// converge, or a time bound was exceeded.
     Stalled {
-        /// The bound that was exceeded, or a note that no task can make progress.
-        bound: String,
+        /// The cause.
+        bound: StallBound,
         /// The live tasks, one line each, at most [`Outcome::TASKS_MAX`].
         live: Vec<String>,
     },
@@ -45,6 +46,20 @@ pub enum Outcome {
 impl Outcome {
     /// The maximum number of live tasks listed in a stalled outcome.
     pub const TASKS_MAX: usize = 20;
+
+    pub(crate) const fn stalled(bound: StallBound, live: Vec<String>) -> Self {
+        Self::Stalled { bound, live }
+    }
+
+    /// Returns `true` if the run stalled because it exceeded `bound`.
+    pub(crate) fn is_stalled_on(&self, bound: StallBound) -> bool {
+        matches!(self, Self::Stalled { bound: exceeded, .. } if *exceeded == bound)
+    }
+
+    /// Returns `true` if the watchdog killed the run.
+    pub(crate) fn has_timed_out(&self) -> bool {
+        self.is_stalled_on(StallBound::WallClock)
+    }
 
     /// Returns a one-word name for use in tables.
     #[must_use]

@@ -11,7 +11,7 @@ use steadfast::store::{LeaseId, Revision};
 
 use super::{MessageId, NetEvent, Record, RunEvent, TraceEvent};
 use crate::fault::{Episode, Fault, Start, Target, Trigger};
-use crate::record::{Outcome, Violation};
+use crate::record::{Outcome, StallBound, Violation};
 
 pub(crate) const CRASH: Fault = Fault::Crash { wipe_disk: false };
 
@@ -167,17 +167,14 @@ impl Outcome {
 
     /// Returns the bound and the live tasks of a stall.
     #[track_caller]
-    pub(crate) fn unwrap_stall(&self) -> (&str, &[String]) {
+    pub(crate) fn unwrap_stall(&self) -> (StallBound, &[String]) {
         let Self::Stalled { bound, live } = self else {
             panic!("not a stall: {self:?}");
         };
-        (bound, live)
+        (*bound, live)
     }
 }
 
-pub(crate) fn stalled(bound: &str) -> Outcome {
-    Outcome::Stalled {
-        bound: bound.to_owned(),
-        live: Vec::new(),
-    }
+pub(crate) const fn stalled(bound: StallBound) -> Outcome {
+    Outcome::stalled(bound, Vec::new())
 }

@@ -159,7 +159,7 @@ mod tests {
     use steadfast::runtime::NodeId;
 
     use super::*;
-    use crate::record::Outcome;
+    use crate::record::{Outcome, StallBound};
     use crate::run::isolation;
     use crate::run::os::SharedList;
     use crate::run::script::script;
@@ -187,7 +187,7 @@ mod tests {
         let Ok((Outcome::Stalled { bound, live }, 2)) = ended else {
             panic!("{ended:?}");
         };
-        assert_eq!(bound, "wall clock");
+        assert_eq!(bound, StallBound::WallClock);
         assert!(live[0].contains("+3.0"), "{live:?}");
         assert!(live[0].ends_with(BUSY), "{live:?}");
         assert!(live[1].starts_with("n2.1 main"), "{live:?}");

@@ -10,7 +10,7 @@ use steadfast::runtime::{Clock, Identity, Network, NodeId, Port, Timestamp};
 
 use crate::check::{Checker, Findings};
 use crate::plan::Plan;
-use crate::record::Run;
+use crate::record::{Run, StallBound};
 use crate::run::runtime::{Reseed, SimRuntime};
 use crate::run::scenario::ScenarioBuilder;
 use crate::run::script::{events, of_node, script};
@@ -202,7 +202,7 @@ fn quorum_that_does_not_converge_stalls_with_its_live_tasks() {
     let script = gossip().settle(|_| std::future::pending());
     let run = script.run(&plan(2));
     let (bound, live) = run.report.outcome.unwrap_stall();
-    assert_eq!(bound, "liveness");
+    assert_eq!(bound, StallBound::Liveness);
     assert_eq!(live.len(), 2);
     assert!(live[1].starts_with("n2.1 main ("), "{live:?}");
     assert!(live[1].contains("src/run/script.rs:"), "{live:?}");
@@ -249,7 +249,7 @@ fn deadlocked_run_is_stalled() {
     let idle = script().process(|_| std::future::pending());
     let run = idle.settle(|_| std::future::pending()).run(&plan);
     let (bound, live) = run.report.outcome.unwrap_stall();
-    assert_eq!(bound, "nothing can run");
+    assert_eq!(bound, StallBound::Deadlock);
     assert_eq!(live.len(), 1);
 }
 

@@ -142,7 +142,7 @@ pub(crate) fn signature(outcome: &Outcome) -> String {
         Outcome::Violated(violation) if violation.origin().is_some() => {
             (outcome.key(), &violation.detail)
         }
-        Outcome::Stalled { bound, .. } => (outcome.key(), bound),
+        Outcome::Stalled { bound, .. } => (outcome.key(), &bound.to_string()),
         Outcome::Passed | Outcome::Violated(_) | Outcome::Diverged { .. } => return outcome.key(),
     };
     format!("{kind}: {}", wording(&without_locations(message)))

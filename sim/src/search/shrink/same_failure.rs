@@ -21,7 +21,7 @@ enum Cause {
     Message(String),
     /// A finding at this site.
     Finding(Option<String>),
-    Stall(Option<StallBound>),
+    Stall(StallBound),
     Divergence,
 }
 
@@ -32,7 +32,7 @@ impl Failure {
         let cause = match outcome {
             Outcome::Passed => return None,
             Outcome::Violated(violation) => Cause::of_violation(violation),
-            Outcome::Stalled { .. } => Cause::Stall(outcome.stall_bound()),
+            Outcome::Stalled { bound, .. } => Cause::Stall(*bound),
             Outcome::Panicked { text, place: None } => Cause::Message(wording(text)),
             Outcome::Panicked { place: Some(_), .. } => Cause::InKey,
             Outcome::Diverged { .. } => Cause::Divergence,
@@ -43,7 +43,7 @@ impl Failure {
 
     /// Returns whether the run hung and its process was killed.
     pub(super) const fn is_hang(&self) -> bool {
-        matches!(self.cause, Cause::Stall(Some(StallBound::WallClock)))
+        matches!(self.cause, Cause::Stall(StallBound::WallClock))
     }
 
     /// Returns whether the failure is a divergence, which takes two runs to detect.
@@ -74,7 +74,6 @@ pub(crate) fn is_same_failure(one: &PlannedRun, other: &PlannedRun) -> bool {
 mod tests {
     use super::*;
     use crate::plan::Plan;
-    use crate::sweep::WALL_CLOCK;
     use crate::trace::fixture::{stalled, violation};
 
     fn failure(outcome: Outcome) -> Option<Failure> {
@@ -97,9 +96,9 @@ mod tests {
     #[test]
     fn stalls_on_different_bounds_are_different_failures() {
         let stalled = |bound| failure(stalled(bound));
-        assert_eq!(stalled("liveness"), stalled("liveness"));
-        assert_ne!(stalled("liveness"), stalled("safety"));
-        assert!(stalled(WALL_CLOCK).is_some_and(|failure| failure.is_hang()));
+        assert_eq!(stalled(StallBound::Liveness), stalled(StallBound::Liveness));
+        assert_ne!(stalled(StallBound::Liveness), stalled(StallBound::Safety));
+        assert!(stalled(StallBound::WallClock).is_some_and(|failure| failure.is_hang()));
         assert_eq!(failure(Outcome::Passed), None);
     }
 }

@@ -10,9 +10,9 @@ use crate::sweep::PlannedRun;
 /// expression that evaluates to an iterator over scenarios, including the one that failed.
 ///
 /// ```
-/// # use steadfast_sim::{Outcome, Plan, Run, RunReport, sweep::PlannedRun};
+/// # use steadfast_sim::{Outcome, Plan, Run, RunReport, StallBound, sweep::PlannedRun};
 /// # let run = Run {
-/// #     report: RunReport::lost(Outcome::Stalled { bound: "liveness".into(), live: Vec::new() }),
+/// #     report: RunReport::lost(Outcome::Stalled { bound: StallBound::Liveness, live: Vec::new() }),
 /// #     trace: Vec::new(),
 /// #     prefix_digests: Vec::new(),
 /// # };

@@ -12,6 +12,7 @@ use super::variants::with_fewer_nodes;
 use super::{ShrinkLimits, Shrunk, shrink};
 use crate::fault::{Episode, Fault, Target};
 use crate::plan::{Operation, Plan};
+use crate::record::StallBound;
 use crate::run::isolation::relay;
 use crate::run::{Scenario, ScenarioBuilder};
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
@@ -149,7 +150,7 @@ fn rate_shrinks_to_the_mildest_round_one_that_fails() {
 fn stall_is_not_tried_with_fewer_nodes() {
     let mut planned = failed(busy_plan());
     assert!(!with_fewer_nodes(&planned).is_empty());
-    planned.run.report.outcome = stalled("liveness");
+    planned.run.report.outcome = stalled(StallBound::Liveness);
     assert_eq!(with_fewer_nodes(&planned), []);
 }
 

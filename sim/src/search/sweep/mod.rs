@@ -20,5 +20,5 @@ pub use seeds::{Seeds, SeedsError};
 pub use driver::{CoveredResult, Hunt, SeedResult, Sweep};
 
 pub use super::comparison::{compare, compare_with_capsule, run_seed};
-pub use crate::record::{PlannedRun, WALL_CLOCK};
+pub use crate::record::PlannedRun;
 pub use crate::run::{Keep, Reachability, Source, Watchdog, run_isolated};

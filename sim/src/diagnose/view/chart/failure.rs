@@ -45,12 +45,12 @@ impl Failure {
                     [] => "no live tasks".to_owned(),
                     live => format!("live tasks:\n{}", live.join("\n")),
                 };
-                let title = if outcome.is_stalled_on(StallBound::Safety) {
-                    "the workload did not finish"
+                let title = if *bound == StallBound::Safety {
+                    "the workload did not finish".to_owned()
                 } else {
-                    bound
+                    bound.to_string()
                 };
-                (last, title.to_owned(), live)
+                (last, title, live)
             }
             Outcome::Diverged {
                 index,

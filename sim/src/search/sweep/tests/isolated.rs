@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::scripted::{Behavior, scripted};
 use crate::plan::Plan;
-use crate::record::{Outcome, PlannedRun, WALL_CLOCK};
+use crate::record::{Outcome, PlannedRun, StallBound};
 use crate::run::isolation::{Separation, relay};
 use crate::run::{Keep, Source, Watchdog, run_isolated};
 
@@ -44,7 +44,10 @@ fn passing_run_returns_the_requested_data() {
 fn hung_run_is_stalled_by_the_wall_clock() {
     // The limit also applies to the process that recovers the plan, which must not time out.
     let planned = run(Behavior::Hang, Keep::Report, Duration::from_secs(3));
-    assert_eq!(planned.run.report.outcome.unwrap_stall().0, WALL_CLOCK);
+    assert_eq!(
+        planned.run.report.outcome.unwrap_stall().0,
+        StallBound::WallClock
+    );
     assert_eq!(planned.run.report.known_digest(), None);
     assert!(crate::sweep::compare(&planned, &planned).is_some());
     assert_eq!(planned.plan.topology.nodes, 2);
