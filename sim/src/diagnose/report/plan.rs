@@ -78,10 +78,7 @@ pub(super) fn describe_named_episode(episode: &Episode, names: &ProgramNames) ->
         write!(text, " ({strength})").expect("writing to a String cannot fail");
     }
     text.push(' ');
-    text.push_str(&match Aim::of(&episode.start) {
-        Some(aim) => describe_aim(&aim, &episode.target, names),
-        None => describe_start(&episode.start),
-    });
+    text.push_str(&describe_start(episode, names));
     if let Some(duration) = episode.duration {
         let millis = Duration::new(duration.as_secs(), duration.subsec_millis() * 1_000_000);
         // An aim leaves no room in the line for all digits.
@@ -141,8 +138,8 @@ fn describe_aim(aim: &Aim, target: &Target, names: &ProgramNames) -> String {
     }
 }
 
-fn describe_start(start: &Start) -> String {
-    let (event, count) = match start {
+fn describe_start(episode: &Episode, names: &ProgramNames) -> String {
+    let (event, count) = match &episode.start {
         Start::At(time) => return format!("at {time:?}"),
         Start::On { event, count } => (event, count),
     };
@@ -170,8 +167,8 @@ fn describe_start(start: &Start) -> String {
             let (delay, start) = (timing.delay, timing.window.start);
             format!("{delay:?} after occurrence {count} of {event} since {start:?}")
         }
-        Trigger::Moment(_) => {
-            unreachable!("`describe_aim` describes the start of an aimed episode")
+        Trigger::Moment(moments) => {
+            describe_aim(&Aim::new(moments, *count), &episode.target, names)
         }
     }
 }

@@ -43,25 +43,29 @@ impl Aim {
 
     /// Returns the aim of a start, if it has one.
     pub(crate) fn of(start: &Start) -> Option<Self> {
-        let Start::On {
-            event: Trigger::Moment(Moments { node, window, kind }),
-            count,
-        } = start
-        else {
-            return None;
-        };
+        match start {
+            Start::On {
+                event: Trigger::Moment(moments),
+                count,
+            } => Some(Self::new(moments, *count)),
+            Start::At(_) | Start::On { .. } => None,
+        }
+    }
+
+    /// Returns the aim of a start with this trigger and count.
+    pub(crate) fn new(Moments { node, window, kind }: &Moments, count: u32) -> Self {
         let moment = match kind {
             MomentKind::Any => Choice::Any,
             MomentKind::Rare => Choice::Rare,
             MomentKind::Recovery => Choice::Recovery,
-            MomentKind::Nth => Choice::Nth(*count),
-            MomentKind::Named(kind) => Choice::Named(kind.clone(), *count),
+            MomentKind::Nth => Choice::Nth(count),
+            MomentKind::Named(kind) => Choice::Named(kind.clone(), count),
         };
-        Some(Self {
+        Self {
             node: *node,
             window: window.clone(),
             moment,
-        })
+        }
     }
 
     pub(crate) fn to_start(&self) -> Start {
