@@ -317,8 +317,7 @@ impl<A: Actor> ActorRef<A> {
     ///
     /// # Errors
     ///
-    /// See [`call`](Self::call) and [`ReplyTo`]. A node with Steadfast 0.1.5 or earlier rejects the
-    /// message as `NotDelivered`.
+    /// See [`call`](Self::call) and [`ReplyTo`].
     ///
     /// # Cancel safety
     ///

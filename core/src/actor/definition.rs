@@ -168,11 +168,9 @@ pub trait Actor: Sized + Send + 'static {
     /// instance on any node handles them first, in order and at most once.
     ///
     /// A message is instead dropped and reported if it cannot be encoded or decoded, if it exceeds a
-    /// total of 128 KiB, while a node runs Steadfast 0.1.5 or earlier, or if `stop_child` or a repair
-    /// ends the attempts. So is a stored one whose node is lost during a later start, and one that exceeds
-    /// the store's quota or the eighth of it that all stored messages share. Steadfast 0.1.5
-    /// drops stored messages without a report. 0.1.6 drops and reports those of more than 1 KiB in
-    /// total, unless a later node with the type is still running when it joins.
+    /// total of 128 KiB, or if `stop_child` or a repair ends the attempts. So is a stored one whose node
+    /// is lost during a later start, and one that exceeds the store's quota or the eighth of it that all
+    /// stored messages share.
     ///
     /// The actor first restarts on the same node, up to three times, if it has messages that cannot
     /// be stored, or has any after a start of less than 1 s. Unless the hook was killed, these

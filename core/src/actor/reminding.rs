@@ -104,9 +104,6 @@ impl<A: ClusterActor> ActorContext<A> {
     /// retried like a failed one, and [`check_states`](crate::cluster::Cluster::check_states) counts the
     /// state as unreadable. The actor stays on its node. A conversion of the states includes their reminders.
     ///
-    /// Steadfast 0.1.5 and earlier refuse a state while it has reminders, and leave its actor to a node
-    /// with a later release.
-    ///
     /// # Errors
     ///
     /// See [`ReminderError`].
