@@ -52,13 +52,10 @@ jobs:
       - run: .ci/packages
 
   # Tests and documents the build for projects that use only the simulator.
-  minimal:
+  without-library:
     runs-on: ubuntu-latest
     timeout-minutes: 30
-    env:
-      RUSTFLAGS: --cfg madsim --cfg steadfast_minimal
-      RUSTDOCFLAGS: --cfg madsim --cfg steadfast_minimal
     steps:
       - uses: actions/checkout@v6
-      - run: cargo test --locked -p stock -p steadfast-libraries
-      - run: cargo doc --locked -p steadfast-tokio -p steadfast-sim --no-deps
+      - run: cargo test --locked -p stock
+      - run: cargo doc --locked -p steadfast-tokio -p steadfast-sim --no-default-features --no-deps

@@ -106,84 +106,44 @@
 //! | `tls` (default) | TLS for connections between nodes. Implies `tokio`. |
 //! | `http` | A status page, probes and Prometheus metrics; see [`SystemBuilder::http`]. Implies `tokio`. |
 //! | `etcd` | The client that connects [`store::etcd`] to a real cluster. Building it requires `protoc`. |
-//!
-//! The compiler flag `--cfg steadfast_minimal` omits everything except processes, events and the
-//! runtime. It is for projects that use only the simulator.
 
 #![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unused_result_ok))]
-#![cfg_attr(docsrs, feature(doc_cfg), doc(auto_cfg(hide(steadfast_minimal))))]
-#![cfg_attr(
-    steadfast_minimal,
-    allow(unused, reason = "the omitted modules use these items")
-)]
-
-// `control` is a default feature that the simulator does not enable, so this reaches a project that
-// depends on the library itself.
-#[cfg(all(
-    steadfast_minimal,
-    any(
-        feature = "control",
-        feature = "etcd",
-        feature = "http",
-        feature = "raft"
-    )
-))]
-compile_error!(
-    "`--cfg steadfast_minimal` omits most of this library: remove it from .cargo/config.toml"
-);
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(fuzzing)]
 pub mod __fuzz;
 #[doc(hidden)]
 #[path = "private.rs"]
 pub mod __private;
-#[cfg(not(steadfast_minimal))]
 pub mod actor;
-#[cfg(not(steadfast_minimal))]
 pub mod boot;
-#[cfg(not(steadfast_minimal))]
 pub mod cluster;
-#[cfg(all(unix, feature = "control", not(steadfast_minimal)))]
+#[cfg(all(unix, feature = "control"))]
 #[doc(hidden)]
 pub mod control;
-#[cfg(not(steadfast_minimal))]
 pub mod coordination;
-pub mod event;
 pub mod failure;
-mod label;
-#[cfg(not(steadfast_minimal))]
 pub mod membership;
 mod milliseconds;
-#[cfg(steadfast_minimal)]
-mod minimal;
-#[cfg(not(steadfast_minimal))]
 pub mod prelude;
 pub mod process;
-#[cfg(not(steadfast_minimal))]
 pub mod registry;
 pub mod runtime;
-#[cfg(not(steadfast_minimal))]
 pub mod status;
-#[cfg(not(steadfast_minimal))]
 pub mod store;
-#[cfg(not(steadfast_minimal))]
 pub mod supervision;
 mod sync;
-#[cfg(not(steadfast_minimal))]
 mod system;
 pub mod telemetry;
 #[cfg(test)]
 mod testing;
-mod types;
 
-pub use label::Label;
-#[cfg(steadfast_minimal)]
-#[doc(hidden)]
-pub use minimal::{coordination, membership, registry, store, supervision};
 pub use process::{Context, Node};
 pub use runtime::TlsFiles;
-#[cfg(not(steadfast_minimal))]
+pub use steadfast_base::event;
+pub use steadfast_base::label::Label;
+use steadfast_base::{label, types};
 pub use system::{
     EtcdTlsFiles, SecretSource, StartMode, StoreSettings, System, SystemBuilder, SystemConfig,
     SystemError, TlsSettings,

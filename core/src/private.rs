@@ -3,10 +3,7 @@
 //!
 //! | item | user | purpose |
 //! |---|---|---|
-//! | `audit` | `steadfast-sim`, `steadfast-scenarios` | the evidence that checkers read beside the trace |
-//! | `describe_incident` | `steadfast-sim` | reports describe an incident as the log does |
-//! | `enqueue` | `steadfast-sim` | delivers a message without calling a waker under its lock |
-//! | `with_marker` | `steadfast-sim` | detects task handles that are dropped |
+//! | `audit` | `steadfast-scenarios` | the evidence that checkers read beside the trace |
 //! | `stop_in_time` | `steadfast-sim`, `steadfast-scenarios` | tells a stop that times out from one that loses work |
 //! | `replay`, `replayed`, `values_of`, `with_reply` | `steadfast-sim` | runs an actor's handler as a sequential model |
 //! | `system` | `steadfast-sim`, `steadfast-scenarios` | runs, inspects and stops systems on simulated nodes |
@@ -16,43 +13,26 @@
 //! | `BackupFile` | `steadfast-ctl` | writes a backup as `System::backup` does |
 //! | `few_or_all`, `seeds_or` | the tests of all packages | select the number of seeds |
 //!
-//! Methods of traits cannot be moved here, so `Observer`, `Engine`, `Wire` and `Message` have
-//! hidden methods with defaults.
+//! Methods of traits cannot be moved here, so `Engine`, `Wire` and `Message` have hidden methods
+//! with defaults.
 
 use std::ops::Range;
-use std::panic::{RefUnwindSafe, UnwindSafe};
-use std::task::Waker;
 use std::time::Duration;
 
+pub use steadfast_base::__private::audit;
+
 use crate::process::Node;
-use crate::runtime::{InboxSender, Message, Offer, Runtime, TaskHandle};
+use crate::runtime::Runtime;
 
-#[cfg(not(steadfast_minimal))]
 pub use crate::actor::model::{replay, replayed, with_reply};
-#[cfg(not(steadfast_minimal))]
 pub use crate::cluster::encoding::values_of;
-#[cfg(all(unix, feature = "control", not(steadfast_minimal)))]
+#[cfg(all(unix, feature = "control"))]
 pub use crate::control;
-pub use crate::runtime::audit;
-#[cfg(all(feature = "raft", not(steadfast_minimal)))]
+#[cfg(feature = "raft")]
 pub use crate::store::dry_run::{Recovery, recover};
-#[cfg(not(steadfast_minimal))]
 pub use crate::store::machine;
-#[cfg(all(feature = "raft", not(steadfast_minimal)))]
+#[cfg(feature = "raft")]
 pub use crate::system::backup_file::BackupFile;
-pub use crate::telemetry::incidents::describe as describe_incident;
-
-#[inline]
-pub fn enqueue(inbox: &InboxSender, message: Message) -> (Offer, Option<Waker>) {
-    inbox.enqueue(message)
-}
-
-pub fn with_marker(
-    handle: TaskHandle,
-    marker: impl Send + Sync + RefUnwindSafe + UnwindSafe + 'static,
-) -> TaskHandle {
-    handle.marked(marker)
-}
 
 pub fn stop_in_time<R: Runtime>(node: &Node<R>, limit: Duration) -> impl Future<Output = bool> {
     node.stop_in_time(limit)
@@ -87,7 +67,6 @@ fn parse_seeds(text: &str) -> Option<Range<u64>> {
 }
 
 /// Each function calls the method of the same name, which documents it.
-#[cfg(not(steadfast_minimal))]
 pub mod system {
     use std::time::Duration;
 

@@ -131,12 +131,19 @@
 //! | | [`mod@explain`] | extraction of the events that led to a failure |
 //! | | [`report`] | failure reports as text |
 //! | | [`view`] | HTML pages, diagrams and Perfetto files |
+//!
+//! # Feature flags
+//!
+//! | feature | enables |
+//! |---|---|
+//! | `library` (default) | Tests of code that uses `steadfast`: `Test::system`, the process trees of nodes, the checkers of the library's components, and the simulated etcd. Without it, `steadfast` is not compiled. |
+//! | `proptest` | The module `strategy` |
 
 #![cfg_attr(not(test), warn(clippy::unused_result_ok))]
-#![cfg_attr(docsrs, feature(doc_cfg), doc(auto_cfg(hide(steadfast_minimal))))]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![cfg_attr(
-    steadfast_minimal,
-    allow(unused, reason = "the omitted modules use these items")
+    not(feature = "library"),
+    allow(unused, reason = "the modules for the library use these items")
 )]
 
 // The source is layered in the order in which a run uses it: `plan` is its input and `record`
@@ -158,7 +165,7 @@ pub use diagnose::explain::{Explanation, explain};
 pub use diagnose::{report, view};
 pub use plan::{Key, Limits, Operation, Plan, PlanError, Topology};
 pub use record::{Build, EpisodeReport, Outcome, Run, RunReport, Violation, trace};
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 pub use run::etcd;
 pub use run::runtime::{Census, SimRuntime, sockets};
 pub use run::{BoxFuture, Incident, Scenario, ScenarioBuilder, TestError, World, run_plan};
@@ -167,7 +174,7 @@ pub use search::capsule::{Capsule, CapsuleError, CapsuleFolder, CapsuleOrigin, C
 pub use search::strategy;
 pub use search::{coverage, shrink, sweep};
 /// Re-exported for tests that do not otherwise depend on `steadfast`.
-pub use steadfast::runtime::NodeId;
+pub use steadfast_base::runtime::NodeId;
 pub use testing::{
     CAPSULE_VARIABLE, Client, ClientCall, Clients, NotDone, ProgramEnd, SEED_VARIABLE, Snapshot,
     Test, assert_passes, replay, test, this_test,

@@ -148,12 +148,13 @@ pub use crate::run::RUN_NAMES;
 
 /// The notes that the built-in scenarios write for the built-in checkers.
 pub mod notes {
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     pub use crate::check::coordination::{Leaving, ProposalAnswer, RequestAnswer};
+    #[cfg(feature = "library")]
     pub use crate::check::process::{SignalNote, ToldSignal};
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     pub use crate::check::registry::{Asked, Heard, Reading, Row};
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     pub use crate::check::supervision::{
         BackoffRules, BootNote, BootStateNote, ChildRules, LimitRules, ServiceNote, ServiceRules,
         ServiceStateNote, StatusNote, SupervisorAnswer, SupervisorCall, SupervisorNote,

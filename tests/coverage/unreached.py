@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-LIBRARY = ROOT / "core/src"
+SOURCES = (ROOT / "core/src", ROOT / "core/base/src")
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "coverage"
 
 # The code that needs a real operating system, and the test suites.
@@ -83,7 +83,8 @@ def report(files):
     total = missed = 0
     for file in files:
         path = Path(file["filename"])
-        if not path.is_relative_to(LIBRARY) or str(path.relative_to(LIBRARY)).startswith(EXCLUDED):
+        inner = [path.relative_to(source) for source in SOURCES if path.is_relative_to(source)]
+        if not inner or str(inner[0]).startswith(EXCLUDED):
             continue
         # A segment has the sum of the counts in all instances of a generic function.
         regions = [
@@ -113,7 +114,7 @@ def main():
         merged = profiles / "merged.profdata"
         output(profdata, "merge", "--sparse", "-o", merged, *profiles.glob("*.profraw"))
         options = ["--skip-functions", "--skip-expansions", f"--instr-profile={merged}"]
-        report(json.loads(output(cov, "export", *options, command, LIBRARY))["data"][0]["files"])
+        report(json.loads(output(cov, "export", *options, command, *SOURCES))["data"][0]["files"])
     return code
 
 

@@ -42,10 +42,18 @@ fn parts_of_the_tests_share_the_build_of_the_workspace() {
     let workspace = packages(root, "--locked --workspace");
     let remedy = "enable these features in tests/features/Cargo.toml";
     assert_shared(&packages(root, "--locked"), &workspace, remedy);
-    for suffix in ["", "-cli", "-ctl", "-host", "-scenarios", "-sim"] {
+    for suffix in ["", "-base", "-cli", "-ctl", "-host", "-scenarios", "-sim"] {
         let selection = format!("--locked -p steadfast{suffix} -p steadfast-features");
         assert_shared(&packages(root, &selection), &workspace, remedy);
     }
+}
+
+#[test]
+fn simulated_tokio_and_process_hosts_do_not_depend_on_the_library() {
+    let selection = "--locked --edges no-dev --all-features -p steadfast-tokio -p steadfast-host";
+    let packages = packages(Path::new(ROOT), selection);
+    let has = |name: &str| packages.iter().any(|line| line.starts_with(name));
+    assert!(has("steadfast-sim ") && !has("steadfast "), "{packages:#?}");
 }
 
 /// Cargo fetches only the dependencies of the selected packages, and a new machine has no `protoc`.

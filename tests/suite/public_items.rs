@@ -22,7 +22,15 @@ use syn::{
 };
 
 const UPDATE: &str = "UPDATE_PUBLIC_ITEMS";
-const CRATES: [(&str, &str); 2] = [("steadfast", "core"), ("steadfast_sim", "sim")];
+
+/// The crate whose items the library re-exports. They are listed under the library's paths.
+const BASE: &str = "steadfast_base";
+
+/// Each crate, with its directory and that of the base crate if its items are listed there.
+const CRATES: [(&str, &str, Option<&str>); 2] = [
+    ("steadfast", "core", Some("core/base")),
+    ("steadfast_sim", "sim", None),
+];
 
 /// The module that only re-exports items, so that its paths are never the canonical ones.
 const PRELUDE: &str = "::prelude::";
@@ -105,6 +113,12 @@ fn is_test(attributes: &[Attribute]) -> bool {
         .any(|condition| condition == "cfg(test)" || condition == "cfg(fuzzing)")
 }
 
+fn is_hidden(attributes: &[Attribute]) -> bool {
+    attributes
+        .iter()
+        .any(|attribute| text(&attribute.meta) == "doc(hidden)")
+}
+
 /// Returns the attributes that restrict an item's use.
 fn restrictions(attributes: &[Attribute]) -> String {
     let restrictions = ["deprecated", "non_exhaustive"].into_iter();
@@ -169,13 +183,13 @@ fn fields(path: &str, fields: &Fields, all: bool, lines: &mut BTreeSet<String>) 
 }
 
 impl Source {
-    fn read(folder: &str) -> Self {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("..")
-            .join(folder)
-            .join("src");
+    /// Reads a crate. The crate in `base` becomes its module [`BASE`].
+    fn read(folder: &str, base: Option<&str>) -> Self {
         let mut source = Self::default();
-        source.read_file(&root.join("lib.rs"), &root, Module::new());
+        source.read_crate(folder, Module::new());
+        if let Some(base) = base {
+            source.read_crate(base, vec![BASE.to_owned()]);
+        }
         let mut impls_of: BTreeMap<_, Vec<usize>> = BTreeMap::new();
         for (index, (module, item)) in source.impls.iter().enumerate() {
             let Type::Path(path) = &*item.self_ty else {
@@ -189,6 +203,14 @@ impl Source {
         }
         source.impls_of = impls_of;
         source
+    }
+
+    fn read_crate(&mut self, folder: &str, module: Module) {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("..")
+            .join(folder)
+            .join("src");
+        self.read_file(&root.join("lib.rs"), &root, module);
     }
 
     fn read_file(&mut self, file: &Path, folder: &Path, module: Module) {
@@ -211,7 +233,7 @@ impl Source {
                 Item::Type(item) => (&item.attrs, &item.vis, item.ident.to_string()),
                 Item::Use(item) => (&item.attrs, &item.vis, String::new()),
                 Item::Impl(item) => {
-                    if !is_test(&item.attrs) {
+                    if !is_test(&item.attrs) && !is_hidden(&item.attrs) {
                         self.impls.push((module.clone(), item.clone()));
                     }
                     continue;
@@ -265,7 +287,8 @@ impl Source {
     fn resolve(&self, from: &[String], path: &[String]) -> Vec<(Module, String, &Named)> {
         let (first, rest) = path.split_first().expect("a path has a segment");
         let module = match first.as_str() {
-            "crate" => Module::new(),
+            "crate" => Vec::from_iter(from.first().filter(|root| *root == BASE).cloned()),
+            BASE => vec![BASE.to_owned()],
             "self" => from.to_vec(),
             "super" => from[..from.len() - 1].to_vec(),
             _ => {
@@ -333,15 +356,16 @@ impl Source {
         }
     }
 
-    /// Returns the path of a module without its first segment if that is a private module.
+    /// Returns the path of a module within its crate, without its first segment if that is private.
     fn without_group<'a>(&self, module: &'a [String]) -> &'a [String] {
         let is_private = |name: &String| {
             let mut names = self.modules[&Module::new()].iter();
             names.any(|named| {
-                named.name == *name && !named.public && matches!(named.entry, Entry::Module)
+                named.name == *name && !named.public && !matches!(named.entry, Entry::Item(_))
             })
         };
         match module {
+            [first, rest @ ..] if first == BASE => self.without_group(rest),
             [first, rest @ ..] if is_private(first) => rest,
             _ => module,
         }
@@ -533,8 +557,8 @@ fn list_impl(path: &str, item: &ItemImpl, lines: &mut BTreeSet<String>) {
 #[test]
 fn public_items_match_the_list() {
     let mut lines = BTreeSet::new();
-    for (name, folder) in CRATES {
-        Source::read(folder).list(name, &mut lines);
+    for (name, folder, base) in CRATES {
+        Source::read(folder, base).list(name, &mut lines);
     }
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("suite/public_items.txt");
     if env::var_os(UPDATE).is_some() {

@@ -124,14 +124,13 @@ fn source_files_stay_within_the_line_limit() {
     check(&violations);
 }
 
-/// The layers of core, the lowest first. Each may use those before it.
+/// The layers of the base package, the lowest first. Each may use those before it.
+const BASE_LAYERS: &[&str] = &["label", "sync", "types", "event", "incident", "runtime"];
+
+/// The layers of the library, the lowest first.
 const CORE_LAYERS: &[&str] = &[
-    "label",
     "milliseconds",
     "sync",
-    "types",
-    "minimal",
-    "event",
     "runtime",
     "failure",
     "telemetry",
@@ -305,7 +304,8 @@ const ACTOR_LAYERS: &[&str] = &[
     "model",
 ];
 
-const LAYERED_DIRECTORIES: [(&str, &[&str]); 5] = [
+const LAYERED_DIRECTORIES: [(&str, &[&str]); 6] = [
+    ("core/base/src/", BASE_LAYERS),
     ("core/src/actor/", ACTOR_LAYERS),
     ("core/src/", CORE_LAYERS),
     ("core/src/cluster/messaging/", MESSAGING_LAYERS),
@@ -484,6 +484,9 @@ struct Ban {
 
 pub(crate) const EVERYWHERE: &[&str] = &["core", "sim", "scenarios", "tests"];
 
+/// The source of the library, with its base package.
+const LIBRARY: &[&str] = &["core/src", "core/base/src"];
+
 /// This file contains the patterns that it bans.
 const SELF: &str = "tests/suite/tidy.rs";
 
@@ -491,9 +494,8 @@ const SELF: &str = "tests/suite/tidy.rs";
 const fn unescaped_log(pattern: &'static str) -> Ban {
     Ban {
         pattern,
-        folders: &["core/src"],
-        // It calls `compile_error!`.
-        except: &["core/src/lib.rs"],
+        folders: LIBRARY,
+        except: &[],
         reason: "use `emit!`, or `log!` in the tokio adapter, which escape control characters",
     }
 }
@@ -531,7 +533,7 @@ const BANS: &[Ban] = &[
     },
     Ban {
         pattern: "tokio",
-        folders: &["core/src"],
+        folders: LIBRARY,
         except: &[
             "core/src/control",
             "core/src/runtime/tokio",
@@ -596,6 +598,7 @@ const BANS: &[Ban] = &[
         pattern: "let _ = ",
         folders: &[
             "core/src",
+            "core/base/src",
             "core/ctl/src",
             "sim/src",
             "scenarios/src",
@@ -606,7 +609,7 @@ const BANS: &[Ban] = &[
     },
     Ban {
         pattern: "thread_local!",
-        folders: &["core/src"],
+        folders: LIBRARY,
         // The node or process whose future is being polled, during that poll.
         except: &[
             "core/src/store/raft/adapter/current_runtime.rs",
@@ -754,9 +757,7 @@ fn hidden_items_are_in_the_private_module() {
         "sim/src/run/runtime/sockets/udp.rs",
     ];
     let allowed_items = [
-        "pub mod ",
-        "pub use minimal::",
-        // A method of a trait.
+        "pub mod ", // A method of a trait.
         "fn ",
     ];
     let mut violations = Vec::new();
@@ -768,7 +769,9 @@ fn hidden_items_are_in_the_private_module() {
         while let Some((line, _)) = code.find(|(_, code)| *code == "#[doc(hidden)]") {
             let item = code.find(|(_, code)| !code.starts_with("#["));
             let item = item.map_or("", |(_, item)| item);
-            if !allowed_items.iter().any(|start| item.starts_with(start)) {
+            // The library's methods on the types of its base package.
+            let is_for_library = source.is_in("core/base/src/") && item.starts_with("impl ");
+            if !is_for_library && !allowed_items.iter().any(|start| item.starts_with(start)) {
                 violations.push(format!("{}:{line}: export it from private.rs", source.path));
             }
         }
@@ -810,6 +813,11 @@ fn checkers_share_no_code_with_the_core() {
         "steadfast::store",
         "steadfast::supervision",
         "steadfast::Label",
+        "steadfast_base::__private::audit",
+        "steadfast_base::event",
+        "steadfast_base::label",
+        "steadfast_base::runtime",
+        "steadfast_base::types",
     ];
     let deciding = [
         "Backoff",
@@ -831,7 +839,7 @@ fn checkers_share_no_code_with_the_core() {
         .filter(|source| source.is_in("sim/src/check/"))
     {
         for (line, code) in source.statements() {
-            let imports = code.contains("use steadfast::");
+            let imports = code.contains("use steadfast::") || code.contains("use steadfast_base::");
             let foreign = imports && !allowed.iter().any(|path| code.contains(path));
             let mut words = code.split(|c: char| !c.is_alphanumeric());
             let decides = imports && words.any(|word| deciding.contains(&word));

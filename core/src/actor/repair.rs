@@ -20,6 +20,7 @@ use crate::cluster::{
     ChildError, Cluster, ClusterChild, Deployment, Directory, DueTime, Hold, wire,
 };
 use crate::label::Label;
+use crate::registry::Validate as _;
 use crate::runtime::Clock as _;
 use crate::store::{KeyRange, Value};
 use crate::types::{ErrorCause, Key};

@@ -18,7 +18,7 @@
 //!
 //! | path | contents |
 //! |---|---|
-//! | `keyspace.rs`, `permits.rs`, `excerpt.rs` | store keys; the permits of each kind of lock; stored bytes as text |
+//! | `keyspace.rs`, `excerpt.rs` | store keys; stored bytes as text |
 //! | `resource.rs` | the events of a lock, election or barrier request |
 //! | `client.rs`, `retry.rs` | access to the store, and retries with backoff |
 //! | `session/` | [`Session`], and the cleanup of everything held under one |
@@ -39,7 +39,6 @@ mod excerpt;
 mod keyspace;
 mod lock;
 mod overview;
-mod permits;
 mod queue;
 mod resource;
 mod retry;
@@ -48,6 +47,7 @@ mod session;
 mod tests;
 
 pub use crate::types::{FencingToken, LossCause, SessionEnd};
+pub use crate::types::{LockKind, PermitRequest};
 pub use barrier::{Barrier, BarrierError, BarrierGuard, DoubleBarrier, DoubleBarrierGuard};
 pub use consensus::{Consensus, ConsensusError, Decision};
 pub use coordinator::{Coordinator, CoordinatorOptions};
@@ -61,7 +61,6 @@ pub use lock::{LockError, LockGuard, MultiLock, Mutex, ReadWriteLock, Semaphore,
 #[cfg(all(unix, feature = "control"))]
 pub(crate) use overview::Selection;
 pub(crate) use overview::{EntryView, Overview, QueueView, SessionView};
-pub use permits::{LockKind, PermitRequest};
 pub use queue::ReleaseError;
 #[cfg(all(unix, feature = "control"))]
 pub(crate) use session::GRACE_MAX;

@@ -206,7 +206,6 @@ impl<R: Runtime> Context<R> {
     }
 
     /// Returns `false` if no signal is queued. Much cheaper than polling for one.
-    #[cfg(not(steadfast_minimal))]
     #[inline]
     pub(crate) fn may_have_signal(&self) -> bool {
         self.control.may_have_signal()

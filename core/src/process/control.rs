@@ -328,7 +328,6 @@ impl Control {
     }
 
     /// Returns `false` if no signal is queued, without taking the lock.
-    #[cfg(not(steadfast_minimal))]
     #[inline]
     pub(super) fn may_have_signal(&self) -> bool {
         self.may_have_signal.load(Ordering::Relaxed)

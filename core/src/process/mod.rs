@@ -15,6 +15,7 @@
 //! | `control.rs` | the exit request and signal queue of one process |
 //! | `stop.rs` | the state of a node's stop, and what it has lost |
 //! | `outages.rs` | the exit reason of a process that has lost a name or a lock |
+//! | `into_exit.rs` | the conversion of errors to exit reasons |
 //! | `reply.rs` | a oneshot channel |
 //! | `gate.rs`, `lanes.rs` | the outputs of a cluster actor that wait until its state is stored, and the order of its sends |
 //! | `current.rs`, `panic_location.rs` | the process being polled on this thread, and the location of its panic |
@@ -23,6 +24,7 @@ mod context;
 mod control;
 mod current;
 pub(crate) mod gate;
+mod into_exit;
 mod lanes;
 mod mailbox;
 mod node;
@@ -35,11 +37,11 @@ mod table;
 mod task;
 
 pub use crate::types::ProcessId;
-pub(crate) use crate::types::impl_into_exit_reason;
 pub use crate::types::{ErrorCause, ExitReason, IntoExit};
 pub use context::{Context, ProcessSpec};
 pub(crate) use control::Start;
 pub use control::StartInfo;
+pub(crate) use into_exit::impl_into_exit_reason;
 pub use mailbox::{
     Address, CallError, DeliveryError, DurableMailbox, FullPolicy, LendError, Mailbox, Next, Reply,
     mailbox,

@@ -5,9 +5,11 @@
 
 use std::collections::BTreeSet;
 
+use steadfast_base::__private::Outage;
+
 use super::node::Node;
 use crate::label::Label;
-use crate::types::{ErrorCause, ExitReason, Key, Outage, ProcessId};
+use crate::types::{ErrorCause, ExitReason, Key, ProcessId};
 
 /// The maximum number of losses that are tracked for one process. At this number, it no longer
 /// counts as regaining any.
@@ -50,7 +52,7 @@ impl Outages {
         let signal = (self.signal).filter(|(_, detail)| is_caused_by(detail) || !self.is_reclaimed);
         let (outage, error) = match (reason, signal) {
             (ExitReason::Error(error), Some((outage, _))) => (outage, error.clone()),
-            (ExitReason::Error(error), None) => match error.outage? {
+            (ExitReason::Error(error), None) => match error.outage()? {
                 Outage::Refusal if !self.is_refused => return None,
                 Outage::Refusal => (Outage::NameUnavailable, error.clone()),
                 outage @ (Outage::NameLost
@@ -59,13 +61,13 @@ impl Outages {
                 | Outage::NameUnavailable) => (outage, error.clone()),
             },
             (ExitReason::Normal | ExitReason::Shutdown(_), Some((outage, detail))) => {
-                (outage, with_message(detail))
+                (outage, ErrorCause::with_message(detail))
             }
             (ExitReason::Killed, Some((outage, detail))) if self.is_killed => {
-                (outage, with_message(detail))
+                (outage, ErrorCause::with_message(detail))
             }
             (ExitReason::Shutdown(Some(detail)), None) => {
-                (self.failed_start?, with_message(detail.clone()))
+                (self.failed_start?, ErrorCause::with_message(detail.clone()))
             }
             (ExitReason::Normal | ExitReason::Shutdown(None), None)
             | (ExitReason::Panic(_) | ExitReason::Killed | ExitReason::NoProcess, _) => {
@@ -82,17 +84,9 @@ impl Outages {
     }
 }
 
-const fn with_message(message: Label) -> ErrorCause {
-    ErrorCause {
-        message,
-        causes: Vec::new(),
-        outage: None,
-    }
-}
-
 /// Sets the outage of an error, and makes its text end with that of the outage.
 fn with_outage(mut error: ErrorCause, outage: Outage) -> ErrorCause {
-    error.outage = Some(outage);
+    error.set_outage(outage);
     let text = outage.to_string();
     // An error that was passed on from another process has the text already.
     if !error.to_string().ends_with(&text) {

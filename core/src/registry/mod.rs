@@ -133,7 +133,7 @@ pub use config::{
 pub use data::{
     Caller, Cause, Condition, Handle, Key as RegistryKey, Keys, Metadata, MetadataUpdate, Query,
     Registered, Registration, RegistryChange, RegistryEntry, RegistryError, Removal, Rule, Update,
-    Updated, Value as MetadataValue,
+    Updated, Validate, Value as MetadataValue,
 };
 pub use facade::{
     CallResult, Cleared, ClusterBackend, Dispatched, KeyGuard, OperationStats, Outcome,

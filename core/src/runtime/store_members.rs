@@ -1,13 +1,13 @@
 //! The members of a node's replicated store, for the layers that decide which nodes they serve.
 
 #![cfg_attr(
-    any(not(feature = "raft"), steadfast_minimal),
+    not(feature = "raft"),
     allow(dead_code, reason = "the store writes it, and the network reads it")
 )]
 
 use std::collections::BTreeSet;
 
-use super::identity::NodeId;
+use super::NodeId;
 use crate::sync::Mutex;
 
 /// The maximum number of former members that are remembered.

@@ -7,17 +7,14 @@
 //! state, as in a mailbox, is instead stored under that state's lock: a second lock would slow
 //! the hot path, and extra wake-ups would change schedules.
 
-mod lock;
 mod notify;
 
-use std::future::poll_fn;
 use std::pin::pin;
-use std::task::{Poll, Waker};
 
 pub(crate) use async_lock::Semaphore;
 pub(crate) use futures_util::future::{Either, join};
-pub(crate) use lock::{Mutex, RwLock};
 pub(crate) use notify::{Latch, Notify};
+pub(crate) use steadfast_base::__private::{Mutex, RwLock, register_waker, yield_now};
 
 /// Returns the output of the future that completes first, preferring `left`.
 pub(crate) async fn either<L: Future, R: Future>(
@@ -33,27 +30,4 @@ pub(crate) async fn either<L: Future, R: Future>(
 /// Like [`either`], for futures with the same output.
 pub(crate) async fn first<T>(left: impl Future<Output = T>, right: impl Future<Output = T>) -> T {
     either(left, right).await.into_inner()
-}
-
-/// Yields to the executor once, so that other tasks can run.
-pub(crate) async fn yield_now() {
-    let mut yielded = false;
-    poll_fn(|task| {
-        if yielded {
-            return Poll::Ready(());
-        }
-        yielded = true;
-        task.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
-}
-
-/// Stores `waker` in `slot`, without cloning it if `slot` already wakes the same task. For a
-/// single waiter whose waker is kept under the same lock as the state that it waits for.
-#[inline]
-pub(crate) fn register_waker(slot: &mut Option<Waker>, waker: &Waker) {
-    if !slot.as_ref().is_some_and(|stored| stored.will_wake(waker)) {
-        *slot = Some(waker.clone());
-    }
 }

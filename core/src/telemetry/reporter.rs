@@ -5,9 +5,11 @@ use std::fmt::Display;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use steadfast_base::__private::describe_incident;
+
 use super::actors::ActorMetrics;
 use super::emit::{Source, emit, milliseconds};
-use super::incidents::{Incident, Incidents, describe};
+use super::incidents::{Incident, Incidents};
 #[cfg(feature = "http")]
 use super::metrics::Metrics;
 use super::peers::{EndedOutage, PeerView, Peers};
@@ -240,7 +242,7 @@ impl Reporter {
 
     /// Passes an event to its consumers other than `tracing`.
     fn record(&self, runtime: &AnyRuntime, event: &Event) {
-        let incident = describe(event);
+        let incident = describe_incident(event);
         if let Some((severity, _, what)) = &incident {
             fallback::print(runtime, *severity, what);
         }

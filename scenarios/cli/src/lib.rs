@@ -15,12 +15,6 @@
 //! }
 //! ```
 
-#[cfg(steadfast_minimal)]
-compile_error!(
-    "the command line needs the whole simulator: remove `--cfg steadfast_minimal` from \
-     .cargo/config.toml"
-);
-
 #[doc(hidden)]
 #[path = "private.rs"]
 pub mod __private;

@@ -6,7 +6,6 @@ use cargo_config2::{Config, Flags, PathAndArgs};
 use cargo_metadata::camino::Utf8Path;
 use cargo_metadata::cargo_platform::Cfg;
 use cargo_metadata::{Dependency, Metadata, MetadataCommand};
-use serde::{Deserialize, Serialize};
 use toml_edit::{Array, DocumentMut, Item, TableLike, value};
 
 use crate::RUST_VERSION;
@@ -14,14 +13,6 @@ use crate::arguments::Arguments;
 use crate::error::Error;
 use crate::files::{parent, read_toml};
 use crate::project::Project;
-
-/// The part of Steadfast that is compiled.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Build {
-    /// Only the simulator, for a project that does not use the library.
-    Minimal,
-    Full,
-}
 
 pub(crate) struct Cargo<'a> {
     project: &'a Project,
@@ -120,7 +111,7 @@ impl<'a> Cargo<'a> {
     pub(crate) fn platform(&self) -> Result<Platform, Error> {
         let mut command = Command::from(self.compiler.clone());
         command.args(["--print=cfg", "--target", &self.target]);
-        command.args(with_simulator(&self.rustflags, Build::Full));
+        command.args(with_simulator(&self.rustflags));
         let lines = output(&mut command, Error::Project)?;
         Ok(Platform {
             target: self.target.clone(),
@@ -132,12 +123,12 @@ impl<'a> Cargo<'a> {
     pub(crate) fn resolve(&self, manifest: &Utf8Path) -> Command {
         let mut command = metadata_command(manifest, self.arguments);
         command.args(["--all-features", "--filter-platform", &self.target]);
-        self.configure(&mut command, Build::Full);
+        self.configure(&mut command);
         command
     }
 
     /// Returns the user's command, for the mirror.
-    pub(crate) fn on_mirror(&self, subcommand: &[&str], build: Build) -> Command {
+    pub(crate) fn on_mirror(&self, subcommand: &[&str]) -> Command {
         let project = self.project;
         let mut command = command();
         command.args(subcommand).arg("--manifest-path");
@@ -154,7 +145,7 @@ impl<'a> Cargo<'a> {
         }
         // Only the prepared graph is known to have no other tokio.
         command.arg("--locked").args(&self.arguments.forwarded);
-        self.configure(&mut command, build);
+        self.configure(&mut command);
         command.env("STEADFAST_TEST_COMMAND", self.arguments.test_command());
         command.env("STEADFAST_ALLOW_RELEASE_SIMULATOR", "1");
         // No seed controls the processor's sources of entropy, so these hide them from TLS libraries.
@@ -175,8 +166,8 @@ impl<'a> Cargo<'a> {
         command
     }
 
-    fn configure(&self, command: &mut Command, build: Build) {
-        let encoded = |own: &[String]| with_simulator(own, build).join("\x1f");
+    fn configure(&self, command: &mut Command) {
+        let encoded = |own: &[String]| with_simulator(own).join("\x1f");
         command.env("CARGO_ENCODED_RUSTFLAGS", encoded(&self.rustflags));
         command.env("CARGO_ENCODED_RUSTDOCFLAGS", encoded(&self.rustdocflags));
         // With an explicit target, build scripts and macros get no flags, and so keep the real tokio.
@@ -186,10 +177,10 @@ impl<'a> Cargo<'a> {
     }
 
     /// Returns the configuration for an editor that runs Cargo inside the mirror.
-    pub(crate) fn editor_configuration(&self, build: Build) -> DocumentMut {
+    pub(crate) fn editor_configuration(&self) -> DocumentMut {
         let mut document = DocumentMut::new();
         document["build"]["target"] = value(&self.target);
-        let flags = Array::from_iter(with_simulator(&self.rustflags, build));
+        let flags = Array::from_iter(with_simulator(&self.rustflags));
         document["target"][&self.target]["rustflags"] = value(flags);
         document
     }
@@ -230,12 +221,9 @@ fn other_settings(project: &Project, arguments: &Arguments) -> Result<Vec<String
     Ok(texts)
 }
 
-fn with_simulator(own: &[String], build: Build) -> Vec<&str> {
+fn with_simulator(own: &[String]) -> Vec<&str> {
     let mut flags: Vec<&str> = own.iter().map(String::as_str).collect();
     flags.extend(["--cfg=madsim", "--cfg=steadfast"]);
     flags.push("--check-cfg=cfg(steadfast)");
-    if build == Build::Minimal {
-        flags.push("--cfg=steadfast_minimal");
-    }
     flags
 }

@@ -17,7 +17,7 @@ pub(crate) struct Crates<'a> {
     pub(crate) folder: Utf8PathBuf,
     pub(crate) original: &'a Graph,
     pub(crate) simulator: &'a Graph,
-    /// The simulator's packages that lead to tokio.
+    /// The simulator's packages that lead to tokio or to `steadfast-base`.
     pub(crate) inner: Vec<&'a Package>,
     pub(crate) platform: Platform,
 }
@@ -27,7 +27,7 @@ impl<'a> Crates<'a> {
         (self.folder).join(format!("{}-{}", package.name, package.version))
     }
 
-    /// Copies the simulator's packages that lead to tokio, and the project's libraries that lead to
+    /// Copies the simulator's inner packages, and the project's libraries that lead to
     /// Steadfast. Returns the copies that replace their originals in the project.
     pub(crate) fn write_copies(&self) -> Result<Vec<Replacement<'a>>, Error> {
         // madsim defines functions of the C library, so a program cannot have two.

@@ -115,7 +115,7 @@ fn forward(subcommand: &[&str], words: &[&str]) -> Result<(), Error> {
     }
     let project = Project::load(&arguments)?;
     let cargo = Cargo::new(&project, &arguments)?;
-    let build = prepare::prepare(&project, &cargo)?;
-    let mut command = cargo.on_mirror(subcommand, build);
+    prepare::prepare(&project, &cargo)?;
+    let mut command = cargo.on_mirror(subcommand);
     Err(Error::Cargo(command.exec()))
 }

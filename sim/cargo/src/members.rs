@@ -3,11 +3,10 @@
 use cargo_metadata::camino::{Utf8Path, Utf8PathBuf};
 use cargo_metadata::semver::VersionReq;
 use cargo_metadata::{DependencyKind, Package, Target};
-use toml_edit::{DocumentMut, Item, TableLike, value};
+use toml_edit::{Array, DocumentMut, Item, TableLike, value};
 
-use crate::cargo::Build;
 use crate::files::{normalized, parent};
-use crate::source::{LIBRARY, PROCESS_HOSTS, SIMULATOR, is_steadfast};
+use crate::source::{BASE, LIBRARY, LIBRARY_FEATURE, PROCESS_HOSTS, SIMULATOR, is_steadfast};
 
 /// A copy that replaces a package for the project.
 pub(crate) struct Replacement<'a> {
@@ -154,6 +153,7 @@ pub(crate) fn add_test_dependencies(
     manifest: &mut DocumentMut,
     member: &Package,
     replacements: &[Replacement<'_>],
+    uses_library: bool,
 ) {
     // The tests of a macro run on the build machine, which has no simulator.
     if member.targets.iter().any(Target::is_proc_macro) {
@@ -178,6 +178,10 @@ pub(crate) fn add_test_dependencies(
         let name = original.name.as_str();
         if [SIMULATOR, PROCESS_HOSTS].contains(&name) && is_missing(name, "") {
             table[name]["path"] = value(folder.as_str());
+            table[name]["default-features"] = value(false);
+            if name == SIMULATOR && uses_library {
+                table[name]["features"] = value(Array::from_iter([LIBRARY_FEATURE]));
+            }
         }
     }
 }
@@ -187,7 +191,7 @@ pub(crate) fn add_test_dependencies(
 pub(crate) fn set_profile<'a>(
     root: &mut DocumentMut,
     packages: impl Iterator<Item = &'a str>,
-    build: Build,
+    uses_library: bool,
 ) {
     // Reports need line tables to name the caller of a library. More would only slow the build down.
     for name in ["dev", "release"] {
@@ -212,14 +216,14 @@ pub(crate) fn set_profile<'a>(
         let settings = &mut overrides[key];
         // Cargo takes a copy for a package under development, and would compile it incrementally.
         settings["incremental"].or_insert(value(false));
-        if [LIBRARY, SIMULATOR].contains(&name) {
+        if [BASE, LIBRARY, SIMULATOR].contains(&name) {
             settings["debug"].or_insert(value(false));
             settings["debug-assertions"].or_insert(value(false));
             // Each unit compiles its own copies of the generic and inline functions that it uses.
             settings["codegen-units"].or_insert(value(4));
         }
         // The library's protocols run so many events that optimizing them pays off.
-        if build == Build::Full {
+        if uses_library {
             settings["opt-level"].or_insert(value(2));
         }
     }

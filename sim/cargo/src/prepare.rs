@@ -13,13 +13,15 @@ use cargo_metadata::camino::{Utf8Path, Utf8PathBuf};
 use serde::{Deserialize, Serialize};
 use toml_edit::{DocumentMut, value};
 
-use crate::cargo::{Build, Cargo, read_metadata};
+use crate::cargo::{Cargo, read_metadata};
 use crate::crates::Crates;
 use crate::error::{Error, at};
 use crate::files::{self, link_entries, parent, read_toml};
 use crate::graph::{Graph, is_tokio};
 use crate::project::Project;
-use crate::source::{LIBRARY, PROCESS_HOSTS, SIMULATED_TOKIO, Source, is_steadfast};
+use crate::source::{
+    BASE, LIBRARY, LIBRARY_FEATURE, PROCESS_HOSTS, SIMULATED_TOKIO, SIMULATOR, Source, is_steadfast,
+};
 use crate::{generated, init, lock_file, members};
 
 /// Excludes a directory from backups. Cargo writes it only into those that it creates.
@@ -28,7 +30,6 @@ const CACHE_TAG: &str = "Signature: 8a477f597d28d172789f06886806bc55\n";
 /// The record of a complete mirror. It is removed before any change, and written after the last.
 #[derive(Serialize, Deserialize)]
 struct Stamp {
-    build: Build,
     /// Whether the project's lock file is known to be up to date.
     is_locked: bool,
     /// The digest of the settings and the workspace. It is taken first, so that a later edit counts.
@@ -45,7 +46,7 @@ struct Preparation<'a> {
 }
 
 /// Brings the mirror up to date.
-pub(crate) fn prepare(project: &Project, cargo: &Cargo<'_>) -> Result<Build, Error> {
+pub(crate) fn prepare(project: &Project, cargo: &Cargo<'_>) -> Result<(), Error> {
     let preparation = Preparation {
         project,
         cargo,
@@ -63,19 +64,17 @@ pub(crate) fn prepare(project: &Project, cargo: &Cargo<'_>) -> Result<Build, Err
         preparation.link(&project.mirror())?;
         // Another tokio can change the result of an ordinary test, so every run names it.
         preparation.print_changes(|change| change.starts_with("tokio "))?;
-        return Ok(stamp.build);
+        return Ok(());
     }
     files::remove(&path)?;
-    let (build, files) = preparation.run()?;
+    let files = preparation.run()?;
     let stamp = Stamp {
-        build,
         is_locked: cargo.arguments.is_locked,
         project: project_digest,
         contents: digest(&files),
         files,
     };
-    files::write(&path, &serde_json::json!(stamp))?;
-    Ok(stamp.build)
+    files::write(&path, &serde_json::json!(stamp))
 }
 
 /// Returns the digest of files, and of the names in directories.
@@ -122,8 +121,8 @@ impl Preparation<'_> {
         hasher.finish()
     }
 
-    /// Writes the mirror. Returns its build, and the files for the stamp.
-    fn run(&self) -> Result<(Build, BTreeSet<Utf8PathBuf>), Error> {
+    /// Writes the mirror. Returns the files for the stamp.
+    fn run(&self) -> Result<BTreeSet<Utf8PathBuf>, Error> {
         let project = self.project;
         check_workspace(project)?;
         let text = format!("the simulated build in {}", project.output);
@@ -132,12 +131,12 @@ impl Preparation<'_> {
         let (original, user_lock) = self.resolve_original()?;
         check_runtimes(&original)?;
         let (simulator, simulator_lock) = self.resolve_simulator(&original, &user_lock)?;
-        let build = build_for(&original);
+        let uses_library = uses_library(&original);
         let crates = Crates {
             folder: project.output.join("crates"),
             original: &original,
             simulator: &simulator,
-            inner: simulator.dependents(is_tokio),
+            inner: simulator.dependents(|package| is_tokio(package) || package.name == BASE),
             platform: self.cargo.platform()?,
         };
         let replacements = crates.write_copies()?;
@@ -154,7 +153,7 @@ impl Preparation<'_> {
         self.write_mirror(&mirror, |path, manifest| {
             members::replace_dependencies(manifest, &replacements);
             if let Some(member) = project.member(path) {
-                members::add_test_dependencies(manifest, member, &replacements);
+                members::add_test_dependencies(manifest, member, &replacements, uses_library);
                 init::declare(manifest, member);
                 // This condition never holds, so the package is resolved but not built.
                 let unused = &mut manifest["target"]["cfg(any())"]["dev-dependencies"];
@@ -163,12 +162,12 @@ impl Preparation<'_> {
             if path == project.root_manifest() {
                 members::patch(manifest, &patches);
                 let names = simulator.packages().map(|package| package.name.as_str());
-                members::set_profile(manifest, names, build);
+                members::set_profile(manifest, names, uses_library);
             }
         })?;
         let lock = lock_file::merged(&user_lock, &simulator_lock);
         self.resolve_mirror(&lock_file::with_patches(lock, &patches), &crates.folder)?;
-        let configuration = self.cargo.editor_configuration(build);
+        let configuration = self.cargo.editor_configuration();
         files::write(&project.output.join(".cargo/config.toml"), &configuration)?;
         files::write(&project.output.join("CACHEDIR.TAG"), &CACHE_TAG)?;
 
@@ -176,7 +175,7 @@ impl Preparation<'_> {
         let mut files = crates.inputs();
         let originals = project.cargo_files();
         files.extend(originals.iter().map(|path| project.within(&mirror, path)));
-        Ok((build, files))
+        Ok(files)
     }
 
     /// Resolves the unchanged project in a mirror, because Cargo may have to write its lock file.
@@ -218,6 +217,9 @@ impl Preparation<'_> {
         );
         for package in &used {
             packages.insert(&package.name, original.features(package).collect());
+        }
+        if uses_library(original) {
+            packages.entry(SIMULATOR).or_default().push(LIBRARY_FEATURE);
         }
         if packages[SIMULATED_TOKIO].contains(&"tonic") {
             return Err(Error::TonicFeature);
@@ -359,16 +361,11 @@ fn check_runtimes(original: &Graph) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the short build unless a package other than the simulator's depends on the library.
-fn build_for(original: &Graph) -> Build {
+/// Returns whether a package other than the simulator's depends on the library.
+fn uses_library(original: &Graph) -> bool {
     let mut others = (original.packages()).filter(|package| !is_steadfast(&package.name));
-    let uses_library = others.any(|package| {
+    others.any(|package| {
         let mut dependencies = package.dependencies.iter();
         dependencies.any(|to| to.name == LIBRARY && original.resolved(package, to).is_some())
-    });
-    if uses_library {
-        Build::Full
-    } else {
-        Build::Minimal
-    }
+    })
 }

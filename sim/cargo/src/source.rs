@@ -8,13 +8,18 @@ use crate::VERSION;
 use crate::error::Error;
 use crate::files::{parent, read_toml};
 
+pub(crate) const BASE: &str = "steadfast-base";
 pub(crate) const LIBRARY: &str = "steadfast";
 pub(crate) const SIMULATOR: &str = "steadfast-sim";
 pub(crate) const SIMULATED_TOKIO: &str = "steadfast-tokio";
 pub(crate) const PROCESS_HOSTS: &str = "steadfast-host";
 
-/// The packages that use the real tokio, with their directories in a checkout.
-const PACKAGES: [(&str, &str); 4] = [
+/// The feature of the simulator that depends on the library.
+pub(crate) const LIBRARY_FEATURE: &str = "library";
+
+/// The packages of which a build must have only one copy, with their directories in a checkout.
+const PACKAGES: [(&str, &str); 5] = [
+    (BASE, "core/base"),
     (LIBRARY, "core"),
     (SIMULATOR, "sim"),
     (SIMULATED_TOKIO, "sim/tokio"),

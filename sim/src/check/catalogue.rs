@@ -1,7 +1,7 @@
 //! The list of the built-in checkers' names.
 
 use super::framework::Names;
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 use super::{cluster, coordination, raft, registry, supervision};
 use super::{linearizability, process, run};
 
@@ -11,19 +11,19 @@ pub fn names() -> impl Iterator<Item = &'static Names> {
         run::NAMES,
         linearizability::NAMES,
         process::NAMES,
-        #[cfg(not(steadfast_minimal))]
+        #[cfg(feature = "library")]
         supervision::NAMES,
-        #[cfg(not(steadfast_minimal))]
+        #[cfg(feature = "library")]
         supervision::restart::NAMES,
-        #[cfg(not(steadfast_minimal))]
+        #[cfg(feature = "library")]
         supervision::spec::NAMES,
-        #[cfg(not(steadfast_minimal))]
+        #[cfg(feature = "library")]
         cluster::NAMES,
-        #[cfg(not(steadfast_minimal))]
+        #[cfg(feature = "library")]
         registry::NAMES,
-        #[cfg(not(steadfast_minimal))]
+        #[cfg(feature = "library")]
         raft::NAMES,
-        #[cfg(not(steadfast_minimal))]
+        #[cfg(feature = "library")]
         coordination::NAMES,
     ];
     domains.into_iter().flatten()

@@ -74,10 +74,10 @@
 // `framework`, and `standard` lists the checkers that every scenario uses.
 pub mod builtin;
 pub(crate) mod catalogue;
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 mod cluster;
 pub mod consistency;
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 pub(crate) mod coordination;
 #[cfg(test)]
 mod fixture;
@@ -85,17 +85,17 @@ pub(crate) mod framework;
 pub mod linearizability;
 pub(crate) mod ownership;
 pub(crate) mod process;
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 mod raft;
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 pub(crate) mod registry;
 mod run;
 mod standard;
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 pub(crate) mod supervision;
 
 pub use crate::record::Subject;
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 pub use coordination::Use;
 pub(crate) use framework::{ANY_CHECKER, invariants};
 pub use framework::{Checker, Findings};

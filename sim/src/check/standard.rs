@@ -1,14 +1,14 @@
 //! The checkers that every scenario uses.
 
 use super::Checker;
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 use super::builtin::{
     Answers, Barriers, ChildOrder, ClusterChildren, Conflicts, DoubleBarriers, Fencing, Handover,
     Holders, Leaderships, LockHolders, Membership, NoDeadHolders, RaftLogs, RaftTerms, Refusals,
     RemoteMessages, RemoteTasks, RestartBudget, Watchers,
 };
 use super::builtin::{Claims, ErrorAccounting, Exits, Liveness, Orphans};
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 use super::coordination::PerNamespace;
 use super::process::Shutdown;
 
@@ -52,22 +52,22 @@ pub fn standard() -> Vec<Box<dyn Checker>> {
         Box::new(ErrorAccounting::new()),
         Box::new(Exits::new()),
     ];
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     checkers.extend(of_supervisors());
     checkers.push(Box::new(Shutdown::new()));
     checkers.push(Box::new(Liveness::new()));
     checkers.push(Box::new(Claims::new()));
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     checkers.extend(of_distributed_components());
     checkers
 }
 
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 fn of_supervisors() -> Vec<Box<dyn Checker>> {
     vec![Box::new(ChildOrder::new()), Box::new(RestartBudget::new())]
 }
 
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 fn of_distributed_components() -> Vec<Box<dyn Checker>> {
     vec![
         Box::new(Holders::new()),

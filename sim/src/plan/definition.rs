@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::Label;
-use steadfast::runtime::NodeId;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
 
 use super::event::{EventKind, KindSet};
 use super::fault::{Episode, Fault, Start, split_event};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 /// The nodes of a run and the behavior of the network in the absence of faults.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -5,9 +5,9 @@
 
 use std::fmt;
 
-use steadfast::Label;
-use steadfast::process::ProcessId;
-use steadfast::runtime::{Incarnation, NodeId};
+use steadfast_base::label::Label;
+use steadfast_base::runtime::{Incarnation, NodeId};
+use steadfast_base::types::ProcessId;
 
 const PREFIX: &str = "concerns: ";
 

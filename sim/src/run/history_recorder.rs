@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use steadfast::Label;
-use steadfast::runtime::NodeId;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
 
 use super::runtime::{Shared, SimRuntime};
 use super::world::World;

@@ -11,8 +11,8 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use send_wrapper::SendWrapper;
-use steadfast::Label;
-use steadfast::runtime::TaskEnd;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::TaskEnd;
 
 use super::call_site::portable_path;
 use super::driver::IS_PROCESS_RUNNING;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use steadfast::__private::describe_incident;
-use steadfast::Label;
-use steadfast::failure::Severity;
-use steadfast::runtime::NodeId;
+use steadfast_base::__private::describe_incident;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
+use steadfast_base::types::Severity;
 
 use crate::trace::{Record, TraceEvent};
 

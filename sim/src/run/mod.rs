@@ -20,7 +20,7 @@
 mod call_site;
 mod disk;
 mod driver;
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 pub mod etcd;
 mod history_recorder;
 pub mod host_support;

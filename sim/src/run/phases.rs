@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use steadfast::runtime::{NodeId, Observer as _};
+use steadfast_base::runtime::{NodeId, Observer as _};
 
 use super::injector::Selection;
 use super::runtime::{QueuedEvent, SimRuntime, arm_episodes, describe_outage, failed};

@@ -8,11 +8,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::process::Node;
-
 use super::net::settings::SocketSettings;
-use super::runtime::SimRuntime;
 use super::runtime::ownership::Policy;
+use super::runtime::{Processes, SimRuntime};
 use super::world::World;
 use crate::check::{Checker, standard};
 use crate::plan::{Plan, Premises};
@@ -44,11 +42,7 @@ pub trait Scenario: Send + Sync + 'static {
     /// An error ends the run with a violation, unless the simulated node was paused or its
     /// disk stalled during this boot. In that case the node restarts as soon as its disk
     /// responds.
-    fn boot(
-        &self,
-        node: Node<SimRuntime>,
-        plan: Arc<Plan>,
-    ) -> BoxFuture<'static, Result<(), String>>;
+    fn boot(&self, node: Processes, plan: Arc<Plan>) -> BoxFuture<'static, Result<(), String>>;
 
     /// Performs the operations of the plan from outside the nodes.
     ///
@@ -149,7 +143,7 @@ pub trait Scenario: Send + Sync + 'static {
 pub type TestError = Box<dyn Error + Send + Sync>;
 
 type ResultFuture<E> = BoxFuture<'static, Result<(), E>>;
-type BootFn = Box<dyn Fn(Node<SimRuntime>, Arc<Plan>) -> ResultFuture<TestError> + Send + Sync>;
+type BootFn = Box<dyn Fn(Processes, Arc<Plan>) -> ResultFuture<TestError> + Send + Sync>;
 type WorldFn = Box<dyn Fn(World) -> ResultFuture<TestError> + Send + Sync>;
 type CheckersFn = Box<dyn Fn() -> Vec<Box<dyn Checker>> + Send + Sync>;
 
@@ -267,7 +261,7 @@ impl ScenarioBuilder {
     /// See [`Scenario::boot`].
     pub fn boot<F>(
         mut self,
-        boot: impl Fn(Node<SimRuntime>, Arc<Plan>) -> F + Send + Sync + 'static,
+        boot: impl Fn(Processes, Arc<Plan>) -> F + Send + Sync + 'static,
     ) -> Self
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static,
@@ -380,7 +374,7 @@ impl ScenarioBuilder {
     }
 
     /// Runs `check` once the [liveness check](Self::settle) has completed.
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     pub(crate) fn after_settle<F>(mut self, check: fn(World) -> F) -> Self
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static,
@@ -451,7 +445,7 @@ impl Scenario for ClosureScenario {
         plan
     }
 
-    fn boot(&self, node: Node<SimRuntime>, plan: Arc<Plan>) -> ResultFuture<String> {
+    fn boot(&self, node: Processes, plan: Arc<Plan>) -> ResultFuture<String> {
         stringify_error((self.boot)(node, plan))
     }
 

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use steadfast::Label;
+#[cfg(feature = "library")]
 use steadfast::process::Node;
-use steadfast::runtime::{Incarnation, NodeId};
+use steadfast_base::label::Label;
+use steadfast_base::runtime::{Incarnation, NodeId};
 
 use super::incident::{Incident, Incidents};
-use super::runtime::{Census, Shared, SimRuntime, nanoseconds};
+use super::runtime::{Census, Processes, Shared, SimRuntime, nanoseconds};
 use crate::check::{LedgerEntry, Obligation};
 use crate::plan::Plan;
 
@@ -148,7 +149,12 @@ impl World {
     /// down. The node can crash at any time, after which operations on the returned handle
     /// have no effect.
     #[must_use]
+    #[cfg(feature = "library")]
     pub fn node(&self, node: NodeId) -> Option<Node<SimRuntime>> {
+        self.processes(node)
+    }
+
+    pub(crate) fn processes(&self, node: NodeId) -> Option<Processes> {
         self.shared.lock().find(node)?.processes.clone()
     }
 

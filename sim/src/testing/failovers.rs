@@ -3,12 +3,12 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use steadfast::__private::audit::{ActorFact, ExtendedEvidence, UpgradeEvidence};
-use steadfast::Label;
-use steadfast::event::{CoordinationEvent, ElectionEvent, Event, LockEvent};
-use steadfast::runtime::NodeId;
+use steadfast_base::__private::audit::{ActorFact, ExtendedEvidence, UpgradeEvidence};
+use steadfast_base::event::{CoordinationEvent, ElectionEvent, Event, LockEvent};
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
 
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 use super::actors;
 use super::takeovers;
 use crate::check::framework::checker_metadata;
@@ -46,7 +46,7 @@ const LEADERSHIP: &str = "steadfast.failover.leadership";
 pub(super) fn warning(assertion: &str) -> Option<String> {
     let missing = match assertion {
         takeovers::ASSERTION => return Some(takeovers::WARNING.to_owned()),
-        #[cfg(not(steadfast_minimal))]
+        #[cfg(feature = "library")]
         actors::KEEPS_CHANGES => return Some(actors::loss_warning()),
         LOCK => "no lock was granted again after its holder had crashed".to_owned(),
         LEADERSHIP => "no leader was elected after its predecessor had crashed".to_owned(),

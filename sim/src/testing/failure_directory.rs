@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::{env, process};
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use super::test_id::{TestId, sanitize};
 use crate::record::target_directory;

@@ -1,6 +1,6 @@
 //! Simulated runs inside `cargo test` and `cargo nextest`.
 
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 mod actors;
 mod clients;
 mod determinism;
@@ -16,14 +16,14 @@ mod services;
 mod snapshot;
 mod specification;
 mod summary;
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 mod systems;
 mod takeovers;
 mod test;
 mod test_id;
 #[cfg(test)]
 mod tests;
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 mod upgrade;
 mod variables;
 mod ways;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::try_join;
-use steadfast::runtime::{Identity as _, NodeId};
+use steadfast_base::runtime::{Identity as _, NodeId};
 use tokio::task::{AbortHandle, JoinHandle};
 
 use super::test::Test;

@@ -52,7 +52,7 @@ pub(super) enum Recommendation {
     #[default]
     None,
     /// They apply unless the test chooses its own random faults.
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     Default,
     Requested,
 }
@@ -176,7 +176,7 @@ fn swarm(duration: Duration, extended: &[FaultKind]) -> Swarm {
 }
 
 /// Adds the default faults of an upgrade. Its restarts already give its runs a shape.
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 pub(super) fn add_upgrade_faults(plan: &mut Plan) {
     use FaultKind::{Kill, Stop, StoreErrors};
     let swarm = swarm(plan.limits.safety, &[Stop, Stop, Kill, StoreErrors]);

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::test::Test;
 use crate::fault::{Episode, Fault, Target};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use steadfast::runtime::{Identity as _, NodeId};
+use steadfast_base::runtime::{Identity as _, NodeId};
 
 use crate::fault::{Fault, Start};
 use crate::plan::Plan;

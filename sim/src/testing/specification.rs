@@ -1,19 +1,19 @@
 //! The settings that determine a test's plans: the user's premises, and what each seed generates.
 
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 use std::sync::Arc;
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use super::clients::OperationMix;
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 use super::recommended::add_upgrade_faults;
 use super::recommended::{Recommendation, Recommended};
 use super::scheduled::{ScheduledFault, WorkloadSchedule};
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 use super::systems::{Configure, session_ttl};
 use super::takeovers::Takeovers;
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 use super::upgrade::Upgrade;
 use crate::fault::{Episode, Fault, Swarm};
 use crate::plan::{Key, Limits, Plan, Premises};
@@ -28,7 +28,7 @@ const NODES: u32 = 3;
 const COMPARED_SEEDS: u64 = 128;
 
 /// The longest session TTL that faults outlast. A longer run could exceed its limit of records.
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 const TTL_MAX: Duration = Duration::from_secs(60);
 
 type FaultsFn = dyn Fn(u64) -> Vec<Episode> + Send + Sync;
@@ -53,9 +53,9 @@ pub(super) struct Settings {
     pub(super) swarms: Vec<Swarm>,
     pub(super) operations: Option<OperationMix>,
     pub(super) recommendation: Recommendation,
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     pub(super) service: Option<Arc<Configure>>,
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     pub(super) upgrade: Upgrade,
 }
 
@@ -66,7 +66,7 @@ impl Settings {
         self.nodes.unwrap_or(default).max(hosts)
     }
 
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     const fn chooses_faults(&self) -> bool {
         self.faults.is_some() || !self.swarms.is_empty()
     }
@@ -74,7 +74,7 @@ impl Settings {
     const fn has_recommended_faults(&self) -> bool {
         match self.recommendation {
             Recommendation::None => false,
-            #[cfg(not(steadfast_minimal))]
+            #[cfg(feature = "library")]
             Recommendation::Default => !self.chooses_faults(),
             Recommendation::Requested => true,
         }
@@ -86,13 +86,13 @@ impl Settings {
         swarm.filter(|_| nodes > 1 && !self.is_snapshot)
     }
 
-    #[cfg(steadfast_minimal)]
+    #[cfg(not(feature = "library"))]
     const fn session_ttl(&self, _name: &str, _nodes: u32) -> Option<Duration> {
         None
     }
 
     /// Returns the session TTL of the test's system, if its faults depend on that.
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     fn session_ttl(&self, name: &str, nodes: u32) -> Option<Duration> {
         let is_needed = self.takeover_swarm(nodes).is_some() || self.has_recommended_faults();
         let service = self.service.as_deref().filter(|_| is_needed)?;
@@ -100,7 +100,7 @@ impl Settings {
     }
 
     /// Returns `true` if only a scheduled fault turns off the random faults of an upgrade.
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     pub(super) const fn drops_upgrade_faults(&self) -> bool {
         self.upgrade.is_requested
             && !self.has_recommended_faults()
@@ -163,7 +163,7 @@ impl Specification {
     /// Fills in the plan of a seed.
     pub(super) fn fill_plan(&self, plan: &mut Plan) {
         self.add_inputs(plan, true);
-        #[cfg(not(steadfast_minimal))]
+        #[cfg(feature = "library")]
         {
             let has_faults = self.settings.chooses_faults() || !self.scheduled.is_empty();
             self.settings.upgrade.add_to(plan, has_faults);
@@ -304,7 +304,7 @@ impl Specification {
     }
 
     fn add_recommended(&self, plan: &mut Plan) {
-        #[cfg(not(steadfast_minimal))]
+        #[cfg(feature = "library")]
         if self.settings.upgrade.is_requested {
             if !self.settings.upgrade.is_calm(plan.seed) {
                 add_upgrade_faults(plan);

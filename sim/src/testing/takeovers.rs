@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use steadfast::event::{CoordinationEvent, ElectionEvent, Event, LockEvent, SessionEvent};
-use steadfast::store::LeaseId;
+use steadfast_base::event::{CoordinationEvent, ElectionEvent, Event, LockEvent, SessionEvent};
+use steadfast_base::types::LeaseId;
 
 use crate::check::framework::checker_metadata;
 use crate::check::{Checker, Findings};

@@ -9,7 +9,7 @@ use std::future::{Future, pending};
 use std::io;
 use std::sync::{Mutex, PoisonError};
 
-use steadfast::runtime::{Identity as _, Incarnation, NodeId};
+use steadfast_base::runtime::{Identity as _, Incarnation, NodeId};
 use steadfast_sim::__private::tokio::asked_to_end;
 use steadfast_sim::SimRuntime;
 

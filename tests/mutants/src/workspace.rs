@@ -19,11 +19,14 @@ const ROUNDS_MAX: usize = 25;
 /// Packages that are compiled incrementally: they change while a survivor is worked on.
 const INCREMENTAL: [&str; 3] = ["steadfast-sim", "steadfast-cli", "steadfast-scenarios"];
 
-/// The file that gets a module for the mutants.
-const LIBRARY: &str = "core/src/lib.rs";
+/// The source directories of the mutated crates.
+const CRATES: [&str; 2] = ["core/src/", "core/base/src/"];
 
-/// The generated module that enables mutants.
-const SWITCHES: &str = "core/src/mutant.rs";
+/// The file of each crate that gets a module for the mutants.
+const ROOT: &str = "lib.rs";
+
+/// The generated module of each crate that enables mutants.
+const SWITCHES: &str = "mutant.rs";
 
 /// The generated program that runs one seed.
 const DRIVER: &str = "scenarios/src/bin/run_seed.rs";
@@ -32,9 +35,12 @@ const DRIVER: &str = "scenarios/src/bin/run_seed.rs";
 const LOOP_END: usize = 400;
 
 /// Files that are not mutated, with the reason.
-const SKIPPED: [(&str, &str); 17] = [
+const SKIPPED: [(&str, &str); 19] = [
+    ("core/base/src/event", "data"),
+    ("core/base/src/incident.rs", "log messages"),
+    ("core/base/src/lib.rs", "no code"),
+    ("core/base/src/types", "data"),
     ("core/src/control", "no simulation runs it"),
-    ("core/src/event", "data"),
     ("core/src/runtime/contract", "tests"),
     ("core/src/runtime/log.rs", "log messages"),
     ("core/src/runtime/tokio", "no simulation runs it"),
@@ -48,7 +54,6 @@ const SKIPPED: [(&str, &str); 17] = [
     ("core/src/testing", "tests"),
     ("core/src/store/interceptor.rs", "tests"),
     ("core/src/store/machine/model.rs", "tests"),
-    ("core/src/types", "data"),
     ("core/src/lib.rs", "no code"),
 ];
 
@@ -95,11 +100,12 @@ impl Workspace {
         // git lists untracked files first, and a commit must not change the numbers of mutants.
         files.sort();
         let copies = files.iter().map(|file| workspace.root.join(file));
-        let generated = [DRIVER, SWITCHES].map(|file| workspace.root.join(file));
+        let generated = in_crates(SWITCHES).into_iter().chain([DRIVER.into()]);
+        let generated = generated.map(|file| workspace.root.join(file));
         remove_others(&workspace.root, &copies.chain(generated).collect())?;
         for file in files {
-            // The crate root is written once, below, to avoid a needless rebuild.
-            if file == Path::new(LIBRARY) {
+            // The crate roots are written once, below, to avoid a needless rebuild.
+            if in_crates(ROOT).contains(&file) {
                 continue;
             }
             let from = repository.join(&file);
@@ -114,15 +120,17 @@ impl Workspace {
                 fs::set_permissions(&copy, metadata.permissions()).map_err(file_error(&copy))?;
             }
         }
-        let library = Path::new(LIBRARY);
-        let from = repository.join(library);
-        let text = fs::read_to_string(&from).map_err(file_error(&from))?;
-        let text = text.replacen("pub mod boot;", "mod mutant;\npub mod boot;", 1);
-        let text = format!("#![allow(warnings)]\n{text}");
-        workspace.write(library, text.as_bytes())?;
+        for root in in_crates(ROOT) {
+            let from = repository.join(&root);
+            let text = fs::read_to_string(&from).map_err(file_error(&from))?;
+            let text = format!("#![allow(warnings)]\n{text}mod mutant;\n");
+            workspace.write(&root, text.as_bytes())?;
+        }
         workspace.write(Path::new(DRIVER), include_bytes!("run_seed.rs.txt"))?;
         let count = workspace.mutants.len() as u32;
-        workspace.write(Path::new(SWITCHES), module(count).as_bytes())?;
+        for switches in in_crates(SWITCHES) {
+            workspace.write(&switches, module(count).as_bytes())?;
+        }
         Ok(workspace)
     }
 
@@ -374,7 +382,7 @@ impl Message {
 fn domain(file: &Path) -> Option<String> {
     let name = file.file_name()?.to_str()?;
     let text = file.to_str()?;
-    let inner = text.strip_prefix("core/src/")?;
+    let inner = CRATES.iter().find_map(|folder| text.strip_prefix(folder))?;
     let skipped = SKIPPED.iter().any(|(path, _)| text.starts_with(path))
         || name == "error.rs"
         || name.contains("test")
@@ -391,20 +399,30 @@ fn domain(file: &Path) -> Option<String> {
     (!skipped).then_some(domain)
 }
 
+/// Returns the path of a file in each of the mutated crates.
+fn in_crates(file: &str) -> [PathBuf; 2] {
+    CRATES.map(|folder| Path::new(folder).join(file))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn create_crates(repository: &Path) {
+        for folder in CRATES.map(|folder| repository.join(folder)) {
+            fs::create_dir_all(&folder).unwrap();
+            fs::write(folder.join(ROOT), "").unwrap();
+        }
+    }
 
     #[test]
     fn file_that_left_the_repository_is_removed_from_the_copy() {
         let [repository, folder] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let [repository, folder] = [repository.path(), folder.path()];
         output(Command::new("git").arg("init").current_dir(repository)).unwrap();
-        fs::create_dir_all(repository.join("core/src")).unwrap();
+        create_crates(repository);
         let [old, new] = ["core/src/old.md", "core/src/new.md"];
-        for file in [LIBRARY, old] {
-            fs::write(repository.join(file), "").unwrap();
-        }
+        fs::write(repository.join(old), "").unwrap();
         let copied = || {
             let root = Workspace::new(repository, folder).unwrap().root;
             [old, new].map(|file| root.join(file).exists())
@@ -419,11 +437,10 @@ mod tests {
         let [repository, folder] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let [repository, folder] = [repository.path(), folder.path()];
         output(Command::new("git").arg("init").current_dir(repository)).unwrap();
-        fs::create_dir_all(repository.join("core/src")).unwrap();
+        create_crates(repository);
         let file = Path::new("core/src/a.rs");
         let body = "if a < b { return; }".repeat(12);
         fs::write(repository.join(file), format!("fn f() {{ {body} }}")).unwrap();
-        fs::write(repository.join(LIBRARY), "").unwrap();
 
         let compiled = BTreeSet::from([2, 11]);
         let mut first = Workspace::new(repository, folder).unwrap();

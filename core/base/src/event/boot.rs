@@ -16,9 +16,10 @@ pub enum HealthStatus {
     Unhealthy,
 }
 
+#[doc(hidden)]
 impl HealthStatus {
     /// Returns the word for it in logs and in the status.
-    pub(crate) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Healthy => "healthy",
             Self::Degraded => "degraded",

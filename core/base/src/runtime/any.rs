@@ -23,7 +23,7 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A type-erased runtime. Cheap to clone.
 ///
-/// This is the default for every runtime type parameter in this crate, so `Context` means
+/// This is the default for every runtime type parameter in `steadfast`, so `Context` means
 /// `Context<AnyRuntime>`. Code that uses the defaults runs on any runtime without being
 /// generic.
 #[derive(Clone)]
@@ -284,17 +284,17 @@ impl Observer for AnyRuntime {
     }
 }
 
+#[doc(hidden)]
 impl AnyRuntime {
     /// Records that a run has reached the fix of a bug, so that its stored plan can require that.
     /// The assertion is never evaluated as false, because a sweep need not reach so rare a case.
-    pub(crate) fn reached(&self, name: &'static str) {
+    pub fn reached(&self, name: &'static str) {
         self.0.sometimes(name, true);
     }
 
     /// Yields between two steps of long work. Simulated work takes no time, so if the fault point `name`
     /// fires, this sleeps instead, and timers and messages can arrive between the steps.
-    #[cfg(not(steadfast_minimal))]
-    pub(crate) async fn between_steps(&self, name: &'static str) {
+    pub async fn between_steps(&self, name: &'static str) {
         if self.0.fault_point(name) {
             self.sleep(Duration::from_millis(1)).await;
         } else {
@@ -303,19 +303,19 @@ impl AnyRuntime {
     }
 
     /// Returns a threshold, or 1 if the fault point `name` fires.
-    pub(crate) fn threshold(&self, name: &'static str, usual: usize) -> usize {
+    pub fn threshold(&self, name: &'static str, usual: usize) -> usize {
         self.tuned(name, usual, 1)
     }
 
     /// Returns a backoff or polling interval, or a quarter of it if the fault point `name` fires. A
     /// longer one would miss deadlines, and a much shorter one would starve other work.
-    pub(crate) fn interval(&self, name: &'static str, usual: Duration) -> Duration {
+    pub fn interval(&self, name: &'static str, usual: Duration) -> Duration {
         self.tuned(name, usual, usual / 4)
     }
 
     /// Returns a budget of `docs/limits.md`, which the simulator's fault `LowLimits` may reduce to a
     /// few. `name` starts with `steadfast.limit.`.
-    pub(crate) fn budget(&self, name: &'static str, usual: usize) -> usize {
+    pub fn budget(&self, name: &'static str, usual: usize) -> usize {
         if !self.0.fault_point(name) {
             return usual;
         }
@@ -323,8 +323,7 @@ impl AnyRuntime {
     }
 
     /// Like [`budget`](Self::budget), for the time after which the library gives up a wait.
-    #[cfg(not(steadfast_minimal))]
-    pub(crate) fn time_limit(&self, name: &'static str, usual: Duration) -> Duration {
+    pub fn time_limit(&self, name: &'static str, usual: Duration) -> Duration {
         if !self.0.fault_point(name) {
             return usual;
         }
@@ -333,7 +332,7 @@ impl AnyRuntime {
 
     /// Returns the `usual` value of a size or time that is only a matter of tuning, or `rare` if the
     /// fault point `name` fires. Each call decides anew, and either value must be correct.
-    pub(crate) fn tuned<T>(&self, name: &'static str, usual: T, rare: T) -> T {
+    pub fn tuned<T>(&self, name: &'static str, usual: T, rare: T) -> T {
         if self.0.fault_point(name) {
             rare
         } else {

@@ -1,4 +1,4 @@
-//! Evidence with which the simulator audits this crate's guarantees. Not a stable API.
+//! Evidence with which the simulator audits the library's guarantees. Not a stable API.
 //!
 //! An event states what a component decided. Evidence states what happened at the other
 //! end: a handle was dropped, a signal was queued, an error was read. It is emitted apart
@@ -71,7 +71,7 @@ pub enum ExtendedEvidence {
     StoreRequest {
         /// The keys of the operations, and then those of the comparisons.
         keys: Vec<Vec<u8>>,
-        /// Whether the first key belongs to this crate.
+        /// Whether the first key belongs to the library.
         is_internal: bool,
         /// The description of the request.
         request: String,
@@ -354,9 +354,12 @@ pub enum ActorEvidence {
 /// so change the iteration order of later ones.
 #[derive(Debug, Clone)]
 pub struct EncodedValue {
-    pub(crate) type_name: &'static str,
-    pub(crate) bytes: Result<Vec<u8>, &'static str>,
-    pub(crate) decode: fn(&[u8]) -> Result<(), Label>,
+    /// The name of its Rust type.
+    pub type_name: &'static str,
+    /// Its encoding, or the reason why it has none.
+    pub bytes: Result<Vec<u8>, &'static str>,
+    /// Decodes `bytes` as a receiver would.
+    pub decode: fn(&[u8]) -> Result<(), Label>,
 }
 
 impl EncodedValue {
@@ -568,7 +571,7 @@ pub enum FailureEvidence {
         /// The reason.
         reason: ExitReason,
     },
-    /// The process is one of this crate's supervisors.
+    /// The process is one of the library's supervisors.
     Supervises(ProcessId),
     /// The process reports each of its failed children as an incident.
     ReportsChildren(ProcessId),
@@ -616,30 +619,30 @@ pub struct Namespace {
     pub root: Label,
 }
 
+#[doc(hidden)]
 impl AnyRuntime {
     /// Builds and emits evidence if the runtime is audited.
-    pub(crate) fn attest(&self, evidence: impl FnOnce() -> Evidence) {
+    pub fn attest(&self, evidence: impl FnOnce() -> Evidence) {
         if self.is_audited() {
             self.audit(&evidence());
         }
     }
 
     /// Like [`attest`](Self::attest), for the other kinds of evidence.
-    pub(crate) fn attest_extended(&self, evidence: impl FnOnce() -> ExtendedEvidence) {
+    pub fn attest_extended(&self, evidence: impl FnOnce() -> ExtendedEvidence) {
         if self.is_audited() {
             self.audit_extended(&evidence());
         }
     }
 
     /// Like [`attest`](Self::attest), for evidence that costs nothing to build.
-    pub(crate) fn attest_failure(&self, evidence: FailureEvidence) {
+    pub fn attest_failure(&self, evidence: FailureEvidence) {
         self.attest(|| Evidence::Failure(evidence));
     }
 
     /// Attests a transition of a state machine. Capsules store both names, so a kept failure must be
     /// found again if they change.
-    #[cfg(not(steadfast_minimal))]
-    pub(crate) fn mark(&self, machine: &'static str, variant: impl Into<&'static str>) {
+    pub fn mark(&self, machine: &'static str, variant: impl Into<&'static str>) {
         self.attest_extended(|| ExtendedEvidence::Transition {
             machine,
             variant: variant.into(),
@@ -647,8 +650,7 @@ impl AnyRuntime {
     }
 
     /// Attests the result of a call, for a failure report.
-    #[cfg(not(steadfast_minimal))]
-    pub(crate) fn attest_call<T>(
+    pub fn attest_call<T>(
         &self,
         callee: impl FnOnce() -> Callee,
         method: &'static str,
@@ -665,8 +667,7 @@ impl AnyRuntime {
     }
 
     /// Attests a change of the cluster supervisor's mode, for a failure report.
-    #[cfg(not(steadfast_minimal))]
-    pub(crate) fn attest_mode(&self, text: std::fmt::Arguments<'_>) {
+    pub fn attest_mode(&self, text: std::fmt::Arguments<'_>) {
         if tracing::enabled!(target: STEPS_TARGET, tracing::Level::TRACE) {
             self.attest_extended(|| ExtendedEvidence::Mode(text.to_string()));
         }
@@ -675,22 +676,23 @@ impl AnyRuntime {
 
 /// A marker inside the owner of a process, which attests that the owner was dropped. It
 /// does not stop the process.
-pub(crate) struct Owner(Option<Box<(AnyRuntime, Evidence)>>);
+pub struct Owner(Option<Box<(AnyRuntime, Evidence)>>);
 
 impl Owner {
-    pub(crate) fn new(runtime: &AnyRuntime, process: ProcessId, owner: &'static str) -> Self {
+    /// Returns the marker of a handle that owns `process`. `owner` names the handle's type.
+    pub fn new(runtime: &AnyRuntime, process: ProcessId, owner: &'static str) -> Self {
         let dropped = Evidence::Work(WorkEvidence::OwnerDropped { process, owner });
         Self::attesting(runtime, dropped)
     }
 
     /// Returns a marker that emits `dropped`.
-    pub(crate) fn attesting(runtime: &AnyRuntime, dropped: Evidence) -> Self {
+    pub fn attesting(runtime: &AnyRuntime, dropped: Evidence) -> Self {
         let is_audited = runtime.is_audited();
         Self(is_audited.then(|| Box::new((runtime.clone(), dropped))))
     }
 
     /// Releases the ownership, so that the process may outlive this marker.
-    pub(crate) fn release(&mut self) {
+    pub fn release(&mut self) {
         self.0 = None;
     }
 }

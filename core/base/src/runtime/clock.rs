@@ -56,7 +56,7 @@ impl fmt::Display for Timestamp {
 /// A node's clock.
 ///
 /// Clocks of different nodes can run at different rates and show different wall times. No
-/// safety property of this crate depends on comparing readings across nodes.
+/// safety property of the library depends on comparing readings across nodes.
 pub trait Clock {
     /// Returns the monotonic time, which never decreases within an incarnation.
     ///

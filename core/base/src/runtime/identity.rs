@@ -15,15 +15,15 @@ pub trait Identity {
     fn incarnation(&self) -> Incarnation;
 }
 
-/// A consumer of the events that this crate emits.
+/// A consumer of the events that the library emits.
 ///
 /// Methods are called inline, sometimes with a lock held. An implementation must not block,
-/// panic or call back into this crate.
+/// panic or call back into the library.
 pub trait Observer {
     /// Receives an event. The events of one task arrive in order.
     fn observe(&self, event: &Event);
 
-    /// Returns `true` if events are consumed. Returning `false` allows the crate to skip
+    /// Returns `true` if events are consumed. Returning `false` allows the library to skip
     /// constructing them, and the result must then stay `false`.
     fn is_observed(&self) -> bool {
         true
@@ -49,8 +49,7 @@ pub trait Observer {
     /// its fault `FaultPoints`. Names that start with `store.error.` or `steadfast.` are reserved.
     ///
     /// ```
-    /// use steadfast::runtime::Observer;
-    ///
+    /// # use steadfast_base::runtime::Observer;
     /// fn batch_len(runtime: &impl Observer) -> usize {
     ///     if runtime.fault_point("importer.small_batch") { 1 } else { 1_000 }
     /// }
@@ -67,8 +66,7 @@ pub trait Observer {
     /// `steadfast.` are reserved.
     ///
     /// ```
-    /// use steadfast::runtime::Observer;
-    ///
+    /// # use steadfast_base::runtime::Observer;
     /// fn finish(runtime: &impl Observer, attempts: u32) {
     ///     runtime.sometimes("an import is retried", attempts > 1);
     /// }

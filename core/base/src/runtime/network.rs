@@ -91,7 +91,6 @@ pub enum BindError {
 
 /// A local error sending a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum SendError {
     /// The peer is known to be down, or no address is known for it. The message
     /// was dropped; a retry helps once the peer is back.

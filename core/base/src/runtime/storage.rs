@@ -46,10 +46,12 @@ impl FileName {
     pub fn as_str(&self) -> &str {
         self.0.as_str()
     }
+}
 
+#[doc(hidden)]
+impl FileName {
     /// Returns the name that the file has in a data directory, which is flat.
-    #[cfg(feature = "raft")]
-    pub(crate) fn on_disk(&self) -> String {
+    pub fn on_disk(&self) -> String {
         self.as_str().replace('/', "+")
     }
 }

@@ -259,7 +259,7 @@ impl<F: ?Sized> Drop for SupervisedTask<F> {
 }
 
 /// Returns the message of a panic, or a placeholder if the payload is not a string.
-pub(crate) fn panic_text(payload: &(dyn Any + Send)) -> String {
+pub fn panic_text(payload: &(dyn Any + Send)) -> String {
     if let Some(text) = payload.downcast_ref::<&str>() {
         (*text).to_owned()
     } else if let Some(text) = payload.downcast_ref::<String>() {

@@ -75,7 +75,7 @@ pub enum SessionEnd {
     /// The session was closed by its holder, or because the coordinator stopped.
     Closed,
     /// Renewal stopped, so the lease will expire. Caused by
-    /// [`orphan`](crate::coordination::Session::orphan), or by killing the process that
+    /// `Session::orphan`, or by killing the process that
     /// renews it.
     Orphaned,
 }

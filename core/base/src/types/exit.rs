@@ -47,11 +47,7 @@ impl ExitReason {
     /// Creates an error exit with this message and no causes.
     #[must_use]
     pub fn failed(message: impl Into<Label>) -> Self {
-        Self::Error(ErrorCause {
-            message: message.into(),
-            causes: Vec::new(),
-            outage: None,
-        })
+        Self::Error(ErrorCause::with_message(message.into()))
     }
 
     /// Returns `true` if the reason is abnormal, so that a transient child is restarted.
@@ -62,9 +58,12 @@ impl ExitReason {
             Self::Error(_) | Self::Panic(_) | Self::Killed | Self::NoProcess => true,
         }
     }
+}
 
+#[doc(hidden)]
+impl ExitReason {
     /// Returns the cause outside the process, if the exit has one.
-    pub(crate) fn outage(&self) -> Option<Outage> {
+    pub fn outage(&self) -> Option<Outage> {
         let Self::Error(error) = self else {
             return None;
         };
@@ -72,7 +71,7 @@ impl ExitReason {
     }
 
     /// Returns `true` if the exit follows the signal for a lost name, lock or leadership.
-    pub(crate) fn is_holder_loss(&self) -> bool {
+    pub fn is_holder_loss(&self) -> bool {
         matches!(self.outage(), Some(Outage::NameLost | Outage::LockLost))
     }
 }
@@ -110,7 +109,7 @@ pub struct ErrorCause {
     /// The typed cause, which only the supervisors of this node use. It is neither sent nor stored,
     /// and takes no part in comparisons, so that a reason equals its decoded copy.
     #[serde(skip)]
-    pub(crate) outage: Option<Outage>,
+    outage: Option<Outage>,
 }
 
 impl ErrorCause {
@@ -139,6 +138,28 @@ impl ErrorCause {
             causes,
             outage,
         }
+    }
+}
+
+#[doc(hidden)]
+impl ErrorCause {
+    /// Creates an error without causes.
+    pub const fn with_message(message: Label) -> Self {
+        Self {
+            message,
+            causes: Vec::new(),
+            outage: None,
+        }
+    }
+
+    /// Returns the typed cause.
+    pub const fn outage(&self) -> Option<Outage> {
+        self.outage
+    }
+
+    /// Replaces the typed cause.
+    pub const fn set_outage(&mut self, outage: Outage) {
+        self.outage = Some(outage);
     }
 }
 
@@ -177,7 +198,7 @@ impl fmt::Display for ErrorCause {
 ///
 /// `()` is a normal exit, and an [`ExitReason`] is used as is. `Ok` converts its value.
 /// `Err` exits with the error and its causes, and settles a
-/// [`Failure`](crate::failure::Failure) as escalated. The error can be one of this crate's, a
+/// `Failure` as escalated. The error can be one of the library's, a
 /// string, an [`std::io::Error`], an [`anyhow::Error`] or a `Box<dyn Error + Send + Sync>`. With
 /// either of the last two, `?` accepts any error.
 pub trait IntoExit {
@@ -230,17 +251,8 @@ impl From<&str> for ExitReason {
     }
 }
 
-/// Implements `From<E> for ExitReason` for each error type, so that process bodies can use
-/// `?`.
-macro_rules! impl_into_exit_reason {
-    ($($error:ty),+ $(,)?) => {$(
-        impl From<$error> for $crate::types::ExitReason {
-            fn from(error: $error) -> Self {
-                Self::error(&error)
-            }
-        }
-    )+};
+impl From<std::io::Error> for ExitReason {
+    fn from(error: std::io::Error) -> Self {
+        Self::error(&error)
+    }
 }
-pub(crate) use impl_into_exit_reason;
-
-impl_into_exit_reason!(std::io::Error);

@@ -35,8 +35,12 @@ impl Value {
             Self::List(list) => 8 + list.iter().map(Self::weight).sum::<usize>(),
         }
     }
+}
 
-    pub(crate) fn depth(&self) -> usize {
+#[doc(hidden)]
+impl Value {
+    /// Returns the number of nested lists.
+    pub fn depth(&self) -> usize {
         match self {
             Self::Null | Self::Bool(_) | Self::Int(_) | Self::Text(_) => 0,
             Self::List(list) => 1 + list.iter().map(Self::depth).max().unwrap_or(0),
@@ -236,17 +240,6 @@ impl fmt::Debug for Metadata {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn oversized_or_too_deep_metadata_is_rejected() {
-        assert_eq!(Metadata::new().check(), Ok(()));
-        let heavy = Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX));
-        let error = heavy.check().map_err(|error| error.to_string());
-        assert!(error.is_err_and(|why| why.contains("exceeds the limit of 16384")));
-        let deep = (0..=Metadata::DEPTH_MAX).fold(Value::Null, |inner, _| Value::List(vec![inner]));
-        assert!(Metadata::new().with("deep", deep).check().is_err());
-        assert!(Metadata::new().with("", 1).check().is_err());
-    }
 
     #[test]
     fn absent_field_differs_from_a_null_field() {

@@ -9,7 +9,7 @@ use super::coordination::{LossCause, SessionEnd};
 /// An error declares one as its [`source`](Error::source). Unlike the error's own type, that is still
 /// visible behind a transparent wrapper, a `Box` or an `anyhow::Error`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Outage {
+pub enum Outage {
     /// The process has received the exit signal for a lost name.
     #[error("the process has lost its name")]
     NameLost,

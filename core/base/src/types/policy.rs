@@ -44,7 +44,7 @@ pub enum Strategy {
     /// Restart the failed child and its transitive dependents, stopping them in reverse
     /// order and starting them in order.
     ///
-    /// See [`ChildSpec::depends_on`](crate::supervision::ChildSpec::depends_on). OTP has no
+    /// See `ChildSpec::depends_on`. OTP has no
     /// such strategy. It is `RestForOne` without the unrelated siblings.
     DependentsForOne,
 }

@@ -119,9 +119,12 @@ impl Key {
             name: name.into(),
         }
     }
+}
 
+#[doc(hidden)]
+impl Key {
     /// Returns `SCOPE/NAME`, which is the end of the path of a cluster child's process.
-    pub(crate) fn path(&self) -> String {
+    pub fn path(&self) -> String {
         format!("{}/{}", self.scope, self.name)
     }
 }

@@ -20,6 +20,7 @@ use crate::cluster::message::Message;
 use crate::cluster::messaging::{Inlet, inlet};
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, FullPolicy, Mailbox};
+use crate::registry::Validate as _;
 use crate::runtime::{BoxFuture, NodeId};
 use crate::types::{FencingToken, Key};
 

@@ -15,6 +15,7 @@ use crate::cluster::error::Rejection;
 use crate::coordination::Coordinator;
 use crate::label::Label;
 use crate::process::{Loss, Node};
+use crate::registry::Validate as _;
 use crate::runtime::audit::{ClusterEvidence, Concern, Evidence};
 use crate::runtime::{AnyRuntime, Identity as _, NodeId};
 use crate::store::{

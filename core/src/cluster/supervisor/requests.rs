@@ -15,6 +15,7 @@ use super::states::encode_state;
 use super::view::View;
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::ChildError;
+use crate::registry::Validate as _;
 use crate::runtime::{Clock as _, NodeId, timeout};
 use crate::store::{
     Compare, KeyRange, LeaseId, Operation, Read, Reserve, Revision, Store, Transaction,

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use super::error::ElectionError;
 use super::leader::LeaderRecord;
-use crate::coordination::permits::PermitRequest;
 use crate::coordination::queue::{Grant, ReleaseError, UpdateOutcome};
 use crate::coordination::session::{HoldEnd, Session, Usage};
 use crate::event::{CoordinationEvent, ElectionEvent};
@@ -14,6 +13,7 @@ use crate::process::gate;
 use crate::runtime::audit::Callee;
 use crate::runtime::{AnyRuntime, BoxFuture, Observer as _, Runtime};
 use crate::store::{Operation, Transacted, Transaction, Value};
+use crate::types::PermitRequest;
 use crate::types::{FencingToken, LossCause};
 
 /// A guard for the leadership of an election. Cheap to clone; dropping the last clone

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use super::leader::LeaderRecord;
 use crate::coordination::keyspace::EntryKeys;
-use crate::coordination::permits::PermitRequest;
 use crate::coordination::queue::{Grant, QueueError, encode, prepare_retry, reserve, with_timeout};
 use crate::coordination::resource::Resource;
 use crate::coordination::session::{Claim, Hold, SessionState, WithdrawOnDrop, Withdrawal};
@@ -15,6 +14,7 @@ use crate::runtime::Clock as _;
 use crate::store::{
     Compare, KeyRange, Operation, Reading, Revision, TransactError, Transacted, Transaction, Value,
 };
+use crate::types::PermitRequest;
 
 const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(10);
 

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::coordination::permits::PermitRequest;
 use crate::store::{Entry, Key, KeyRange, LeaseId, Reading, Revision, Value};
 use crate::types::FencingToken;
+use crate::types::PermitRequest;
 
 /// The format version of a stored entry.
 const VERSION: u8 = 1;

@@ -9,7 +9,6 @@ use std::task::Poll;
 use super::entry::encode;
 use super::error::ReleaseError;
 use crate::coordination::keyspace::EntryKeys;
-use crate::coordination::permits::PermitRequest;
 use crate::coordination::resource::Resource;
 use crate::coordination::retry::IdempotentRetry;
 use crate::coordination::session::{
@@ -22,6 +21,7 @@ use crate::store::{
     TransactError, Transacted, Transaction, WatchError,
 };
 use crate::sync::{Mutex, first};
+use crate::types::PermitRequest;
 use crate::types::{FencingToken, LockKind, LossCause, SessionEnd};
 
 /// A granted request. Dropping it releases it in the background.

@@ -10,7 +10,6 @@ use super::entry::{Position, Queue, encode};
 use super::error::QueueError;
 use super::grant::Grant;
 use crate::coordination::keyspace::{EntryKeys, Keyspace};
-use crate::coordination::permits::PermitRequest;
 use crate::coordination::resource::Resource;
 use crate::coordination::retry::{Backoff, is_retryable};
 use crate::coordination::session::{Claim, Hold, SessionState, Slot, Withdrawal};
@@ -22,6 +21,7 @@ use crate::store::{
 };
 use crate::telemetry::spans;
 use crate::types::FencingToken;
+use crate::types::PermitRequest;
 
 /// The keys of the queue of one name.
 #[derive(Debug, Clone)]

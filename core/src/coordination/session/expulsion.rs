@@ -6,6 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use steadfast_base::__private::Outage;
+
 use super::hold::Hold;
 use super::holders::Holders;
 use crate::failure::Severity;
@@ -14,7 +16,7 @@ use crate::process::{ExitReason, Held, Node};
 use crate::runtime::audit::Concern;
 use crate::runtime::{Clock as _, Timestamp};
 use crate::sync::{Either, either};
-use crate::types::{LossCause, Outage, ProcessId, SessionEnd};
+use crate::types::{LossCause, ProcessId, SessionEnd};
 
 /// The longest grace period after a loss that the expiry of the lease does not follow. A close of the
 /// session waits for it, and after a revocation the next holder is already running.

@@ -26,7 +26,6 @@ impl<T> Reply<T> {
     }
 
     /// Returns `true` if the caller is still waiting.
-    #[cfg(not(steadfast_minimal))]
     pub(crate) fn is_awaited(&self) -> bool {
         self.0.is_awaited()
     }
@@ -54,21 +53,6 @@ impl<T> Reply<T> {
 impl<T> fmt::Debug for Reply<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Reply").finish_non_exhaustive()
-    }
-}
-
-// The module `cluster` has the real implementations.
-#[cfg(steadfast_minimal)]
-impl<T> serde::Serialize for Reply<T> {
-    fn serialize<S: serde::Serializer>(&self, _: S) -> Result<S::Ok, S::Error> {
-        Err(serde::ser::Error::custom("this build has no messaging"))
-    }
-}
-
-#[cfg(steadfast_minimal)]
-impl<'de, T> serde::Deserialize<'de> for Reply<T> {
-    fn deserialize<D: serde::Deserializer<'de>>(_: D) -> Result<Self, D::Error> {
-        Err(serde::de::Error::custom("this build has no messaging"))
     }
 }
 

@@ -3,11 +3,12 @@
 use std::error::Error;
 use std::time::Duration;
 
+use steadfast_base::__private::Outage;
+
 use super::key::{Key, Keys};
 use super::metadata::Metadata;
 use crate::label::Label;
 use crate::process::{ProcessId, impl_into_exit_reason};
-use crate::types::Outage;
 
 /// An error from a registry operation.
 ///

@@ -5,14 +5,23 @@ use crate::label::Label;
 
 pub use crate::types::{Key, Keys};
 
-impl Key {
-    /// Validates the scope and the name.
+/// The validation that the registry applies to a key or to metadata.
+pub trait Validate {
+    /// Checks the value against the registry's limits.
     ///
     /// # Errors
     ///
-    /// Returns [`RegistryError::InvalidKey`] if either part is empty or longer than
-    /// [`LEN_MAX`](Self::LEN_MAX), or if the name ends in [`SEPARATOR`](Self::SEPARATOR).
-    pub fn check(&self) -> Result<(), RegistryError> {
+    /// For a key, returns [`RegistryError::InvalidKey`] if either part is empty or longer than
+    /// [`LEN_MAX`](Key::LEN_MAX), or if the name ends in [`SEPARATOR`](Key::SEPARATOR).
+    ///
+    /// For metadata, returns [`RegistryError::InvalidMetadata`] if a field name is empty, the size
+    /// exceeds [`WEIGHT_MAX`](super::Metadata::WEIGHT_MAX), or lists nest deeper than
+    /// [`DEPTH_MAX`](super::Metadata::DEPTH_MAX).
+    fn check(&self) -> Result<(), RegistryError>;
+}
+
+impl Validate for Key {
+    fn check(&self) -> Result<(), RegistryError> {
         check_scope(&self.scope)?;
         check_part("name", &self.name)?;
         if self.name.ends_with(Self::SEPARATOR) {

@@ -3,22 +3,14 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::error::RegistryError;
-use super::key::Key;
+use super::key::{Key, Validate};
 use super::operation::MetadataUpdate;
 use crate::runtime::panic_text;
 
 pub use crate::types::{Metadata, Value};
 
-impl Metadata {
-    /// Checks the metadata against its limits.
-    ///
-    /// # Errors
-    ///
-    /// Returns [`RegistryError::InvalidMetadata`] if a field name is empty, the size
-    /// exceeds
-    /// [`WEIGHT_MAX`](Self::WEIGHT_MAX), or lists nest deeper than
-    /// [`DEPTH_MAX`](Self::DEPTH_MAX).
-    pub fn check(&self) -> Result<(), RegistryError> {
+impl Validate for Metadata {
+    fn check(&self) -> Result<(), RegistryError> {
         let invalid = |why: String| Err(RegistryError::InvalidMetadata { why: why.into() });
         if self.get("").is_some() {
             return invalid("a field name is empty".to_owned());
@@ -68,4 +60,20 @@ pub(crate) fn apply_update(
     };
     updated.check()?;
     Ok(updated)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn oversized_or_too_deep_metadata_is_rejected() {
+        assert_eq!(Metadata::new().check(), Ok(()));
+        let heavy = Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX));
+        let error = heavy.check().map_err(|error| error.to_string());
+        assert!(error.is_err_and(|why| why.contains("exceeds the limit of 16384")));
+        let deep = (0..=Metadata::DEPTH_MAX).fold(Value::Null, |inner, _| Value::List(vec![inner]));
+        assert!(Metadata::new().with("deep", deep).check().is_err());
+        assert!(Metadata::new().with("", 1).check().is_err());
+    }
 }

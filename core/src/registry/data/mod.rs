@@ -22,7 +22,7 @@ pub(super) use entry::WeakEntry;
 pub use entry::{EntryParts, Handle, RegistryEntry};
 pub use error::{Caller, RegistryError};
 pub(super) use key::check_scope;
-pub use key::{Key, Keys};
+pub use key::{Key, Keys, Validate};
 pub(super) use metadata::apply_update;
 pub use metadata::{Metadata, Value};
 pub use operation::{MetadataUpdate, Registered, Registration, Removal, Update, Updated};

@@ -3,6 +3,8 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
+use steadfast_base::__private::Outage;
+
 use super::registry::Registry;
 use super::shared::Shared;
 use super::supervisors::{self, SupervisionTree};
@@ -19,7 +21,6 @@ use crate::registry::watch::Hub;
 use crate::runtime::audit::Concern;
 use crate::runtime::{BoxFuture, Identity, Incarnation, NodeId, Observer};
 use crate::supervision::{StartChildError, StartError, Supervisor};
-use crate::types::Outage;
 
 /// An error from starting a registry. Nothing is left running.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

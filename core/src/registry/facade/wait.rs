@@ -6,7 +6,9 @@ use std::time::Duration;
 use super::key_lock::{KeyGuard, KeyLocks};
 use super::shared::Shared;
 use super::subscription::RegistrySubscription;
-use crate::registry::data::{Key, Query, RegistryChange, RegistryEntry, RegistryError};
+use crate::registry::data::{
+    Key, Query, RegistryChange, RegistryEntry, RegistryError, Validate as _,
+};
 use crate::registry::watch::Notice;
 use crate::runtime::{BoxFuture, timeout};
 

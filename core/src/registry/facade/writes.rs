@@ -11,7 +11,7 @@ use crate::registry::backend::{Answer, Backend};
 use crate::registry::consistent::is_queue_full;
 use crate::registry::data::{
     Key, Keys, Metadata, MetadataUpdate, Query, Registered, Registration, RegistryEntry,
-    RegistryError, Removal, Update, Updated, Value, check_scope,
+    RegistryError, Removal, Update, Updated, Validate as _, Value, check_scope,
 };
 use crate::runtime::{BoxFuture, Clock, timeout};
 

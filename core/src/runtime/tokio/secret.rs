@@ -4,10 +4,7 @@
 //! offline. A passphrase is therefore not accepted.
 
 #![cfg_attr(
-    any(
-        not(all(unix, feature = "control", feature = "tls")),
-        steadfast_minimal
-    ),
+    not(all(unix, feature = "control", feature = "tls")),
     allow(
         dead_code,
         unreachable_pub,

@@ -1,6 +1,6 @@
 //! The checker trait.
 
-use steadfast::__private::audit::{Evidence, ExtendedEvidence};
+use steadfast_base::__private::audit::{Evidence, ExtendedEvidence};
 
 use super::disk_change::DiskChange;
 use super::facts::Attached;

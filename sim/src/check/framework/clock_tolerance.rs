@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use crate::fault::{Fault, Target};
 use crate::trace::{FaultEvent, NodeEvent, Record, RunEvent, TraceEvent};

@@ -1,6 +1,6 @@
 //! The files of a node, from which a checker derives what a power failure could leave.
 
-use steadfast::runtime::{FileName, NodeId};
+use steadfast_base::runtime::{FileName, NodeId};
 
 /// The disk of a node after an attempt to remove or replace a file.
 pub struct DiskChange<'a> {

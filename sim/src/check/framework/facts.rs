@@ -7,7 +7,7 @@ use std::any::Any;
 use std::fmt::Display;
 use std::panic::AssertUnwindSafe;
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use super::checker::Findings;
 use crate::history::{Entry, event_of_note};

@@ -5,9 +5,9 @@ use std::fmt;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use steadfast::event::{Event, ProcessEvent};
-use steadfast::process::ProcessId;
-use steadfast::runtime::NodeId;
+use steadfast_base::event::{Event, ProcessEvent};
+use steadfast_base::runtime::NodeId;
+use steadfast_base::types::ProcessId;
 
 use crate::trace::{NodeEvent, Record, TraceEvent};
 

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use steadfast::__private::audit::{ClusterEvidence, Evidence};
-use steadfast::process::ProcessId;
+use steadfast_base::__private::audit::{ClusterEvidence, Evidence};
+use steadfast_base::types::ProcessId;
 
 use crate::record::Subject;
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use steadfast::event::Event;
+use steadfast_base::event::Event;
 
 use crate::trace::render::{Options, Renderer, Style};
 use crate::trace::{Record, TraceEvent};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use super::bounds::Bounds;
 use super::model::Model;
@@ -199,7 +199,7 @@ impl KeyResult {
 
 /// Checks one object with only the two depth-first searches that [`check_key`] begins with. Its
 /// other searches take millions of steps, whatever the bounds are.
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 pub(crate) fn check_key_briefly<'a, M: Model>(
     model: &'a M,
     operations: &Operations<'a, M>,

@@ -1,6 +1,6 @@
 //! Models with a custom initial state.
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use super::bounds::Bounds;
 use super::check::EveryKey;

@@ -72,7 +72,7 @@ pub use set::FinalRead;
 pub use verdict::{CheckResult, UnknownReason, Verdict};
 pub(crate) use witness::WitnessPositions;
 pub use witness::{Fact, Placement, Witness};
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 pub(crate) use {
     check::{check_key, check_key_briefly, objects, overall_verdict},
     linearizable::report,

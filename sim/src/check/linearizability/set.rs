@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use super::recorded::Recorded;
 use crate::check::framework::{Checker, Findings, checker_metadata, invariants};

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::__private::audit::{ActorEvidence, EncodedValue};
-use steadfast::Label;
-use steadfast::process::{ExitReason, ProcessId};
-use steadfast::runtime::NodeId;
+use steadfast_base::__private::audit::{ActorEvidence, EncodedValue};
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
+use steadfast_base::types::{ExitReason, ProcessId};
 
 use super::growth::Population;
 use super::{Group, Kind, Ownership, Problem, REPEATS_MIN, Site};

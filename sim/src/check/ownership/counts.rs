@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::site::Site;
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use super::finding::{CUT_SHORT, duration_text};
 use super::growth::{Growth, Population, Repeated};

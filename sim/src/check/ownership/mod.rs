@@ -28,7 +28,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use crate::trace::annotation::Source;
 

@@ -1,7 +1,7 @@
 //! The code that a finding is about, and the patterns by which a test names it.
 
 use serde::{Deserialize, Serialize};
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 /// A source location, such as that of a `spawn`, or the name of an actor type or an operation.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

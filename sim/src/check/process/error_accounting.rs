@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::__private::audit::{Evidence, FailureEvidence};
-use steadfast::Label;
-use steadfast::event::{Event, FailureEvent, ProcessEvent};
-use steadfast::failure::{FailureId, Settlement};
-use steadfast::process::ProcessId;
-use steadfast::runtime::{Incarnation, NodeId};
+use steadfast_base::__private::audit::{Evidence, FailureEvidence};
+use steadfast_base::event::{Event, FailureEvent, ProcessEvent};
+use steadfast_base::label::Label;
+use steadfast_base::runtime::{Incarnation, NodeId};
+use steadfast_base::types::{FailureId, ProcessId, Settlement};
 
 use super::receipts::{Receipts, Settled, Settler};
 use crate::check::framework::{Checker, Findings, checker_metadata, invariants};

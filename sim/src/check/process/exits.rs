@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use steadfast::Label;
-use steadfast::event::{Event, FailureEvent, ProcessEvent, SupervisionEvent};
-use steadfast::process::{ExitReason, ProcessId};
-use steadfast::runtime::{Incarnation, NodeId};
+use steadfast_base::event::{Event, FailureEvent, ProcessEvent, SupervisionEvent};
+use steadfast_base::label::Label;
+use steadfast_base::runtime::{Incarnation, NodeId};
+use steadfast_base::types::{ExitReason, ProcessId};
 
 use crate::check::framework::{
     Checker, ClockTolerance, Deadlines, Findings, checker_metadata, invariants,

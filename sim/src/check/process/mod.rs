@@ -13,6 +13,7 @@ mod orphans;
 mod owners;
 mod receipts;
 mod shutdown;
+#[cfg(feature = "library")]
 mod signals;
 #[cfg(test)]
 mod tests;
@@ -22,6 +23,7 @@ pub use exits::Exits;
 pub use orphans::Orphans;
 pub use shutdown::Shutdown;
 pub(super) use shutdown::starts_task_supervisor;
+#[cfg(feature = "library")]
 pub use signals::{SignalNote, Signals, ToldSignal};
 
 use crate::check::framework::Names;
@@ -38,6 +40,7 @@ pub(super) const NAMES: &[Names] = &[
         &[error_accounting::INVARIANTS, receipts::INVARIANTS],
     ),
     Names::new("exits", "process exits", &[exits::INVARIANTS]),
+    #[cfg(feature = "library")]
     Names::new("signals", "signals", &[signals::INVARIANTS]),
     Names::new("shutdown", "shutdown", &[shutdown::INVARIANTS]),
 ];

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use steadfast::Label;
-use steadfast::runtime::Incarnation;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::Incarnation;
 
 /// The processes and raw tasks of a node's current incarnation.
 #[derive(Default)]

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use steadfast::__private::audit::{Evidence, WorkEvidence};
-use steadfast::Label;
-use steadfast::event::{BootEvent, Event, FailureEvent, ProcessEvent};
-use steadfast::process::ProcessId;
-use steadfast::runtime::{Incarnation, NodeId};
+use steadfast_base::__private::audit::{Evidence, WorkEvidence};
+use steadfast_base::event::{BootEvent, Event, FailureEvent, ProcessEvent};
+use steadfast_base::label::Label;
+use steadfast_base::runtime::{Incarnation, NodeId};
+use steadfast_base::types::ProcessId;
 
 use super::node_state::{NodeState, Process, Task, Termination};
 use super::owners::Owners;

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use steadfast::Label;
-use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
-use steadfast::process::ProcessId;
+use steadfast_base::event::{Event, ProcessEvent, SupervisionEvent};
+use steadfast_base::label::Label;
+use steadfast_base::types::ProcessId;
 
 use crate::check::framework::{ClockTolerance, Deadlines, Findings, invariants, remove_terminated};
 use crate::record::Subject;

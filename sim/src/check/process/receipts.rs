@@ -8,11 +8,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::__private::audit::FailureEvidence;
-use steadfast::Label;
-use steadfast::event::ProcessEvent;
-use steadfast::failure::{FailureId, Settlement};
-use steadfast::process::{ExitReason, ProcessId};
+use steadfast_base::__private::audit::FailureEvidence;
+use steadfast_base::event::ProcessEvent;
+use steadfast_base::label::Label;
+use steadfast_base::types::{ExitReason, FailureId, ProcessId, Settlement};
 
 use crate::check::framework::{Findings, invariants};
 use crate::record::Subject;

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use steadfast::Label;
-use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
-use steadfast::process::ProcessId;
-use steadfast::runtime::{Incarnation, NodeId};
-use steadfast::supervision::ShutdownPolicy;
+use steadfast_base::event::{Event, ProcessEvent, SupervisionEvent};
+use steadfast_base::label::Label;
+use steadfast_base::runtime::{Incarnation, NodeId};
+use steadfast_base::types::{ProcessId, ShutdownPolicy};
 
 use crate::check::framework::{
     Checker, ClockTolerance, Deadlines, Findings, checker_metadata, invariants,

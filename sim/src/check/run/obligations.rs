@@ -6,10 +6,10 @@ use std::mem::take;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::Label;
-use steadfast::event::{Event, ProcessEvent};
-use steadfast::process::ProcessId;
-use steadfast::runtime::NodeId;
+use steadfast_base::event::{Event, ProcessEvent};
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
+use steadfast_base::types::ProcessId;
 
 use crate::check::framework::{ClockTolerance, Deadlines, Findings, SLACK, invariants};
 use crate::record::Subject;

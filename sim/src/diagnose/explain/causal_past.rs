@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use crate::trace::{MessageId, NetEvent, Record, TraceEvent};
 

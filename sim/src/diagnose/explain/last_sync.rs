@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use steadfast::runtime::{NodeId, StorageOperation};
+use steadfast_base::runtime::{NodeId, StorageOperation};
 
 use crate::trace::{DiskEvent, NodeEvent, Record, TraceEvent};
 

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use steadfast::failure::FailureId;
-use steadfast::process::ProcessId;
-use steadfast::runtime::{Incarnation, NodeId};
+use steadfast_base::runtime::{Incarnation, NodeId};
+use steadfast_base::types::{FailureId, ProcessId};
 
 use super::subject::{Kind, Subject};
 use crate::record::{self, Outcome};

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use steadfast::event::{
+use steadfast_base::event::{
     BarrierEvent, ConsensusEvent, CoordinationEvent, ElectionEvent, Event, LockEvent, SessionEvent,
     SupervisionEvent,
 };
-use steadfast::process::ProcessId;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
+use steadfast_base::types::ProcessId;
 
 use self::Change::{Begins, Ends};
 use super::subject::{Kind, Subject, coordination as coordination_subjects};

@@ -10,12 +10,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::event::{
+use steadfast_base::event::{
     BootEvent, CoordinationEvent, ElectionEvent, Event, FailureEvent, LockEvent, ProcessEvent,
     RegistryEvent, SessionEvent, StoreEvent, SupervisionEvent,
 };
-use steadfast::failure::Severity;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
+use steadfast_base::types::Severity;
 
 use super::causal_past::causal_past;
 use super::mentions::Mentions;

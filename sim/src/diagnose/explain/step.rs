@@ -3,7 +3,7 @@
 //! The failure message marks the step with `since record N`. Record `N` is the workload's
 //! note for the step, and the library events after it are the step's effects.
 
-use steadfast::event::{Event, FailureEvent, StoreEvent};
+use steadfast_base::event::{Event, FailureEvent, StoreEvent};
 
 use super::relevance::Ranked;
 use super::subject::{Kind, Subject, subjects};

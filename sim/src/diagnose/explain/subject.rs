@@ -1,14 +1,12 @@
 //! Extracts the subjects of a record: the entities that it concerns.
 
-use steadfast::event::{
+use steadfast_base::event::{
     BarrierEvent, BootEvent, ConsensusEvent, CoordinationEvent, CounterEvent, ElectionEvent, Event,
     FailureEvent, LockEvent, MembershipEvent, ProcessEvent, RegistryEvent, SessionEvent,
     StoreEvent,
 };
-use steadfast::failure::FailureId;
-use steadfast::process::ProcessId;
-use steadfast::registry::RegistryKey;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
+use steadfast_base::types::{FailureId, Key as RegistryKey, ProcessId};
 
 use crate::check::builtin::Claims;
 use crate::history::history_of;

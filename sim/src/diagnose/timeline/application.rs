@@ -5,14 +5,12 @@
 
 use std::collections::BTreeSet;
 
-use steadfast::coordination::SessionEnd;
-use steadfast::event::{
+use steadfast_base::event::{
     BootEvent, CoordinationEvent, ElectionEvent, Event, FailureEvent, LockEvent, MembershipEvent,
     ProcessEvent, RegistryEvent, SessionEvent, StoreEvent, SupervisionEvent,
 };
-use steadfast::process::ProcessId;
-use steadfast::registry::Cause;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
+use steadfast_base::types::{Cause, ProcessId, SessionEnd};
 
 use super::objects::Object;
 use super::{Entry, Timeline};

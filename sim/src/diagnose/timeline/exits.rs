@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::event::{Event, SupervisionEvent};
-use steadfast::supervision::Restart;
+use steadfast_base::event::{Event, SupervisionEvent};
+use steadfast_base::types::Restart;
 
 use super::Entry;
 use super::order::{Candidate, kind};

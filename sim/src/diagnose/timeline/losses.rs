@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use steadfast::runtime::StorageOperation;
+use steadfast_base::runtime::StorageOperation;
 
 use super::Entry;
 use crate::trace::annotation::{ProgramEvent, Remainder};

@@ -17,7 +17,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{self, Write};
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use self::exits::final_exits;
 use crate::record::Outcome;

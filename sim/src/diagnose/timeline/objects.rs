@@ -2,14 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::__private::audit::Callee;
-use steadfast::coordination::LockKind;
-use steadfast::event::{
+use steadfast_base::__private::audit::Callee;
+use steadfast_base::event::{
     CoordinationEvent, CounterEvent, ElectionEvent, Event, LockEvent, ProcessEvent, RegistryEvent,
     SupervisionEvent,
 };
-use steadfast::process::ProcessId;
-use steadfast::registry::Cause;
+use steadfast_base::types::{Cause, LockKind, ProcessId};
 
 use super::spelling::{Spelling, Text};
 use super::{Entry, Timeline};

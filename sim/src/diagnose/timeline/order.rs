@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use crate::trace::annotation::{Annotation, ProgramEvent};
 

@@ -8,9 +8,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::Label;
-use steadfast::event::{Event, FailureEvent, StoreEvent};
-use steadfast::failure::Severity;
+use steadfast_base::event::{Event, FailureEvent, StoreEvent};
+use steadfast_base::label::Label;
+use steadfast_base::types::Severity;
 
 use super::application::{Step, user_message};
 use super::calls::Calls;

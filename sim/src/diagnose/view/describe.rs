@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use super::chart::call;
 use crate::history::{Entry, Kind};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use serde::Serialize;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::chart::{Bar, Chart, Delivery, Group, Row};
 use super::describe::Describer;

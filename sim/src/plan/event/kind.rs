@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use steadfast::event::{
+use steadfast_base::event::{
     BarrierEvent, BootEvent, ConsensusEvent, CoordinationEvent, CounterEvent, ElectionEvent, Event,
     FailureEvent, LockEvent, MembershipEvent, ProcessEvent, RegistryEvent, SessionEvent,
     StoreEvent, SupervisionEvent,
 };
-use steadfast::runtime::StorageOperation;
+use steadfast_base::runtime::StorageOperation;
 
 use super::{DiskEvent, FaultEvent, NetEvent, NodeEvent, RunEvent, TaskEvent, TraceEvent};
 

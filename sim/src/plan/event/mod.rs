@@ -7,9 +7,9 @@ use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::Label;
-use steadfast::event::Event;
-use steadfast::runtime::{FileName, Incarnation, NodeId, Port, StorageOperation};
+use steadfast_base::event::Event;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::{FileName, Incarnation, NodeId, Port, StorageOperation};
 
 use super::fault::{Fault, Target};
 

@@ -7,7 +7,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::episode::{Start, Target};
 use super::trigger::Trigger;

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::kind::Fault;
 use super::placeholder::{Placeholder, Placeholders};

@@ -3,7 +3,7 @@
 //! [`Target`](super::Target) is exhaustive and plans store it, so it holds a placeholder as a node ID
 //! that no real node has. This file has the only conversion between the two.
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 /// The ID of the first selector's placeholder.
 const FIRST_SELECTED: u32 = u32::MAX - 2_000;

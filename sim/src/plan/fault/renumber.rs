@@ -1,6 +1,6 @@
 //! Gives the nodes of an episode other IDs.
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::aim::Aim;
 use super::episode::{Episode, Start, Target};

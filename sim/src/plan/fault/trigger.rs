@@ -7,8 +7,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::Label;
-use steadfast::runtime::NodeId;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
 
 /// The prefix that distinguishes an event trigger from the text of a note trigger.
 const MARK: &str = "@event ";

@@ -1,6 +1,6 @@
 //! The format-independent representation of an event.
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use super::value::Value;
 

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 /// An error in reading a history. No part of the history is used; fix the file or specify
 /// its format.

@@ -1,6 +1,6 @@
 //! The fields of an event that is written as a map.
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use super::entry::{Entry, Kind};
 use super::format::Line;

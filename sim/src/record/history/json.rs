@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::Serialize;
 use serde::de::{Deserialize, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use super::entry::{Entry, Kind};
 use super::fields::{Field, Fields, Naming};

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use super::entry::Entry;
 use super::format::Line;

@@ -1,6 +1,6 @@
 //! One operation of a history.
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 /// An instant in a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

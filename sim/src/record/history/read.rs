@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::BufRead;
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use super::entry::{Entry, Kind};
 use super::error::{EventError, HistoryError};

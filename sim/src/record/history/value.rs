@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::de::{Deserializer, Error, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 /// An argument or a result of an operation. Serialized as a plain JSON value.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, Serialize)]

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use super::log::History;
 use super::value::Value;

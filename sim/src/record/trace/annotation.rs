@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use steadfast::__private::audit::Callee;
-use steadfast::Label;
-use steadfast::process::ProcessId;
-use steadfast::runtime::NodeId;
+use steadfast_base::__private::audit::Callee;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
+use steadfast_base::types::ProcessId;
 
 use super::render::{OneLine, Style};
 use super::{Record, TraceEvent};

@@ -3,7 +3,7 @@
 //! [`TraceEvent`](super::TraceEvent) is a stored format and determines the digest of a run, so it
 //! cannot gain variants or fields for them. Only this module encodes and decodes the text.
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 const UNDONE_PREFIX: &str = "the crash undid ";
 

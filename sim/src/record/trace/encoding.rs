@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 
 use postcard::ser_flavors::Flavor;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::Record;
 use super::locations::{may_have_location, without_locations};

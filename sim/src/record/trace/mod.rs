@@ -19,7 +19,7 @@ mod stable;
 pub(crate) mod subject;
 
 use serde::{Deserialize, Serialize};
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use crate::history::{Entry, event_of_note, history_of};
 

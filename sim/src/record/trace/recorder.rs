@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::Record;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::Record;
 use super::clock::Clocks;

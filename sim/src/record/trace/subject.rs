@@ -1,8 +1,8 @@
 //! Extracts and names the subject of a supervision event.
 
-use steadfast::Label;
-use steadfast::event::SupervisionEvent;
-use steadfast::process::ProcessId;
+use steadfast_base::event::SupervisionEvent;
+use steadfast_base::label::Label;
+use steadfast_base::types::ProcessId;
 
 /// Returns the supervisor and, if any, the child that an event concerns.
 #[rustfmt::skip]

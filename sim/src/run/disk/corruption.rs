@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use steadfast::runtime::FileName;
+use steadfast_base::runtime::FileName;
 
 use super::Disk;
 use super::file_content::{FileContent, PAGE};

@@ -14,7 +14,7 @@ pub(crate) mod operation;
 use std::collections::BTreeMap;
 use std::task::Waker;
 
-use steadfast::runtime::FileName;
+use steadfast_base::runtime::FileName;
 
 use self::file_content::{Crashed, FileContent, Survivors};
 use self::file_tree::FileTree;

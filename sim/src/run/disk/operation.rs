@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use nix::errno::Errno;
-use steadfast::Label;
-use steadfast::runtime::{FileName, StorageError, StorageOperation};
+use steadfast_base::label::Label;
+use steadfast_base::runtime::{FileName, StorageError, StorageOperation};
 
 use super::Disk;
 use super::file_tree::FileTree;

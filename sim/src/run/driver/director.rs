@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use madsim::runtime::Handle;
 use madsim::task::AbortHandle;
-use steadfast::process::Node;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::hosted::{Boot, Workload};
 use super::systems::{handle_failure, stop_limit, stop_processes};
@@ -21,10 +20,10 @@ use crate::run::panic::catch;
 use crate::run::runtime::calls::is_crashed_by_call;
 use crate::run::runtime::ownership::{Observation, describe_waits, inspect, observe};
 use crate::run::runtime::{
-    NodeCommand, NodeInstance, QueuedEvent, RECOVERY_MAX, Shared, SimRuntime, State, Wakeups,
-    arm_episodes, begin_stop, crash, describe_outage, dispatch_due, end_detached, failed, heal_all,
-    heal_core, heal_rest, kill_tasks, nanoseconds, pauses_at_start, recovering, request_exit,
-    run_on,
+    NodeCommand, NodeInstance, Processes, QueuedEvent, RECOVERY_MAX, Shared, SimRuntime, State,
+    Wakeups, arm_episodes, begin_stop, crash, describe_outage, dispatch_due, end_detached, failed,
+    heal_all, heal_core, heal_rest, kill_tasks, nanoseconds, pauses_at_start, recovering,
+    request_exit, run_on,
 };
 use crate::run::scenario::{BoxFuture, Scenario};
 use crate::run::world::World;
@@ -629,7 +628,7 @@ impl<'a> Director<'a> {
             self.shared.clone(),
             handle,
         ));
-        let processes = Node::new(SimRuntime(instance.clone()));
+        let processes = Processes::new(SimRuntime(instance.clone()));
         let pauses = {
             let mut state = self.shared.lock();
             state.install(now, &instance, processes.clone());
@@ -660,7 +659,7 @@ impl<'a> Director<'a> {
 async fn stop_node(
     madsim: Handle,
     instance: Arc<NodeInstance>,
-    processes: Node<SimRuntime>,
+    processes: Processes,
     limit: Duration,
 ) {
     let shared = &instance.shared;

@@ -3,15 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::process::Node;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use crate::fault::Fault;
 use crate::run::injector::AFTERMATH;
 use crate::run::runtime::ownership::{Problem, Site, report};
 use crate::run::runtime::{
-    FailsRun, ManagedSystem, NodeInstance, Recovered, Shared, SimRuntime, State, SystemStop,
-    begin_stop, program_failed,
+    FailsRun, ManagedSystem, NodeInstance, Processes, Recovered, Shared, SimRuntime, State,
+    SystemStop, begin_stop, program_failed, stop_in_time,
 };
 
 /// Returns the timeout of a node's stop: that of the plan, or its system's if that is shorter.
@@ -33,14 +32,14 @@ pub(super) fn stop_limit(instance: &NodeInstance) -> Duration {
 /// Stops a node's processes, through its system if it has one. Returns whether they stopped in time.
 pub(super) async fn stop_processes(
     instance: &NodeInstance,
-    processes: &Node<SimRuntime>,
+    processes: &Processes,
     limit: Duration,
 ) -> bool {
     let shared = &instance.shared;
     let system = shared.lock().node(instance.node).program.system.clone();
     // If the test has stopped the system itself, it has received the result.
     let Some(system) = system.filter(|system| system.end().is_none()) else {
-        return steadfast::__private::stop_in_time(processes, limit).await;
+        return stop_in_time(processes, limit).await;
     };
     let since = shared.now().saturating_sub(AFTERMATH);
     let SystemStop { is_in_time, result } = system.stop(limit).await;

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::{Effect, EpisodeState, Healed, Injector, Stage};
 use crate::fault::{Episode, Fault, Placeholders, Start, Target};

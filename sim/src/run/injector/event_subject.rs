@@ -1,11 +1,11 @@
 //! Extracts the subject name and the peer node of an event, for triggers.
 
-use steadfast::event::{
+use steadfast_base::event::{
     BarrierEvent as B, BootEvent, ConsensusEvent as A, CoordinationEvent, CounterEvent as C,
     ElectionEvent as E, Event, LockEvent as L, LogEntry, MembershipEvent as M, ProcessEvent,
     RegistryEvent, StoreEvent,
 };
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use crate::trace::subject::subject;
 use crate::trace::{DiskEvent, NetEvent, RunEvent, TaskEvent, TraceEvent};

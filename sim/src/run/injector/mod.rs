@@ -17,7 +17,7 @@ mod traffic;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use self::traffic::Traffic;
 use crate::fault::{Episode, Fault, Placeholders, Start, Target};
@@ -480,7 +480,7 @@ impl Injector {
     }
 
     /// Returns `true` if a fault other than a graceful stop can explain an error at the past `time`.
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     pub(crate) fn had_accident_at(&self, time: u64) -> bool {
         let stop = Fault::Stop;
         self.episodes_since(time.saturating_sub(AFTERMATH))

@@ -1,8 +1,8 @@
 //! Matching of trace events against episode triggers.
 
-use steadfast::Label;
-use steadfast::event::{Event, ProcessEvent};
-use steadfast::runtime::NodeId;
+use steadfast_base::event::{Event, ProcessEvent};
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
 
 use super::event_subject::name;
 use crate::fault::{Aim, Start, Trigger, split_event};

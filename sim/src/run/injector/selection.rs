@@ -1,6 +1,6 @@
 //! Episodes that are due, and wait until a selector of the workload has chosen their target.
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::Injector;
 

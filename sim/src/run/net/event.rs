@@ -1,7 +1,7 @@
 //! The effects of socket operations on the rest of the world.
 
-use steadfast::Label;
-use steadfast::runtime::NodeId;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
 
 use super::packet::{EndpointId, SocketPacket};
 use crate::trace::annotation::CrashKind;

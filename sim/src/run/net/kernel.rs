@@ -10,8 +10,8 @@ use std::task::Waker;
 use std::time::Duration;
 
 use nix::errno::Errno;
-use steadfast::Label;
-use steadfast::runtime::NodeId;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
 
 use super::binding::{Binding, bound_at, reported};
 use super::connection::{Buffers, Close, Connection, Segment, SegmentKind};

@@ -4,7 +4,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use nix::errno::Errno;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::binding::{Binding, has_port, on_port};
 use super::options::Options;

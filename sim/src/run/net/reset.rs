@@ -1,6 +1,6 @@
 //! The effect of [`Reset`](crate::fault::Fault::Reset) on connections.
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::connection::Segment;
 use super::event::SocketEvent;

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::task::Waker;
 
 use slab::Slab;
-use steadfast::Label;
-use steadfast::runtime::NodeId;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
 
 use super::binding::Binding;
 use super::connection::{Buffers, Close, Connection};

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::task::Waker;
 
 use nix::errno::Errno;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::binding::{Binding, bound_at, reported};
 use super::kernel::{Kernel, crashed};

@@ -3,8 +3,8 @@
 use std::panic::Location;
 use std::time::Duration;
 
-use steadfast::Label;
-use steadfast::runtime::{
+use steadfast_base::label::Label;
+use steadfast_base::runtime::{
     BindError, BoxFuture, Clock, FileName, Inbox, Network, NodeId, Port, SendError, Spawner,
     Storage, StorageError, TaskHandle, Timestamp, supervised_boxed_task, supervised_task,
 };

@@ -13,7 +13,7 @@ use madsim::plugin::Simulator;
 use madsim::rand::GlobalRng;
 use madsim::task::NodeId as MadsimId;
 use madsim::time::TimeHandle;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::event_queue::{Entry, QueuedEvent};
 use super::faults::{

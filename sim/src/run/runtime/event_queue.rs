@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use madsim::time::{Sleep, TimeHandle};
 use slab::Slab;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::clock::NodeClock;
 

@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::sync::{Arc, Weak};
 use std::task::{Poll, Waker};
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use crate::run::injector::EventPattern;
 use crate::sync::Mutex;

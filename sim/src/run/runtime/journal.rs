@@ -1,9 +1,9 @@
 //! The events of a run, the checkers' findings, and the outcome.
 
-use steadfast::__private::audit::{Evidence, ExtendedEvidence};
-use steadfast::runtime::NodeId;
+use steadfast_base::__private::audit::{Evidence, ExtendedEvidence};
+use steadfast_base::runtime::NodeId;
 
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 use super::releases::ReleaseLog;
 use crate::check::framework::DiskChange;
 use crate::check::ownership::Ownership;
@@ -31,7 +31,7 @@ pub(crate) struct Journal {
     pub(crate) ownership: Ownership,
     pub(crate) incidents: Incidents,
     pub(crate) ledger: Ledger,
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     pub(crate) releases: ReleaseLog,
     recorded_outcome: Option<Outcome>,
     stage: Stage,
@@ -59,7 +59,7 @@ impl Journal {
             ownership: Ownership::default(),
             incidents: Incidents::default(),
             ledger: Ledger::new(),
-            #[cfg(not(steadfast_minimal))]
+            #[cfg(feature = "library")]
             releases: ReleaseLog::default(),
             recorded_outcome: None,
             stage: Stage::Open,
@@ -115,7 +115,7 @@ impl Journal {
     /// Like [`audit`](Self::audit), for the other kinds of evidence.
     pub(crate) fn audit_extended(&mut self, time: u64, evidence: &ExtendedEvidence) {
         if !self.is_closed() {
-            #[cfg(not(steadfast_minimal))]
+            #[cfg(feature = "library")]
             if let ExtendedEvidence::Upgrade(evidence) = evidence {
                 self.releases.audit(time, evidence);
             }

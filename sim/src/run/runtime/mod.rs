@@ -15,6 +15,7 @@
 //! | `releases` | the release of each node in an upgrade, and the evidence about it |
 //! | `faults` | the effects of episodes on nodes |
 //! | `node` | incarnations, their programs, and restarts |
+//! | `processes` | the process tree of an incarnation, with or without the feature `library` |
 //! | `task` | Steadfast and tokio tasks |
 //! | `ownership` | the evidence of leaks, orphans and swallowed errors |
 //! | `annotate` | the program's own events, for the report of a failure |
@@ -35,8 +36,9 @@ mod journal;
 mod network;
 mod node;
 pub(crate) mod ownership;
+mod processes;
 mod progress;
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 mod releases;
 mod shared;
 pub mod sockets;
@@ -66,7 +68,8 @@ pub(crate) use node::{
 };
 pub use node::{SimRuntime, asked_to_end, violate};
 pub use ownership::Census;
-#[cfg(not(steadfast_minimal))]
+pub(crate) use processes::{Processes, stop_in_time};
+#[cfg(feature = "library")]
 pub(crate) use releases::{FailedCall, Failures, Handler, Release, ReleaseLog, Results};
 pub(crate) use shared::Shared;
 pub(crate) use state::{State, nanoseconds};

@@ -1,6 +1,6 @@
 //! The facts from which the director decides when a phase or the run ends.
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use super::task::WakerId;
 use crate::record::Outcome;

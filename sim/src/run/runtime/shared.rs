@@ -8,7 +8,7 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use madsim::time::TimeHandle;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::clock::{SimulatedSleep, SpinDetector};
 use super::event_waits::RARE_STEP;

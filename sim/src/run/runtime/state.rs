@@ -8,10 +8,9 @@ use std::time::Duration;
 
 use madsim::task::NodeId as MadsimId;
 use madsim::time::TimeHandle;
-use steadfast::Label;
-use steadfast::event::{Event, ProcessEvent};
-use steadfast::process::Node;
-use steadfast::runtime::{InboxSender, Incarnation, NodeId, Port};
+use steadfast_base::event::{Event, ProcessEvent};
+use steadfast_base::label::Label;
+use steadfast_base::runtime::{InboxSender, Incarnation, NodeId, Port};
 
 use super::annotate::Annotator;
 use super::clock::NodeClock;
@@ -30,6 +29,7 @@ use crate::record::{Outcome, StallBound};
 use crate::run::disk::Disk;
 use crate::run::injector::{Injector, NodeFaults, Transition};
 use crate::run::net::tables::Sockets;
+use crate::run::runtime::Processes;
 use crate::trace::{
     Capture, FaultEvent, NetEvent, NodeEvent, RunEvent, TaskEvent, TaskId, TraceEvent,
 };
@@ -38,7 +38,7 @@ use crate::trace::{
 pub(crate) struct NodeState {
     pub(crate) instance: Option<Arc<NodeInstance>>,
     /// The processes of the incarnation.
-    pub(crate) processes: Option<Node<SimRuntime>>,
+    pub(crate) processes: Option<Processes>,
     /// The most recently started incarnation, or 0 before the first start.
     pub(crate) incarnation: u32,
     pub(crate) clock: NodeClock,
@@ -65,7 +65,7 @@ pub(crate) struct NodeState {
 /// because destructors of the code under test may run.
 #[expect(dead_code, reason = "held only to be dropped")]
 pub(crate) struct DeadIncarnation {
-    pub(crate) processes: Option<Node<SimRuntime>>,
+    pub(crate) processes: Option<Processes>,
     pub(crate) ports: BTreeMap<Port, InboxSender>,
     pub(crate) wakers: Vec<Waker>,
 }
@@ -403,12 +403,7 @@ impl State {
     }
 
     /// Installs `instance` as the node's running incarnation.
-    pub(crate) fn install(
-        &mut self,
-        now: u64,
-        instance: &Arc<NodeInstance>,
-        processes: Node<SimRuntime>,
-    ) {
+    pub(crate) fn install(&mut self, now: u64, instance: &Arc<NodeInstance>, processes: Processes) {
         let state = self.node_mut(instance.node);
         state.instance = Some(instance.clone());
         state.processes = Some(processes);

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 
 use serde_json::Value;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::error::CapsuleError;
 use super::file::{

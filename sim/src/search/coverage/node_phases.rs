@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use steadfast::Label;
-use steadfast::event::{
+use steadfast_base::event::{
     CoordinationEvent, ElectionEvent as E, Event, LockEvent as L, MembershipEvent as M, StoreEvent,
     SupervisionEvent as S,
 };
-use steadfast::process::ProcessId;
-use steadfast::runtime::{NodeId, StorageOperation};
+use steadfast_base::label::Label;
+use steadfast_base::runtime::{NodeId, StorageOperation};
+use steadfast_base::types::ProcessId;
 
 use super::protocol_phase::ProtocolPhase;
 use crate::trace::{DiskEvent, NodeEvent, TraceEvent};

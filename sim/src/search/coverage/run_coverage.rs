@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::node_phases::NodePhases;
 use super::protocol_phase::ProtocolPhase;

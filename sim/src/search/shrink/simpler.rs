@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use crate::fault::{Corruption, Delay, Fault, Target};
 

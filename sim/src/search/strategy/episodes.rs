@@ -5,7 +5,7 @@ use std::time::Duration;
 use proptest::prelude::{Just, Strategy};
 use proptest::strategy::{BoxedStrategy, Union};
 use proptest::{bool, collection, prop_oneof, sample};
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use crate::fault::{Corruption, Delay, Episode, Fault, FaultKind, Start, Target};
 use crate::plan::Key;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use proptest::prelude::Strategy;
 use proptest::{collection, sample};
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use super::episodes::{episodes, node};
 use crate::fault::FaultKind;

@@ -5,7 +5,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use super::call::{Client, ClientCall};
 use super::driver::{Driver, run};
@@ -195,7 +195,7 @@ impl<S: Send + Sync + 'static> Clients<S> {
     }
 
     /// Replaces the checker of the history.
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     pub(in crate::testing) fn checked_by<C: crate::check::Checker + 'static>(
         mut self,
         new: impl Fn() -> C + Send + Sync + 'static,

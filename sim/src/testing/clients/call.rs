@@ -1,10 +1,11 @@
 //! The arguments passed to client closures.
 
-use steadfast::Label;
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 use steadfast::System;
+#[cfg(feature = "library")]
 use steadfast::process::Node;
-use steadfast::runtime::NodeId;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
 
 use crate::history::Value;
 use crate::run::World;
@@ -14,6 +15,7 @@ use crate::run::World;
 pub struct Client {
     pub(super) name: Label,
     pub(super) number: u16,
+    #[cfg(feature = "library")]
     pub(super) node: Node,
     pub(in crate::testing) id: NodeId,
     pub(super) world: World,
@@ -36,6 +38,7 @@ impl Client {
     /// Returns the node that the client is connected to. Work started through it runs as
     /// code of that node.
     #[must_use]
+    #[cfg(feature = "library")]
     pub const fn node(&self) -> &Node {
         &self.node
     }
@@ -46,7 +49,7 @@ impl Client {
     /// # Cancel safety
     ///
     /// Dropping the future has no effect.
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     pub async fn system(&self) -> System {
         self.world.system(self.id).await
     }

@@ -7,8 +7,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::future::maybe_done;
-use steadfast::Label;
-use steadfast::runtime::{Incarnation, NodeId};
+use steadfast_base::label::Label;
+use steadfast_base::runtime::{Incarnation, NodeId};
 
 use super::HISTORY;
 use super::builder::{Connect, RunOperation, ValidateCall, argument};
@@ -175,11 +175,15 @@ impl<S: Send + Sync + 'static> ClientState<S> {
         if let Some(Connected { connection, .. }) = &self.connected {
             return Ok(connection.clone());
         }
-        let node = self.world.node(id).ok_or_else(|| format!("{id} is down"))?;
+        let node = self
+            .world
+            .processes(id)
+            .ok_or_else(|| format!("{id} is down"))?;
         let incarnation = self.world.incarnation(id);
         let client = Client {
             name: self.name.clone(),
             number: self.number,
+            #[cfg(feature = "library")]
             node: node.erased(),
             id,
             world: self.world.clone(),

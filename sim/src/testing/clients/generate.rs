@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use steadfast::Label;
-use steadfast::runtime::NodeId;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
 
 use crate::plan::{Key, Operation, Plan};
 

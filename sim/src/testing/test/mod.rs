@@ -8,25 +8,26 @@ use std::panic::Location;
 use std::sync::Arc;
 use std::time::Duration;
 
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 use steadfast::SystemBuilder;
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 use steadfast::actor::{ClusterActor, ReplyTo};
+#[cfg(feature = "library")]
 use steadfast::process::Node;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 use super::actors;
 use super::clients::{ClientWorkload, Clients};
 use super::failovers::as_workload;
 use super::programs::Programs;
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 use super::recommended::Recommendation;
 use super::scheduled::ScheduledFault;
 use super::services::{Boot, Services};
 use super::specification::Settings;
 use super::summary::warn;
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 use super::systems::{Configure, start};
 use super::ways::RunOptions;
 use crate::check::Checker;
@@ -34,7 +35,7 @@ use crate::fault::{Episode, Fault, Swarm};
 use crate::plan::Plan;
 use crate::run::isolation::{RealIo, test_name};
 use crate::run::runtime::ownership::Policy;
-use crate::run::runtime::{FileSystem, SimRuntime};
+use crate::run::runtime::{FileSystem, Processes, SimRuntime};
 use crate::run::{ScenarioBuilder, TestError, World};
 use crate::search::capsule::StoredRun;
 use crate::sweep::Watchdog;
@@ -359,7 +360,7 @@ impl Test {
     /// Panics under the same conditions as [`run`](Self::run), and if the handler waits or uses
     /// its process. Check such an actor with [`Clients`] and a model of your own.
     #[track_caller]
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     pub fn run_actor<A: ClusterActor<Reply: fmt::Debug>>(
         self,
         message: impl Fn(u64) -> A::Message + Send + Sync + 'static,
@@ -374,7 +375,7 @@ impl Test {
     ///
     /// Also panics if the handler drops its `ReplyTo`. It must not defer a reply either.
     #[track_caller]
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     pub fn run_actor_asking<A: ClusterActor, T: fmt::Debug + Send + 'static>(
         self,
         message: impl Fn(u64, ReplyTo<T>) -> A::Message + Send + Sync + 'static,
@@ -383,7 +384,7 @@ impl Test {
     }
 
     #[track_caller]
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     fn run_requests<A: ClusterActor>(mut self, requests: Arc<dyn actors::Requests<A>>) {
         if !matches!(self.services.boot, Boot::System) {
             // Even a single node needs a store that survives its crash.
@@ -408,11 +409,11 @@ impl Test {
 
     /// Sets the function that builds a node's process tree on each start. Prefer
     /// [`system`](Self::system), or else [`app`](Self::app), unless it needs the [`SimRuntime`].
-    pub fn boot<F>(mut self, boot: impl Fn(Node<SimRuntime>) -> F + Send + Sync + 'static) -> Self
+    pub fn boot<F>(mut self, boot: impl Fn(Processes) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static,
     {
-        #[cfg(not(steadfast_minimal))]
+        #[cfg(feature = "library")]
         self.settings.upgrade.assert_absent("boot");
         self.set_once(SERVICE);
         self.scenario = self.scenario.boot(move |node, _plan| boot(node));
@@ -446,6 +447,7 @@ impl Test {
     ///         Ok(())
     ///     });
     /// ```
+    #[cfg(feature = "library")]
     pub fn app<F, E>(self, app: impl Fn(Node) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<(), E>> + Send + 'static,
@@ -502,7 +504,7 @@ impl Test {
     /// test unless a fault has started; then it is restarted, and must not keep giving up. See
     /// [`restart_on_failure`](Self::restart_on_failure) and
     /// [`allow_failure`](Self::allow_failure).
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     pub fn system(
         self,
         service: impl Fn(SystemBuilder) -> SystemBuilder + Send + Sync + 'static,
@@ -512,7 +514,7 @@ impl Test {
 
     /// Like [`system`](Self::system), but also passes the ID of the node that starts, so that
     /// nodes can have different roles. Prefer `system` if they all run the same service.
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     pub fn system_per_node(
         mut self,
         service: impl Fn(NodeId, SystemBuilder) -> SystemBuilder + Send + Sync + 'static,

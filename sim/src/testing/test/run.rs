@@ -14,7 +14,7 @@ use crate::testing::runs::Prepared;
 use crate::testing::services::Services;
 use crate::testing::snapshot::EventLog;
 use crate::testing::specification::Settings;
-#[cfg(not(steadfast_minimal))]
+#[cfg(feature = "library")]
 use crate::testing::summary::warn;
 use crate::testing::test_id::TestId;
 use crate::testing::ways::{Digests, Drive, Purpose, RunOptions, TestFile, Verdict, Way, boxed};
@@ -115,7 +115,7 @@ impl Test {
         let hosts = programs.host_names();
         let nodes = settings.node_count(programs.nodes());
         let ends_early = ends_early || programs.clients().is_some();
-        #[cfg(not(steadfast_minimal))]
+        #[cfg(feature = "library")]
         let ends_early = ends_early && !settings.upgrade.needs_whole_duration();
         let mut drive = with_programs(&programs, drive);
         let mut tally = None;
@@ -202,9 +202,9 @@ fn with_plans(
     services: &Services,
     policy: &Arc<Policy>,
 ) -> ScenarioBuilder {
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     let scenario = settings.upgrade.check_in(scenario);
-    #[cfg(not(steadfast_minimal))]
+    #[cfg(feature = "library")]
     if settings.drops_upgrade_faults() {
         warn(&format!(
             "{name} schedules a fault, so `rolling_upgrade` adds no random ones: add a `.swarm(…)`, \

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 
-use steadfast::runtime::{Identity as _, Incarnation, NodeId};
+use steadfast_base::runtime::{Identity as _, Incarnation, NodeId};
 use steadfast_sim::SimRuntime;
 use tokio::runtime::{Id, RuntimeFlavor, RuntimeMetrics, TryCurrentError};
 

@@ -4,7 +4,7 @@ use std::future::Future;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
-use steadfast::__private::audit::inner_error_in;
+use steadfast_base::__private::audit::inner_error_in;
 use steadfast_sim::__private::tokio::{self as simulated, Interest, TaskOwner, Tracked};
 use steadfast_sim::SimRuntime;
 use tokio::runtime::Handle;

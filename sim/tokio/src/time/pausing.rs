@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use steadfast::runtime::Clock as _;
+use steadfast_base::runtime::Clock as _;
 use steadfast_sim::SimRuntime;
 
 /// Pauses the clock, so that it advances only when the runtime is idle. Has no effect on a

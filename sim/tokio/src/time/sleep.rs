@@ -6,7 +6,7 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use pin_project_lite::pin_project;
-use steadfast::runtime::{Clock as _, Timestamp};
+use steadfast_base::runtime::{Clock as _, Timestamp};
 use steadfast_sim::__private::tokio::{on_pending_timer, on_timer, own_waker};
 use steadfast_sim::SimRuntime;
 

@@ -25,7 +25,6 @@ pub(super) enum Security {
     #[cfg(feature = "tls")]
     Tls(TlsFiles),
     #[cfg(feature = "tls")]
-    #[cfg_attr(steadfast_minimal, expect(dead_code, reason = "only a system sets it"))]
     Secret { read: ReadSecrets, optional: bool },
 }
 
@@ -150,7 +149,7 @@ impl TcpNetwork {
 
     /// Enables mutual TLS with certificates that are derived from the cluster secret, which is read
     /// again every ten seconds. If `optional`, plaintext connections are allowed too.
-    #[cfg(all(feature = "tls", not(steadfast_minimal)))]
+    #[cfg(feature = "tls")]
     pub(crate) fn secret(mut self, read: ReadSecrets, optional: bool) -> Self {
         self.security = Security::Secret { read, optional };
         self

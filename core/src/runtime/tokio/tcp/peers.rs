@@ -22,7 +22,7 @@ struct Peer {
     removed: Option<Incarnation>,
     /// The reason why a connection to the peer was last rejected, until one is accepted.
     #[cfg_attr(
-        any(not(feature = "raft"), steadfast_minimal),
+        not(feature = "raft"),
         allow(dead_code, reason = "only the start of a Raft store reads it")
     )]
     rejection: Option<String>,
@@ -141,7 +141,7 @@ impl Peers {
     }
 
     /// Admits the members of a store without a certificate, even if they have no address here.
-    #[cfg(any(test, all(feature = "raft", not(steadfast_minimal))))]
+    #[cfg(any(test, feature = "raft"))]
     pub(crate) fn admit_members(&self, members: Arc<StoreMembers>) {
         self.state.lock().members = Some(members);
     }
@@ -163,7 +163,7 @@ impl Peers {
     }
 
     /// Returns the last rejection of each peer that has not accepted a connection since.
-    #[cfg(all(feature = "raft", not(steadfast_minimal)))]
+    #[cfg(feature = "raft")]
     pub(crate) fn rejections(&self) -> Vec<(NodeId, String)> {
         let state = self.state.lock();
         let peers = state.peers.iter();

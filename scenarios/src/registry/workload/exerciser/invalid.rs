@@ -4,6 +4,7 @@ use steadfast::process::ProcessId;
 use steadfast::registry::RegistryError::{
     InvalidKey, InvalidMetadata, InvalidQuery, NoProcess, NotLocal, ScopeExists, Unsupported,
 };
+use steadfast::registry::Validate as _;
 use steadfast::registry::{
     BackendConfig, Keys, Metadata, Query, Registration, RegistryConfig, RegistryKey, Removal,
     Update,

@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 
 use nix::errno::Errno;
 use nix::libc;
-use steadfast::runtime::{Clock as _, Timestamp};
+use steadfast_base::runtime::{Clock as _, Timestamp};
 
 use super::Kernel;
 use super::descriptor::{self, Description, Object};

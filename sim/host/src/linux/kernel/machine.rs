@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use steadfast::runtime::Identity as _;
+use steadfast_base::runtime::Identity as _;
 use steadfast_sim::SimRuntime;
 
 use super::Kernel;

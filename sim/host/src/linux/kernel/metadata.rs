@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
 use nix::libc::{self, stat, statfs, statx};
-use steadfast::runtime::Identity as _;
+use steadfast_base::runtime::Identity as _;
 use steadfast_sim::files::FileStatus;
 use xxhash_rust::xxh3::xxh3_64;
 

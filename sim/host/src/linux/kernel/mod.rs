@@ -68,7 +68,7 @@ use std::rc::Rc;
 
 use nix::libc;
 use nix::sys::signal::Signal;
-use steadfast::runtime::{Entropy as _, EntropyStream};
+use steadfast_base::runtime::{Entropy as _, EntropyStream};
 use steadfast_sim::__private::host::{clocks, is_alive};
 use steadfast_sim::SimRuntime;
 

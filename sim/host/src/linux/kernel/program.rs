@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use nix::unistd::Pid;
-use steadfast::runtime::{Entropy as _, EntropyStream};
+use steadfast_base::runtime::{Entropy as _, EntropyStream};
 use steadfast_sim::__private::host::{asked_to_end, record_external_kill, unmonitored, warn_once};
 use steadfast_sim::SimRuntime;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use nix::sys::resource::{Resource, getrlimit};
-use steadfast::runtime::Identity as _;
+use steadfast_base::runtime::Identity as _;
 
 use super::Kernel;
 use super::call::{Outcome, unsupported};

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker, ready};
 
 use nix::errno::Errno;
 use nix::libc;
-use steadfast::runtime::{Clock as _, Timestamp};
+use steadfast_base::runtime::{Clock as _, Timestamp};
 use steadfast_sim::__private::host::{clocks, watch_wall_clock};
 
 use self::Layout::{Timespec, Timeval};

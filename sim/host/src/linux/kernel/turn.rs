@@ -9,7 +9,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use nix::libc;
-use steadfast::runtime::Clock as _;
+use steadfast_base::runtime::Clock as _;
 use steadfast_sim::__private::host::{
     TASK_REPORT, during_turn, is_fault_due, mark_as_thread, reach_moment,
 };

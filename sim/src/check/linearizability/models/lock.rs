@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use crate::check::linearizability::Model;
 use crate::check::linearizability::model::compiled_once;

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use super::minimal_conflict::minimal_conflict;
 use super::{Fact, Placement, SHOWN_MAX, Witness, truncate, truncate_at};

@@ -7,7 +7,7 @@ mod positions;
 use std::fmt;
 
 use serde::Serialize;
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 pub(super) use self::explain::explain;
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::rows::{Bar, Group, OpenBars, Point, Row, Rows, Style};
 use crate::fault::{Episode, Target};

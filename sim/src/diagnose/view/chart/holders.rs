@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use steadfast::Label;
-use steadfast::event::{
+use steadfast_base::event::{
     CoordinationEvent, ElectionEvent, Event, LockEvent, LogEntry, ProcessEvent, RegistryEvent,
     StoreEvent,
 };
-use steadfast::process::ProcessId;
-use steadfast::registry::RegistryKey;
-use steadfast::runtime::NodeId;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
+use steadfast_base::types::{Key as RegistryKey, ProcessId};
 
 use super::rows::{Bar, Group, OpenBars, Point, Row, Rows, Style};
 use crate::trace::{NodeEvent, Record, TraceEvent};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use crate::check::linearizability::{Bounds, Counter, Kv, Lock, Model, Register, check_every_key};
 use crate::history::{Entry, History, HistoryOf, Moment, add_event};

@@ -14,7 +14,7 @@ mod phases;
 mod processes;
 mod rows;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 pub(super) use failure::Failure;
 pub(super) use messages::{Delivery, Message};

@@ -1,6 +1,6 @@
 //! Rows for the node lifecycle: starts, crashes, pauses and stops.
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::rows::{Bar, Group, OpenBars, Point, Row, Rows, Style};
 use crate::plan::Plan;

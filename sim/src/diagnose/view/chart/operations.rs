@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use super::failure::Failure;
 use super::linearization;

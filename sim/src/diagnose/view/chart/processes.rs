@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use steadfast::event::{Event, ProcessEvent};
-use steadfast::process::ProcessId;
-use steadfast::runtime::NodeId;
+use steadfast_base::event::{Event, ProcessEvent};
+use steadfast_base::runtime::NodeId;
+use steadfast_base::types::ProcessId;
 
 use super::rows::{Bar, Group, OpenBars, Point, Row, Rows, Style};
 use crate::trace::{NodeEvent, Record, TraceEvent};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use crate::trace::Record;
 

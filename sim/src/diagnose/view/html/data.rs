@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use serde::Serialize;
 use serde_json::Serializer;
 use serde_json::ser::Formatter;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::EVENTS_MAX;
 use super::census::Census;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::aimed::Aiming;
 use super::event_pattern::EventPattern;

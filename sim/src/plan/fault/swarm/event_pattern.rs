@@ -1,6 +1,6 @@
 //! The events at which a swarm starts episodes.
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use crate::fault::Trigger;
 

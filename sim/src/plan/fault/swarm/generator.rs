@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::aimed::{Aiming, aimed, with_companions};
 use super::at_events::{at_events, chains};

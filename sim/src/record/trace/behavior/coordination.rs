@@ -1,9 +1,8 @@
 //! Translates coordination events. Sessions, reads and the cleanup of queues are omitted.
 
-use steadfast::coordination::FencingToken;
-use steadfast::event::{BarrierEvent, ConsensusEvent, CounterEvent, ElectionEvent, LockEvent};
-use steadfast::runtime::NodeId;
-use steadfast::store::{LeaseId, Revision};
+use steadfast_base::event::{BarrierEvent, ConsensusEvent, CounterEvent, ElectionEvent, LockEvent};
+use steadfast_base::runtime::NodeId;
+use steadfast_base::types::{FencingToken, LeaseId, Revision};
 
 use super::outline::{EntryKey, Kind, Outline, Owner, Status, Step};
 use super::retries::Retries;

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::Label;
-use steadfast::process::ProcessId;
+use steadfast_base::label::Label;
+use steadfast_base::types::ProcessId;
 
 use crate::trace::annotation::ActorAction;
 

@@ -2,11 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use steadfast::Label;
-use steadfast::coordination::LockKind;
-use steadfast::process::ProcessId;
-use steadfast::runtime::NodeId;
-use steadfast::store::{LeaseId, Revision};
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
+use steadfast_base::types::{LeaseId, LockKind, ProcessId, Revision};
 
 use super::retries::Worker;
 use crate::trace::render::OneLine;

@@ -2,13 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::Label;
-use steadfast::event::{
+use steadfast_base::event::{
     CoordinationEvent, Event, ProcessEvent, RegistryEvent, SessionEvent, SupervisionEvent,
 };
-use steadfast::process::{ExitReason, ProcessId};
-use steadfast::registry::{Cause, Keys, Metadata};
-use steadfast::runtime::NodeId;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
+use steadfast_base::types::{Cause, ExitReason, Keys, Metadata, ProcessId};
 
 use super::coordination::EventContext;
 use super::moves::Moves;

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use steadfast::Label;
-use steadfast::process::ErrorCause;
-use steadfast::runtime::NodeId;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
+use steadfast_base::types::ErrorCause;
 
 /// A process across its restarts. A cluster child has no node.
 pub(super) type Worker = (Option<NodeId>, Label);

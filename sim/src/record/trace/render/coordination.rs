@@ -1,7 +1,7 @@
 //! Renders coordination events: sessions, locks, elections, barriers, counters and
 //! consensus.
 
-use steadfast::event::{
+use steadfast_base::event::{
     BarrierEvent, ConsensusEvent, CoordinationEvent, CounterEvent, ElectionEvent, LockEvent,
     SessionEvent,
 };

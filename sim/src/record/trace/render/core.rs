@@ -1,10 +1,9 @@
 //! Renders the events that the `steadfast` library emits.
 
-use steadfast::event::{
+use steadfast_base::event::{
     BootEvent, Event, FailureEvent, HealthStatus, MembershipEvent, ProcessEvent,
 };
-use steadfast::failure::{Settlement, Severity};
-use steadfast::process::{ExitReason, ProcessId};
+use steadfast_base::types::{ExitReason, ProcessId, Settlement, Severity};
 
 use super::names::Names;
 use super::style::Style;

@@ -1,6 +1,6 @@
 //! Renders fault episode events.
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::names::Names;
 use super::template::{join, optional, templates};

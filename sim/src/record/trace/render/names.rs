@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use steadfast::Label;
-use steadfast::event::{Event, ProcessEvent};
-use steadfast::process::ProcessId;
-use steadfast::runtime::{Incarnation, NodeId};
+use steadfast_base::event::{Event, ProcessEvent};
+use steadfast_base::label::Label;
+use steadfast_base::runtime::{Incarnation, NodeId};
+use steadfast_base::types::ProcessId;
 
 use super::style::Style;
 use crate::trace::annotation::ProgramNames;

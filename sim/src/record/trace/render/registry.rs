@@ -1,8 +1,7 @@
 //! Renders registry events.
 
-use steadfast::event::RegistryEvent;
-use steadfast::process::ProcessId;
-use steadfast::registry::{Cause, Metadata, RegistryKey};
+use steadfast_base::event::RegistryEvent;
+use steadfast_base::types::{Cause, Key as RegistryKey, Metadata, ProcessId};
 
 use super::core::{CoreRenderer, health};
 use super::template::{optional, templates};

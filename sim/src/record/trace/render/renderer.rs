@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 
-use steadfast::event::Event;
+use steadfast_base::event::Event;
 
 use super::core::CoreRenderer;
 use super::names::Names;

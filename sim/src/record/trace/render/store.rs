@@ -1,6 +1,6 @@
 //! Renders the log events of a replicated store.
 
-use steadfast::event::{LogEntry, LogPosition, StoreEvent};
+use steadfast_base::event::{LogEntry, LogPosition, StoreEvent};
 
 use super::style::Style;
 use super::template::{join, optional, templates};

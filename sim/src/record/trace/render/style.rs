@@ -1,6 +1,6 @@
 //! The formatting of names and session IDs in rendered events.
 
-use steadfast::store::LeaseId;
+use steadfast_base::types::LeaseId;
 
 use super::text::OneLine;
 

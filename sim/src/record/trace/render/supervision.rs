@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use steadfast::event::SupervisionEvent;
-use steadfast::supervision::{AutoShutdown, Restart, ShutdownPolicy, Strategy};
+use steadfast_base::event::SupervisionEvent;
+use steadfast_base::types::{AutoShutdown, Restart, ShutdownPolicy, Strategy};
 
 use super::core::{CoreRenderer, exit};
 use super::template::{flag, templates};

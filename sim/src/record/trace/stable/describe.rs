@@ -9,13 +9,12 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use steadfast::Label;
-use steadfast::event::{Event, ProcessEvent};
-use steadfast::failure::FailureId;
-use steadfast::membership::Member;
-use steadfast::process::{ExitReason, ProcessId};
-use steadfast::registry::{Metadata, RegistryKey};
-use steadfast::runtime::NodeId;
+use steadfast_base::event::{Event, ProcessEvent};
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
+use steadfast_base::types::{
+    ExitReason, FailureId, Key as RegistryKey, Member, Metadata, ProcessId,
+};
 
 use crate::trace::render::OneLine;
 use crate::trace::subject::{subject, without_counters};

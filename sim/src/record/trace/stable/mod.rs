@@ -13,9 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::ops::Range;
 
-use steadfast::event::{Event, FailureEvent};
-use steadfast::failure::Settlement;
-use steadfast::runtime::NodeId;
+use steadfast_base::event::{Event, FailureEvent};
+use steadfast_base::runtime::NodeId;
+use steadfast_base::types::Settlement;
 
 use self::describe::{Describer, Hold, Line, Section, Thread};
 use self::identifiers::{Numbering, nodes_in};

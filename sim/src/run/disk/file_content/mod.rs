@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use steadfast::runtime::FileName;
+use steadfast_base::runtime::FileName;
 
 use super::mirror::Mirror;
 use crate::check::framework::{FileVersion, FileVersions};

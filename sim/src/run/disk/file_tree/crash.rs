@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use steadfast::runtime::FileName;
+use steadfast_base::runtime::FileName;
 
 use super::journal::Step;
 use super::undone::{self, Uncommitted};

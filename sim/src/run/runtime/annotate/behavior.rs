@@ -1,10 +1,10 @@
 //! The annotations that only a snapshot needs.
 
 use rmpv::Value;
-use steadfast::__private::audit::{ExtendedEvidence, StepPart};
-use steadfast::Label;
-use steadfast::process::ProcessId;
-use steadfast::runtime::{Incarnation, NodeId};
+use steadfast_base::__private::audit::{ExtendedEvidence, StepPart};
+use steadfast_base::label::Label;
+use steadfast_base::runtime::{Incarnation, NodeId};
+use steadfast_base::types::ProcessId;
 
 use super::library::short_name;
 use super::{Scope, annotate};

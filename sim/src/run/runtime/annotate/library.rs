@@ -1,7 +1,7 @@
 //! Annotates the steps of actors, store calls and the modes of the cluster supervisor, for reports.
 
-use steadfast::__private::audit::{ExtendedEvidence, StepPart, UpgradeEvidence};
-use steadfast::runtime::NodeId;
+use steadfast_base::__private::audit::{ExtendedEvidence, StepPart, UpgradeEvidence};
+use steadfast_base::runtime::NodeId;
 
 use super::annotate;
 use crate::check::ownership::actor_site;

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 use tracing::Dispatch;
 use tracing::dispatcher::{DefaultGuard, set_default};
 use tracing::subscriber::NoSubscriber;

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt;
 
-use steadfast::__private::audit::STEPS_TARGET;
-use steadfast::Label;
-use steadfast::runtime::NodeId;
+use steadfast_base::__private::audit::STEPS_TARGET;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::subscriber::Interest;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use steadfast::runtime::Timestamp;
+use steadfast_base::runtime::Timestamp;
 
 use crate::run::runtime::event_queue::TimerId;
 use crate::run::runtime::ownership::on_timer;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use nix::errno::Errno;
-use steadfast::runtime::StorageOperation;
+use steadfast_base::runtime::StorageOperation;
 
 use super::storage::{OPERATION_TIME, SYNC_TIME};
 use crate::plan::Key;

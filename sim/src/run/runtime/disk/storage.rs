@@ -5,7 +5,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use nix::errno::Errno;
-use steadfast::runtime::{Clock, FileName, NodeId, Storage, StorageError, StorageOperation};
+use steadfast_base::runtime::{Clock, FileName, NodeId, Storage, StorageError, StorageOperation};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::check::framework::DiskChange;

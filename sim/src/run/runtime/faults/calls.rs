@@ -6,7 +6,7 @@ use std::panic::Location;
 use std::sync::{OnceLock, Weak};
 
 use madsim::runtime::Handle;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::{NodeCommand, apply_episode, kill_tasks, on_healed};
 use crate::fault::{Fault, Target};

@@ -13,7 +13,7 @@ mod tests;
 
 use std::task::Waker;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 pub use self::moments::{has_moments, is_fault_due, reach_moment};
 pub(crate) use self::points::fault_point;

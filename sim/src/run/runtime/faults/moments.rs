@@ -2,7 +2,7 @@
 
 use std::fmt::Arguments;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use crate::run::injector::{Moment, Starts, Subject, generalize, peer};
 use crate::run::runtime::{QueuedEvent, SimRuntime, State};

@@ -1,6 +1,6 @@
 //! The decisions of [fault points](steadfast::runtime::Observer::fault_point).
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use crate::fault::Fault;
 use crate::plan::Key;

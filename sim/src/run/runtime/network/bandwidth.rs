@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use crate::fault::Fault;
 use crate::run::injector::LinkFault;

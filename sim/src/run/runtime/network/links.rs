@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use slab::Slab;
-use steadfast::runtime::{NodeId, Port};
+use steadfast_base::runtime::{NodeId, Port};
 
 use super::bandwidth::Bandwidth;
 use crate::plan::{Key, Plan};

@@ -10,8 +10,10 @@ mod message_faults;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Waker;
 
-use steadfast::__private::enqueue;
-use steadfast::runtime::{BindError, Inbox, InboxSender, Message, NodeId, Offer, Port, SendError};
+use steadfast_base::__private::enqueue;
+use steadfast_base::runtime::{
+    BindError, Inbox, InboxSender, Message, NodeId, Offer, Port, SendError,
+};
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::bandwidth::throttle;

@@ -6,11 +6,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use madsim::runtime::NodeHandle;
-use steadfast::__private::audit::{Evidence, ExtendedEvidence};
-use steadfast::Label;
-use steadfast::event::Event;
-use steadfast::process::ProcessId;
-use steadfast::runtime::{Entropy, EntropyStream, Identity, Incarnation, NodeId, Observer};
+use steadfast_base::__private::audit::{Evidence, ExtendedEvidence};
+use steadfast_base::event::Event;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::{Entropy, EntropyStream, Identity, Incarnation, NodeId, Observer};
+use steadfast_base::types::ProcessId;
 
 use crate::check::{LedgerEntry, Obligation};
 use crate::plan::Key;

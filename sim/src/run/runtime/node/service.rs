@@ -8,8 +8,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::Label;
-use steadfast::runtime::{BoxFuture, NodeId};
+use steadfast_base::label::Label;
+use steadfast_base::runtime::{BoxFuture, NodeId};
 
 use crate::run::injector::NodeFaults;
 use crate::run::runtime::state::NodeState;

@@ -1,8 +1,8 @@
 //! The evidence about the user's actors and workers.
 
-use steadfast::__private::audit::ActorEvidence;
-use steadfast::event::{Event, ProcessEvent, RegistryEvent};
-use steadfast::runtime::NodeId;
+use steadfast_base::__private::audit::ActorEvidence;
+use steadfast_base::event::{Event, ProcessEvent, RegistryEvent};
+use steadfast_base::runtime::NodeId;
 
 use super::{Problem, annotate_counts, report, source};
 use crate::check::ownership::actor_site;

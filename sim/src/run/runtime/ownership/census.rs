@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use crate::check::ownership::{Kind, Site};
 use crate::run::runtime::State;

@@ -6,7 +6,7 @@
 use std::sync::OnceLock;
 
 use madsim::task::AbortHandle;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use crate::check::ownership::Holding;
 use crate::fault::{Episode, Target};

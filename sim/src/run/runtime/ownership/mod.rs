@@ -19,7 +19,7 @@ pub(crate) mod process;
 mod tracked;
 mod wait;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::State;
 use super::annotate::annotate_as;

@@ -4,8 +4,8 @@ use std::any::Any;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::{Deserialize, Serialize};
-use steadfast::Label;
-use steadfast::runtime::NodeId;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
 
 use crate::check::ObligationCounts;
 use crate::check::ownership::{Finding, Group, Problem, REPEATS_MIN, Site, Suspicion};

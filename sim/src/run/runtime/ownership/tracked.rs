@@ -9,8 +9,8 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use pin_project_lite::pin_project;
-use steadfast::__private::audit::{error_in, message_in};
-use steadfast::Label;
+use steadfast_base::__private::audit::{error_in, message_in};
+use steadfast_base::label::Label;
 
 use super::process::{announce_thread, send_event, send_spawn};
 use super::wait::{TIMER_MAX, poll_and_inspect};

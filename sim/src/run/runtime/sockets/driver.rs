@@ -3,7 +3,7 @@
 use std::io;
 use std::task::Waker;
 
-use steadfast::runtime::{Identity, NodeId};
+use steadfast_base::runtime::{Identity, NodeId};
 
 use super::inspect::on_connection;
 use crate::run::net::event::SocketEvent;

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use nix::errno::Errno;
-use steadfast::runtime::Identity;
+use steadfast_base::runtime::Identity;
 use tokio::io::{Interest, ReadBuf, Ready};
 
 use super::driver::with_kernel;

@@ -5,7 +5,7 @@ use std::task::{Context, Poll, Waker, ready};
 use std::{fmt, io};
 
 use nix::errno::Errno;
-use steadfast::runtime::Identity;
+use steadfast_base::runtime::Identity;
 
 use super::driver::{live_host, with_kernel, with_state};
 use super::inspect::{on_read, on_use, on_write};

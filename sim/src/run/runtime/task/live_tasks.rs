@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::task::Waker;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::{LiveTask, describe};
 use crate::record::{Outcome, TaskLine};

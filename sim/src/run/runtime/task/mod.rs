@@ -19,10 +19,10 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 
-use steadfast::__private::audit::{Evidence, WorkEvidence};
-use steadfast::__private::with_marker;
-use steadfast::Label;
-use steadfast::runtime::{NodeId, TaskEnd, TaskHandle};
+use steadfast_base::__private::audit::{Evidence, WorkEvidence};
+use steadfast_base::__private::with_marker;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::{NodeId, TaskEnd, TaskHandle};
 
 use self::tokio_runtime::{task_waker, within};
 use super::node::{NodeInstance, SimRuntime};

@@ -17,7 +17,7 @@ use std::task::{Context, Poll, Waker};
 
 use pin_project_lite::pin_project;
 use send_wrapper::SendWrapper;
-use steadfast::runtime::TaskEnd;
+use steadfast_base::runtime::TaskEnd;
 use tokio::task::{Id, LocalSet};
 
 use super::start_detached;

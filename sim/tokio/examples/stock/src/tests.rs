@@ -7,9 +7,8 @@ use axum::http::Request;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Empty};
 use hyper_util::rt::TokioIo;
-use steadfast::runtime::NodeId;
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{Test, TestError, test};
+use steadfast_sim::{NodeId, Test, TestError, test};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 

@@ -8,7 +8,7 @@ mod round;
 #[cfg(test)]
 mod tests;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use self::round::Round;
 use super::config::Swarm;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::super::sampling::one_of;
 use super::{Shape, Shapes};

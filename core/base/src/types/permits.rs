@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::types::LockKind;
+use super::LockKind;
 
 impl LockKind {
     /// Returns the number of permits that this kind of lock takes, and the capacity.
