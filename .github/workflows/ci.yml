@@ -57,5 +57,5 @@ jobs:
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v6
-      - run: cargo test --locked -p stock
+      - run: cargo test --locked -p stock -p steadfast-libraries
       - run: cargo doc --locked -p steadfast-tokio -p steadfast-sim --no-default-features --no-deps

@@ -1,12 +1,9 @@
-//! Libraries that use tokio run unmodified: on tokio over loopback, and in the simulator over
-//! links that lose and delay packets.
+//! Libraries that take a stream run unmodified beside a renamed tokio: on tokio over loopback, and in
+//! the simulator over links that lose and delay packets.
 
-mod axum_router;
 mod h2_streams;
-mod hyper_http;
 mod line_codec;
 mod postgres_client;
-mod tonic_service;
 mod websocket;
 
 use std::future::Future;

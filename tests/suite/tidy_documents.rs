@@ -99,9 +99,6 @@ fn contains_snippet(code: &str, snippet: &str) -> bool {
     })
 }
 
-/// Files that compile the snippets of the manual whose dependencies the doctests lack.
-const COMPILED_SNIPPETS: &[&str] = &["tests/libraries/tonic_service.rs"];
-
 #[test]
 fn rust_code_of_the_manual_is_compiled() {
     let root = root();
@@ -124,11 +121,7 @@ fn rust_code_of_the_manual_is_compiled() {
     let pages: Vec<_> = files.iter().map(parse).collect();
 
     let blocks = pages.iter().flat_map(|page| page.compiled.clone());
-    let sources = COMPILED_SNIPPETS.iter().map(|path| read(Path::new(path)));
-    let compiled: Vec<_> = blocks
-        .chain(sources)
-        .map(|code| without_layout(&code))
-        .collect();
+    let compiled: Vec<_> = blocks.map(|code| without_layout(&code)).collect();
     let doctests = read(Path::new("tests/src/lib.rs"));
 
     let mut violations = Vec::new();

@@ -67,10 +67,6 @@ pub(crate) enum Error {
     )]
     OtherTokio(Utf8PathBuf),
     #[error(
-        "the feature `tonic` of `steadfast-tokio` conflicts with this command: remove it, and call tonic's `serve` and `connect`"
-    )]
-    TonicFeature,
-    #[error(
         "`[replace]` cannot be combined with the simulator's `[patch]`: convert it to `[patch]`"
     )]
     Replace,

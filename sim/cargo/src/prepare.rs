@@ -221,9 +221,6 @@ impl Preparation<'_> {
         if uses_library(original) {
             packages.entry(SIMULATOR).or_default().push(LIBRARY_FEATURE);
         }
-        if packages[SIMULATED_TOKIO].contains(&"tonic") {
-            return Err(Error::TonicFeature);
-        }
         let source = Source::choose(&used)?;
         let mut manifest = generated::simulator(&source, &packages);
         // The project's patches select its fork of tokio, or packages that no registry has.

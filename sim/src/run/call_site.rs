@@ -169,21 +169,6 @@ pub(crate) fn library_call(backtrace: &str) -> (String, Option<String>) {
     (paths, None)
 }
 
-/// Returns `true` if the backtrace of a panic in a tokio task shows a `catch_unwind` within that task.
-/// In an optimized build without debug information, it may show none.
-pub(crate) fn is_caught_within_task(backtrace: &str) -> bool {
-    let frames = frames(backtrace);
-    let is_executor = |frame: &Frame<'_>| {
-        frame.function.starts_with("tokio::runtime::task::")
-            || frame.place.contains("/src/runtime/task/")
-    };
-    let within = frames.iter().position(is_executor).unwrap_or(0);
-    frames[..within].iter().any(|frame| {
-        let name = frame.function.split('<').next().unwrap_or_default();
-        frame.is_in(STANDARD) && name.ends_with("catch_unwind")
-    })
-}
-
 /// Returns the crates that have led to the opening of a socket, innermost first.
 pub(crate) fn calling_crates(backtrace: &str) -> Vec<String> {
     let mut names = Vec::new();

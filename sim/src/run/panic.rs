@@ -20,7 +20,6 @@ use crate::record::Outcome;
 thread_local! {
     static QUIET: Cell<bool> = const { Cell::new(false) };
     static LAST_PANIC: RefCell<Option<Caught>> = const { RefCell::new(None) };
-    static OBSERVER: Cell<Option<fn(&Caught)>> = const { Cell::new(None) };
     static REFUSED_THREADS: Cell<u64> = const { Cell::new(0) };
     // Code that catches a panic reports only its message, so the location is looked up
     // here.
@@ -40,7 +39,7 @@ libraries spawn threads too: to resolve host names, and for `spawn_blocking` or 
 const SOCKET_REFUSED: &str = "a library uses a socket of the real tokio, which a simulated node does not have
 run the program on a process host (`steadfast-host`), where libraries work unchanged and the tasks of `steadfast-tokio` are still checked";
 
-const RUNTIME_REMEDY: &str = "the code uses the real tokio: enable the `libraries` feature of `steadfast-tokio`, and run the code in a host or a client";
+const RUNTIME_REMEDY: &str = "the code uses the real tokio, which has no runtime on a simulated node: run the test with `cargo steadfast test`, which replaces tokio in all dependencies";
 
 const PROCESS_REMEDY: &str =
     "avoid this call in the test, or run the program on a process host (`steadfast-host`)";
@@ -163,15 +162,6 @@ pub(crate) fn catch_poll<T>(poll: impl FnOnce() -> Poll<T>) -> Poll<Result<T, Ca
     catch(poll).map_or_else(|caught| Poll::Ready(Err(caught)), |polled| polled.map(Ok))
 }
 
-/// Runs `work`, which catches its panics as a tokio runtime does, and calls `observer` at the start of
-/// each.
-pub(crate) fn observe_panics(observer: fn(&Caught), work: impl FnOnce()) {
-    OBSERVER.set(Some(observer));
-    work();
-    OBSERVER.set(None);
-    LAST_PANIC.take();
-}
-
 /// Returns the last panic that has started on this thread.
 pub(crate) fn latest_panic() -> Option<Caught> {
     RECENT_PANICS.with_borrow(|recent| recent.back().cloned())
@@ -197,9 +187,6 @@ fn record_panic(info: &PanicHookInfo<'_>) {
         })
     });
     let caught = Caught { text, place, limit };
-    if let Some(observer) = OBSERVER.get() {
-        observer(&caught);
-    }
     RECENT_PANICS.with_borrow_mut(|recent| {
         if recent.len() == RECENT_MAX {
             recent.pop_front();

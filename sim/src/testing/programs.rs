@@ -58,7 +58,7 @@ impl Program {
         F: Future<Output: ProgramEnd> + 'static,
     {
         let main = move || -> Pin<Box<dyn Future<Output = Result<(), String>>>> {
-            let running = crate::run::runtime::with_libraries(&main);
+            let running = main();
             Box::pin(async move { running.await.into_error().map_or(Ok(()), Err) })
         };
         Self {
@@ -352,9 +352,8 @@ impl Test {
     ///
     /// `site` is the `file:line` of a `spawn`, its file, the spawned function, an actor's type, or an
     /// operation of [`Clients`](crate::Clients). An `async` block has the name of the function that
-    /// contains it. Leading directories and modules may be omitted. `"libraries"` stands for the tasks
-    /// on the real tokio, and the `file:line` of a panic allows it in those tasks. The sites of a
-    /// process have the form `python3/threads`, of which either half may stand alone.
+    /// contains it. Leading directories and modules may be omitted. The sites of a process
+    /// have the form `python3/threads`, of which either half may stand alone.
     pub fn allow_site(mut self, site: &'static str) -> Self {
         self.policy.allowed.push(site);
         self

@@ -15,26 +15,14 @@
 //! program's async main function to `Test::host` of `steadfast-sim`, whose front page has an
 //! example. `Test::check_tasks` then fails the test if a task is orphaned or its error is lost.
 //!
-//! If the program uses threads or `std::fs`, run it with `steadfast-host`. With a renamed dependency,
-//! that also applies to libraries that open their own sockets.
+//! If the program uses threads or `std::fs`, run it with `steadfast-host`.
+//!
+//! With a renamed dependency, other crates keep the real tokio, which has no runtime on a simulated
+//! node. A library that opens sockets, spawns tasks or sets timers needs `cargo steadfast test`.
 //!
 //! # Feature flags
 //!
-//! Besides tokio's features, there are three for libraries beside a renamed dependency:
-//!
-//! | feature | enables |
-//! |---|---|
-//! | `axum` | A simulated listener for `axum::serve` |
-//! | `tonic` | Simulated connections for tonic's server and channel |
-//! | `libraries` | Libraries that start tasks and timers on the real tokio. The others imply it. |
-//!
-//! Without `libraries`, such a library panics with "there is no reactor running". With it, its tasks do
-//! not appear in the trace, and its timers fire up to 1 ms late on a busy node. They fire up to 10 ms
-//! late on an idle node, as does the first timer after a second without any. A timer that one node
-//! creates and another polls first can be 1 s late.
-//!
-//! With axum's `into_make_service_with_connect_info::<SocketAddr>()`, wrap the listener with
-//! `listener.tap_io(|_| {})` from `axum::serve::ListenerExt`.
+//! The features are those of tokio.
 //!
 //! # The compiler flag
 //!
@@ -48,14 +36,10 @@
 #[cfg(not(madsim))]
 pub use tokio::*;
 
-#[cfg(all(madsim, feature = "axum"))]
-mod axum_listener;
 #[cfg(madsim)]
 pub mod fs;
 #[cfg(madsim)]
 pub mod io;
-#[cfg(all(madsim, feature = "libraries"))]
-mod libraries;
 #[cfg(madsim)]
 pub mod net;
 #[cfg(madsim)]
@@ -70,8 +54,6 @@ pub mod signal;
 pub mod task;
 #[cfg(madsim)]
 pub mod time;
-#[cfg(feature = "tonic")]
-pub mod tonic;
 #[cfg(all(madsim, unix))]
 mod unsafe_api;
 

@@ -91,8 +91,6 @@ pub struct Member {
 pub(crate) enum Kind {
     Tasks,
     Actors,
-    /// The tasks on a node's real tokio, which exposes only their number.
-    Libraries,
     /// The finished tasks that a `JoinSet` still holds.
     Unjoined,
     Resource(Resource),

@@ -127,7 +127,6 @@ impl Finding {
                 let members = match kind {
                     Kind::Tasks => tasks,
                     Kind::Actors => actors,
-                    Kind::Libraries => format!("{} that libraries spawned", counted("task")),
                     Kind::Unjoined => format!("the results of {tasks}"),
                     Kind::Resource(resource) => {
                         format!("{} {} of {function}", self.count, resource.words().1)

@@ -103,14 +103,6 @@ impl Ownership {
         match group.kind {
             Kind::Tasks => self.add_tasks(surroundings, run, sample, &mut population),
             Kind::Actors => self.actors.add_helpers(group, &mut population),
-            Kind::Libraries => {
-                // Each open connection may have a task.
-                let connections = surroundings.connections(group.host).into_iter();
-                let accepted = connections.filter(|status| status.is_accepted).count();
-                population.unowned = population.rises.iter().copied().skip(accepted).collect();
-                population.spawns = population.rises.clone();
-                population.spawner_ran_at = self.ran_at(group, |_| true);
-            }
             Kind::Unjoined => {
                 let unjoined = self.tasks.unjoined.values();
                 let ends = unjoined.filter(|(other, _)| other == group);
@@ -421,10 +413,6 @@ impl Survey<'_> {
             (Kind::Tasks | Kind::Resource(_), None) => "remain",
             (Kind::Actors, _) => {
                 "still run; an actor from `spawn` belongs to the node, and runs until it is stopped"
-            }
-            (Kind::Libraries, _) => {
-                "still run; the real tokio, on which `TaskTracker` and axum spawn, shows only \
-                 their number"
             }
             (Kind::Unjoined, _) => {
                 "are still in a `JoinSet`, which keeps them until they are joined"

@@ -321,7 +321,7 @@ impl Director<'_> {
             task.abort();
         }
         self.sleep(SETTLING_TIME / 2).await?;
-        // Tasks on the real tokio cannot be aborted, and would keep those of the servers alive.
+        // A connection that no task holds, as in a static pool, would keep the servers' tasks alive.
         let mut wakers = Vec::new();
         let (closed_at, host) = (self.shared.now(), self.shared.lock().workload_host());
         self.shared
@@ -343,11 +343,8 @@ impl Director<'_> {
             }
             // Back off, so that a long wait takes few steps.
             let step = (waited / 4).max(STEP_MIN).min(WAIT_MAX - waited);
-            self.shared.tokio.set_timer_resolution(step / 4);
             waited += self.take_step(step).await?;
         }
-        // An abort skips this reset, which is harmless because it also ends the run.
-        self.shared.tokio.set_timer_resolution(Duration::ZERO);
         Ok(())
     }
 

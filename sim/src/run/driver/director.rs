@@ -120,7 +120,6 @@ impl<'a> Director<'a> {
                     std::mem::take(&mut state.progress.must_poll_phases)
                 };
                 wakeups.wake();
-                self.shared.tokio.wakers_ran();
                 for command in commands.drain(..) {
                     self.execute(command);
                 }
@@ -128,7 +127,6 @@ impl<'a> Director<'a> {
                     self.check_systems();
                 }
                 if !must_poll_phases {
-                    self.shared.tokio.wake_dormant();
                     return Poll::Pending;
                 }
                 if phases.as_mut().poll(context).is_ready() {
@@ -684,10 +682,9 @@ async fn stop_node(
         .copied()
         .unwrap_or(0);
     let mut state = shared.lock();
-    // The boot and the driver of tokio's runtime are madsim tasks that `tasks` does not list.
-    let known = state.node(instance.node).tasks.len()
-        + usize::from(state.node(instance.node).booting)
-        + usize::from(instance.tokio.get().is_some());
+    // The boot is a madsim task that `tasks` does not list.
+    let known =
+        state.node(instance.node).tasks.len() + usize::from(state.node(instance.node).booting);
     if !instance.has_crashed_itself() {
         state.record_foreign_tasks(now, instance.node, present.saturating_sub(known) as u64);
     }

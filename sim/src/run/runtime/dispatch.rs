@@ -194,8 +194,6 @@ impl Wake for Alarm {
         }
         state.event_queue.set_firing(false);
         state.wakeups = wakeups;
-        drop(state);
-        world.tokio.wake_dormant();
     }
 }
 

@@ -15,7 +15,6 @@ use super::event_waits::RARE_STEP;
 use super::ownership::census_run::CensusHooks;
 use super::ownership::{Callers, Inspections, Policy};
 use super::state::State;
-use super::task::TokioRuntimes;
 use crate::check::{Debtor, LedgerEntry, Obligation};
 use crate::plan::Plan;
 use crate::sync::Mutex;
@@ -26,8 +25,6 @@ use crate::sync::Mutex;
 pub(crate) struct Shared {
     pub(crate) plan: Arc<Plan>,
     pub(crate) shared_state: TypeMap,
-    /// The tokio runtimes of the incarnations that started one.
-    pub(crate) tokio: TokioRuntimes,
     /// Only tests have one.
     pub(crate) policy: Option<Arc<Policy>>,
     pub(crate) census: CensusHooks,
@@ -50,7 +47,6 @@ impl Shared {
         Self {
             plan,
             shared_state: TypeMap::default(),
-            tokio: TokioRuntimes::default(),
             policy: None,
             census: CensusHooks::default(),
             inspections: Inspections::default(),

@@ -118,9 +118,6 @@ pub(super) fn resolve<T: ToSocketAddrs>(
     let target = host.to_target();
     drop(host);
     async move {
-        // The socket may be passed to a library that needs a tokio runtime.
-        #[cfg(feature = "libraries")]
-        crate::libraries::prepare().await;
         if let Some(runtime) = SimRuntime::current() {
             poll_fn(|_| poll_host(&runtime)).await;
         }

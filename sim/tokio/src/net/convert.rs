@@ -12,9 +12,6 @@ use super::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 fn adopt(runtime: &SimRuntime, descriptor: OwnedFd, protocol: Protocol) -> io::Result<OwnedSocket> {
     let socket = OwnedSocket::from_descriptor(runtime, descriptor, protocol)?;
     socket.expect_nonblocking();
-    // The socket may be passed to a library that needs a tokio runtime.
-    #[cfg(feature = "libraries")]
-    runtime.start_tokio();
     Ok(socket)
 }
 

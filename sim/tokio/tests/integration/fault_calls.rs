@@ -278,12 +278,9 @@ fn ineffective_calls_and_unchecked_leaks_get_warnings() {
     assert!(text.contains("avoids crashes of n1"), "{text}");
     let text = stderr_of("called_fault_excuses_the_error_of_a_host_until_its_restart");
     assert!(text.contains("`peer` returned an error before"), "{text}");
-    let text = stderr_of("own_crash_ends_sibling_tasks_and_wakers");
-    assert!(!text.contains("no pause from a call"), "{text}");
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "a library would do so")]
 fn own_crash_ends_sibling_tasks_and_wakers() {
     struct Crash;
     impl Wake for Crash {
@@ -291,20 +288,7 @@ fn own_crash_ends_sibling_tasks_and_wakers() {
             fault::crash("waker");
         }
     }
-    let test = with_client(|| async {
-        sleep(TICK / 2).await;
-        fault::pause("library");
-        sleep(TICK).await;
-        fault::resume("library");
-    });
-    let test = test.host("library", || async {
-        let socket = UdpSocket::bind("0.0.0.0:7").await.unwrap();
-        real_tokio::spawn(real_tokio::time::sleep(TICK)).await?;
-        let crash = real_tokio::spawn(async { fault::crash("library") });
-        real_tokio::spawn(async move { while socket.recv(&mut [0]).await.is_err() {} });
-        real_tokio::spawn(async { while server().await.is_err() {} });
-        real_tokio::spawn(async { crash.await.unwrap() }).await
-    });
+    let test = with_client(|| async { sleep(TICK * 2).await });
     let test = test.host("local", || async {
         let set = LocalSet::new();
         set.spawn_local(async { fault::crash("local") });

@@ -112,14 +112,6 @@ fn growth_over_time_leaks_unless_the_tasks_end() {
 }
 
 #[test]
-fn tasks_on_the_real_tokio_leak_by_their_number() {
-    #[expect(clippy::disallowed_methods, reason = "a library would do so")]
-    let test = || server(async |_stream| drop(real_tokio::spawn(pending::<()>())));
-    assert_found(test(), &["tasks that libraries spawned leak: 2, 4, 6"]);
-    test().allow_site("libraries").check_tasks().run_programs();
-}
-
-#[test]
 fn one_worker_for_each_key_is_bounded() {
     let fixed = workers().client("client", || send_keys(0..5));
     fixed.check_tasks().run_programs();
@@ -290,9 +282,8 @@ fn repetition_of_a_body_starts_at_time_zero() {
 fn connections_of_a_client_end_with_its_repetition() {
     let test = server_only(async |mut stream| drop(stream.read_u8().await));
     let test = test.client("client", async || {
-        let stream = TcpStream::connect("server:80").await?;
-        #[expect(clippy::disallowed_methods, reason = "a library would do so")]
-        real_tokio::spawn(async move { (pending::<()>().await, stream) });
+        // No task holds the connection, as if it were in a static pool.
+        std::mem::forget(TcpStream::connect("server:80").await?);
         io::Result::Ok(())
     });
     test.check_tasks().run_programs();

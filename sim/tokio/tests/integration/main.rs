@@ -25,7 +25,6 @@ mod hosts;
 mod intervals;
 mod join_sets;
 mod leaks;
-mod library_tasks;
 mod linux;
 mod network;
 mod newest;

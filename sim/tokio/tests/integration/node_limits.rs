@@ -167,7 +167,7 @@ fn spins_end_on_every_clock_and_keep_the_trace_in_order() {
         .watchdog(MILLISECOND * 10_000)
         .host("host", spin_on_every_clock)
         .host("sender", sender)
-        .client("library", || real_tokio::spawn(spin_on_every_clock()))
+        .client("task", async || tokio::spawn(spin_on_every_clock()).await)
         .inject(Fault::ClockDrift { rate_ppm: -300_000 }, "host", always())
         .inject(Fault::ClockOffset { offset_ms: 60_000 }, "host", always())
         .checker(TimeOrder::default)

@@ -282,7 +282,7 @@ fn failure_on_a_limit_reports_the_line_of_the_program_and_the_remedy() {
     assert_located(line!() + 1, "an unsupported call failed at", || {
         tokio::process::Command::new("true").spawn().map(drop)
     });
-    assert_located(line!() + 1, "`libraries`", || {
+    assert_located(line!() + 1, "`cargo steadfast test`", || {
         drop([SECOND].map(real_tokio::time::sleep));
         Ok(())
     });

@@ -80,8 +80,7 @@ pub fn release(one: impl Display, other: impl Display) {
 ///
 /// If a host crashes itself, the call does not return. The task unwinds, which does not fail the
 /// run, but poisons any `std::sync::Mutex` that it holds. If the task is already panicking, that
-/// panic fails the run. Other ready tasks on the host's real tokio run until they wait, but their
-/// I/O never completes and their panics are ignored.
+/// panic fails the run.
 #[track_caller]
 pub fn crash(host: impl Display) {
     call("crash", Scope::Host(&host), &[Step::Begin(CRASH)]);
@@ -306,12 +305,6 @@ fn begin(
         state.hold_in_flight(now, index, covers);
     } else if fault == CRASH {
         // On a host that is down, it delays or repeats the start of the program.
-        state.injector.mark_effective_untraced(index);
-    } else if let (Fault::Pause, Target::Node(host)) = (fault, target)
-        && let Some(instance) = &state.node(*host).instance
-        && instance.tokio.get().is_some_and(|tokio| tokio.is_used(now))
-    {
-        // tokio does not expose whether a library's timer becomes due during the pause.
         state.injector.mark_effective_untraced(index);
     }
     Ok(())

@@ -1,8 +1,8 @@
 //! One incarnation of a node, and the runtime handle that its code uses.
 
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use madsim::runtime::NodeHandle;
@@ -21,7 +21,7 @@ use crate::run::runtime::annotate::library::annotate_evidence;
 use crate::run::runtime::annotate::{annotate_caller, annotate_for_snapshot};
 use crate::run::runtime::faults::fault_point;
 use crate::run::runtime::ownership::on_evidence;
-use crate::run::runtime::task::{TokioRuntime, current, start_tokio};
+use crate::run::runtime::task::current;
 use crate::run::runtime::{Shared, SimFiles};
 use crate::trace::{RunEvent, TaskId, TraceEvent};
 
@@ -34,9 +34,6 @@ pub(crate) struct NodeInstance {
     pub(crate) handle: NodeHandle,
     /// The ordinal of the task being polled, or 0 for none.
     pub(crate) polled: AtomicU64,
-    /// The tokio runtime for libraries that spawn through tokio directly, if one was
-    /// started.
-    pub(crate) tokio: OnceLock<Arc<TokioRuntime>>,
     alive: AtomicBool,
     crashed_itself: AtomicBool,
     /// The wrapping offset of the monotonic clock from simulated time, in nanoseconds.
@@ -64,7 +61,6 @@ const _: () = {
             shared,
             handle,
             polled,
-            tokio,
             alive,
             crashed_itself,
             clock_offset,
@@ -77,7 +73,7 @@ const _: () = {
             clock_offset,
             has_clock_offset,
         );
-        (node, incarnation, shared, handle, tokio, atomics)
+        (node, incarnation, shared, handle, atomics)
     }
 };
 
@@ -97,7 +93,6 @@ impl NodeInstance {
             shared,
             handle,
             polled: AtomicU64::new(0),
-            tokio: OnceLock::new(),
             alive: AtomicBool::new(true),
             crashed_itself: AtomicBool::new(false),
             clock_offset: AtomicU64::new(0),
@@ -184,20 +179,6 @@ impl SimRuntime {
     #[must_use]
     pub fn files(&self) -> SimFiles {
         SimFiles::new(self.clone())
-    }
-
-    /// Starts a tokio runtime on this incarnation, for libraries that call `tokio::spawn`
-    /// or `tokio::time::sleep` directly. Returns `true` for the incarnation's first call,
-    /// after which the calling task must yield before it uses the runtime. With the
-    /// `libraries` feature, hosts and clients have the runtime from the start.
-    ///
-    /// The runtime's tasks stop with the incarnation and are not traced. Its timers fire at
-    /// most 1 ms late while the node is busy, and 10 ms late while it is idle. The first
-    /// timer after a second without any may also be 10 ms late, unless one of the runtime's
-    /// tasks waits for it, or 1 s late if another node sets it. A panic in one of its tasks
-    /// ends the run, unless the test ignores lost panics.
-    pub fn start_tokio(&self) -> bool {
-        start_tokio(&self.0)
     }
 
     /// Returns the node's monotonic clock as a standard `Instant`. On this node, it equals

@@ -46,7 +46,7 @@ impl Census {
         };
         let counts = state.journal.ownership.counts.until(u64::MAX);
         let counts = counts
-            .filter(|(group, _)| matches!(group.kind, Kind::Tasks | Kind::Actors | Kind::Libraries))
+            .filter(|(group, _)| matches!(group.kind, Kind::Tasks | Kind::Actors))
             .map(|(group, count)| (name(group.host), group.site.clone(), count));
         Self {
             hosts: state.hosts().map(name).collect(),

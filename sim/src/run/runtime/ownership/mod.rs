@@ -144,13 +144,6 @@ pub(crate) fn annotate_counts(state: &mut State, now: u64) {
     }
 }
 
-/// Sets the number of tasks on a node's real tokio.
-pub(super) fn count_library_tasks(state: &mut State, now: u64, host: NodeId, count: usize) {
-    let group = Kind::Libraries.of(host, Site::named("libraries"));
-    state.journal.ownership.counts.change(now, group, |_| count);
-    annotate_counts(state, now);
-}
-
 /// Reports the growth in a census run. `is_complete` is whether its members have had the time to end.
 pub(crate) fn report_growth(state: &mut State, now: u64, is_complete: bool) {
     let survey = state.journal.ownership.survey(state, now);

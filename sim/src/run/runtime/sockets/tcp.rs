@@ -19,7 +19,7 @@ use crate::run::net::readiness::Readiness;
 use crate::run::net::tables::Endpoint;
 use crate::run::runtime::SimRuntime;
 use crate::run::runtime::ownership::current_task;
-use crate::run::runtime::task::{on_unwind, poll_host};
+use crate::run::runtime::task::poll_host;
 
 /// The local address of a TCP socket that was bound before it listens or connects. Other
 /// sockets cannot bind the address until the reservation is dropped.
@@ -504,9 +504,6 @@ impl TcpStream {
 
 impl Drop for TcpStream {
     fn drop(&mut self) {
-        if std::thread::panicking() {
-            on_unwind();
-        }
         with_kernel(&self.runtime, |kernel| kernel.close(self.end));
     }
 }

@@ -5,7 +5,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::task::Waker;
 
-use super::tokio_runtime::within;
 use crate::run::runtime::{NodeInstance, SimRuntime};
 
 // Code without a runtime handle, such as an existing tokio program, can only be attributed
@@ -49,7 +48,7 @@ pub(crate) fn wake_on(mut runtime: Option<SimRuntime>, waker: Waker) {
 pub(crate) fn run_on<T>(instance: &Arc<NodeInstance>, work: impl FnOnce() -> T) -> T {
     let mut runtime = Some(SimRuntime(instance.clone()));
     swap_current(&mut runtime);
-    let result = within(instance, work);
+    let result = work();
     swap_current(&mut runtime);
     result
 }

@@ -1,14 +1,10 @@
 //! Tasks on madsim, each with an identity, an owner and a source location.
 //!
 //! `current` tracks whose code is running, and `live_tasks` describes the tasks of a stalled run.
-//! `tokio_task` and `tokio_runtime` run plain tokio code on a node. `library_panics` finds the lost
-//! panics of the latter, and `park` detects when it is idle.
+//! `tokio_task` runs plain tokio code on a node.
 
 mod current;
-mod library_panics;
 mod live_tasks;
-mod park;
-mod tokio_runtime;
 mod tokio_task;
 
 use std::collections::BTreeMap;
@@ -24,7 +20,6 @@ use steadfast_base::__private::with_marker;
 use steadfast_base::label::Label;
 use steadfast_base::runtime::{NodeId, TaskEnd, TaskHandle};
 
-use self::tokio_runtime::{task_waker, within};
 use super::node::{NodeInstance, SimRuntime};
 use super::progress::TaskPanic;
 use crate::record::TaskLine;
@@ -32,9 +27,7 @@ use crate::run::call_site::site_place;
 use crate::trace::TaskEvent;
 
 pub(crate) use current::{current, run_on, swap_current, wake_on};
-pub(crate) use library_panics::on_unwind;
 pub(crate) use live_tasks::{WakerId, describe_workload, io_waits, live_tasks, polled_tasks};
-pub(crate) use tokio_runtime::{TokioRuntime, TokioRuntimes, start_tokio, with_libraries};
 pub use tokio_task::{Interest, SimulatedFuture, panic_is_seen, poll_host, spawn};
 
 /// A running task.
@@ -128,7 +121,6 @@ where
         ordinal,
         is_seen: Some(is_seen),
         task: Some(task),
-        waker: None,
         known_waker: WakerId::default(),
     };
     instance.handle.spawn(task)
@@ -180,8 +172,6 @@ struct SimTask<F, S: Fn() -> bool + Send + 'static> {
     /// Returns whether the task's result has been observed.
     is_seen: Option<S>,
     task: Option<F>,
-    /// See [`task_waker`].
-    waker: Option<Waker>,
     /// The value of [`LiveTask::waker`].
     known_waker: WakerId,
 }
@@ -234,9 +224,7 @@ where
         let outer_time = instance.shared.cache_time();
         swap_current(&mut this.runtime);
         // A supervised task catches its panics, so the state below is always restored.
-        let context =
-            &mut Context::from_waker(task_waker(instance, &mut this.waker, context.waker()));
-        let polled = within(instance, || Pin::new(task).poll(context));
+        let polled = Pin::new(task).poll(context);
         swap_current(&mut this.runtime);
         instance.shared.restore_time(outer_time);
         instance.polled.store(outer, Ordering::Relaxed);

@@ -21,7 +21,6 @@ use steadfast_base::runtime::TaskEnd;
 use tokio::task::{Id, LocalSet};
 
 use super::start_detached;
-use super::tokio_runtime::start_for_program;
 use crate::run::panic::{payload_text, unseen_panic};
 use crate::run::runtime::SimRuntime;
 use crate::trace::conventions::tokio_task_name;
@@ -48,7 +47,6 @@ pub fn spawn<F: Future, H>(
     spawn: impl FnOnce(&LocalSet, SimulatedFuture<F>) -> H,
     id: impl FnOnce(&H) -> Id,
 ) -> H {
-    start_for_program(&runtime.0);
     let shared = Rc::new(Shared {
         outer: RefCell::new(Waker::noop().clone()),
         inner: OnceCell::new(),

@@ -9,6 +9,9 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::routing::{get, post};
 use axum::{Json, Router};
+use hyper::server::conn::http1;
+use hyper_util::rt::TokioIo;
+use hyper_util::service::TowerToHyperService;
 use tokio::net::TcpListener;
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
@@ -58,7 +61,13 @@ pub async fn serve(address: &str, store: &str, fixes: Fixes) -> io::Result<()> {
         .route("/stock/{item}", get(count))
         .route("/stock/{item}/{count}", post(add))
         .with_state(api);
-    axum::serve(TcpListener::bind(address).await?, app).await
+    // Beside a renamed tokio, `axum::serve` accepts only a listener of the real one.
+    let listener = TcpListener::bind(address).await?;
+    loop {
+        let (stream, _) = listener.accept().await?;
+        let service = TowerToHyperService::new(app.clone());
+        tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
+    }
 }
 
 type CountResponse = Result<Json<i64>, StatusCode>;
