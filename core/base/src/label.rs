@@ -23,6 +23,7 @@ impl Label {
 impl Ord for Label {
     /// Compares bytewise. Tree keys often share one allocation, so pointer equality is
     /// checked first.
+    #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         if Arc::ptr_eq(&self.0, &other.0) {
             return Ordering::Equal;
@@ -32,6 +33,7 @@ impl Ord for Label {
 }
 
 impl PartialOrd for Label {
+    #[inline]
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
@@ -39,12 +41,14 @@ impl PartialOrd for Label {
 
 impl Deref for Label {
     type Target = str;
+    #[inline]
     fn deref(&self) -> &str {
         &self.0
     }
 }
 
 impl Borrow<str> for Label {
+    #[inline]
     fn borrow(&self) -> &str {
         &self.0
     }
