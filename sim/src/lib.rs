@@ -239,7 +239,7 @@ pub mod fault {
 }
 
 /// Path-based access to the files of a simulated node, for programs that do not use
-/// [`Storage`](steadfast::runtime::Storage).
+/// [`Storage`](steadfast_base::runtime::Storage).
 pub mod files {
     pub use crate::run::runtime::{FileStatus, FileSystem, OpenFlags, SimFile, SimFiles};
 }

@@ -28,7 +28,6 @@ pub(crate) struct EndpointId {
 pub(crate) struct ConnectionStatus {
     /// Whether the program has not closed its socket.
     pub(crate) is_held: bool,
-    pub(crate) is_accepted: bool,
     /// Whether both programs hold their sockets, and the connection works.
     pub(crate) is_connected: bool,
     /// Whether the other end has vanished without notice.

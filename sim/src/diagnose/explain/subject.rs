@@ -3,7 +3,7 @@
 use steadfast_base::event::{
     BarrierEvent, BootEvent, ConsensusEvent, CoordinationEvent, CounterEvent, ElectionEvent, Event,
     FailureEvent, LockEvent, MembershipEvent, ProcessEvent, RegistryEvent, SessionEvent,
-    StoreEvent,
+    StoreEvent, SupervisionEvent,
 };
 use steadfast_base::runtime::NodeId;
 use steadfast_base::types::{FailureId, Key as RegistryKey, ProcessId};
@@ -164,8 +164,8 @@ fn process<'a>(event: &'a ProcessEvent, take: &mut impl FnMut(Subject<'a>)) {
 }
 
 /// Returns the child's process, if the event includes it.
-const fn child_process(event: &steadfast::event::SupervisionEvent) -> Option<ProcessId> {
-    use steadfast::event::SupervisionEvent as E;
+const fn child_process(event: &SupervisionEvent) -> Option<ProcessId> {
+    use SupervisionEvent as E;
     match event {
         E::ChildStarted { process, .. }
         | E::ChildExited { process, .. }

@@ -164,14 +164,14 @@ pub enum Fault {
     /// The node's program is killed, but its machine stays up: unsynced data remains in the
     /// page cache, and its connections are closed. It starts again when the episode ends.
     Kill,
-    /// The node's requests to a memory or Raft [`Store`](steadfast::store::Store) fail at
+    /// The node's requests to a memory or Raft `Store` fail at
     /// random. They are rejected as unavailable, or fail with an unknown outcome, whether
     /// applied or not. Watches fail as unavailable or compacted.
     ///
     /// A request with an unknown outcome may also be applied after later requests, and watches may
     /// lag. The fault also affects the store of a simulated etcd member.
     StoreErrors,
-    /// A random subset of the node's [fault points](steadfast::runtime::Observer::fault_point)
+    /// A random subset of the node's [fault points](steadfast_base::runtime::Observer::fault_point)
     /// fires. Those of the library shrink its batches, so that rare paths run often.
     ///
     /// The library's points also shrink its queues, shorten its backoffs, and force

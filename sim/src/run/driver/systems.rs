@@ -9,8 +9,8 @@ use crate::fault::Fault;
 use crate::run::injector::AFTERMATH;
 use crate::run::runtime::ownership::{Problem, Site, report};
 use crate::run::runtime::{
-    FailsRun, ManagedSystem, NodeInstance, Processes, Recovered, Shared, SimRuntime, State,
-    SystemStop, begin_stop, program_failed, stop_in_time,
+    FailsRun, ManagedSystem, NodeInstance, Processes, Recovered, Shared, State, SystemStop,
+    begin_stop, program_failed, stop_in_time,
 };
 
 /// Returns the timeout of a node's stop: that of the plan, or its system's if that is shorter.

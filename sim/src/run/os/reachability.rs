@@ -22,7 +22,7 @@ thread_local! {
     static KNOWN: RefCell<BTreeMap<&'static str, bool>> = const { RefCell::new(BTreeMap::new()) };
 }
 
-/// The results of [reachability assertions](steadfast::runtime::Observer::sometimes) in all runs
+/// The results of [reachability assertions](steadfast_base::runtime::Observer::sometimes) in all runs
 /// that this process and its workers have executed since [`collect`](Self::collect).
 #[derive(Debug)]
 pub struct Reachability(Option<Arc<File>>);

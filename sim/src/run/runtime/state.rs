@@ -20,8 +20,9 @@ use super::event_waits::EventWaits;
 use super::faults::apply_clock_faults;
 use super::journal::Journal;
 use super::network::Links;
-use super::node::{NodeInstance, Program, SimRuntime};
+use super::node::{NodeInstance, Program};
 use super::ownership::{annotate_counts, on_event};
+use super::processes::Processes;
 use super::progress::{Panics, Progress, TaskPanic};
 use super::task::{LiveTask, LocationLabels, describe_workload, live_tasks};
 use crate::plan::{Key, Plan};
@@ -29,7 +30,6 @@ use crate::record::{Outcome, StallBound};
 use crate::run::disk::Disk;
 use crate::run::injector::{Injector, NodeFaults, Transition};
 use crate::run::net::tables::Sockets;
-use crate::run::runtime::Processes;
 use crate::trace::{
     Capture, FaultEvent, NetEvent, NodeEvent, RunEvent, TaskEvent, TaskId, TraceEvent,
 };

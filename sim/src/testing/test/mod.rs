@@ -35,7 +35,7 @@ use crate::fault::{Episode, Fault, Swarm};
 use crate::plan::Plan;
 use crate::run::isolation::{RealIo, test_name};
 use crate::run::runtime::ownership::Policy;
-use crate::run::runtime::{FileSystem, Processes, SimRuntime};
+use crate::run::runtime::{FileSystem, Processes};
 use crate::run::{ScenarioBuilder, TestError, World};
 use crate::search::capsule::StoredRun;
 use crate::sweep::Watchdog;
@@ -408,7 +408,8 @@ impl Test {
     }
 
     /// Sets the function that builds a node's process tree on each start. Prefer
-    /// [`system`](Self::system), or else [`app`](Self::app), unless it needs the [`SimRuntime`].
+    /// [`system`](Self::system), or else [`app`](Self::app), unless it needs the
+    /// [`SimRuntime`](crate::SimRuntime).
     pub fn boot<F>(mut self, boot: impl Fn(Processes) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static,
@@ -662,7 +663,7 @@ impl Test {
     /// fixed. The text of a [`Plan`] runs alone.
     ///
     /// With a top-level key such as `"reaches": ["a retry is deduplicated"]` in the text, the test also
-    /// fails unless those [assertions](steadfast::runtime::Observer::sometimes) hold in the stored run.
+    /// fails unless those [assertions](steadfast_base::runtime::Observer::sometimes) hold in the stored run.
     ///
     /// # Panics
     ///

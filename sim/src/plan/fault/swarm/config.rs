@@ -264,7 +264,7 @@ impl Swarm {
     ///
     /// A step is an event of the library, a transition of one of its state machines, a disk operation,
     /// the departure or arrival of data, or an assertion of
-    /// [`sometimes`](steadfast::runtime::Observer::sometimes) that holds. The run chooses among the
+    /// [`sometimes`](steadfast_base::runtime::Observer::sometimes) that holds. The run chooses among the
     /// steps that it meets, and prefers rare kinds. The fault starts when the task that has made the
     /// step next waits, and affects the node of the step, a peer, or a link between them.
     ///

@@ -15,5 +15,4 @@ pub(crate) use libc_clocks::in_libc;
 pub(crate) use node_clock::NodeClock;
 pub(crate) use sleep::{NodeSleep, SimulatedSleep, now, unix_time};
 pub(crate) use spin::SpinDetector;
-pub(crate) use std_clocks::supports_clock_faults;
-pub(crate) use std_clocks::{check_std_clocks, std_clock_reads};
+pub(crate) use std_clocks::{check_std_clocks, supports_clock_faults};

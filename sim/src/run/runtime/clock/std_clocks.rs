@@ -13,7 +13,6 @@
     expect(dead_code, reason = "the clock functions are replaced only on Linux")
 )]
 
-use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -24,15 +23,6 @@ use crate::run::runtime::task::current;
 
 /// Set when a read of the machine's clock passes through [`libc_clocks`](super::libc_clocks).
 pub(super) static IS_LINKED: AtomicBool = AtomicBool::new(false);
-
-thread_local! {
-    static READS: Cell<u64> = const { Cell::new(0) };
-}
-
-/// Returns the number of times that this thread has read a standard clock in a simulation.
-pub(crate) fn std_clock_reads() -> u64 {
-    READS.get()
-}
 
 /// A clock of the standard library.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -47,7 +37,6 @@ pub(super) enum StdClock {
 /// function neither allocates nor records an event.
 pub(super) fn read(clock: StdClock) -> Option<Duration> {
     let time = TimeHandle::try_current()?;
-    READS.set(READS.get() + 1);
     Some(read_on_node(clock).unwrap_or_else(|| match clock {
         StdClock::Wall => {
             let since_epoch = time.now_time().duration_since(SystemTime::UNIX_EPOCH);

@@ -22,7 +22,7 @@ use crate::run::runtime::SimRuntime;
 const BACKGROUND_MAX: u64 = 1_000_000;
 
 /// Path-based access to the files of one simulated node, for programs that do not use
-/// [`Storage`](steadfast::runtime::Storage).
+/// [`Storage`](steadfast_base::runtime::Storage).
 ///
 /// The disk is initially empty, and relative paths start at `/`. A crash discards unsynced
 /// data and undoes unsynced renames, removals and creations. Syncing a file makes its

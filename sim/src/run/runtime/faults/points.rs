@@ -1,4 +1,4 @@
-//! The decisions of [fault points](steadfast::runtime::Observer::fault_point).
+//! The decisions of [fault points](steadfast_base::runtime::Observer::fault_point).
 
 use steadfast_base::runtime::NodeId;
 

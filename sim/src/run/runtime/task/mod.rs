@@ -13,7 +13,7 @@ use std::panic::{AssertUnwindSafe, Location};
 use std::pin::Pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll};
 
 use steadfast_base::__private::audit::{Evidence, WorkEvidence};
 use steadfast_base::__private::with_marker;
