@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
-use steadfast::Label;
-use steadfast::runtime::NodeId;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
 
 use super::joins::Joins;
 use super::log::{Log, LogLine, Logged};
@@ -28,7 +28,6 @@ pub(crate) struct EndpointId {
 pub(crate) struct ConnectionStatus {
     /// Whether the program has not closed its socket.
     pub(crate) is_held: bool,
-    pub(crate) is_accepted: bool,
     /// Whether both programs hold their sockets, and the connection works.
     pub(crate) is_connected: bool,
     /// Whether the other end has vanished without notice.

@@ -3,7 +3,7 @@
 //! A placeholder is a node ID that no real node has, so that it can stand for any node of any target, as
 //! in `Target::Node(Target::EVENT_NODE)`. This file has the only conversion between the two.
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 /// The ID of the first selector's placeholder.
 const FIRST_SELECTED: u32 = u32::MAX - 2_000;

@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use madsim::runtime::Handle;
 use madsim::task::AbortHandle;
-use steadfast::process::Node;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::hosted::{Boot, Workload};
 use super::systems::{handle_failure, stop_limit, stop_processes};
@@ -21,10 +20,10 @@ use crate::run::panic::catch;
 use crate::run::runtime::calls::is_crashed_by_call;
 use crate::run::runtime::ownership::{Observation, describe_waits, inspect, observe};
 use crate::run::runtime::{
-    NodeCommand, NodeInstance, QueuedEvent, RECOVERY_MAX, Shared, SimRuntime, State, Wakeups,
-    arm_episodes, begin_stop, crash, describe_outage, dispatch_due, end_detached, failed, heal_all,
-    heal_core, heal_rest, kill_tasks, nanoseconds, pauses_at_start, recovering, request_exit,
-    run_on,
+    NodeCommand, NodeInstance, Processes, QueuedEvent, RECOVERY_MAX, Shared, SimRuntime, State,
+    Wakeups, arm_episodes, begin_stop, crash, describe_outage, dispatch_due, end_detached, failed,
+    heal_all, heal_core, heal_rest, kill_tasks, nanoseconds, pauses_at_start, recovering,
+    request_exit, run_on,
 };
 use crate::run::scenario::{BoxFuture, Scenario};
 use crate::run::world::World;
@@ -121,7 +120,6 @@ impl<'a> Director<'a> {
                     std::mem::take(&mut state.progress.must_poll_phases)
                 };
                 wakeups.wake();
-                self.shared.tokio.wakers_ran();
                 for command in commands.drain(..) {
                     self.execute(command);
                 }
@@ -129,7 +127,6 @@ impl<'a> Director<'a> {
                     self.check_systems();
                 }
                 if !must_poll_phases {
-                    self.shared.tokio.wake_dormant();
                     return Poll::Pending;
                 }
                 if phases.as_mut().poll(context).is_ready() {
@@ -629,7 +626,7 @@ impl<'a> Director<'a> {
             self.shared.clone(),
             handle,
         ));
-        let processes = Node::new(SimRuntime(instance.clone()));
+        let processes = Processes::new(SimRuntime(instance.clone()));
         let pauses = {
             let mut state = self.shared.lock();
             state.install(now, &instance, processes.clone());
@@ -660,7 +657,7 @@ impl<'a> Director<'a> {
 async fn stop_node(
     madsim: Handle,
     instance: Arc<NodeInstance>,
-    processes: Node<SimRuntime>,
+    processes: Processes,
     limit: Duration,
 ) {
     let shared = &instance.shared;
@@ -685,10 +682,9 @@ async fn stop_node(
         .copied()
         .unwrap_or(0);
     let mut state = shared.lock();
-    // The boot and the driver of tokio's runtime are madsim tasks that `tasks` does not list.
-    let known = state.node(instance.node).tasks.len()
-        + usize::from(state.node(instance.node).booting)
-        + usize::from(instance.tokio.get().is_some());
+    // The boot is a madsim task that `tasks` does not list.
+    let known =
+        state.node(instance.node).tasks.len() + usize::from(state.node(instance.node).booting);
     if !instance.has_crashed_itself() {
         state.record_foreign_tasks(now, instance.node, present.saturating_sub(known) as u64);
     }

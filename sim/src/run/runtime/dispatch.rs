@@ -13,7 +13,7 @@ use madsim::plugin::Simulator;
 use madsim::rand::GlobalRng;
 use madsim::task::NodeId as MadsimId;
 use madsim::time::TimeHandle;
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::event_queue::{Entry, QueuedEvent};
 use super::faults::{
@@ -194,8 +194,6 @@ impl Wake for Alarm {
         }
         state.event_queue.set_firing(false);
         state.wakeups = wakeups;
-        drop(state);
-        world.tokio.wake_dormant();
     }
 }
 

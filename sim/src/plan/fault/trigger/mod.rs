@@ -6,8 +6,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::Label;
-use steadfast::runtime::NodeId;
+use steadfast_base::label::Label;
+use steadfast_base::runtime::NodeId;
 
 /// The times at which an event counts, and the delay from the event to the start of its episode.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -13,8 +13,8 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::Label;
-use steadfast::runtime::NodeId;
+use steadfast_base::Label;
+use steadfast_base::runtime::NodeId;
 
 use super::{MomentKind, Moments, Timing, Trigger as Current};
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use nix::errno::Errno;
-use steadfast::runtime::StorageOperation;
+use steadfast_base::runtime::StorageOperation;
 
 use super::storage::{OPERATION_TIME, SYNC_TIME};
 use crate::plan::Key;
@@ -22,7 +22,7 @@ use crate::run::runtime::SimRuntime;
 const BACKGROUND_MAX: u64 = 1_000_000;
 
 /// Path-based access to the files of one simulated node, for programs that do not use
-/// [`Storage`](steadfast::runtime::Storage).
+/// [`Storage`](steadfast_base::runtime::Storage).
 ///
 /// The disk is initially empty, and relative paths start at `/`. A crash discards unsynced
 /// data and undoes unsynced renames, removals and creations. Syncing a file makes its

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use steadfast::Label;
+use steadfast_base::label::Label;
 
 use crate::check::ownership::{Kind, Site};
 use crate::run::runtime::State;
@@ -46,7 +46,7 @@ impl Census {
         };
         let counts = state.journal.ownership.counts.until(u64::MAX);
         let counts = counts
-            .filter(|(group, _)| matches!(group.kind, Kind::Tasks | Kind::Actors | Kind::Libraries))
+            .filter(|(group, _)| matches!(group.kind, Kind::Tasks | Kind::Actors))
             .map(|(group, count)| (name(group.host), group.site.clone(), count));
         Self {
             hosts: state.hosts().map(name).collect(),

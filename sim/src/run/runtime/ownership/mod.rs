@@ -19,7 +19,7 @@ pub(crate) mod process;
 mod tracked;
 mod wait;
 
-use steadfast::runtime::NodeId;
+use steadfast_base::runtime::NodeId;
 
 use super::State;
 use super::annotate::annotate_as;
@@ -142,13 +142,6 @@ pub(crate) fn annotate_counts(state: &mut State, now: u64) {
             annotate_as(state, now, source, ProgramEvent::Count { site, count });
         }
     }
-}
-
-/// Sets the number of tasks on a node's real tokio.
-pub(super) fn count_library_tasks(state: &mut State, now: u64, host: NodeId, count: usize) {
-    let group = Kind::Libraries.of(host, Site::named("libraries"));
-    state.journal.ownership.counts.change(now, group, |_| count);
-    annotate_counts(state, now);
 }
 
 /// Reports the growth in a census run. `is_complete` is whether its members have had the time to end.

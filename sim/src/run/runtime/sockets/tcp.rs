@@ -5,7 +5,7 @@ use std::task::{Context, Poll, Waker, ready};
 use std::{fmt, io};
 
 use nix::errno::Errno;
-use steadfast::runtime::Identity;
+use steadfast_base::runtime::Identity;
 
 use super::driver::{live_host, with_kernel, with_state};
 use super::inspect::{on_read, on_use, on_write};
@@ -19,7 +19,7 @@ use crate::run::net::readiness::Readiness;
 use crate::run::net::tables::Endpoint;
 use crate::run::runtime::SimRuntime;
 use crate::run::runtime::ownership::current_task;
-use crate::run::runtime::task::{on_unwind, poll_host};
+use crate::run::runtime::task::poll_host;
 
 /// The local address of a TCP socket that was bound before it listens or connects. Other
 /// sockets cannot bind the address until the reservation is dropped.
@@ -504,9 +504,6 @@ impl TcpStream {
 
 impl Drop for TcpStream {
     fn drop(&mut self) {
-        if std::thread::panicking() {
-            on_unwind();
-        }
         with_kernel(&self.runtime, |kernel| kernel.close(self.end));
     }
 }
