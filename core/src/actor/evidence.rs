@@ -15,7 +15,7 @@ use crate::cluster::{
 use crate::label::Label;
 use crate::process::Context;
 use crate::runtime::audit::{
-    ActorEvidence, ActorFact, EncodedValue, Evidence, ExtendedEvidence, STEPS_TARGET, StepPart,
+    ActorEvidence, ActorFact, Detail, EncodedValue, Evidence, STEPS_TARGET, StepPart,
     UpgradeEvidence,
 };
 use crate::runtime::{AnyRuntime, Identity as _, Observer as _};
@@ -36,9 +36,9 @@ pub(super) fn attest_fact<A>(
     actor_type: &'static str,
     observe: impl FnOnce() -> (Label, ActorFact),
 ) {
-    runtime.attest_extended(|| {
+    runtime.attest(|| {
         let (key, fact) = observe();
-        ExtendedEvidence::Upgrade(UpgradeEvidence::Actor {
+        Evidence::Upgrade(UpgradeEvidence::Actor {
             node: runtime.node(),
             actor_type,
             key,
@@ -187,16 +187,7 @@ impl Step {
     pub(super) fn attest_as<A>(self, runtime: &AnyRuntime, key: &str) {
         if let Some(parts) = self.0 {
             let (actor, key) = (type_name::<A>(), Label::from(key.to_owned()));
-            let phrases = parts
-                .iter()
-                .map(|(part, value)| (part.phrase(), value.clone()));
-            let step = ActorEvidence::Step {
-                actor,
-                key: key.clone(),
-                parts: phrases.collect(),
-            };
-            runtime.audit_extended(&ExtendedEvidence::ActorStep { actor, key, parts });
-            runtime.audit(&Evidence::Actor(step));
+            runtime.audit(&Evidence::Detail(Detail::ActorStep { actor, key, parts }));
         }
     }
 }

@@ -23,7 +23,7 @@ use super::task::{Body, ProcessTask};
 use crate::event::{Event, ProcessEvent};
 use crate::failure::{Failure, FailureBook, FailureId, LogState, Severity};
 use crate::label::Label;
-use crate::runtime::audit::{Concern, ExtendedEvidence, FailureEvidence};
+use crate::runtime::audit::{Concern, Evidence, FailureEvidence, LossEvidence};
 use crate::runtime::{AnyRuntime, BoxFuture, Identity, NodeId, Observer, Runtime, Spawner};
 use crate::sync::{Mutex, RwLock};
 use crate::telemetry::{Reporter, spans};
@@ -739,8 +739,8 @@ impl FailureBook for Node {
     }
 
     fn attest_concern(&self, concern: &Concern) {
-        let about = || ExtendedEvidence::About(concern.clone());
-        self.0.runtime.attest_extended(about);
+        let about = || Evidence::Loss(LossEvidence::About(concern.clone()));
+        self.0.runtime.attest(about);
     }
 
     fn current_process(&self) -> Option<ProcessId> {

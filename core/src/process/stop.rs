@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::node::Node;
 use super::table::Watcher;
 use crate::label::Label;
-use crate::runtime::audit::{Concern, ExtendedEvidence};
+use crate::runtime::audit::{Concern, Evidence, LossEvidence};
 use crate::runtime::{BoxFuture, Clock as _, Identity as _, Timestamp, timeout};
 use crate::sync::Mutex;
 use crate::types::{ExitReason, Member, ProcessId};
@@ -236,14 +236,16 @@ impl Node {
             return;
         }
         let runtime = self.runtime();
-        runtime.attest_extended(|| ExtendedEvidence::Lost {
-            by: Member {
-                node: runtime.node(),
-                incarnation: runtime.incarnation(),
-            },
-            subject: subject.clone(),
-            states: loss.states,
-            messages: loss.messages,
+        runtime.attest(|| {
+            Evidence::Loss(LossEvidence::Lost {
+                by: Member {
+                    node: runtime.node(),
+                    incarnation: runtime.incarnation(),
+                },
+                subject: subject.clone(),
+                states: loss.states,
+                messages: loss.messages,
+            })
         });
         self.stopping().count(subject, loss);
     }

@@ -6,7 +6,7 @@ use super::{
     Compare, Consistency, Engine, Entry, KeyRange, LeaseId, Operand, Operation, Read, Reading,
     Relation, Transacted, Transaction,
 };
-use crate::runtime::audit::{ExtendedEvidence, STEPS_TARGET};
+use crate::runtime::audit::{Detail, Evidence, STEPS_TARGET};
 use crate::runtime::{AnyRuntime, Observer as _};
 
 /// The start of all keys that the library uses by default.
@@ -88,14 +88,13 @@ impl Call {
 impl Drop for Call {
     fn drop(&mut self) {
         let (Ok(result) | Err(result)) = &self.result;
-        self.runtime
-            .audit_extended(&ExtendedEvidence::StoreRequest {
-                is_internal: self.keys.first().is_some_and(|key| is_internal(key)),
-                keys: std::mem::take(&mut self.keys),
-                request: std::mem::take(&mut self.request),
-                result: result.clone(),
-                is_error: self.result.is_err(),
-            });
+        self.runtime.audit(&Evidence::Detail(Detail::StoreRequest {
+            is_internal: self.keys.first().is_some_and(|key| is_internal(key)),
+            keys: std::mem::take(&mut self.keys),
+            request: std::mem::take(&mut self.request),
+            result: result.clone(),
+            is_error: self.result.is_err(),
+        }));
     }
 }
 
@@ -104,7 +103,7 @@ pub(super) fn attest_outage(engine: &dyn Engine, error: &dyn Display) {
     if let Some((runtime, _)) = engine.audited()
         && tracing::enabled!(target: STEPS_TARGET, tracing::Level::TRACE)
     {
-        runtime.audit_extended(&ExtendedEvidence::StoreOutage(error.to_string()));
+        runtime.audit(&Evidence::Detail(Detail::StoreOutage(error.to_string())));
     }
 }
 

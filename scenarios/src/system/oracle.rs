@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use steadfast::__private::audit::{Concern, Evidence, ExtendedEvidence, FailureEvidence};
+use steadfast::__private::audit::{Concern, Evidence, FailureEvidence, LossEvidence};
 use steadfast::event::{CoordinationEvent, Event, ProcessEvent, SessionEvent};
 use steadfast::membership::Member;
 use steadfast::process::ProcessId;
@@ -271,19 +271,14 @@ impl Checker for Oracle {
         let (rules, mut case) = self.split();
         if let Evidence::Failure(FailureEvidence::Settling { by, .. }) = evidence {
             rules.incidents.check(*by, &rules.losses, &mut case);
-        }
-    }
-
-    fn audit_extended(&mut self, _time: u64, evidence: &ExtendedEvidence) {
-        let (rules, mut case) = self.split();
-        if let ExtendedEvidence::About(subject) = evidence {
+        } else if let Evidence::Loss(LossEvidence::About(subject)) = evidence {
             rules.incidents.concerns.push(subject.clone());
-        } else if let ExtendedEvidence::Lost {
+        } else if let Evidence::Loss(LossEvidence::Lost {
             by,
             subject,
             states,
             messages,
-        } = evidence
+        }) = evidence
         {
             let report = Report::new(*by, subject, *states, *messages);
             rules.stops.report(&report);

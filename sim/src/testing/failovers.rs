@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use steadfast_base::__private::audit::{ActorFact, ExtendedEvidence, UpgradeEvidence};
+use steadfast_base::__private::audit::{ActorFact, Evidence, UpgradeEvidence};
 use steadfast_base::event::{CoordinationEvent, ElectionEvent, Event, LockEvent};
 use steadfast_base::label::Label;
 use steadfast_base::runtime::NodeId;
@@ -154,8 +154,8 @@ impl Checker for Failovers {
         }
     }
 
-    fn audit_extended(&mut self, _: u64, evidence: &ExtendedEvidence) {
-        if let ExtendedEvidence::Upgrade(UpgradeEvidence::Actor {
+    fn audit(&mut self, _: u64, evidence: &Evidence) {
+        if let Evidence::Upgrade(UpgradeEvidence::Actor {
             node,
             actor_type,
             key,

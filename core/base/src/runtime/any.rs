@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use super::audit::{Evidence, ExtendedEvidence};
+use super::audit::Evidence;
 use super::{
     BindError, Clock, Entropy, EntropyStream, FileName, Identity, Inbox, Incarnation, Network,
     NodeId, Observer, Port, Runtime, SendError, Spawner, Storage, StorageError, TaskHandle,
@@ -64,7 +64,6 @@ trait DynRuntime: Send + Sync {
     fn is_audited(&self) -> bool;
     fn audits_states(&self) -> bool;
     fn audit(&self, evidence: &Evidence);
-    fn audit_extended(&self, evidence: &ExtendedEvidence);
     fn spawn(
         &self,
         name: Label,
@@ -147,10 +146,6 @@ impl<R: Runtime> DynRuntime for R {
 
     fn audit(&self, evidence: &Evidence) {
         Observer::audit(self, evidence);
-    }
-
-    fn audit_extended(&self, evidence: &ExtendedEvidence) {
-        Observer::audit_extended(self, evidence);
     }
 
     fn spawn(
@@ -277,10 +272,6 @@ impl Observer for AnyRuntime {
 
     fn audit(&self, evidence: &Evidence) {
         self.0.audit(evidence);
-    }
-
-    fn audit_extended(&self, evidence: &ExtendedEvidence) {
-        self.0.audit_extended(evidence);
     }
 }
 

@@ -4,9 +4,7 @@
 //! end: a handle was dropped, a signal was queued, an error was read. It is emitted apart
 //! from the code that it vouches for, so that one bug does not remove both. It is not part
 //! of a trace, and is built only if the runtime [is audited](super::Observer::is_audited).
-//!
-//! Evidence is a separate type because new events would break exhaustive enums and existing
-//! snapshots.
+//! New evidence therefore changes no digest or snapshot.
 
 use std::time::Duration;
 
@@ -17,7 +15,7 @@ use crate::types::{ExitReason, FailureId, Incarnation, Key, LeaseId, Member, Nod
 
 pub use super::result::{error_in, inner_error_in, message_in};
 
-/// The `tracing` target that turns on [`ActorEvidence::Step`].
+/// The `tracing` target that turns on most kinds of [`Detail`].
 pub const STEPS_TARGET: &str = "steadfast::simulation";
 
 /// One piece of evidence, grouped by the guarantee that it serves.
@@ -33,12 +31,24 @@ pub enum Evidence {
     Cluster(ClusterEvidence),
     /// Evidence about the user's actors.
     Actor(ActorEvidence),
+    /// Evidence about the compatibility of two releases of the user's service.
+    Upgrade(UpgradeEvidence),
+    /// Evidence for "no silent loss".
+    Loss(LossEvidence),
+    /// A state machine has taken an input, entered a state or produced an effect. Faults are aimed at these.
+    Transition {
+        /// The machine and the role of `variant`, such as `a cluster child enters`.
+        machine: &'static str,
+        /// The name of the input, state or effect.
+        variant: &'static str,
+    },
+    /// A detail for a report.
+    Detail(Detail),
 }
 
-/// The kinds of evidence that the exhaustive enums under [`Evidence`] cannot gain.
+/// Evidence about the subjects of incidents, and about lost work.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum ExtendedEvidence {
+pub enum LossEvidence {
     /// A subject of the next incident.
     About(Concern),
     /// A node has accounted for work that it had accepted, and neither done nor passed on.
@@ -52,20 +62,15 @@ pub enum ExtendedEvidence {
         /// The number of messages.
         messages: usize,
     },
-    /// The cluster supervisor of a node has changed its mode. Emitted only for a report.
+}
+
+/// A detail for a failure report or a snapshot. Most are emitted only if [`STEPS_TARGET`] is enabled in
+/// `tracing`, so no checker receives them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Detail {
+    /// The cluster supervisor of a node has changed its mode.
     Mode(String),
-    /// Evidence about the compatibility of two releases of the user's service.
-    Upgrade(UpgradeEvidence),
-    /// No longer emitted. [`StoreRequest`](Self::StoreRequest) replaces it.
-    StoreCall {
-        /// The first key of the request.
-        key: Label,
-        /// The request and its result.
-        text: String,
-        /// Whether it has failed or was cancelled.
-        is_error: bool,
-    },
-    /// A transaction, a read of the user's keys or a failed renewal has ended. Emitted only for a report.
+    /// A transaction, a read of the user's keys or a failed renewal has ended.
     StoreRequest {
         /// The keys of the operations, and then those of the comparisons.
         keys: Vec<Vec<u8>>,
@@ -78,7 +83,7 @@ pub enum ExtendedEvidence {
         /// Whether it has failed or was cancelled.
         is_error: bool,
     },
-    /// A call has ended whose result neither an event nor a transaction shows. Emitted only for a report.
+    /// A call has ended whose result neither an event nor a transaction shows.
     Call {
         /// Its object.
         callee: Callee,
@@ -87,14 +92,7 @@ pub enum ExtendedEvidence {
         /// The description of its value or of its error.
         result: Result<String, String>,
     },
-    /// A state machine has taken an input, entered a state or produced an effect. Faults are aimed at these.
-    Transition {
-        /// The machine and the role of `variant`, such as `a cluster child enters`.
-        machine: &'static str,
-        /// The name of the input, state or effect.
-        variant: &'static str,
-    },
-    /// The typed form of the [`ActorEvidence::Step`] that follows.
+    /// An actor has made a step.
     ActorStep {
         /// The name of the actor's Rust type.
         actor: &'static str,
@@ -103,8 +101,7 @@ pub enum ExtendedEvidence {
         /// The parts, each with a value in MessagePack, which may be empty.
         parts: Vec<(StepPart, Vec<u8>)>,
     },
-    /// A request has failed with this message, because the store is unavailable or full. Emitted only
-    /// for a report or a snapshot.
+    /// A request has failed with this message, because the store is unavailable or full.
     StoreOutage(String),
     /// A host has changed its request that a cluster child hand over.
     Rebalancing {
@@ -337,15 +334,6 @@ pub enum ActorEvidence {
     Unreferenced(u64),
     /// This spawned actor has stopped for good.
     Stopped(u64),
-    /// An actor has made a step. Emitted only if [`STEPS_TARGET`] is enabled in `tracing`.
-    Step {
-        /// The actor.
-        actor: &'static str,
-        /// The key of a cluster actor.
-        key: Label,
-        /// Phrases, each followed by a value in MessagePack, which may be empty.
-        parts: Vec<(&'static str, Vec<u8>)>,
-    },
 }
 
 /// A value that the simulator decodes after the run. Decoding it at once could create hash maps, and
@@ -550,8 +538,6 @@ pub enum FailureEvidence {
         /// Whether the thread is unwinding.
         panicking: bool,
     },
-    /// Never emitted: see [`ExtendedEvidence::About`].
-    Concerns(Label),
     /// The failure is about to be escalated, because a link has carried it.
     Linked {
         /// The failure.
@@ -632,13 +618,6 @@ impl AnyRuntime {
         }
     }
 
-    /// Like [`attest`](Self::attest), for the other kinds of evidence.
-    pub fn attest_extended(&self, evidence: impl FnOnce() -> ExtendedEvidence) {
-        if self.is_audited() {
-            self.audit_extended(&evidence());
-        }
-    }
-
     /// Like [`attest`](Self::attest), for evidence that costs nothing to build.
     pub fn attest_failure(&self, evidence: FailureEvidence) {
         self.attest(|| Evidence::Failure(evidence));
@@ -647,7 +626,7 @@ impl AnyRuntime {
     /// Attests a transition of a state machine. Capsules store both names, so a kept failure must be
     /// found again if they change.
     pub fn mark(&self, machine: &'static str, variant: impl Into<&'static str>) {
-        self.attest_extended(|| ExtendedEvidence::Transition {
+        self.attest(|| Evidence::Transition {
             machine,
             variant: variant.into(),
         });
@@ -662,10 +641,12 @@ impl AnyRuntime {
         describe: impl FnOnce(T) -> String,
     ) {
         if tracing::enabled!(target: STEPS_TARGET, tracing::Level::TRACE) {
-            self.attest_extended(|| ExtendedEvidence::Call {
-                callee: callee(),
-                method,
-                result: result.map(describe).map_err(|error| error.to_string()),
+            self.attest(|| {
+                Evidence::Detail(Detail::Call {
+                    callee: callee(),
+                    method,
+                    result: result.map(describe).map_err(|error| error.to_string()),
+                })
             });
         }
     }
@@ -673,7 +654,7 @@ impl AnyRuntime {
     /// Attests a change of the cluster supervisor's mode, for a failure report.
     pub fn attest_mode(&self, text: std::fmt::Arguments<'_>) {
         if tracing::enabled!(target: STEPS_TARGET, tracing::Level::TRACE) {
-            self.attest_extended(|| ExtendedEvidence::Mode(text.to_string()));
+            self.attest(|| Evidence::Detail(Detail::Mode(text.to_string())));
         }
     }
 }

@@ -1,6 +1,6 @@
 //! A runtime's node identity and event observer.
 
-use super::audit::{Evidence, ExtendedEvidence};
+use super::audit::Evidence;
 use crate::event::Event;
 use crate::types::ProcessId;
 pub use crate::types::{Incarnation, NodeId};
@@ -91,8 +91,4 @@ pub trait Observer {
     /// Receives evidence for the simulator's checkers, in order with the events.
     #[doc(hidden)]
     fn audit(&self, _evidence: &Evidence) {}
-
-    /// Like [`audit`](Self::audit), for the other kinds of evidence.
-    #[doc(hidden)]
-    fn audit_extended(&self, _evidence: &ExtendedEvidence) {}
 }

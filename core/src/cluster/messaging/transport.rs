@@ -21,9 +21,7 @@ use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::reply::ReplyReceiver;
 use crate::process::{Node, ProcessId};
-use crate::runtime::audit::{
-    ClusterEvidence, Concern, Evidence, ExtendedEvidence, UpgradeEvidence,
-};
+use crate::runtime::audit::{ClusterEvidence, Concern, Evidence, UpgradeEvidence};
 use crate::runtime::{
     AnyRuntime, Clock as _, Identity as _, Incarnation, NodeId, StoreMembers, Timestamp,
 };
@@ -216,8 +214,8 @@ impl Transport {
     /// Attests that this node has rejected a message or reply because of its type.
     pub(super) fn attest_incompatible(&self, from: NodeId, name: &str, error: &dyn Display) {
         let runtime = self.runtime();
-        runtime.attest_extended(|| {
-            ExtendedEvidence::Upgrade(UpgradeEvidence::Incompatible {
+        runtime.attest(|| {
+            Evidence::Upgrade(UpgradeEvidence::Incompatible {
                 from,
                 to: runtime.node(),
                 name: name.to_owned().into(),

@@ -22,7 +22,7 @@ use super::writes::Writes;
 use crate::cluster::messaging::Policy;
 use crate::failure::Severity;
 use crate::process::{ExitReason, Loss, ProcessId};
-use crate::runtime::audit::{Concern, ExtendedEvidence};
+use crate::runtime::audit::{Concern, Detail, Evidence};
 use crate::runtime::{AnyRuntime, Identity as _, NodeId, Observer as _, Timestamp, panic_text};
 use crate::store::Revision;
 use crate::telemetry::ChildChange;
@@ -440,9 +440,11 @@ impl<'a> Children<'a> {
 fn attest_rebalancing(runtime: &AnyRuntime, effect: &Effect, instance: Option<&Instance>) {
     use Effect::{Declined, Insist, Request, Withdraw};
     if let (Request { .. } | Insist | Withdraw | Declined, Some(instance)) = (effect, instance) {
-        runtime.attest_extended(|| ExtendedEvidence::Rebalancing {
-            process: instance.process(),
-            is_requested: matches!(effect, Request { terms } if *terms == Terms::Optional),
+        runtime.attest(|| {
+            Evidence::Detail(Detail::Rebalancing {
+                process: instance.process(),
+                is_requested: matches!(effect, Request { terms } if *terms == Terms::Optional),
+            })
         });
     }
 }

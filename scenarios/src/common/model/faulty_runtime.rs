@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
-use steadfast::__private::audit::{Evidence, ExtendedEvidence};
+use steadfast::__private::audit::Evidence;
 use steadfast::Label;
 use steadfast::event::Event;
 use steadfast::process::ProcessId;
@@ -112,10 +112,6 @@ impl Observer for FaultyRuntime {
 
     fn audit(&self, evidence: &Evidence) {
         self.inner.audit(evidence);
-    }
-
-    fn audit_extended(&self, evidence: &ExtendedEvidence) {
-        self.inner.audit_extended(evidence);
     }
 }
 

@@ -9,7 +9,7 @@ mod variations;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::__private::audit::{Concern, Evidence, ExtendedEvidence, FailureEvidence};
+use steadfast::__private::audit::{Concern, Evidence, FailureEvidence, LossEvidence};
 use steadfast::event::{Event, FailureEvent, ProcessEvent, StoreEvent};
 use steadfast::failure::Severity;
 use steadfast::membership::Member;
@@ -95,13 +95,13 @@ impl Run {
         self
     }
 
-    fn extended(mut self, evidence: &ExtendedEvidence) -> Self {
-        self.0.audit_extended(0, evidence);
+    fn loss_evidence(mut self, evidence: LossEvidence) -> Self {
+        self.0.audit(0, &Evidence::Loss(evidence));
         self
     }
 
     fn about(self, concern: Concern) -> Self {
-        self.extended(&ExtendedEvidence::About(concern))
+        self.loss_evidence(LossEvidence::About(concern))
     }
 
     fn store(self, engine: Engine, voters: &[u32]) -> Self {
@@ -175,7 +175,7 @@ impl Run {
 
     /// Records a report of the losses of `subject`.
     fn report_on(self, by: Member, subject: Concern, states: usize, messages: usize) -> Self {
-        self.extended(&ExtendedEvidence::Lost {
+        self.loss_evidence(LossEvidence::Lost {
             by,
             subject,
             states,

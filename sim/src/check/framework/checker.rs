@@ -1,6 +1,6 @@
 //! The checker trait.
 
-use steadfast_base::__private::audit::{Evidence, ExtendedEvidence};
+use steadfast_base::__private::audit::Evidence;
 
 use super::disk_change::DiskChange;
 use super::facts::Attached;
@@ -71,10 +71,6 @@ pub trait Checker: Send {
     /// of the trace, and exists only in simulation.
     #[doc(hidden)]
     fn audit(&mut self, _time: u64, _evidence: &Evidence) {}
-
-    /// Like [`audit`](Self::audit), for the other kinds of evidence.
-    #[doc(hidden)]
-    fn audit_extended(&mut self, _time: u64, _evidence: &ExtendedEvidence) {}
 
     /// Receives the disk of a node after each attempt to remove or replace a file of its `Storage`.
     #[doc(hidden)]

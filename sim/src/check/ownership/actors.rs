@@ -125,9 +125,7 @@ impl Ownership {
                     self.counts.change(now, group, |count| count - 1);
                 }
             }
-            ActorEvidence::ErrorDropped { .. }
-            | ActorEvidence::Unsendable { .. }
-            | ActorEvidence::Step { .. } => {}
+            ActorEvidence::ErrorDropped { .. } | ActorEvidence::Unsendable { .. } => {}
         }
     }
 

@@ -266,7 +266,6 @@ impl Checker for ErrorAccounting {
                 });
                 return;
             }
-            E::Concerns(_) => return,
             E::Linked { failure, .. } | E::InTransit(failure) | E::Received(failure) => {
                 (failure.node, failure.incarnation)
             }

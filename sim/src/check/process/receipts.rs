@@ -127,7 +127,7 @@ impl Receipts {
         use FailureEvidence as E;
         let previous = self.last_signal.take();
         match evidence {
-            E::Settling { .. } | E::Concerns(_) => {}
+            E::Settling { .. } => {}
             E::Linked { failure, from } => {
                 self.linked.insert(*failure, *from);
             }

@@ -1,6 +1,6 @@
 //! The events of a run, the checkers' findings, and the outcome.
 
-use steadfast_base::__private::audit::{Evidence, ExtendedEvidence};
+use steadfast_base::__private::audit::Evidence;
 use steadfast_base::runtime::NodeId;
 
 #[cfg(feature = "library")]
@@ -106,21 +106,12 @@ impl Journal {
     pub(crate) fn audit(&mut self, time: u64, evidence: &Evidence) {
         if !self.is_closed() {
             self.findings.requests.audit(time, evidence);
-            for checker in &mut self.checkers {
-                checker.audit(time, evidence);
-            }
-        }
-    }
-
-    /// Like [`audit`](Self::audit), for the other kinds of evidence.
-    pub(crate) fn audit_extended(&mut self, time: u64, evidence: &ExtendedEvidence) {
-        if !self.is_closed() {
             #[cfg(feature = "library")]
-            if let ExtendedEvidence::Upgrade(evidence) = evidence {
+            if let Evidence::Upgrade(evidence) = evidence {
                 self.releases.audit(time, evidence);
             }
             for checker in &mut self.checkers {
-                checker.audit_extended(time, evidence);
+                checker.audit(time, evidence);
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use steadfast::__private::audit::{ActorFact, ExtendedEvidence, UpgradeEvidence};
+use steadfast::__private::audit::{ActorFact, Evidence, UpgradeEvidence};
 use steadfast::Label;
 
 use super::handling_order::{Handled, HandlingOrder};
@@ -63,8 +63,8 @@ impl Checker for ActorChecker {
         self.recorded.observe(&self.model, record, findings);
     }
 
-    fn audit_extended(&mut self, time: u64, evidence: &ExtendedEvidence) {
-        let ExtendedEvidence::Upgrade(UpgradeEvidence::Actor {
+    fn audit(&mut self, time: u64, evidence: &Evidence) {
+        let Evidence::Upgrade(UpgradeEvidence::Actor {
             actor_type,
             key,
             fact,

@@ -4,7 +4,7 @@ use std::future::Future;
 use std::panic::Location;
 use std::time::Duration;
 
-use steadfast::__private::audit::{Evidence, ExtendedEvidence};
+use steadfast::__private::audit::Evidence;
 use steadfast::Label;
 use steadfast::event::Event;
 use steadfast::runtime::{
@@ -46,10 +46,6 @@ impl<R: Runtime> Observer for RecordingRuntime<R> {
 
     fn audit(&self, evidence: &Evidence) {
         self.runtime.audit(evidence);
-    }
-
-    fn audit_extended(&self, evidence: &ExtendedEvidence) {
-        self.runtime.audit_extended(evidence);
     }
 }
 

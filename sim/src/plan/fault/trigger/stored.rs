@@ -13,7 +13,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast_base::Label;
+use steadfast_base::label::Label;
 use steadfast_base::runtime::NodeId;
 
 use super::{MomentKind, Moments, Timing, Trigger as Current};

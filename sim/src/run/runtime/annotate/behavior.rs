@@ -1,7 +1,7 @@
 //! The annotations that only a snapshot needs.
 
 use rmpv::Value;
-use steadfast_base::__private::audit::{ExtendedEvidence, StepPart};
+use steadfast_base::__private::audit::{Detail, StepPart};
 use steadfast_base::label::Label;
 use steadfast_base::runtime::{Incarnation, NodeId};
 use steadfast_base::types::ProcessId;
@@ -30,17 +30,12 @@ pub(crate) fn annotate_caller(instance: &NodeInstance) {
 }
 
 /// Annotates the evidence that a snapshot needs.
-pub(crate) fn annotate_for_snapshot(
-    state: &mut State,
-    now: u64,
-    node: NodeId,
-    evidence: &ExtendedEvidence,
-) {
+pub(crate) fn annotate_for_snapshot(state: &mut State, now: u64, node: NodeId, detail: &Detail) {
     if !is_wanted(state) {
         return;
     }
     let mut events = Vec::new();
-    if let ExtendedEvidence::ActorStep { actor, key, parts } = evidence {
+    if let Detail::ActorStep { actor, key, parts } = detail {
         if let [(StepPart::RequestFailed, error)] = parts.as_slice()
             && let Ok(error) = rmpv::decode::read_value(&mut error.as_slice())
             && let Some(error) = error.as_str()
@@ -49,12 +44,12 @@ pub(crate) fn annotate_for_snapshot(
         }
         let task = state.running_task(node);
         events.push(SnapshotEvent::ActorStep(step(actor, key, parts, task)));
-    } else if let ExtendedEvidence::StoreOutage(error) = evidence {
+    } else if let Detail::StoreOutage(error) = detail {
         events.push(SnapshotEvent::RequestFailed(error.clone()));
-    } else if let &ExtendedEvidence::Rebalancing {
+    } else if let &Detail::Rebalancing {
         process,
         is_requested,
-    } = evidence
+    } = detail
     {
         events.push(SnapshotEvent::Rebalancing {
             process,

@@ -1,6 +1,6 @@
 //! Annotates the steps of actors, store calls and the modes of the cluster supervisor, for reports.
 
-use steadfast_base::__private::audit::{ExtendedEvidence, StepPart, UpgradeEvidence};
+use steadfast_base::__private::audit::{Detail, StepPart, UpgradeEvidence};
 use steadfast_base::runtime::NodeId;
 
 use super::annotate;
@@ -17,32 +17,19 @@ const VALUE_MAX: usize = 400;
     clippy::wildcard_enum_match_arm,
     reason = "the other evidence is for checkers and snapshots"
 )]
-pub(crate) fn annotate_evidence(
-    state: &mut State,
-    now: u64,
-    node: NodeId,
-    evidence: &ExtendedEvidence,
-) {
-    let Some(annotator) = &mut state.annotator else {
+pub(crate) fn annotate_detail(state: &mut State, now: u64, node: NodeId, detail: &Detail) {
+    if state.annotator.is_none() {
         return;
-    };
-    let event = match evidence {
-        ExtendedEvidence::Mode(mode) => ProgramEvent::Log(Log {
+    }
+    let event = match detail {
+        Detail::Mode(mode) => ProgramEvent::Log(Log {
             level: Level::Info,
             target: "steadfast::cluster".to_owned(),
             line: None,
             spans: Vec::new(),
             fields: Fields(vec![("message".to_owned(), mode.clone())]),
         }),
-        ExtendedEvidence::Upgrade(UpgradeEvidence::Actor {
-            actor_type,
-            rust_type,
-            ..
-        }) if annotator.actor_types.insert(rust_type) => ProgramEvent::ActorType {
-            rust_type: short_name(rust_type),
-            name: (*actor_type).to_owned(),
-        },
-        ExtendedEvidence::ActorStep { actor, key, parts } => {
+        Detail::ActorStep { actor, key, parts } => {
             let phrases = parts
                 .iter()
                 .map(|(part, value)| describe(part.phrase(), value));
@@ -56,7 +43,10 @@ pub(crate) fn annotate_evidence(
                 step: Vec::from_iter(phrases).join(" "),
             }
         }
-        _ => match call(state, node, evidence) {
+        Detail::StoreRequest { .. }
+        | Detail::Call { .. }
+        | Detail::StoreOutage(_)
+        | Detail::Rebalancing { .. } => match call(state, node, detail) {
             Some(call) => ProgramEvent::StoreCall(call),
             None => return,
         },
@@ -64,10 +54,32 @@ pub(crate) fn annotate_evidence(
     annotate(state, now, node, || event);
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "most evidence is no call")]
-fn call(state: &State, node: NodeId, evidence: &ExtendedEvidence) -> Option<StoreCall> {
-    match evidence {
-        ExtendedEvidence::StoreRequest {
+/// Annotates the name of a cluster actor's type, the first time that an actor of it appears.
+pub(crate) fn annotate_actor_type(
+    state: &mut State,
+    now: u64,
+    node: NodeId,
+    evidence: &UpgradeEvidence,
+) {
+    if let UpgradeEvidence::Actor {
+        actor_type,
+        rust_type,
+        ..
+    } = evidence
+        && let Some(annotator) = &mut state.annotator
+        && annotator.actor_types.insert(rust_type)
+    {
+        annotate(state, now, node, || ProgramEvent::ActorType {
+            rust_type: short_name(rust_type),
+            name: (*actor_type).to_owned(),
+        });
+    }
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "most details are no call")]
+fn call(state: &State, node: NodeId, detail: &Detail) -> Option<StoreCall> {
+    match detail {
+        Detail::StoreRequest {
             keys,
             is_internal,
             request,
@@ -90,7 +102,7 @@ fn call(state: &State, node: NodeId, evidence: &ExtendedEvidence) -> Option<Stor
                 is_from_user: !is_library && state.journal.ownership.is_in_test(),
             })
         }
-        ExtendedEvidence::Call {
+        Detail::Call {
             callee,
             method,
             result,

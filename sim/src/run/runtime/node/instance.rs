@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use madsim::runtime::NodeHandle;
-use steadfast_base::__private::audit::{Evidence, ExtendedEvidence};
+use steadfast_base::__private::audit::Evidence;
 use steadfast_base::event::Event;
 use steadfast_base::label::Label;
 use steadfast_base::runtime::{Entropy, EntropyStream, Identity, Incarnation, NodeId, Observer};
@@ -17,7 +17,7 @@ use crate::plan::Key;
 use crate::record::Origin;
 use crate::run::os::record_assertion;
 use crate::run::panic::unseen_panic;
-use crate::run::runtime::annotate::library::annotate_evidence;
+use crate::run::runtime::annotate::library::{annotate_actor_type, annotate_detail};
 use crate::run::runtime::annotate::{annotate_caller, annotate_for_snapshot};
 use crate::run::runtime::faults::fault_point;
 use crate::run::runtime::ownership::on_evidence;
@@ -306,34 +306,26 @@ impl Observer for SimRuntime {
             let shared = &self.0.shared;
             let now = shared.now();
             let mut state = shared.lock();
-            if let Evidence::Actor(evidence) = evidence {
-                on_evidence(&mut state, now, self.0.node, evidence);
-            } else {
-                state.journal.audit(now, evidence);
-            }
-        }
-    }
-
-    fn audit_extended(&self, evidence: &ExtendedEvidence) {
-        if self.0.is_alive() {
-            let shared = &self.0.shared;
-            let now = shared.now();
-            let mut state = shared.lock();
-            if let ExtendedEvidence::Transition { machine, variant } = evidence {
-                return state.step(now, self.0.node, None, format_args!("{machine} {variant}"));
-            }
-            annotate_evidence(&mut state, now, self.0.node, evidence);
-            annotate_for_snapshot(&mut state, now, self.0.node, evidence);
-            // Only replays have these, so a checker must not depend on them.
-            if !matches!(
-                evidence,
-                ExtendedEvidence::Mode(_)
-                    | ExtendedEvidence::Call { .. }
-                    | ExtendedEvidence::StoreRequest { .. }
-                    | ExtendedEvidence::StoreOutage(_)
-                    | ExtendedEvidence::ActorStep { .. }
-            ) {
-                state.journal.audit_extended(now, evidence);
+            let node = self.0.node;
+            match evidence {
+                Evidence::Actor(evidence) => on_evidence(&mut state, now, node, evidence),
+                Evidence::Transition { machine, variant } => {
+                    state.step(now, node, None, format_args!("{machine} {variant}"));
+                }
+                // Only replays have most of these, so a checker must not depend on them.
+                Evidence::Detail(detail) => {
+                    annotate_detail(&mut state, now, node, detail);
+                    annotate_for_snapshot(&mut state, now, node, detail);
+                }
+                Evidence::Upgrade(upgrade) => {
+                    annotate_actor_type(&mut state, now, node, upgrade);
+                    state.journal.audit(now, evidence);
+                }
+                Evidence::Work(_)
+                | Evidence::Failure(_)
+                | Evidence::Coordination(_)
+                | Evidence::Cluster(_)
+                | Evidence::Loss(_) => state.journal.audit(now, evidence),
             }
         }
     }
