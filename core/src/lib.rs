@@ -93,7 +93,7 @@
 //! | [`status`] | The state of a node as data, health probes and Prometheus metrics |
 //! | [`runtime`] | The traits for tasks, time, randomness, the network and storage |
 //!
-//! Code that does not name a runtime type, like `Counter` above, runs unchanged on tokio and in the
+//! Code that uses only these modules, like `Counter` above, runs unchanged on tokio and in the
 //! simulator.
 //!
 //! # Feature flags

@@ -22,7 +22,6 @@ use std::time::Duration;
 pub use steadfast_base::__private::audit;
 
 use crate::process::Node;
-use crate::runtime::Runtime;
 
 pub use crate::actor::model::{replay, replayed, with_reply};
 pub use crate::cluster::encoding::values_of;
@@ -34,7 +33,7 @@ pub use crate::store::machine;
 #[cfg(feature = "raft")]
 pub use crate::system::backup_file::BackupFile;
 
-pub fn stop_in_time<R: Runtime>(node: &Node<R>, limit: Duration) -> impl Future<Output = bool> {
+pub fn stop_in_time(node: &Node, limit: Duration) -> impl Future<Output = bool> {
     node.stop_in_time(limit)
 }
 
@@ -72,16 +71,16 @@ pub mod system {
 
     use crate::cluster::{Cluster, Rejection};
     use crate::registry::RegistryKey;
-    use crate::runtime::{BoxFuture, Runtime};
+    use crate::runtime::BoxFuture;
     use crate::{Label, Node, System, SystemBuilder, SystemError};
 
     pub const fn has_actors(builder: &SystemBuilder) -> bool {
         builder.has_actors()
     }
 
-    pub fn run_on<R: Runtime>(
+    pub fn run_on(
         builder: SystemBuilder,
-        node: &Node<R>,
+        node: &Node,
         termination: BoxFuture<'_, Duration>,
         on_start: &(dyn Fn(&System) + Sync),
     ) -> impl Future<Output = (bool, Result<(), SystemError>)> {
@@ -96,7 +95,7 @@ pub mod system {
     }
 
     #[cfg(feature = "raft")]
-    pub fn raft_of<R: Runtime>(node: &Node<R>) -> Option<crate::store::RaftStore> {
+    pub fn raft_of(node: &Node) -> Option<crate::store::RaftStore> {
         System::raft_of(node)
     }
 

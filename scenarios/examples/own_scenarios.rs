@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use steadfast_cli::command_line;
-use steadfast_sim::ScenarioBuilder;
+use steadfast_sim::{ScenarioBuilder, Simulated as _};
 
 fn main() -> ExitCode {
     let idle = ScenarioBuilder::new("calm", "three nodes that do nothing for a second")
@@ -16,7 +16,7 @@ fn main() -> ExitCode {
     let nondeterministic = ScenarioBuilder::new("careless", "a node notes the id of its process")
         .plan(|plan| plan.limits.safety = Duration::from_secs(1))
         .boot(|node, _plan| async move {
-            node.runtime()
+            node.simulator()
                 .note(format!("process {}", std::process::id()));
             Ok(())
         });

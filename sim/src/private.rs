@@ -77,6 +77,10 @@ pub fn set_peer_timeouts(stream: &TcpStream, timeouts: PeerTimeouts) {
 
 // For `steadfast-cli`, whose commands offer searches and analyses that `Test` does not.
 
+pub fn named_mut(target: &mut Target) -> Vec<&mut NodeId> {
+    target.named_mut()
+}
+
 pub use crate::check::consistency::file::{
     FileFinding, FileModel, FileReport, FileVerdict, check_file,
 };

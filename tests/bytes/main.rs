@@ -37,7 +37,7 @@ fn assert_estimate_is_close(label: &str, fill: impl Fn(u32) -> Registration) {
             let opened = registry.open_scope(scope, keys).await;
             opened.expect("there is room for a scope");
         }
-        let idle = |_: Context<TokioRuntime>| std::future::pending::<()>();
+        let idle = |_: Context| std::future::pending::<()>();
         let holder: ProcessId = node
             .start(ProcessSpec::new("holder"), idle)
             .expect("the node is open");

@@ -25,8 +25,8 @@ const SESSION: Duration = Duration::from_secs(3);
 const BLOCKED: Duration = Duration::from_secs(4);
 
 struct Host {
-    node: Node<TokioRuntime>,
-    raft: RaftStore<TokioRuntime>,
+    node: Node,
+    raft: RaftStore,
     executor: Runtime,
 }
 

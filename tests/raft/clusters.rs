@@ -29,8 +29,8 @@ const LIMIT: Duration = Duration::from_secs(20);
 
 /// A node that runs on a directory.
 struct Started {
-    node: Node<TokioRuntime>,
-    raft: RaftStore<TokioRuntime>,
+    node: Node,
+    raft: RaftStore,
     incidents: Arc<Mutex<Vec<String>>>,
 }
 
@@ -92,7 +92,8 @@ impl Started {
 
     async fn stop(self) {
         assert!(self.node.stop(LIMIT).await);
-        self.node.runtime().close().await;
+        let runtime = self.node.runtime().downcast_ref::<TokioRuntime>();
+        runtime.expect("the node runs on tokio").close().await;
     }
 }
 

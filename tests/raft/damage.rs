@@ -8,7 +8,7 @@ use steadfast::runtime::{FileName, Identity as _, Storage as _};
 use steadfast::store::{RaftOptions, RaftStatus, ReadError, Unavailable};
 use steadfast_sim::check::standard;
 use steadfast_sim::fault::{Episode, Target};
-use steadfast_sim::{SimRuntime, TestError, World};
+use steadfast_sim::{TestError, World};
 
 use crate::fixture::{
     NODES, Replica, boot_with, delay, ensure, leader, make_leader, options, put, replicas,
@@ -17,7 +17,7 @@ use crate::fixture::{
 
 const LIMIT: Duration = Duration::from_secs(5);
 
-type SimReplica = Replica<SimRuntime>;
+type SimReplica = Replica;
 type Files = Vec<(FileName, Vec<u8>)>;
 
 /// Runs a test that edits the files of stopped stores, which the Raft checkers do not expect.
@@ -26,7 +26,7 @@ fn tampering<F>(name: &'static str, bytes_max: usize, body: fn(World) -> F)
 where
     F: Future<Output = Result<(), TestError>> + Send + 'static,
 {
-    let boot = move |node: Node<SimRuntime>| async move {
+    let boot = move |node: Node| async move {
         let mut options = options().snapshot_after(5_000, 0);
         options.scrub_interval = LIMIT / 20;
         if node.runtime().node() == NODES[2] {

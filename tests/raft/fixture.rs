@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use steadfast::System;
 use steadfast::process::Node;
-use steadfast::runtime::{NodeId, Runtime};
+use steadfast::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId};
 use steadfast::store::contract::Harness;
 use steadfast::store::{Limits, RaftOptions, RaftStatus, RaftStore, Revision, Store};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 use steadfast_sim::fault::{Delay, Episode, Fault, Start, Target, Trigger};
-use steadfast_sim::{Plan, SimRuntime, Test, TestError, World, test};
+use steadfast_sim::{Plan, Simulated as _, Test, TestError, World, test};
 
 /// Timeout for one seed on a loaded machine.
 pub(crate) const WATCHDOG: Duration = Duration::from_secs(300);
@@ -33,13 +33,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// One node's replica, in its current incarnation.
 #[derive(Clone)]
-pub(crate) struct Replica<R: Runtime> {
-    pub(crate) node: Node<R>,
-    pub(crate) supervisor: SupervisorRef<R>,
-    pub(crate) raft: RaftStore<R>,
+pub(crate) struct Replica {
+    pub(crate) node: Node,
+    pub(crate) supervisor: SupervisorRef,
+    pub(crate) raft: RaftStore,
 }
 
-impl<R: Runtime> Replica<R> {
+impl Replica {
     /// Returns the ID of its node.
     pub(crate) fn node(&self) -> NodeId {
         self.node.runtime().node()
@@ -54,15 +54,15 @@ impl<R: Runtime> Replica<R> {
     }
 
     /// Starts a supervised replica.
-    pub(crate) async fn start(node: Node<R>, options: RaftOptions) -> Result<Self, TestError> {
+    pub(crate) async fn start(node: Node, options: RaftOptions) -> Result<Self, TestError> {
         let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(100, SECOND);
         Self::start_under(spec, node, options).await
     }
 
     /// Starts a replica under a supervisor with the settings of `spec`.
     pub(crate) async fn start_under(
-        spec: SupervisorSpec<R>,
-        node: Node<R>,
+        spec: SupervisorSpec,
+        node: Node,
         options: RaftOptions,
     ) -> Result<Self, TestError> {
         let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
@@ -76,29 +76,29 @@ impl<R: Runtime> Replica<R> {
 }
 
 /// The most recently started replica of each node.
-pub(crate) struct Replicas<R: Runtime>(Mutex<BTreeMap<NodeId, Replica<R>>>);
+pub(crate) struct Replicas(Mutex<BTreeMap<NodeId, Replica>>);
 
-pub(crate) type SimReplicas = Replicas<SimRuntime>;
+pub(crate) type SimReplicas = Replicas;
 
-impl<R: Runtime> Default for Replicas<R> {
+impl Default for Replicas {
     fn default() -> Self {
         Self(Mutex::default())
     }
 }
 
-impl<R: Runtime> Replicas<R> {
-    pub(crate) fn add(&self, replica: Replica<R>) {
+impl Replicas {
+    pub(crate) fn add(&self, replica: Replica) {
         lock(&self.0).insert(replica.node.runtime().node(), replica);
     }
 
-    pub(crate) fn get(&self, node: NodeId) -> Option<Replica<R>> {
+    pub(crate) fn get(&self, node: NodeId) -> Option<Replica> {
         lock(&self.0).get(&node).cloned()
     }
 
     /// Returns the status of each running node.
     pub(crate) fn statuses(&self) -> Vec<(NodeId, RaftStatus)> {
         let replicas: Vec<_> = lock(&self.0).values().cloned().collect();
-        let known = |replica: &Replica<R>| Some((replica.node(), replica.raft.status()?));
+        let known = |replica: &Replica| Some((replica.node(), replica.raft.status()?));
         replicas.iter().filter_map(known).collect()
     }
 
@@ -123,18 +123,15 @@ pub(crate) fn options() -> RaftOptions {
 }
 
 /// Starts the replica of a simulated node.
-pub(crate) async fn boot_with(
-    node: Node<SimRuntime>,
-    options: RaftOptions,
-) -> Result<(), TestError> {
-    let replicas = node.runtime().shared_state::<SimReplicas>();
+pub(crate) async fn boot_with(node: Node, options: RaftOptions) -> Result<(), TestError> {
+    let replicas = node.simulator().shared_state::<SimReplicas>();
     let replica = Replica::start(node, options).await?;
     replicas.add(replica);
     Ok(())
 }
 
 /// Starts the replica of a simulated node with [`options`].
-pub(crate) async fn default_boot(node: Node<SimRuntime>) -> Result<(), TestError> {
+pub(crate) async fn default_boot(node: Node) -> Result<(), TestError> {
     boot_with(node, options()).await
 }
 
@@ -201,7 +198,7 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Returns the replica of a node.
-pub(crate) fn replica_of(world: &World, node: NodeId) -> Result<Replica<SimRuntime>, TestError> {
+pub(crate) fn replica_of(world: &World, node: NodeId) -> Result<Replica, TestError> {
     let replica = world.shared_state::<SimReplicas>().get(node);
     replica.ok_or_else(|| format!("{node} has not booted").into())
 }
@@ -235,20 +232,20 @@ pub(crate) async fn make_leader(world: &World, node: NodeId) -> Result<(), TestE
 }
 
 /// The store as seen by its clients.
-pub(crate) struct Cluster<R: Runtime> {
-    pub(crate) replicas: Arc<Replicas<R>>,
-    clock: R,
+pub(crate) struct Cluster {
+    pub(crate) replicas: Arc<Replicas>,
+    clock: AnyRuntime,
     ttl: Duration,
     slack: Duration,
     next_node: AtomicUsize,
 }
 
-pub(crate) type SimCluster = Cluster<SimRuntime>;
+pub(crate) type SimCluster = Cluster;
 
-impl<R: Runtime> Cluster<R> {
+impl Cluster {
     pub(crate) fn new(
-        replicas: Arc<Replicas<R>>,
-        clock: R,
+        replicas: Arc<Replicas>,
+        clock: AnyRuntime,
         ttl: Duration,
         slack: Duration,
     ) -> Self {
@@ -262,7 +259,7 @@ impl<R: Runtime> Cluster<R> {
     }
 }
 
-impl Cluster<SimRuntime> {
+impl Cluster {
     /// The store of a simulated world, once its first node has booted.
     pub(crate) async fn from_world(world: &World) -> Self {
         let replicas = world.shared_state::<SimReplicas>();
@@ -276,8 +273,8 @@ impl Cluster<SimRuntime> {
     }
 }
 
-impl<R: Runtime> Harness for Cluster<R> {
-    type Clock = R;
+impl Harness for Cluster {
+    type Clock = AnyRuntime;
 
     async fn store(&self) -> Store {
         let node = NODES[self.next_node.fetch_add(1, Ordering::Relaxed) % NODES.len()];
@@ -292,7 +289,7 @@ impl<R: Runtime> Harness for Cluster<R> {
         }
     }
 
-    fn clock(&self) -> R {
+    fn clock(&self) -> AnyRuntime {
         self.clock.clone()
     }
 
@@ -321,7 +318,7 @@ impl<R: Runtime> Harness for Cluster<R> {
 }
 
 /// Waits for a leader and returns its replica.
-pub(crate) async fn leader(world: &World) -> Result<Replica<SimRuntime>, TestError> {
+pub(crate) async fn leader(world: &World) -> Result<Replica, TestError> {
     let replicas = world.shared_state::<SimReplicas>();
     let led = || {
         let leader = replicas.leader()?;
@@ -340,7 +337,7 @@ pub(crate) async fn put(world: &World, node: NodeId, key: &str) -> Result<Revisi
 }
 
 /// Returns the replicas of the three nodes.
-pub(crate) fn replicas(world: &World) -> Result<[Replica<SimRuntime>; 3], TestError> {
+pub(crate) fn replicas(world: &World) -> Result<[Replica; 3], TestError> {
     let [first, second, third] = NODES.map(|node| replica_of(world, node));
     Ok([first?, second?, third?])
 }

@@ -13,7 +13,7 @@ use steadfast::store::{
     RaftStore, WatchError,
 };
 use steadfast_sim::fault::{Episode, Target};
-use steadfast_sim::{SimRuntime, TestError, World};
+use steadfast_sim::{Simulated as _, TestError, World};
 
 use crate::fixture::{
     CUT, WIPE, boot_with, ensure, leader, lock, make_leader, nodes, on_note, put, replica_of,
@@ -39,12 +39,12 @@ struct SharedState {
 
 /// Bootstraps a cluster on the first node if there is none or a backup is to be restored.
 /// Every node then joins.
-async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
+async fn boot(node: Node) -> Result<(), TestError> {
     boot_among(node, 5).await
 }
 
-async fn boot_among(node: Node<SimRuntime>, seeds: u32) -> Result<(), TestError> {
-    let runtime = node.runtime();
+async fn boot_among(node: Node, seeds: u32) -> Result<(), TestError> {
+    let runtime = node.simulator();
     let shared = runtime.shared_state::<SharedState>();
     let mut options = RaftOptions::join((1..=seeds).map(NodeId))
         .limits(Limits::default().history_len_max(150))

@@ -5,7 +5,7 @@ use std::time::Duration;
 use steadfast::process::Node;
 use steadfast::store::RaftOptions;
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{SimRuntime, Test, TestError, World};
+use steadfast_sim::{Test, TestError, World};
 
 use crate::fixture::{
     NODES, SECOND, boot_with, cut, delay, ensure, leader, make_leader, simulation_without_boot,
@@ -25,7 +25,7 @@ const FALLING_BEHIND: &str = "n3 needs another snapshot";
 /// Returns a test in which the third node misses writes, and then has a slow disk.
 #[track_caller]
 fn slow_follower(name: &'static str, slow: Fault, target: Target, incidents: Incidents) -> Test {
-    let boot = |node: Node<SimRuntime>| async move {
+    let boot = |node: Node| async move {
         let options = RaftOptions::new(NODES)
             .snapshot_after(60, 20)
             .snapshot_bytes(64 << 10);

@@ -7,7 +7,7 @@ use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, NodeId, timeout};
 use steadfast::store::{KeyRange, RaftOptions, RaftStatus, RaftStore};
 use steadfast_sim::fault::{Episode, Target};
-use steadfast_sim::{SimRuntime, Test, TestError, World};
+use steadfast_sim::{Simulated as _, Test, TestError, World};
 
 use crate::fixture::{
     CRASH, SECOND, Systems, ensure, lock, nodes, on_note, simulation_without_boot,
@@ -29,8 +29,8 @@ enum Setup {
     Reconfigured,
 }
 
-async fn boot(node: Node<SimRuntime>, setup: Setup) -> Result<(), TestError> {
-    let runtime = node.runtime();
+async fn boot(node: Node, setup: Setup) -> Result<(), TestError> {
+    let runtime = node.simulator();
     let id = runtime.node();
     let is_first_start = runtime.incarnation().0 == 1;
     let mut builder = System::builder().nodes(1..=5).store();

@@ -9,7 +9,7 @@ use steadfast::store::{
     LeaseError, RaftOptions, RaftStatus, ReadError, TransactError, Unavailable,
 };
 use steadfast_sim::fault::Target;
-use steadfast_sim::{SimRuntime, test};
+use steadfast_sim::test;
 
 use crate::fixture::{
     NODES, WATCHDOG, boot_with, cut, leader, make_leader, options, replicas, simulation, store_of,
@@ -21,7 +21,7 @@ const LIMIT: Duration = Duration::from_secs(5);
 
 #[test]
 fn quota_of_the_leader_applies_to_all_nodes() {
-    let boot = |node: Node<SimRuntime>| async move {
+    let boot = |node: Node| async move {
         let mut options = options();
         options.quota = Some(100 * node.runtime().node().0 as usize);
         boot_with(node, options).await

@@ -8,7 +8,7 @@ use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, NodeId};
 use steadfast::store::ChangeMembersError;
 use steadfast_sim::fault::{Episode, Target};
-use steadfast_sim::{SimRuntime, Test, TestError, World};
+use steadfast_sim::{Test, TestError, World};
 
 use crate::fixture::{
     CRASH, NODES, Replica, SECOND, SimReplicas, boot_with, cut, ensure, leader, on_note, options,
@@ -21,7 +21,7 @@ const LIMIT: Duration = Duration::from_secs(3);
 /// The first node that is not an initial voter.
 const NEW: NodeId = NodeId(4);
 
-async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
+async fn boot(node: Node) -> Result<(), TestError> {
     let mut options = options();
     if node.runtime().node() >= NEW {
         options.voters.clear();
@@ -38,7 +38,7 @@ pub(crate) fn with_spares(name: &'static str, seeds: u64, spares: u32) -> Test {
 }
 
 /// Returns the leader, once it has committed a write.
-async fn leader_with_a_write(world: &World) -> Result<Replica<SimRuntime>, TestError> {
+async fn leader_with_a_write(world: &World) -> Result<Replica, TestError> {
     let first = leader(world).await?;
     put(world, first.node(), "a").await?;
     Ok(first)
@@ -130,7 +130,7 @@ fn settled(world: &World) -> Option<Vec<NodeId>> {
 }
 
 /// Starts a voter change at the leader and cancels it between its two steps.
-async fn cancel_midway(world: &World, first: &Replica<SimRuntime>, voters: &[NodeId]) {
+async fn cancel_midway(world: &World, first: &Replica, voters: &[NodeId]) {
     let change = pin!(first.raft.change_voters(voters.iter().copied(), LIMIT));
     let midway = || status(world, first.node()).is_ok_and(|status| status.changing_to.is_some());
     let midway = pin!(world.until(LIMIT, midway));

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use steadfast::process::Node;
-use steadfast::runtime::NodeId;
 use steadfast::runtime::tokio::{TcpNetwork, TokioRuntime};
+use steadfast::runtime::{AnyRuntime, NodeId};
 use steadfast::store::contract::{Case, Harness as _, cases};
 use tempfile::TempDir;
 
@@ -36,7 +36,7 @@ pub(crate) fn with_peers(network: TcpNetwork, addresses: &[SocketAddr]) -> TcpNe
 }
 
 struct Nodes {
-    cluster: Arc<Cluster<TokioRuntime>>,
+    cluster: Arc<Cluster>,
     /// Holds the files until the nodes have stopped.
     files: TempDir,
 }
@@ -68,7 +68,12 @@ impl Nodes {
         }
         let clock = clock.expect("no nodes");
         Self {
-            cluster: Arc::new(Cluster::new(replicas, clock, TTL * BUSY, SLACK * BUSY)),
+            cluster: Arc::new(Cluster::new(
+                replicas,
+                AnyRuntime::new(clock),
+                TTL * BUSY,
+                SLACK * BUSY,
+            )),
             files,
         }
     }
@@ -85,12 +90,13 @@ impl Nodes {
         let replica = self.cluster.replicas.get(node);
         let replica = replica.expect("the node was not started");
         assert!(replica.node.stop(STOP).await, "{node} had to be killed");
-        replica.node.runtime().close().await;
+        let runtime = replica.node.runtime().downcast_ref::<TokioRuntime>();
+        runtime.expect("the node runs on tokio").close().await;
     }
 }
 
 /// Runs a case and returns its failure, if any.
-async fn run(case: &Case<Cluster<TokioRuntime>>) -> Option<String> {
+async fn run(case: &Case<Cluster>) -> Option<String> {
     let nodes = Nodes::start().await;
     let verdict = case.run(nodes.cluster.clone()).await;
     nodes.stop().await;
@@ -100,7 +106,7 @@ async fn run(case: &Case<Cluster<TokioRuntime>>) -> Option<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn contract_holds_over_loopback() {
-    let cases = cases::<Cluster<TokioRuntime>>();
+    let cases = cases::<Cluster>();
     assert!(cases.len() >= 30, "only {} cases", cases.len());
     let verdicts = stream::iter(&cases).map(run).buffer_unordered(CONCURRENCY);
     let broken: Vec<_> = verdicts.filter_map(std::future::ready).collect().await;

@@ -8,7 +8,7 @@ use steadfast::runtime::{Identity as _, timeout};
 use steadfast::store::{Change, KeyRange, Revision, Store, TransactError};
 use steadfast::supervision::{ChildSpec, Strategy, SupervisorSpec};
 use steadfast::{Context, System, SystemBuilder, SystemError};
-use steadfast_sim::{SimRuntime, Test, TestError, World};
+use steadfast_sim::{Simulated as _, Test, TestError, World};
 
 use crate::fixture::{NODES, SECOND, Systems, bare_simulation, ensure, lock};
 use crate::manual_workers::{archiver_spec, scheduler_spec};
@@ -32,8 +32,8 @@ fn small_store() -> SystemBuilder {
 
 /// Starts a system, with `worker` from the node's second start. `Test::system` would hide the end
 /// of a system by restarting it.
-async fn boot(node: Node<SimRuntime>, worker: Option<Worker>) -> Result<(), TestError> {
-    let runtime = node.runtime();
+async fn boot(node: Node, worker: Option<Worker>) -> Result<(), TestError> {
+    let runtime = node.simulator();
     let mut builder = small_store().nodes(1..=3);
     if let Some(worker) = worker.filter(|_| runtime.incarnation().0 > 1) {
         builder = builder.child(worker("worker".into()));

@@ -3,6 +3,7 @@
 use futures_util::future::join;
 use steadfast::store::Unknown;
 use steadfast_sim::__private::close_ports;
+use steadfast_sim::Simulated as _;
 
 use crate::fixture::{NODES, SLACK, ensure, make_leader, replica_of, simulation, store_of};
 
@@ -16,7 +17,7 @@ fn forwarded_write_is_indeterminate_if_its_node_stops() {
         store.put("session", "").await?;
         let stop = async {
             let stopped = follower.supervisor.stop(SLACK).await;
-            close_ports(follower.node.runtime());
+            close_ports(follower.node.simulator());
             stopped
         };
         let (written, stopped) = join(store.put("key", ""), stop).await;

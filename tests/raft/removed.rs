@@ -8,7 +8,7 @@ use steadfast::process::{ExitReason, Node};
 use steadfast::runtime::{Clock as _, Identity as _, NodeId};
 use steadfast::{Context, System, SystemBuilder};
 use steadfast_sim::fault::{Episode, Target};
-use steadfast_sim::{SimRuntime, Test, TestError, World};
+use steadfast_sim::{Simulated as _, Test, TestError, World};
 
 use crate::fixture::{CRASH, SECOND, Systems, cut, ensure, lock, nodes, simulation_without_boot};
 use crate::incidents::Incidents;
@@ -31,8 +31,8 @@ fn builder() -> SystemBuilder {
     System::builder().nodes(1..=3).task(pong)
 }
 
-async fn start(builder: SystemBuilder, node: &Node<SimRuntime>) -> Result<(), TestError> {
-    let runtime = node.runtime();
+async fn start(builder: SystemBuilder, node: &Node) -> Result<(), TestError> {
+    let runtime = node.simulator();
     let system = builder.start_on(node).await?;
     lock(&runtime.shared_state::<Systems>().0).insert(runtime.node(), system);
     Ok(())
@@ -62,7 +62,7 @@ async fn remove_third_node(world: &World) -> Result<(), TestError> {
 /// The receiver has no store, so only the sender can refuse the task.
 #[test]
 fn node_that_has_detected_its_removal_sends_no_task() {
-    let boot = |node: Node<SimRuntime>| async move {
+    let boot = |node: Node| async move {
         match node.runtime().node() {
             NodeId(4) => start(builder().nodes(1..=4), &node).await,
             NodeId(_) => start(builder().store(), &node).await,
@@ -88,7 +88,7 @@ fn node_that_has_detected_its_removal_sends_no_task() {
 
 #[test]
 fn later_member_refuses_a_node_that_has_not_detected_its_removal() {
-    let boot = |node: Node<SimRuntime>| async move {
+    let boot = |node: Node| async move {
         if node.runtime().node() != NodeId(4) {
             return start(builder().store(), &node).await;
         }
@@ -121,7 +121,7 @@ fn later_member_refuses_a_node_that_has_not_detected_its_removal() {
 
 #[test]
 fn removed_voter_does_not_rejoin_as_a_learner() {
-    let boot = |node: Node<SimRuntime>| async move {
+    let boot = |node: Node| async move {
         if node.runtime().incarnation().0 == 1 {
             return start(builder().store(), &node).await;
         }

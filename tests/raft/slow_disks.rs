@@ -9,7 +9,7 @@ use steadfast::runtime::NodeId;
 use steadfast::store::{RaftOptions, RaftStore};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorSpec};
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{SimRuntime, Test, TestError, World};
+use steadfast_sim::{Test, TestError, World};
 
 use crate::fixture::{
     CRASH, CUT, NODES, SECOND, SimReplicas, bare_simulation, boot_with, default_boot, delay,
@@ -216,7 +216,7 @@ fn steady_load_is_committed_by_followers_that_respond_after_a_heartbeat() {
 #[test]
 fn timeout_of_a_membership_change_includes_the_start_of_the_store() {
     let test = simulation_without_boot("raft_change_at_start", 0..1).nodes(1);
-    let test = test.boot(async |_: Node<SimRuntime>| Ok::<(), TestError>(()));
+    let test = test.boot(async |_: Node| Ok::<(), TestError>(()));
     let test = test.faults(|_| slow_from_the_start(&NODES[..1], SECOND));
     test.end_early().run(async |world| {
         world.sleep(SECOND).await;

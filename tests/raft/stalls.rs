@@ -9,7 +9,7 @@ use steadfast::process::{Node, ProcessSpec};
 use steadfast::runtime::{Clock as _, Identity as _, NodeId};
 use steadfast::store::RaftOptions;
 use steadfast_sim::fault::{Fault, Target};
-use steadfast_sim::{SimRuntime, Test, TestError, World};
+use steadfast_sim::{Simulated as _, Test, TestError, World};
 
 use crate::fixture::{
     Replica, SECOND, SimReplicas, bare_simulation, ensure, leader, lock, on_note, put, replica_of,
@@ -22,15 +22,15 @@ const STALL: &str = "stall";
 /// Enough for several elections.
 const ELECTIONS: Duration = SECOND;
 
-type Coordinators = Mutex<BTreeMap<NodeId, Coordinator<SimRuntime>>>;
+type Coordinators = Mutex<BTreeMap<NodeId, Coordinator>>;
 
-async fn boot(node: Node<SimRuntime>, nodes: u32) -> Result<(), TestError> {
+async fn boot(node: Node, nodes: u32) -> Result<(), TestError> {
     let options = RaftOptions::new((1..=nodes).map(NodeId));
     let replica = Replica::start(node.clone(), options).await?;
     let store = replica.raft.store();
     let options = CoordinatorOptions::default();
     let coordinator = Coordinator::start(&node, "coordination", store, options).await?;
-    let runtime = node.runtime();
+    let runtime = node.simulator();
     runtime.shared_state::<SimReplicas>().add(replica);
     let coordinators = runtime.shared_state::<Coordinators>();
     lock(&coordinators).insert(runtime.node(), coordinator);
@@ -71,7 +71,7 @@ fn writers(world: &World) -> Result<(), TestError> {
 async fn keep_sessions(world: World, ttl: Duration, stall: Duration) -> Result<(), TestError> {
     leader(&world).await?;
     let nodes: Vec<NodeId> = world.plan().topology.ids().collect();
-    let mut sessions: Vec<(NodeId, Session<SimRuntime>)> = Vec::new();
+    let mut sessions: Vec<(NodeId, Session)> = Vec::new();
     for node in nodes.iter().cycle().take(9) {
         let coordinators = world.shared_state::<Coordinators>();
         let coordinator = lock(&coordinators).get(node).cloned();

@@ -9,7 +9,7 @@ use steadfast::runtime::{Clock as _, FileName, Identity as _, NodeId, Storage as
 use steadfast::store::KeyRange;
 use steadfast::{StoreSettings, System, SystemConfig, SystemError};
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{SimRuntime, Test, TestError, World};
+use steadfast_sim::{Simulated as _, Test, TestError, World};
 
 use crate::fixture::{
     CRASH, NODES, SECOND, bare_simulation, ensure, limit_to_a_minute, lock, on_note,
@@ -29,8 +29,8 @@ type Start = (Result<System, SystemError>, Duration);
 struct Starts(Mutex<BTreeMap<NodeId, Start>>);
 
 /// Starts a system once. `Test::system` would hide a failed start by retrying it.
-async fn boot(node: Node<SimRuntime>, nodes: u32, config: SystemConfig) -> Result<(), TestError> {
-    let runtime = node.runtime();
+async fn boot(node: Node, nodes: u32, config: SystemConfig) -> Result<(), TestError> {
+    let runtime = node.simulator();
     let mut builder = System::from_config(config).nodes(1..=nodes);
     if nodes > 1 && runtime.incarnation().0 > 1 {
         builder = builder.join();

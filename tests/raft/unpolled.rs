@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, join_all};
 use steadfast::runtime::NodeId;
 use steadfast::store::{Operation, RaftStore, Transaction};
-use steadfast_sim::{SimRuntime, TestError, World};
+use steadfast_sim::{TestError, World};
 
 use crate::fixture::{NODES, SLACK, make_leader, replica_of, simulation};
 
@@ -36,7 +36,7 @@ enum Request {
 }
 
 impl Request {
-    async fn send(self, raft: &RaftStore<SimRuntime>) -> Result<(), TestError> {
+    async fn send(self, raft: &RaftStore) -> Result<(), TestError> {
         let store = raft.store().within(LIMIT);
         match self {
             Self::Read => drop(store.get("key").await?),

@@ -14,7 +14,7 @@ use steadfast::store::{RaftOptions, RaftStore};
 use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::trace::render::Domain;
-use steadfast_sim::{SimRuntime, TestError, assert_trace_snapshot};
+use steadfast_sim::{Simulated as _, TestError, assert_trace_snapshot};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -26,13 +26,13 @@ const READY: Duration = Duration::from_millis(900);
 
 /// A participant and its node number: 1, 2 or 3.
 struct Participant {
-    context: Context<SimRuntime>,
-    coordinator: Coordinator<SimRuntime>,
+    context: Context,
+    coordinator: Coordinator,
     number: u32,
 }
 
 impl Participant {
-    async fn session(&self) -> Result<Session<SimRuntime>, TestError> {
+    async fn session(&self) -> Result<Session, TestError> {
         let options = SessionOptions::ttl(SECOND);
         Ok(self.coordinator.session(options).await?)
     }
@@ -43,13 +43,13 @@ impl Participant {
     }
 
     fn note(&self, text: &str) {
-        self.context.runtime().note(text);
+        self.context.simulator().note(text);
     }
 }
 
 /// Boots a store node and runs `participant` once the store is ready.
 async fn boot<F>(
-    node: Node<SimRuntime>,
+    node: Node,
     participant: impl Fn(Participant) -> F + Clone + Send + Sync + 'static,
 ) -> Result<(), TestError>
 where
@@ -60,7 +60,7 @@ where
     let options = CoordinatorOptions::default();
     let coordinator = Coordinator::new(&node, "coordination", raft.store(), options);
     let child = coordinator.child_spec();
-    let worker = ChildSpec::worker("player", move |context: Context<SimRuntime>| {
+    let worker = ChildSpec::worker("player", move |context: Context| {
         let participant = participant.clone();
         let coordinator = coordinator.clone();
         async move {

@@ -28,6 +28,7 @@ async fn system_task_runs_on_the_dedicated_thread_and_raft_commits() -> Result<(
     let store = RaftStore::start(&node, "store", RaftOptions::new([NodeId(1)]))?;
     store.store().put("a", "1").await?;
     assert!(node.stop(Duration::from_secs(10)).await);
-    node.runtime().close().await;
+    let runtime = node.runtime().downcast_ref::<TokioRuntime>();
+    runtime.expect("the node runs on tokio").close().await;
     Ok(())
 }

@@ -14,40 +14,36 @@ use steadfast::runtime::{Clock as _, Identity as _, NodeId};
 use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::trace::render::Domain;
-use steadfast_sim::{SimRuntime, TestError, assert_trace_snapshot};
+use steadfast_sim::{Simulated as _, TestError, assert_trace_snapshot};
 
 const SECOND: Duration = Duration::from_secs(1);
 
 /// The registry that a node created, shared with the test.
-type SharedRegistry = std::sync::Mutex<Option<Registry<SimRuntime>>>;
+type SharedRegistry = std::sync::Mutex<Option<Registry>>;
 
-async fn local_registry(node: &Node<SimRuntime>) -> Result<Registry<SimRuntime>, TestError> {
+async fn local_registry(node: &Node) -> Result<Registry, TestError> {
     let config = RegistryConfig::new()
         .backend(BackendConfig::memory())
         .scope("agents", Keys::Unique);
     Ok(Registry::new(node, "names", config).await?)
 }
 
-async fn start(node: Node<SimRuntime>, spec: SupervisorSpec<SimRuntime>) -> Result<(), TestError> {
+async fn start(node: Node, spec: SupervisorSpec) -> Result<(), TestError> {
     Supervisor::start(&node, "top", spec).await?;
     Ok(())
 }
 
-fn spec() -> SupervisorSpec<SimRuntime> {
+fn spec() -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne)
 }
 
 /// Registers the name at time `at`, notes the result and keeps running.
-async fn register_at(
-    context: Context<SimRuntime>,
-    registry: Registry<SimRuntime>,
-    at: Duration,
-) -> ExitReason {
+async fn register_at(context: Context, registry: Registry, at: Duration) -> ExitReason {
     context.runtime().sleep(at).await;
     let registration = Registration::new("agents", "planner", context.id());
     match registry.register(registration).await {
-        Ok(_) => context.runtime().note("one has the name"),
-        Err(error) => context.runtime().note(error.to_string()),
+        Ok(_) => context.simulator().note("one has the name"),
+        Err(error) => context.simulator().note(error.to_string()),
     }
     context.exit_requested().await
 }
@@ -73,13 +69,13 @@ fn one_of_three_concurrent_registrations_wins() {
 }
 
 /// Registers the name. The first instance then panics, and its successor keeps running.
-async fn crashes_once(context: Context<SimRuntime>, registry: Registry<SimRuntime>) -> ExitReason {
+async fn crashes_once(context: Context, registry: Registry) -> ExitReason {
     let before = registry.whereis("agents", "planner");
     let first = before == Ok(None) && context.id().local == 2;
     let metadata = Metadata::new().with("first", first);
     let registration = Registration::new("agents", "planner", context.id()).metadata(metadata);
     if let Err(error) = registry.register(registration).await {
-        context.runtime().note(error.to_string());
+        context.simulator().note(error.to_string());
     }
     if first {
         context.runtime().sleep(SECOND / 4).await;
@@ -111,7 +107,7 @@ fn backend_switch_keeps_the_holder() {
         .shows([Domain::Registry, Domain::Run])
         .boot(|node| async move {
             let registry = local_registry(&node).await?;
-            let slot = node.runtime().shared_state::<SharedRegistry>();
+            let slot = node.simulator().shared_state::<SharedRegistry>();
             *slot.lock().expect("the lock is not poisoned") = Some(registry.clone());
             let body = move |context| register_at(context, registry.clone(), SECOND / 4);
             start(node, spec().child(ChildSpec::worker("planner", body))).await
@@ -121,7 +117,7 @@ fn backend_switch_keeps_the_holder() {
             let slot = world.shared_state::<SharedRegistry>();
             let registry = slot.lock().expect("the lock is not poisoned").clone();
             let registry = registry.ok_or("the node has started")?;
-            let partitioned = BackendSpec::new(|node: &Node<SimRuntime>, host| {
+            let partitioned = BackendSpec::new(|node: &Node, host| {
                 Local::partitioned(host, node.runtime(), MemoryOptions::new(), 4)
             });
             let before = registry.whereis("agents", "planner")?;
@@ -137,7 +133,7 @@ fn backend_switch_keeps_the_holder() {
 }
 
 /// Starts a replicated registry and a process that registers the name during a partition.
-async fn boot_replicated(node: Node<SimRuntime>) -> Result<(), TestError> {
+async fn boot_replicated(node: Node) -> Result<(), TestError> {
     let runtime = node.runtime();
     let config = MembershipConfig::fast("traces").seeds([NodeId(1), NodeId(2)]);
     let membership = Membership::new(runtime, config)?;

@@ -7,20 +7,20 @@ use steadfast::process::{Context, Node};
 use steadfast::runtime::{Clock as _, Identity as _, NodeId, Port};
 use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{SimRuntime, TestError, assert_trace_snapshot};
+use steadfast_sim::{TestError, assert_trace_snapshot};
 
-async fn start(node: Node<SimRuntime>, spec: SupervisorSpec<SimRuntime>) -> Result<(), TestError> {
+async fn start(node: Node, spec: SupervisorSpec) -> Result<(), TestError> {
     Supervisor::start(&node, "top", spec).await?;
     Ok(())
 }
 
 /// Runs until it has lived for `life`, then panics.
-async fn panics_after(context: Context<SimRuntime>, life: Duration) {
+async fn panics_after(context: Context, life: Duration) {
     context.runtime().sleep(life).await;
     panic!("out of luck");
 }
 
-async fn idle(_context: Context<SimRuntime>) {
+async fn idle(_context: Context) {
     std::future::pending::<()>().await;
 }
 
@@ -45,7 +45,7 @@ fn exceeded_restart_limit_stops_the_supervisor() {
 }
 
 /// Sends a heartbeat every second to a peer that is temporarily down.
-async fn heartbeat(context: Context<SimRuntime>) {
+async fn heartbeat(context: Context) {
     loop {
         context.runtime().sleep(Duration::from_secs(1)).await;
         if let Err(failure) = context.send(NodeId(2), Port(1), b"alive".to_vec()) {

@@ -1,7 +1,6 @@
 //! The handle of a boot.
 
 use std::fmt;
-use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,24 +10,18 @@ use super::shared_state::SharedState;
 use super::status::{BootState, BootStatus, ServiceStatus};
 use crate::label::Label;
 use crate::process::ExitReason;
-use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
+use crate::runtime::BoxFuture;
 use crate::supervision::{RestartGroupError, StopError, SupervisorCallError, SupervisorRef};
 
 /// A handle to a node's services. Cheap to clone. Dropping it does not stop them.
 ///
 /// The handle remains valid when a parent supervisor restarts the boot.
 #[derive(Clone)]
-pub struct BootRef<R: Runtime = AnyRuntime>(Arc<SharedState>, PhantomData<fn() -> R>);
+pub struct BootRef(Arc<SharedState>);
 
-impl<R: Runtime> BootRef<R> {
+impl BootRef {
     pub(super) const fn new(shared: Arc<SharedState>) -> Self {
-        Self(shared, PhantomData)
-    }
-
-    /// Returns a handle with the runtime type erased.
-    #[must_use]
-    pub fn erased(&self) -> BootRef {
-        BootRef::new(self.0.clone())
+        Self(shared)
     }
 
     /// Returns a consistent snapshot of all services, without waiting for any process.
@@ -81,8 +74,8 @@ impl<R: Runtime> BootRef<R> {
     /// Returns the top supervisor of the services and their checks, for example to print
     /// its [`tree`](SupervisorRef::tree). Returns `None` before the boot has begun.
     #[must_use]
-    pub fn supervisor(&self) -> Option<SupervisorRef<R>> {
-        self.0.top().map(|top| top.cast())
+    pub fn supervisor(&self) -> Option<SupervisorRef> {
+        self.0.top().map(|top| top)
     }
 
     /// Stops the services in reverse order, waits for them to exit, and returns the boot's
@@ -107,7 +100,7 @@ impl<R: Runtime> BootRef<R> {
     }
 }
 
-impl<R: Runtime> fmt::Debug for BootRef<R> {
+impl fmt::Debug for BootRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("BootRef").field(&self.status()).finish()
     }

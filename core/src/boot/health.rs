@@ -1,7 +1,6 @@
 //! Service health checks, and the derivation of a status from their results.
 
 use std::fmt;
-use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +8,7 @@ use super::error::HealthCheckError;
 use crate::event::HealthStatus;
 use crate::label::Label;
 use crate::process::{Context, ExitReason, ProcessId};
-use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
+use crate::runtime::BoxFuture;
 
 /// The result of a health check that did not fail.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,15 +37,14 @@ pub(super) struct Thresholds {
 /// and the next run follows after the interval. A run that could not begin before its
 /// timeout, because the node was paused, is not counted.
 #[derive(Clone)]
-pub struct HealthCheck<R: Runtime = AnyRuntime> {
+pub struct HealthCheck {
     pub(super) interval: Duration,
     pub(super) limit: Duration,
     pub(super) thresholds: Thresholds,
     pub(super) body: CheckBody,
-    runtime: PhantomData<fn() -> R>,
 }
 
-impl<R: Runtime> HealthCheck<R> {
+impl HealthCheck {
     /// Creates a check that runs once all services have started, and then `interval` after
     /// each run finishes.
     ///
@@ -57,7 +55,7 @@ impl<R: Runtime> HealthCheck<R> {
     /// and 1 success makes it healthy again.
     pub fn new<B, F, E>(interval: Duration, body: B) -> Self
     where
-        B: Fn(Context<R>, ProcessId) -> F + Send + Sync + 'static,
+        B: Fn(Context, ProcessId) -> F + Send + Sync + 'static,
         F: Future<Output = Result<Health, E>> + Send + 'static,
         E: Into<ExitReason>,
     {
@@ -71,9 +69,8 @@ impl<R: Runtime> HealthCheck<R> {
             },
             body: Arc::new(move |context: Context, process| -> CheckFuture {
                 let body = body.clone();
-                Box::pin(async move { body(context.cast(), process).await.map_err(Into::into) })
+                Box::pin(async move { body(context, process).await.map_err(Into::into) })
             }),
-            runtime: PhantomData,
         }
     }
 
@@ -98,17 +95,6 @@ impl<R: Runtime> HealthCheck<R> {
         self
     }
 
-    /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
-    pub(super) fn cast<S: Runtime>(self) -> HealthCheck<S> {
-        HealthCheck {
-            interval: self.interval,
-            limit: self.limit,
-            thresholds: self.thresholds,
-            body: self.body,
-            runtime: PhantomData,
-        }
-    }
-
     pub(super) fn validate(&self) -> Result<(), HealthCheckError> {
         if self.interval.is_zero() {
             return Err(HealthCheckError::ZeroInterval);
@@ -124,7 +110,7 @@ impl<R: Runtime> HealthCheck<R> {
     }
 }
 
-impl<R: Runtime> fmt::Debug for HealthCheck<R> {
+impl fmt::Debug for HealthCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("HealthCheck")
             .field("interval", &self.interval)

@@ -1,32 +1,30 @@
 //! The declaration of a node's services.
 
 use std::fmt;
-use std::marker::PhantomData;
 use std::time::Duration;
 
 use super::error::{BootSpecError, PlanError};
 use super::health::HealthCheck;
 use super::plan::{BootPlan, PlannedService};
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, Runtime};
 use crate::supervision::{Backoff, ChildSpec, Restart, RestartLimit};
 
 /// One service: a supervised child with a phase, dependencies and a health check.
 #[derive(Clone)]
-pub struct ServiceSpec<R: Runtime = AnyRuntime> {
-    pub(super) child: ChildSpec<R>,
+pub struct ServiceSpec {
+    pub(super) child: ChildSpec,
     pub(super) phase: Label,
     pub(super) dependencies: Vec<Label>,
-    pub(super) check: Option<HealthCheck<R>>,
+    pub(super) check: Option<HealthCheck>,
 }
 
-impl<R: Runtime> ServiceSpec<R> {
+impl ServiceSpec {
     /// Creates a service that starts in `phase`.
     ///
     /// Its name is the id of `child`, which must be permanent or transient. Depending on
     /// the child spec, it counts as started once its process is spawned or once it
     /// [acknowledges](ChildSpec::acknowledged) its start.
-    pub fn new(phase: impl Into<Label>, child: ChildSpec<R>) -> Self {
+    pub fn new(phase: impl Into<Label>, child: ChildSpec) -> Self {
         Self {
             child,
             phase: phase.into(),
@@ -49,7 +47,7 @@ impl<R: Runtime> ServiceSpec<R> {
 
     /// Adds a health check. Without one, a service is healthy while it runs.
     #[must_use]
-    pub fn health(mut self, check: HealthCheck<R>) -> Self {
+    pub fn health(mut self, check: HealthCheck) -> Self {
         self.check = Some(check);
         self
     }
@@ -58,16 +56,6 @@ impl<R: Runtime> ServiceSpec<R> {
     #[must_use]
     pub const fn name(&self) -> &Label {
         self.child.id()
-    }
-
-    /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
-    fn cast<S: Runtime>(self) -> ServiceSpec<S> {
-        ServiceSpec {
-            child: self.child.cast(),
-            phase: self.phase,
-            dependencies: self.dependencies,
-            check: self.check.map(HealthCheck::cast),
-        }
     }
 
     fn planned(&self) -> PlannedService {
@@ -94,7 +82,7 @@ impl<R: Runtime> ServiceSpec<R> {
     }
 }
 
-impl<R: Runtime> fmt::Debug for ServiceSpec<R> {
+impl fmt::Debug for ServiceSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ServiceSpec")
             .field("child", &self.child)
@@ -110,15 +98,14 @@ impl<R: Runtime> fmt::Debug for ServiceSpec<R> {
 /// As for a supervisor, the default is 1 restart in 5 s with no backoff. Restarts of
 /// dependents do not count against the limit.
 #[derive(Clone)]
-pub struct BootSpec<R: Runtime = AnyRuntime> {
+pub struct BootSpec {
     pub(super) phases: Vec<Label>,
     pub(super) services: Vec<ServiceSpec>,
     pub(super) limit: RestartLimit,
     pub(super) backoff: Option<Backoff>,
-    runtime: PhantomData<fn() -> R>,
 }
 
-impl<R: Runtime> BootSpec<R> {
+impl BootSpec {
     /// Declares the phases, in start order. Add services with [`service`](Self::service).
     pub fn new<I>(phases: I) -> Self
     where
@@ -130,15 +117,14 @@ impl<R: Runtime> BootSpec<R> {
             services: Vec::new(),
             limit: RestartLimit::default(),
             backoff: None,
-            runtime: PhantomData,
         }
     }
 
     /// Adds a service. Services that do not depend on each other start in the order in which
     /// they were added.
     #[must_use]
-    pub fn service(mut self, service: ServiceSpec<R>) -> Self {
-        self.services.push(service.cast());
+    pub fn service(mut self, service: ServiceSpec) -> Self {
+        self.services.push(service);
         self
     }
 
@@ -169,17 +155,6 @@ impl<R: Runtime> BootSpec<R> {
         BootPlan::new(self.phases.clone(), services.collect())
     }
 
-    /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
-    pub(super) fn cast<S: Runtime>(self) -> BootSpec<S> {
-        BootSpec {
-            phases: self.phases,
-            services: self.services,
-            limit: self.limit,
-            backoff: self.backoff,
-            runtime: PhantomData,
-        }
-    }
-
     /// Validates the spec and returns the start order.
     pub(super) fn check(&self) -> Result<BootPlan, BootSpecError> {
         let plan = self.plan()?;
@@ -188,7 +163,7 @@ impl<R: Runtime> BootSpec<R> {
     }
 }
 
-impl<R: Runtime> fmt::Debug for BootSpec<R> {
+impl fmt::Debug for BootSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("BootSpec")
             .field("phases", &self.phases)

@@ -13,7 +13,7 @@ use super::shared_state::{ServicesListener, SharedState, TopListener};
 use super::spec::{BootSpec, ServiceSpec};
 use crate::label::Label;
 use crate::process::{ExitReason, Node};
-use crate::runtime::{BoxFuture, Runtime};
+use crate::runtime::BoxFuture;
 use crate::supervision::tasks::{TaskSupervisor, TaskSupervisorOptions};
 use crate::supervision::{
     ChildSpec, Restart, RestartLimit, StartError, Strategy, Supervisor, SupervisorSpec,
@@ -43,12 +43,12 @@ impl Boot {
     /// # Cancel safety
     ///
     /// Dropping the future stops the services already started, in reverse order.
-    pub async fn start<R: Runtime>(
-        node: &Node<R>,
+    pub async fn start(
+        node: &Node,
         name: impl Into<Label>,
-        spec: BootSpec<R>,
-    ) -> Result<BootRef<R>, BootError> {
-        let shared = start(node.erased(), name.into(), spec.cast()).await?;
+        spec: BootSpec,
+    ) -> Result<BootRef, BootError> {
+        let shared = start(node.clone(), name.into(), spec).await?;
         Ok(BootRef::new(shared))
     }
 
@@ -59,13 +59,13 @@ impl Boot {
     /// # Errors
     ///
     /// See [`BootSpecError`].
-    pub fn child_spec<R: Runtime>(
+    pub fn child_spec(
         id: impl Into<Label>,
-        spec: BootSpec<R>,
-    ) -> Result<(ChildSpec<R>, BootRef<R>), BootSpecError> {
-        let (spec, shared) = build_tree(spec.cast())?;
+        spec: BootSpec,
+    ) -> Result<(ChildSpec, BootRef), BootSpecError> {
+        let (spec, shared) = build_tree(spec)?;
         let child = ChildSpec::supervisor(id, spec);
-        Ok((child.cast(), BootRef::new(shared)))
+        Ok((child, BootRef::new(shared)))
     }
 }
 

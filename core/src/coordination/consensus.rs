@@ -1,7 +1,6 @@
 //! Consensus on a single value.
 
 use std::fmt;
-use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +11,7 @@ use super::retry::{RetryBudget, is_retryable};
 use crate::event::{ConsensusEvent, CoordinationEvent};
 use crate::label::Label;
 use crate::process::impl_into_exit_reason;
-use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
+use crate::runtime::BoxFuture;
 use crate::store::{
     Compare, Consistency, Entry, Key, KeyRange, Operation, Read, ReadError, Revision,
     TransactError, Transaction, Unavailable, Value,
@@ -74,17 +73,15 @@ impl Decision {
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone)]
-pub struct Consensus<R: Runtime = AnyRuntime> {
+pub struct Consensus {
     instance: Instance,
-    runtime: PhantomData<fn() -> R>,
 }
 
-impl<R: Runtime> Consensus<R> {
+impl Consensus {
     /// Creates a handle to the named instance.
-    pub fn new(coordinator: &Coordinator<R>, instance: impl Into<Label>) -> Self {
+    pub fn new(coordinator: &Coordinator, instance: impl Into<Label>) -> Self {
         let instance = Instance::new(coordinator.client(), instance.into());
-        let runtime = PhantomData;
-        Self { instance, runtime }
+        Self { instance }
     }
 
     /// Returns the name of the instance.
@@ -126,7 +123,7 @@ impl<R: Runtime> Consensus<R> {
     }
 }
 
-impl<R: Runtime> fmt::Debug for Consensus<R> {
+impl fmt::Debug for Consensus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Consensus")
             .field("instance", self.instance())

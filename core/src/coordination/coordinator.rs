@@ -15,7 +15,7 @@ use super::session::{
 use crate::event::SupervisionEvent;
 use crate::label::Label;
 use crate::process::{Context, Node};
-use crate::runtime::{AnyRuntime, BoxFuture, Identity as _, Runtime};
+use crate::runtime::{BoxFuture, Identity as _};
 use crate::store::{Class, LeaseError, Permit, Permits, Store, Value};
 use crate::supervision::{
     ChildSpec, DynamicSupervisorSpec, Listener, Restart, ShutdownPolicy, StartChildError,
@@ -76,12 +76,12 @@ impl CoordinatorOptions {
 /// When it stops, its sessions are closed, everything held under them is lost, and waiters
 /// receive an error.
 #[derive(Clone)]
-pub struct Coordinator<R: Runtime = AnyRuntime> {
+pub struct Coordinator {
     shared: Arc<Shared>,
-    node: Node<R>,
+    node: Node,
 }
 
-impl<R: Runtime> Coordinator<R> {
+impl Coordinator {
     /// Starts a coordinator under its own top-level supervisor.
     ///
     /// # Errors
@@ -92,7 +92,7 @@ impl<R: Runtime> Coordinator<R> {
     ///
     /// Dropping the future leaves nothing behind.
     pub async fn start(
-        node: &Node<R>,
+        node: &Node,
         name: impl Into<Label>,
         store: Store,
         options: CoordinatorOptions,
@@ -108,8 +108,8 @@ impl<R: Runtime> Coordinator<R> {
     ///
     /// Returns [`StartChildError`] if the child cannot be started.
     pub async fn start_under(
-        node: &Node<R>,
-        supervisor: &SupervisorRef<R>,
+        node: &Node,
+        supervisor: &SupervisorRef,
         name: impl Into<Label>,
         store: Store,
         options: CoordinatorOptions,
@@ -122,29 +122,21 @@ impl<R: Runtime> Coordinator<R> {
     /// Creates a coordinator without starting it. Pass its [`child_spec`](Self::child_spec)
     /// to a supervisor.
     pub fn new(
-        node: &Node<R>,
+        node: &Node,
         name: impl Into<Label>,
         store: Store,
         options: CoordinatorOptions,
     ) -> Self {
         Self {
-            shared: Arc::new(Shared::new(node.erased(), name.into(), store, options)),
+            shared: Arc::new(Shared::new(node.clone(), name.into(), store, options)),
             node: node.clone(),
         }
     }
 
-    /// Returns the same coordinator with the runtime type erased.
-    #[must_use]
-    pub fn erased(&self) -> Coordinator {
-        let shared = self.shared.clone();
-        let node = self.node.erased();
-        Coordinator { shared, node }
-    }
-
     /// Returns a child spec that runs the coordinator's supervisor.
     #[must_use]
-    pub fn child_spec(&self) -> ChildSpec<R> {
-        self.shared.child_spec().cast()
+    pub fn child_spec(&self) -> ChildSpec {
+        self.shared.child_spec()
     }
 
     /// Returns the name of the coordinator.
@@ -161,7 +153,7 @@ impl<R: Runtime> Coordinator<R> {
 
     /// Returns the node that the coordinator runs on.
     #[must_use]
-    pub fn node(&self) -> &Node<R> {
+    pub fn node(&self) -> &Node {
         &self.node
     }
 
@@ -179,13 +171,12 @@ impl<R: Runtime> Coordinator<R> {
     /// # Cancel safety
     ///
     /// Dropping the future closes the session if it has already been opened.
-    pub async fn session(&self, options: SessionOptions) -> Result<Session<R>, SessionError> {
-        let session = self.shared.session(options).await?;
-        Ok(session.cast())
+    pub async fn session(&self, options: SessionOptions) -> Result<Session, SessionError> {
+        self.shared.session(options).await
     }
 }
 
-impl<R: Runtime> fmt::Debug for Coordinator<R> {
+impl fmt::Debug for Coordinator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Coordinator")
             .field("name", self.name())

@@ -204,9 +204,8 @@ mod tests {
                 drop(Mutex::new(&third, "a/1:b").lock(LIMIT).await);
             });
             waiting.unwrap();
-            let erased = coordinator.erased();
             let overview = loop {
-                let overview = Overview::read(&erased).await.unwrap();
+                let overview = Overview::read(&coordinator).await.unwrap();
                 if overview.queues[0].waiting.len() == 1 {
                     break overview;
                 }

@@ -1,7 +1,6 @@
 //! The public handle to a node's membership.
 
 use std::fmt;
-use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -51,25 +50,22 @@ use crate::types::Member;
 /// }
 /// ```
 #[derive(Clone)]
-pub struct Membership<R: Runtime = AnyRuntime>(Arc<Hub>, PhantomData<fn() -> R>);
+pub struct Membership(Arc<Hub>);
 
-impl<R: Runtime> Membership<R> {
+impl Membership {
     /// Creates the membership of one incarnation of a node. It is inactive until its driver
     /// runs.
     ///
     /// # Errors
     ///
     /// Returns [`MembershipConfigError`] if `config` is invalid.
-    pub fn new(runtime: &R, config: MembershipConfig) -> Result<Self, MembershipConfigError> {
+    pub fn new(
+        runtime: &impl Runtime,
+        config: MembershipConfig,
+    ) -> Result<Self, MembershipConfigError> {
         config.validate()?;
         let hub = Hub::new(AnyRuntime::new(runtime.clone()), config);
-        Ok(Self(hub, PhantomData))
-    }
-
-    /// Returns a handle to the same membership with the runtime type erased.
-    #[must_use]
-    pub fn erased(&self) -> Membership {
-        Membership(self.0.clone(), PhantomData)
+        Ok(Self(hub))
     }
 
     /// Returns the child spec of the driver. It is permanent, and acknowledges its start
@@ -80,8 +76,8 @@ impl<R: Runtime> Membership<R> {
     /// [`leaves_at_shutdown`](MembershipConfig::leaves_at_shutdown) is set, which takes at
     /// most a few gossip periods.
     #[must_use]
-    pub fn child_spec(&self, id: impl Into<Label>) -> ChildSpec<R> {
-        driver::child_spec(id.into(), self.0.clone()).cast()
+    pub fn child_spec(&self, id: impl Into<Label>) -> ChildSpec {
+        driver::child_spec(id.into(), self.0.clone())
     }
 
     /// Returns the local member.
@@ -136,13 +132,13 @@ impl<R: Runtime> Membership<R> {
     /// Subscribes to changes of the other members, buffering up to
     /// [`MembershipSubscription::CAPACITY`] changes.
     #[must_use = "dropping the subscription unsubscribes"]
-    pub fn subscribe(&self) -> MembershipSubscription<R> {
-        self.subscribe_with(MembershipSubscription::<R>::CAPACITY)
+    pub fn subscribe(&self) -> MembershipSubscription {
+        self.subscribe_with(MembershipSubscription::CAPACITY)
     }
 
     /// Like [`subscribe`](Self::subscribe), with the given capacity (at least 1).
     #[must_use = "dropping the subscription unsubscribes"]
-    pub fn subscribe_with(&self, capacity: usize) -> MembershipSubscription<R> {
+    pub fn subscribe_with(&self, capacity: usize) -> MembershipSubscription {
         let number = self.0.subscribe(capacity);
         MembershipSubscription::new(self.0.clone(), number)
     }
@@ -181,7 +177,7 @@ impl<R: Runtime> Membership<R> {
     }
 }
 
-impl<R: Runtime> fmt::Debug for Membership<R> {
+impl fmt::Debug for Membership {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Membership")
             .field("own", &self.own())

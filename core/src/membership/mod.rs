@@ -14,7 +14,7 @@
 //! # fn example<R: Runtime>(runtime: &R) -> Result<(), Box<dyn std::error::Error>> {
 //! let config = MembershipConfig::lan("shop").seeds([NodeId(1), NodeId(2)]);
 //! let membership = Membership::new(runtime, config)?;
-//! let top = SupervisorSpec::<R>::new(Strategy::OneForOne).child(membership.child_spec("membership"));
+//! let top = SupervisorSpec::new(Strategy::OneForOne).child(membership.child_spec("membership"));
 //! let changes = membership.subscribe();
 //! # drop((top, changes));
 //! # Ok(())

@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::marker::PhantomData;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
@@ -10,7 +9,6 @@ use serde::{Deserialize, Serialize};
 
 use super::hub::Hub;
 use super::roster::Peer;
-use crate::runtime::{AnyRuntime, Runtime};
 use crate::sync::register_waker;
 use crate::types::Member;
 
@@ -99,22 +97,17 @@ impl Queue {
 /// it unsubscribes.
 ///
 /// It survives driver restarts, during which it delivers no new changes.
-pub struct MembershipSubscription<R: Runtime = AnyRuntime> {
+pub struct MembershipSubscription {
     hub: Arc<Hub>,
     number: u64,
-    runtime: PhantomData<fn() -> R>,
 }
 
-impl<R: Runtime> MembershipSubscription<R> {
+impl MembershipSubscription {
     /// The default number of buffered changes.
     pub const CAPACITY: usize = 1_024;
 
     pub(super) const fn new(hub: Arc<Hub>, number: u64) -> Self {
-        Self {
-            hub,
-            number,
-            runtime: PhantomData,
-        }
+        Self { hub, number }
     }
 
     /// Waits for the next change, without a timeout.
@@ -141,13 +134,13 @@ impl<R: Runtime> MembershipSubscription<R> {
     }
 }
 
-impl<R: Runtime> Drop for MembershipSubscription<R> {
+impl Drop for MembershipSubscription {
     fn drop(&mut self) {
         self.hub.unsubscribe(self.number);
     }
 }
 
-impl<R: Runtime> fmt::Debug for MembershipSubscription<R> {
+impl fmt::Debug for MembershipSubscription {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Subscription")
             .field("number", &self.number)

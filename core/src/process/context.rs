@@ -14,7 +14,7 @@ use crate::event::Event;
 use crate::failure::{Failure, Severity};
 use crate::label::Label;
 use crate::runtime::audit::Concern;
-use crate::runtime::{AnyRuntime, NodeId, Port, Runtime, SendError};
+use crate::runtime::{AnyRuntime, Clock as _, Network as _, NodeId, Port, SendError};
 use crate::types::{ExitReason, IntoExit, ProcessId};
 
 /// Options for spawning a process.
@@ -98,20 +98,20 @@ impl ProcessSpec {
 ///     Ok(())
 /// }
 /// ```
-pub struct Context<R: Runtime = AnyRuntime> {
-    node: Node<R>,
+pub struct Context {
+    node: Node,
     process: ProcessId,
     path: Label,
     callers: Option<Arc<[ProcessId]>>,
     control: Arc<Control>,
 }
 
-impl<R: Runtime> Context<R> {
+impl Context {
     /// The maximum length of [`callers`](Self::callers).
     pub const CALLERS_MAX: usize = 16;
 
     pub(super) const fn new(
-        node: Node<R>,
+        node: Node,
         process: ProcessId,
         path: Label,
         callers: Option<Arc<[ProcessId]>>,
@@ -126,12 +126,6 @@ impl<R: Runtime> Context<R> {
         }
     }
 
-    /// Casts to another runtime type. See [`Node::cast`].
-    pub(crate) fn cast<S: Runtime>(self) -> Context<S> {
-        let node = self.node.cast();
-        Context::new(node, self.process, self.path, self.callers, self.control)
-    }
-
     pub(super) const fn control(&self) -> &Arc<Control> {
         &self.control
     }
@@ -142,12 +136,12 @@ impl<R: Runtime> Context<R> {
     }
 
     /// Returns the node that this process runs on.
-    pub const fn node(&self) -> &Node<R> {
+    pub const fn node(&self) -> &Node {
         &self.node
     }
 
     /// Returns the node's runtime.
-    pub fn runtime(&self) -> &R {
+    pub fn runtime(&self) -> &AnyRuntime {
         self.node.runtime()
     }
 
@@ -379,7 +373,7 @@ impl<R: Runtime> Context<R> {
     }
 }
 
-impl<R: Runtime> fmt::Debug for Context<R> {
+impl fmt::Debug for Context {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Context")
             .field("process", &self.process)

@@ -3,7 +3,6 @@
 use std::any::Any;
 use std::collections::BTreeSet;
 use std::fmt;
-use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, Location};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard, Weak};
@@ -48,9 +47,6 @@ struct Shared {
 /// Start one top-level supervisor with [`start`](Self::start), and shut the node down with
 /// [`stop`](Self::stop).
 ///
-/// `R` is the type returned by [`runtime`](Self::runtime). A plain `Node` works with any
-/// runtime, and is obtained with [`erased`](Self::erased).
-///
 /// # Examples
 ///
 /// ```
@@ -74,7 +70,7 @@ struct Shared {
 /// }
 /// ```
 #[derive(Clone)]
-pub struct Node<R: Runtime = AnyRuntime>(Arc<Shared>, PhantomData<fn() -> R>);
+pub struct Node(Arc<Shared>);
 
 /// An error spawning a process. The call had no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -109,13 +105,13 @@ struct UnhandledExit {
     reason: ExitReason,
 }
 
-impl<R: Runtime> Node<R> {
+impl Node {
     /// The maximum number of processes on one node.
     pub const PROCESSES_MAX: usize = 4_000_000;
 
     /// Creates a node with no processes.
     #[must_use]
-    pub fn new(runtime: R) -> Self {
+    pub fn new(runtime: impl Runtime) -> Self {
         let shared = Arc::new(Shared {
             runtime: AnyRuntime::new(runtime),
             table: Mutex::default(),
@@ -128,26 +124,13 @@ impl<R: Runtime> Node<R> {
             reporter: Reporter::default(),
             extensions: Mutex::default(),
         });
-        Self(shared, PhantomData)
+        Self(shared)
     }
 
-    /// Returns a handle to the same node with the runtime type erased.
+    /// Returns the node's runtime. [`AnyRuntime::downcast_ref`] returns the adapter itself.
     #[must_use]
-    pub fn erased(&self) -> Node {
-        self.cast()
-    }
-
-    /// Casts to the runtime type `S`, which must be the node's actual runtime type or
-    /// [`AnyRuntime`].
-    pub(crate) fn cast<S: Runtime>(&self) -> Node<S> {
-        Node(self.0.clone(), PhantomData)
-    }
-
-    /// Returns the node's runtime.
-    #[must_use]
-    pub fn runtime(&self) -> &R {
-        let runtime = self.0.runtime.downcast_ref();
-        runtime.unwrap_or_else(|| unreachable!("a node has the type of its runtime"))
+    pub fn runtime(&self) -> &AnyRuntime {
+        &self.0.runtime
     }
 
     /// Spawns a process with no parent, usually the top-level supervisor. A panic while
@@ -159,7 +142,7 @@ impl<R: Runtime> Node<R> {
     #[track_caller]
     pub fn start<B, F>(&self, spec: ProcessSpec, body: B) -> Result<ProcessId, SpawnError>
     where
-        B: FnOnce(Context<R>) -> F,
+        B: FnOnce(Context) -> F,
         F: Future + Send + 'static,
         F::Output: IntoExit,
     {
@@ -239,13 +222,13 @@ impl<R: Runtime> Node<R> {
     /// remaining ones keep running. Call this method again to resume the shutdown.
     #[must_use = "`false` means that the stop has lost work"]
     pub async fn stop(&self, limit: Duration) -> bool {
-        let (completion, loss) = self.erased().stop_extent(Extent::Node, limit).await;
+        let (completion, loss) = self.stop_extent(Extent::Node, limit).await;
         completion != Completion::TimedOut && loss == Loss::NONE
     }
 
     /// Like [`stop`](Self::stop), but returns only whether no top-level process had to be killed.
     pub(crate) async fn stop_in_time(&self, limit: Duration) -> bool {
-        let (completion, _) = self.erased().stop_extent(Extent::Node, limit).await;
+        let (completion, _) = self.stop_extent(Extent::Node, limit).await;
         completion != Completion::TimedOut
     }
 
@@ -347,7 +330,7 @@ impl<R: Runtime> Node<R> {
     }
 
     pub(crate) fn sink(&self) -> Arc<dyn FailureBook> {
-        Arc::new(self.erased())
+        Arc::new(self.clone())
     }
 
     #[track_caller]
@@ -359,18 +342,18 @@ impl<R: Runtime> Node<R> {
         body: B,
     ) -> Result<(ProcessId, Label), SpawnError>
     where
-        B: FnOnce(Context<R>) -> F,
+        B: FnOnce(Context) -> F,
         F: Future + Send + 'static,
         F::Output: IntoExit,
     {
         let has_callers = spec.callers.is_some();
-        let (context, system) = self.erased().admit(parent, spec, start)?;
+        let (context, system) = self.admit(parent, spec, start)?;
         let process = context.id();
         let path = context.path().clone();
         // The process already exists, so a panic must terminate it and not the caller.
         // Catch the panic and resume it inside the process.
         let control = context.control().clone();
-        let body = std::panic::catch_unwind(AssertUnwindSafe(|| body(context.cast())));
+        let body = std::panic::catch_unwind(AssertUnwindSafe(|| body(context)));
         let body = async move {
             match body {
                 Ok(body) => body.await.into_exit(),
@@ -382,8 +365,7 @@ impl<R: Runtime> Node<R> {
             Some(span) => Box::pin(body.instrument(span)),
         };
         let location = Location::caller();
-        self.erased()
-            .launch(process, path.clone(), location, system, control, body);
+        self.launch(process, path.clone(), location, system, control, body);
         Ok((process, path))
     }
 
@@ -435,7 +417,7 @@ impl<R: Runtime> Node<R> {
         let (monitor, rejected) = self.table().watch(process, Watcher::External(sender));
         drop(rejected);
         let guard = Unwatch {
-            node: self.erased(),
+            node: self.clone(),
             process,
             monitor,
         };
@@ -531,7 +513,7 @@ impl<R: Runtime> Node<R> {
             self.failure(exit).about([concern]).report(Severity::Error);
         }
         if has_failed && control.must_finish() {
-            self.erased().lose(Concern::Process(process), Loss::PROCESS);
+            self.lose(Concern::Process(process), Loss::PROCESS);
         }
         // This follows the account of losses, because such a process has completed its cleanup.
         let outage_exit = control.outage_exit(reason);
@@ -617,10 +599,7 @@ impl Drop for Unwatch {
         let watcher = self.node.table().take_watcher(self.process, self.monitor);
         drop(watcher);
     }
-}
 
-/// Non-generic parts, compiled once for all runtime types.
-impl Node {
     pub(super) fn set_stopped(&self) {
         self.0.stopped.store(true, Ordering::Release);
     }
@@ -748,7 +727,7 @@ impl FailureBook for Node {
     }
 }
 
-impl<R: Runtime> fmt::Debug for Node<R> {
+impl fmt::Debug for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Node")
             .field("node", &self.0.runtime.node())

@@ -19,7 +19,7 @@
 //! /// A request and its reply channel.
 //! type Request = (u32, Reply<u32>);
 //!
-//! async fn double<R: Runtime>(context: Context<R>, registry: Registry<R>) {
+//! async fn double(context: Context, registry: Registry) {
 //!     let (address, mut requests) = context.mailbox::<Request>(16, FullPolicy::Reject);
 //!     let request = Registration::new("services", "doubler", context.id()).address(&address);
 //!     if registry.register(request).await.is_ok() {

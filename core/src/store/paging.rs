@@ -194,7 +194,7 @@ mod tests {
             (all().created_until(Revision(5)), "acde", false),
         ] {
             run(0, async |node| {
-                let store = paged_store(&node.erased(), 100).await;
+                let store = paged_store(&node, 100).await;
                 let reading = store.read(read.clone()).await.unwrap();
                 let keys = reading.entries.iter().map(|entry| entry.key.to_string());
                 assert_eq!((&*keys.collect::<String>(), reading.more), (expected, more));
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn read_fails_if_its_revision_is_compacted_between_two_pages() {
         run(0, async |node| {
-            let store = paged_store(&node.erased(), 1).await;
+            let store = paged_store(&node, 1).await;
             let read = store.read(Read::new(KeyRange::all())).await;
             assert_matches!(read, Err(ReadError::Compacted { .. }));
         });

@@ -93,17 +93,17 @@ mod tests {
     /// A timeout that has passed before any child is polled.
     const IMMEDIATE: ShutdownPolicy = ShutdownPolicy::Timeout(Duration::ZERO);
 
-    type Child = ChildSpec<TestRuntime>;
+    type Child = ChildSpec;
 
-    async fn pool(node: &Node<TestRuntime>) -> DynamicSupervisorRef<TestRuntime> {
+    async fn pool(node: &Node) -> DynamicSupervisorRef {
         let started = DynamicSupervisor::start(node, "pool", DynamicSupervisorSpec::new());
         started.await.unwrap()
     }
 
     /// Returns the number of kills and the severities of the incidents.
-    fn outcome(node: &Node<TestRuntime>) -> (usize, Vec<Severity>) {
+    fn outcome(node: &Node) -> (usize, Vec<Severity>) {
         let (mut kills, mut incidents) = (0, Vec::new());
-        for event in node.runtime().events() {
+        for event in node.test_runtime().events() {
             if let Event::Failure(FailureEvent::Incident { severity, .. }) = event {
                 incidents.push(severity);
             } else if let Event::Supervision(SupervisionEvent::ChildKilled { .. }) = event {
@@ -161,10 +161,11 @@ mod tests {
 
     #[test]
     fn time_spent_signalling_siblings_does_not_count_against_a_timeout() {
-        async fn child(context: Context<TestRuntime>) {
+        async fn child(context: Context) {
             let mut signal = pin!(context.signal());
             let signal = poll_fn(|task| {
-                let (runtime, inner) = (context.runtime().clone(), task.waker().clone());
+                let (runtime, inner) =
+                    (context.node().test_runtime().clone(), task.waker().clone());
                 let waker = Waker::from(Arc::new(Slow { runtime, inner }));
                 signal.as_mut().poll(&mut task::Context::from_waker(&waker))
             });
@@ -188,13 +189,13 @@ mod tests {
         testing::for_each_seed(SEEDS, LIMIT, |node| async move {
             let pool = pool(&node).await;
             let supervisor = pool.id();
-            let child = move |context: Context<TestRuntime>| async move {
+            let child = move |context: Context| async move {
                 context.signal().await;
                 for _ in 0..MANY {
                     let node = context.node();
                     node.signal_peer_exit(context.id(), supervisor, &ExitReason::Normal);
                 }
-                context.runtime().block(TIMEOUT);
+                context.node().test_runtime().block(TIMEOUT);
             };
             let child = Child::worker("graceful", child).trap_exit(true);
             let child = child.shutdown(ShutdownPolicy::Timeout(TIMEOUT));

@@ -1,7 +1,6 @@
 //! Child specifications.
 
 use std::fmt;
-use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use super::supervisor;
 use super::supervisor_spec::{DynamicSupervisorSpec, SupervisorInit, SupervisorSpec};
 use crate::label::Label;
 use crate::process::{Context, ExitReason, IntoExit};
-use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
+use crate::runtime::BoxFuture;
 use crate::types::{Restart, ShutdownPolicy};
 
 /// The running body of a child.
@@ -57,15 +56,14 @@ impl Factory {
 /// }
 /// ```
 #[derive(Clone)]
-pub struct ChildSpec<R: Runtime = AnyRuntime> {
+pub struct ChildSpec {
     pub(super) policy: ChildPolicy,
     pub(super) factory: Factory,
     /// The validation error of a nested supervisor's spec, if any.
     pub(super) nested: Option<SpecError>,
-    runtime: PhantomData<fn() -> R>,
 }
 
-impl<R: Runtime> ChildSpec<R> {
+impl ChildSpec {
     pub(crate) fn restart_hints(mut self, hints: Option<super::RestartHints>) -> Self {
         self.policy.hints = hints;
         self
@@ -78,7 +76,7 @@ impl<R: Runtime> ChildSpec<R> {
     /// and not the supervisor.
     pub fn worker<B, F>(id: impl Into<Label>, body: B) -> Self
     where
-        B: Fn(Context<R>) -> F + Send + Sync + 'static,
+        B: Fn(Context) -> F + Send + Sync + 'static,
         F: Future + Send + 'static,
         F::Output: IntoExit,
     {
@@ -87,18 +85,18 @@ impl<R: Runtime> ChildSpec<R> {
 
     /// Creates the spec of a nested supervisor, whose start is complete once all its
     /// children have started.
-    pub fn supervisor(id: impl Into<Label>, spec: SupervisorSpec<R>) -> Self {
-        ChildSpec::static_supervisor(id.into(), spec.cast()).cast()
+    pub fn supervisor(id: impl Into<Label>, spec: SupervisorSpec) -> Self {
+        ChildSpec::static_supervisor(id.into(), spec)
     }
 
     /// Creates the spec of a nested supervisor that calls `init` on each start to build its
     /// own spec, as in OTP. An invalid spec fails the start.
     pub fn supervisor_with<I>(id: impl Into<Label>, init: I) -> Self
     where
-        I: Fn() -> SupervisorInit<R> + Send + Sync + 'static,
+        I: Fn() -> SupervisorInit + Send + Sync + 'static,
     {
-        let init = Arc::new(move || init().cast());
-        ChildSpec::initialized_supervisor(id.into(), init).cast()
+        let init = Arc::new(init);
+        ChildSpec::initialized_supervisor(id.into(), init)
     }
 
     /// Creates the spec of a nested dynamic supervisor.
@@ -106,8 +104,8 @@ impl<R: Runtime> ChildSpec<R> {
         clippy::needless_pass_by_value,
         reason = "specs are passed by value everywhere"
     )]
-    pub fn dynamic_supervisor(id: impl Into<Label>, spec: DynamicSupervisorSpec<R>) -> Self {
-        ChildSpec::dynamic(id.into(), spec.flags()).cast()
+    pub fn dynamic_supervisor(id: impl Into<Label>, spec: DynamicSupervisorSpec) -> Self {
+        ChildSpec::dynamic(id.into(), spec.flags())
     }
 
     /// Sets the restart policy. The default is permanent.
@@ -279,7 +277,7 @@ impl<R: Runtime> ChildSpec<R> {
     /// Creates a spec with the defaults for `kind`.
     pub(super) fn new<B, F>(id: Label, kind: ChildKind, body: B) -> Self
     where
-        B: Fn(Context<R>) -> F + Send + Sync + 'static,
+        B: Fn(Context) -> F + Send + Sync + 'static,
         F: Future + Send + 'static,
         F::Output: IntoExit,
     {
@@ -288,7 +286,7 @@ impl<R: Runtime> ChildSpec<R> {
             let body = body.clone();
             // Call `body` inside the child, so that a panic is contained there.
             Box::pin(async move {
-                let running = body(context.cast());
+                let running = body(context);
                 // Release a temporary child's captured arguments before the child runs.
                 drop(body);
                 running.await.into_exit()
@@ -298,22 +296,11 @@ impl<R: Runtime> ChildSpec<R> {
             policy: ChildPolicy::new(id, kind),
             factory: Factory(factory),
             nested: None,
-            runtime: PhantomData,
-        }
-    }
-
-    /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
-    pub(crate) fn cast<S: Runtime>(self) -> ChildSpec<S> {
-        ChildSpec {
-            policy: self.policy,
-            factory: self.factory,
-            nested: self.nested,
-            runtime: PhantomData,
         }
     }
 }
 
-/// Constructors of nested supervisors, shared by all runtime types.
+/// The non-generic constructors of nested supervisors, which are compiled once.
 impl ChildSpec {
     fn static_supervisor(id: Label, spec: SupervisorSpec) -> Self {
         let nested = spec.validate().err();
@@ -340,7 +327,7 @@ impl ChildSpec {
     }
 }
 
-impl<R: Runtime> fmt::Debug for ChildSpec<R> {
+impl fmt::Debug for ChildSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ChildSpec")
             .field("policy", &self.policy)

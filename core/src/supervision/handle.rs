@@ -1,7 +1,6 @@
 //! The handles of static and dynamic supervisors.
 
 use std::fmt;
-use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,7 +18,6 @@ use super::tasks::TaskSupervisorRef;
 use super::tree::Tree;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, StartInfo};
-use crate::runtime::{AnyRuntime, Runtime};
 
 /// A handle to a running static supervisor. Cheap to clone. Dropping it does not stop the
 /// supervisor.
@@ -47,28 +45,13 @@ use crate::runtime::{AnyRuntime, Runtime};
 ///
 /// Dropping the future of a call cancels it, unless the supervisor has begun processing it.
 #[derive(Clone)]
-pub struct SupervisorRef<R: Runtime = AnyRuntime> {
+pub struct SupervisorRef {
     client: Client<StaticRequest<Factory>>,
-    runtime: PhantomData<fn() -> R>,
 }
 
-impl<R: Runtime> SupervisorRef<R> {
+impl SupervisorRef {
     pub(super) const fn new(client: Client<StaticRequest<Factory>>) -> Self {
-        Self {
-            client,
-            runtime: PhantomData,
-        }
-    }
-
-    /// Returns a handle with the runtime type erased.
-    #[must_use]
-    pub fn erased(&self) -> SupervisorRef {
-        self.cast()
-    }
-
-    /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
-    pub(crate) fn cast<S: Runtime>(&self) -> SupervisorRef<S> {
-        SupervisorRef::new(self.client.clone())
+        Self { client }
     }
 
     /// Returns the supervisor's process id.
@@ -89,14 +72,14 @@ impl<R: Runtime> SupervisorRef<R> {
     /// # Errors
     ///
     /// See [`StartChildError`].
-    pub async fn start_child(&self, spec: ChildSpec<R>) -> Result<StartedChild, StartChildError> {
+    pub async fn start_child(&self, spec: ChildSpec) -> Result<StartedChild, StartChildError> {
         spec.validate_nested()?;
         let policy = Box::new(spec.policy);
         let factory = spec.factory;
         let started = self
             .client
             .call(|reply| StaticCall::Start(policy, factory, reply));
-        Ok(started.await??.typed::<R>())
+        Ok(started.await??)
     }
 
     /// Starts a child that has no process.
@@ -108,7 +91,7 @@ impl<R: Runtime> SupervisorRef<R> {
         let started = self
             .client
             .call(|reply| StaticCall::Restart(id.into(), reply));
-        Ok(started.await??.typed::<R>())
+        Ok(started.await??)
     }
 
     /// Restarts a child together with the siblings that its failure would restart.
@@ -187,7 +170,7 @@ impl<R: Runtime> SupervisorRef<R> {
     /// See [`CallError`]. A nested supervisor that has exited or does not respond is shown
     /// without its children.
     pub async fn tree(&self) -> Result<Tree, CallError> {
-        Tree::query(self.erased()).await
+        Tree::query(self.clone()).await
     }
 
     /// Replaces the supervisor's settings. Siblings that were stopped for a pending restart
@@ -211,7 +194,7 @@ impl<R: Runtime> SupervisorRef<R> {
     /// # Errors
     ///
     /// See [`ReconfigureError`].
-    pub async fn upgrade(&self, spec: SupervisorSpec<R>) -> Result<(), ReconfigureError> {
+    pub async fn upgrade(&self, spec: SupervisorSpec) -> Result<(), ReconfigureError> {
         spec.children
             .iter()
             .try_for_each(ChildSpec::validate_nested)?;
@@ -237,8 +220,8 @@ impl<R: Runtime> SupervisorRef<R> {
     pub async fn child_dynamic_supervisor(
         &self,
         id: &str,
-    ) -> Result<DynamicSupervisorRef<R>, WhichChildError> {
-        let handle: DynamicSupervisorRef<R> = self.child_handle(id).await?;
+    ) -> Result<DynamicSupervisorRef, WhichChildError> {
+        let handle: DynamicSupervisorRef = self.child_handle(id).await?;
         Ok(handle.with_limit(self.client.limit))
     }
 
@@ -295,14 +278,14 @@ impl<R: Runtime> SupervisorRef<R> {
         H: Clone + Send + Sync + 'static,
     {
         let info = self.child_info(id.into()).await?;
-        let handle = info.and_then(|info| NestedRef::typed::<R>(info).downcast::<H>());
+        let handle = info.and_then(|info| info.downcast::<H>());
         handle
             .map(Arc::unwrap_or_clone)
             .ok_or(WhichChildError::NotFound)
     }
 }
 
-impl<R: Runtime> fmt::Debug for SupervisorRef<R> {
+impl fmt::Debug for SupervisorRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("SupervisorRef").field(&self.id()).finish()
     }
@@ -318,28 +301,13 @@ impl<R: Runtime> fmt::Debug for SupervisorRef<R> {
 ///
 /// Dropping the future of a call cancels it, unless the supervisor has begun processing it.
 #[derive(Clone)]
-pub struct DynamicSupervisorRef<R: Runtime = AnyRuntime> {
+pub struct DynamicSupervisorRef {
     client: Client<DynamicCall<Factory>>,
-    runtime: PhantomData<fn() -> R>,
 }
 
-impl<R: Runtime> DynamicSupervisorRef<R> {
+impl DynamicSupervisorRef {
     pub(super) const fn new(client: Client<DynamicCall<Factory>>) -> Self {
-        Self {
-            client,
-            runtime: PhantomData,
-        }
-    }
-
-    /// Returns a handle with the runtime type erased.
-    #[must_use]
-    pub fn erased(&self) -> DynamicSupervisorRef {
-        self.cast()
-    }
-
-    /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
-    pub(crate) fn cast<S: Runtime>(&self) -> DynamicSupervisorRef<S> {
-        DynamicSupervisorRef::new(self.client.clone())
+        Self { client }
     }
 
     /// Returns the supervisor's process id.
@@ -363,14 +331,14 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
     /// # Errors
     ///
     /// See [`StartChildError`].
-    pub async fn start_child(&self, spec: ChildSpec<R>) -> Result<StartedChild, StartChildError> {
+    pub async fn start_child(&self, spec: ChildSpec) -> Result<StartedChild, StartChildError> {
         spec.validate_nested()?;
         let policy = Box::new(spec.policy);
         let factory = spec.factory;
         let started = self
             .client
             .request(|reply| DynamicCall::Start(policy, factory, reply));
-        Ok(started.await??.typed::<R>())
+        Ok(started.await??)
     }
 
     /// Stops a child according to its shutdown policy and removes its spec.
@@ -471,7 +439,7 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
     }
 }
 
-impl<R: Runtime> fmt::Debug for DynamicSupervisorRef<R> {
+impl fmt::Debug for DynamicSupervisorRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("DynamicSupervisorRef")
             .field(&self.id())
@@ -507,24 +475,6 @@ impl NestedRef {
             Self::Tasks(_) => None,
         }
     }
-
-    /// Casts a handle in `info` to the runtime type `R`. Any other value is returned
-    /// unchanged.
-    pub(super) fn typed<R: Runtime>(info: StartInfo) -> StartInfo {
-        match Self::find(&info) {
-            Some(Self::Static(supervisor)) => StartInfo::new(supervisor.cast::<R>()),
-            Some(Self::Dynamic(supervisor)) => StartInfo::new(supervisor.cast::<R>()),
-            Some(Self::Tasks(tasks)) => StartInfo::new(tasks.cast::<R>()),
-            None => info,
-        }
-    }
 }
 
-impl StartedChild {
-    /// Casts a nested supervisor's handle in `info` to the runtime type `R`.
-    fn typed<R: Runtime>(self) -> Self {
-        let Self { process, info } = self;
-        let info = info.map(NestedRef::typed::<R>);
-        Self { process, info }
-    }
-}
+impl StartedChild {}

@@ -33,10 +33,6 @@
 //! }
 //! ```
 //!
-//! [`Node::erased`](crate::process::Node::erased) returns the `Node` that this example
-//! takes. Code can also be generic over the runtime: use
-//! `async fn poll_sensor<R: Runtime>(context: Context<R>)` with a `Node<R>`.
-//!
 //! Some options do not exist in OTP and are off by default: [`Backoff`], a [`RestartLimit`]
 //! for one child, [`peers`](ChildSpec::peers), [`Strategy::DependentsForOne`] and
 //! [`SupervisorSpec::stop_when_all_ended`].

@@ -15,8 +15,8 @@ use crate::event::{Event, SupervisionEvent};
 use crate::label::Label;
 use crate::process::reply::reply;
 use crate::process::{Context, ExitReason, Node, ProcessId, ProcessSpec, Start, StartInfo};
+use crate::runtime::BoxFuture;
 use crate::runtime::audit::Owner;
-use crate::runtime::{BoxFuture, Runtime};
 use crate::types::{AutoShutdown, Strategy};
 
 /// The entry point for starting top-level static supervisors.
@@ -34,7 +34,7 @@ use crate::types::{AutoShutdown, Strategy};
 /// use steadfast::runtime::tokio::TokioRuntime;
 /// use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 ///
-/// async fn serve(_context: Context<TokioRuntime>) {
+/// async fn serve(_context: Context) {
 ///     std::future::pending().await
 /// }
 ///
@@ -57,9 +57,6 @@ pub enum Supervisor {}
 impl Supervisor {
     /// Starts a supervisor and its children in order, and returns once all have started.
     ///
-    /// `spec` and `node` must have the same runtime type. For a plain `SupervisorSpec`,
-    /// pass `&node.erased()`.
-    ///
     /// # Errors
     ///
     /// See [`StartError`]. On error, no process is left running.
@@ -67,16 +64,14 @@ impl Supervisor {
     /// # Cancel safety
     ///
     /// Dropping the future stops the supervisor.
-    pub async fn start<R: Runtime>(
-        node: &Node<R>,
+    pub async fn start(
+        node: &Node,
         name: impl Into<Label>,
-        spec: SupervisorSpec<R>,
-    ) -> Result<SupervisorRef<R>, StartError> {
+        spec: SupervisorSpec,
+    ) -> Result<SupervisorRef, StartError> {
         spec.validate()?;
-        let spec = spec.cast();
         let init = Box::new(move || SupervisorInit::Run(spec));
-        let supervisor = start_static(node.erased(), name.into(), init).await?;
-        Ok(supervisor.cast())
+        start_static(node.clone(), name.into(), init).await
     }
 
     /// Like [`start`](Self::start), but calls `init` inside the new process to build the
@@ -90,18 +85,15 @@ impl Supervisor {
     /// # Cancel safety
     ///
     /// Dropping the future stops the supervisor.
-    pub async fn start_with<R, I>(
-        node: &Node<R>,
+    pub async fn start_with<I>(
+        node: &Node,
         name: impl Into<Label>,
         init: I,
-    ) -> Result<SupervisorRef<R>, StartError>
+    ) -> Result<SupervisorRef, StartError>
     where
-        R: Runtime,
-        I: FnOnce() -> SupervisorInit<R> + Send + 'static,
+        I: FnOnce() -> SupervisorInit + Send + 'static,
     {
-        let init = Box::new(move || init().cast());
-        let supervisor = start_static(node.erased(), name.into(), init).await?;
-        Ok(supervisor.cast())
+        start_static(node.clone(), name.into(), Box::new(init)).await
     }
 }
 
@@ -230,7 +222,7 @@ impl Drop for StopOnDrop<'_> {
 /// use steadfast::runtime::tokio::TokioRuntime;
 /// use steadfast::supervision::{ChildSpec, DynamicSupervisor, DynamicSupervisorSpec};
 ///
-/// async fn serve(_context: Context<TokioRuntime>) {
+/// async fn serve(_context: Context) {
 ///     std::future::pending().await
 /// }
 ///
@@ -260,14 +252,13 @@ impl DynamicSupervisor {
     /// # Cancel safety
     ///
     /// Dropping the future stops the supervisor.
-    pub async fn start<R: Runtime>(
-        node: &Node<R>,
+    pub async fn start(
+        node: &Node,
         name: impl Into<Label>,
-        spec: DynamicSupervisorSpec<R>,
-    ) -> Result<DynamicSupervisorRef<R>, StartError> {
+        spec: DynamicSupervisorSpec,
+    ) -> Result<DynamicSupervisorRef, StartError> {
         spec.validate()?;
-        let supervisor = start_dynamic(node.erased(), name.into(), spec.flags()).await?;
-        Ok(supervisor.cast())
+        start_dynamic(node.clone(), name.into(), spec.flags()).await
     }
 }
 

@@ -1,7 +1,6 @@
 //! The specs of static and dynamic supervisors.
 
 use std::fmt;
-use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +9,6 @@ use super::driver::Listener;
 use super::policy::{
     Backoff, DynamicSupervisorFlags, RestartLimit, SpecError, SupervisorFlags, validation,
 };
-use crate::runtime::{AnyRuntime, Runtime};
 use crate::types::{AutoShutdown, Strategy};
 
 /// The spec of a static supervisor: its settings, and its children in start order.
@@ -46,16 +44,15 @@ use crate::types::{AutoShutdown, Strategy};
 /// }
 /// ```
 #[derive(Clone)]
-pub struct SupervisorSpec<R: Runtime = AnyRuntime> {
+pub struct SupervisorSpec {
     pub(super) flags: SupervisorFlags,
     /// Whether the program has set the limit, which then also applies during an outage.
     pub(super) has_explicit_limit: bool,
     pub(super) children: Vec<ChildSpec>,
     pub(super) listener: Option<Arc<dyn Listener>>,
-    runtime: PhantomData<fn() -> R>,
 }
 
-impl<R: Runtime> SupervisorSpec<R> {
+impl SupervisorSpec {
     /// Creates a spec with no children.
     #[must_use]
     pub fn new(strategy: Strategy) -> Self {
@@ -64,7 +61,6 @@ impl<R: Runtime> SupervisorSpec<R> {
             has_explicit_limit: false,
             children: Vec::new(),
             listener: None,
-            runtime: PhantomData,
         }
     }
 
@@ -108,8 +104,8 @@ impl<R: Runtime> SupervisorSpec<R> {
 
     /// Appends a child.
     #[must_use]
-    pub fn child(mut self, child: ChildSpec<R>) -> Self {
-        self.children.push(child.cast());
+    pub fn child(mut self, child: ChildSpec) -> Self {
+        self.children.push(child);
         self
     }
 
@@ -137,20 +133,9 @@ impl<R: Runtime> SupervisorSpec<R> {
             .iter()
             .try_for_each(ChildSpec::validate_nested)
     }
-
-    /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
-    pub(crate) fn cast<S: Runtime>(self) -> SupervisorSpec<S> {
-        SupervisorSpec {
-            flags: self.flags,
-            has_explicit_limit: self.has_explicit_limit,
-            children: self.children,
-            listener: self.listener,
-            runtime: PhantomData,
-        }
-    }
 }
 
-impl<R: Runtime> fmt::Debug for SupervisorSpec<R> {
+impl fmt::Debug for SupervisorSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SupervisorSpec")
             .field("flags", &self.flags)
@@ -161,25 +146,18 @@ impl<R: Runtime> fmt::Debug for SupervisorSpec<R> {
 
 /// The result of a supervisor's init function.
 #[derive(Debug)]
-pub enum SupervisorInit<R: Runtime = AnyRuntime> {
+pub enum SupervisorInit {
     /// Start this supervisor.
-    Run(SupervisorSpec<R>),
+    Run(SupervisorSpec),
     /// Do not start. This is not a failure: the parent supervisor continues without this
     /// child.
     Ignore,
 }
 
-impl<R: Runtime> SupervisorInit<R> {
-    pub(super) fn cast<S: Runtime>(self) -> SupervisorInit<S> {
-        match self {
-            Self::Run(spec) => SupervisorInit::Run(spec.cast()),
-            Self::Ignore => SupervisorInit::Ignore,
-        }
-    }
-}
+impl SupervisorInit {}
 
-impl<R: Runtime> From<SupervisorSpec<R>> for SupervisorInit<R> {
-    fn from(spec: SupervisorSpec<R>) -> Self {
+impl From<SupervisorSpec> for SupervisorInit {
+    fn from(spec: SupervisorSpec) -> Self {
         Self::Run(spec)
     }
 }
@@ -187,19 +165,17 @@ impl<R: Runtime> From<SupervisorSpec<R>> for SupervisorInit<R> {
 /// The spec of a supervisor whose children are independent and added at run time, like
 /// Elixir's `DynamicSupervisor`.
 #[derive(Clone)]
-pub struct DynamicSupervisorSpec<R: Runtime = AnyRuntime> {
+pub struct DynamicSupervisorSpec {
     flags: DynamicSupervisorFlags,
-    runtime: PhantomData<fn() -> R>,
 }
 
-impl<R: Runtime> DynamicSupervisorSpec<R> {
+impl DynamicSupervisorSpec {
     /// Creates a spec with OTP's default restart intensity and no limit on the number of
     /// children.
     #[must_use]
     pub fn new() -> Self {
         Self {
             flags: DynamicSupervisorFlags::default(),
-            runtime: PhantomData,
         }
     }
 
@@ -242,13 +218,13 @@ impl<R: Runtime> DynamicSupervisorSpec<R> {
     }
 }
 
-impl<R: Runtime> Default for DynamicSupervisorSpec<R> {
+impl Default for DynamicSupervisorSpec {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl<R: Runtime> fmt::Debug for DynamicSupervisorSpec<R> {
+impl fmt::Debug for DynamicSupervisorSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("DynamicSupervisorSpec")
             .field("flags", &self.flags)

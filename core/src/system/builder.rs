@@ -24,7 +24,7 @@ use crate::membership::MembershipConfig;
 use crate::process::{Context, ExitReason, IntoExit, Node};
 use crate::registry::replicated::ReplicatedConfig;
 use crate::registry::{BackendConfig, RegistryConfig};
-use crate::runtime::{Identity as _, Runtime};
+use crate::runtime::Identity as _;
 #[cfg(all(feature = "tokio", feature = "raft"))]
 use crate::store::ClusterId;
 use crate::store::{EngineKind, Store};
@@ -432,8 +432,8 @@ impl SystemBuilder {
     /// # Cancel safety
     ///
     /// Dropping the future kills the components already started.
-    pub async fn start_on<R: Runtime>(self, node: &Node<R>) -> Result<System, SystemError> {
-        lifecycle::start(self, node.erased()).await
+    pub async fn start_on(self, node: &Node) -> Result<System, SystemError> {
+        lifecycle::start(self, node.clone()).await
     }
 
     /// Bootstraps a cluster in this node's data directory, which must be empty, and returns

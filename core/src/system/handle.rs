@@ -18,7 +18,7 @@ use crate::event::SupervisionEvent;
 use crate::label::Label;
 use crate::process::{Address, Context, Extent, Node, ProcessId, StopHook};
 use crate::registry::{Registration, Registry};
-use crate::runtime::{BoxFuture, Clock as _, Runtime};
+use crate::runtime::{BoxFuture, Clock as _};
 #[cfg(feature = "raft")]
 use crate::store::RaftStore;
 use crate::store::Store;
@@ -329,8 +329,8 @@ impl System {
 
     /// Returns the Raft store of a node whose system may still be starting.
     #[cfg(feature = "raft")]
-    pub(crate) fn raft_of<R: Runtime>(node: &Node<R>) -> Option<RaftStore> {
-        let sources = node.erased().extension::<crate::status::Sources>()?;
+    pub(crate) fn raft_of(node: &Node) -> Option<RaftStore> {
+        let sources = node.extension::<crate::status::Sources>()?;
         sources.raft.get().cloned()
     }
 
@@ -530,7 +530,7 @@ impl fmt::Debug for System {
     }
 }
 
-impl<R: Runtime> Context<R> {
+impl Context {
     /// Returns the system that this process belongs to.
     ///
     /// # Errors
@@ -538,7 +538,7 @@ impl<R: Runtime> Context<R> {
     /// Returns [`SystemError::NoSystem`] if the node was not started by
     /// [`System::builder`].
     pub fn system(&self) -> Result<System, SystemError> {
-        System::of(&self.node().erased())
+        System::of(self.node())
     }
 
     /// Registers this process under a name in its system's registry. The name is released

@@ -89,7 +89,6 @@ mod tests {
     #[test]
     fn directory_belongs_to_the_first_node_that_claims_it() {
         run(0, async |node| {
-            let node = node.erased();
             let storage = node.runtime();
             let shop = SystemConfig::default();
             for _ in 0..2 {
@@ -120,7 +119,6 @@ mod tests {
     #[test]
     fn missing_file_is_reported_unless_the_data_predates_it() {
         run(0, async |node| {
-            let node = node.erased();
             let storage = node.runtime();
             let config = SystemConfig::default();
             for (name, expected) in [("store/log", None), ("store/cluster", Some(Repaired))] {

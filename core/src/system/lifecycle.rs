@@ -12,7 +12,7 @@ use super::handle::System;
 use crate::cluster::Limits;
 use crate::failure::Severity;
 use crate::process::{Completion, ExitReason, Extent, Loss, Node};
-use crate::runtime::{BoxFuture, Clock as _, Runtime};
+use crate::runtime::{BoxFuture, Clock as _};
 use crate::supervision::{StartError, Supervisor, SupervisorRef};
 use crate::sync::{Either, either, join};
 use crate::telemetry;
@@ -21,13 +21,13 @@ impl SystemBuilder {
     /// Runs the system on an existing node, as [`run`](Self::run) does. `termination` stands for the
     /// signal, and returns the timeout of each step of the stop. Also returns whether the stop was in
     /// time.
-    pub(crate) async fn run_on<R: Runtime>(
+    pub(crate) async fn run_on(
         self,
-        node: &Node<R>,
+        node: &Node,
         termination: BoxFuture<'_, Duration>,
         on_start: &(dyn Fn(&System) + Sync),
     ) -> (bool, Result<(), SystemError>) {
-        run(self, node.erased(), termination, on_start).await
+        run(self, node.clone(), termination, on_start).await
     }
 }
 

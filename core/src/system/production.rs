@@ -131,7 +131,7 @@ async fn node(config: &SystemConfig) -> Result<Node, SystemError> {
     }
     let runtime = builder.build();
     let runtime = runtime.map_err(|error| SystemError::start("runtime", error))?;
-    Ok(Node::new(runtime).erased())
+    Ok(Node::new(runtime))
 }
 
 /// Creates the network of a node whose advertised address is `own`.

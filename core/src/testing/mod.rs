@@ -72,7 +72,7 @@ impl Wake for TaskWaker {
 /// # Panics
 ///
 /// Panics if an invariant is violated, or if [`run`] panics.
-pub(crate) fn for_each_seed<F>(seeds: u64, limit: Duration, body: impl Fn(Node<TestRuntime>) -> F)
+pub(crate) fn for_each_seed<F>(seeds: u64, limit: Duration, body: impl Fn(Node) -> F)
 where
     F: Future<Output = ()>,
 {
@@ -81,8 +81,8 @@ where
             let again = node.clone();
             body(node).await;
             assert!(again.stop(limit).await, "seed {seed}: killed");
-            again.runtime().assert_all_settled();
-            assert_exits_reported_once(&again.runtime().events());
+            again.test_runtime().assert_all_settled();
+            assert_exits_reported_once(&again.test_runtime().events());
         });
     }
 }
@@ -104,7 +104,7 @@ pub(crate) fn assert_exits_reported_once(events: &[Event]) {
 /// Panics on deadlock or livelock.
 pub(crate) fn run<B, F, T>(seed: u64, body: B) -> T
 where
-    B: FnOnce(Node<TestRuntime>) -> F,
+    B: FnOnce(Node) -> F,
     F: Future<Output = T>,
 {
     let shared = Arc::default();
@@ -218,9 +218,9 @@ pub(crate) const fn millis(millis: u64) -> Duration {
 }
 
 /// Returns the incidents that a node has reported so far.
-pub(crate) fn incidents(node: &Node<TestRuntime>) -> Vec<(Severity, String)> {
+pub(crate) fn incidents(node: &Node) -> Vec<(Severity, String)> {
     let mut incidents = Vec::new();
-    for event in node.runtime().events() {
+    for event in node.test_runtime().events() {
         if let Event::Failure(FailureEvent::Incident { severity, what, .. }) = event {
             incidents.push((severity, what.to_string()));
         }
@@ -468,5 +468,13 @@ impl Storage for TestRuntime {
     async fn remove(&self, file: &FileName) -> Result<(), StorageError> {
         self.shared.lock().files.remove(file);
         Ok(())
+    }
+}
+
+impl Node {
+    /// Returns the runtime of a node that runs on a [`TestRuntime`].
+    pub(crate) fn test_runtime(&self) -> &TestRuntime {
+        let runtime = self.runtime().downcast_ref();
+        runtime.expect("the node runs on a test runtime")
     }
 }

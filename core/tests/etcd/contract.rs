@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use steadfast::process::Node;
-use steadfast::runtime::tokio::TokioRuntime;
+use steadfast::runtime::AnyRuntime;
 use steadfast::store::Store;
 use steadfast::store::contract::{Case, Harness, cases, quota_cases};
 
@@ -13,7 +13,7 @@ use super::server::{Server, is_etcd_missing, run, serving};
 
 struct EtcdHarness {
     server: Mutex<Server>,
-    node: Node<TokioRuntime>,
+    node: Node,
     store: Store,
 }
 
@@ -29,13 +29,13 @@ impl EtcdHarness {
 }
 
 impl Harness for EtcdHarness {
-    type Clock = TokioRuntime;
+    type Clock = AnyRuntime;
 
     async fn store(&self) -> Store {
         self.store.clone()
     }
 
-    fn clock(&self) -> TokioRuntime {
+    fn clock(&self) -> AnyRuntime {
         self.node.runtime().clone()
     }
 

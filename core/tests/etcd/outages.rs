@@ -7,7 +7,6 @@ use std::time::Duration;
 use steadfast::cluster::Child;
 use steadfast::coordination::{FencingToken, Mutex, SessionEnd};
 use steadfast::process::{Context, ExitReason, Node};
-use steadfast::runtime::tokio::TokioRuntime;
 use steadfast::runtime::{Clock as _, timeout};
 use steadfast::store::{Compare, KeyRange, Transaction, Unavailable, WatchError};
 use steadfast::{System, SystemBuilder};
@@ -22,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 const SESSION_TTL: Duration = Duration::from_secs(4);
 
 /// Starts a client node and a cluster. The first member is a follower.
-async fn cluster() -> (Node<TokioRuntime>, Vec<Server>) {
+async fn cluster() -> (Node, Vec<Server>) {
     let node = node();
     let mut servers = Server::cluster(3, &[]);
     for server in &servers {
@@ -42,7 +41,7 @@ fn builder(servers: &[Server], session_ttl: Duration) -> SystemBuilder {
     )
 }
 
-async fn in_time<T>(node: &Node<TokioRuntime>, work: impl Future<Output = T>) -> T {
+async fn in_time<T>(node: &Node, work: impl Future<Output = T>) -> T {
     let result = timeout(node.runtime(), TIMEOUT, Box::pin(work)).await;
     result.unwrap()
 }
@@ -69,7 +68,7 @@ impl Singleton {
         (builder, Self { tokens, fail })
     }
 
-    async fn next_token(&mut self, node: &Node<TokioRuntime>) -> FencingToken {
+    async fn next_token(&mut self, node: &Node) -> FencingToken {
         in_time(node, self.tokens.recv()).await.unwrap()
     }
 }
@@ -174,7 +173,7 @@ fn restore_ends_watches_and_sessions_and_blocks_restarted_nodes() {
 
 /// Has the effect of `--bump-revision` and `--mark-compacted`, which old releases lack, on a
 /// stopped cluster. Meanwhile the members listen on ports that no node knows.
-async fn bump_revision(node: &Node<TokioRuntime>, servers: &mut [Server], revisions: u64) {
+async fn bump_revision(node: &Node, servers: &mut [Server], revisions: u64) {
     let ports: Vec<_> = servers.iter_mut().map(Server::change_port).collect();
     servers.iter_mut().for_each(Server::run);
     let store = connect(node, &*servers);

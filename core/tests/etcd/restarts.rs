@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, join3};
 use steadfast::process::Node;
-use steadfast::runtime::tokio::TokioRuntime;
 use steadfast::runtime::{Clock as _, timeout};
 use steadfast::store::{KeyRange, Read, Revision, Store, TransactError, WatchError};
 
@@ -73,12 +72,7 @@ async fn follow(store: Store) -> Result<Vec<(String, Revision)>, WatchError> {
 }
 
 /// Kills and restarts the servers in turn, then stops the writers.
-async fn restart_servers(
-    node: &Node<TokioRuntime>,
-    servers: &mut [Server],
-    times: usize,
-    workload: &Workload,
-) {
+async fn restart_servers(node: &Node, servers: &mut [Server], times: usize, workload: &Workload) {
     for round in 0..times {
         node.runtime().sleep(Duration::from_millis(700)).await;
         // A busy machine needs longer for the same number of writes.
@@ -97,7 +91,7 @@ async fn restart_servers(
 /// Writes, watches and restarts servers concurrently. Returns the acknowledged puts and the
 /// watch events.
 async fn run_workload(
-    node: &Node<TokioRuntime>,
+    node: &Node,
     store: &Store,
     servers: &mut [Server],
     times: usize,

@@ -87,7 +87,7 @@ pub(crate) fn with_server(start: fn() -> Server, test: impl AsyncFnOnce(Server, 
     });
 }
 
-type Client = Node<TokioRuntime>;
+type Client = Node;
 
 /// Creates a client node.
 pub(crate) fn node() -> Client {
@@ -420,13 +420,13 @@ pub(crate) async fn serving(server: &Server) -> (Client, Store) {
     (node, store)
 }
 
-pub(crate) async fn coordinator(node: &Client, store: Store) -> Coordinator<TokioRuntime> {
+pub(crate) async fn coordinator(node: &Client, store: Store) -> Coordinator {
     let started = Coordinator::start(node, "coordination", store, CoordinatorOptions::default());
     started.await.unwrap()
 }
 
 /// Opens a session with a coordinator of its own.
-pub(crate) async fn session(node: &Client, store: Store, ttl: Duration) -> Session<TokioRuntime> {
+pub(crate) async fn session(node: &Client, store: Store, ttl: Duration) -> Session {
     let coordinator = coordinator(node, store).await;
     coordinator.session(SessionOptions::ttl(ttl)).await.unwrap()
 }

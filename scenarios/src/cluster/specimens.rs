@@ -13,7 +13,7 @@ use steadfast::runtime::{
     Identity as _, Inbox, Incarnation, Network as _, NodeId, Observer as _, Port, timeout,
 };
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
+use steadfast_sim::{Plan, Scenario, Simulated as _, TestError};
 
 use crate::Specimen;
 use crate::common::{Rng, await_safety_end, bare_builder, specimen, violation};
@@ -40,12 +40,12 @@ enum Bug {
     ForgetsChild,
 }
 
-fn attest(context: &Context<SimRuntime>, evidence: ClusterEvidence) {
+fn attest(context: &Context, evidence: ClusterEvidence) {
     context.runtime().audit(&Evidence::Cluster(evidence));
 }
 
 /// Sends increasing numbers to the second node, each `copies` times.
-async fn send(context: &Context<SimRuntime>, copies: u8) {
+async fn send(context: &Context, copies: u8) {
     for number in 0..=u8::MAX {
         for _ in 0..copies {
             // The next message follows regardless.
@@ -58,11 +58,7 @@ async fn send(context: &Context<SimRuntime>, copies: u8) {
     }
 }
 
-async fn receive(
-    context: &Context<SimRuntime>,
-    mut inbox: Inbox,
-    bug: Bug,
-) -> Result<(), TestError> {
+async fn receive(context: &Context, mut inbox: Inbox, bug: Bug) -> Result<(), TestError> {
     let from = Member {
         node: FIRST,
         incarnation: Incarnation(1),
@@ -91,7 +87,7 @@ async fn receive(
     Ok(())
 }
 
-fn start_child(context: &Context<SimRuntime>) -> Result<(), TestError> {
+fn start_child(context: &Context) -> Result<(), TestError> {
     let wanted = ClusterEvidence::ChildWanted {
         child: RegistryKey::new("workers", "a"),
         revision: 1,
@@ -104,7 +100,7 @@ fn start_child(context: &Context<SimRuntime>) -> Result<(), TestError> {
     Ok(())
 }
 
-async fn run(context: Context<SimRuntime>, bug: Bug) -> Result<(), TestError> {
+async fn run(context: Context, bug: Bug) -> Result<(), TestError> {
     let runtime = context.runtime();
     let mut inbox = runtime.bind(PORT, 64)?;
     let hosts = ClusterEvidence::Hosts {
@@ -153,15 +149,15 @@ fn plan(plan: &mut Plan, bug: Bug) {
 }
 
 fn scenario(name: &'static str, description: &'static str, bug: Bug) -> Arc<dyn Scenario> {
-    let boot = move |node: Node<SimRuntime>, _| async move {
+    let boot = move |node: Node, _| async move {
         // The checkers recognize cluster children by the path of their parent.
         let spec = ProcessSpec::new("system/cluster/children");
         node.start(spec, |context| run(context, bug))?;
-        let tick = async |context: Context<SimRuntime>| -> Result<(), TestError> {
+        let tick = async |context: Context| -> Result<(), TestError> {
             // Checkers notice an overdue event at the next record.
             loop {
                 context.sleep(TICK * 10).await;
-                context.runtime().note("tick");
+                context.simulator().note("tick");
             }
         };
         node.start(ProcessSpec::new("ticker"), tick)?;

@@ -9,7 +9,7 @@ use steadfast::__private::system::raft_of;
 use steadfast::runtime::{Identity as _, Incarnation, NodeId};
 use steadfast::store::{RaftStatus, RaftStore};
 use steadfast_sim::__private::host::heal_faults;
-use steadfast_sim::{SimRuntime, World};
+use steadfast_sim::{SimRuntime, Simulated as _, World};
 
 use super::mutex::Mutex;
 
@@ -116,13 +116,13 @@ fn heal_for_bootstrap(world: &World) -> bool {
     let Some(node) = node.filter(|_| core.iter().all(is_empty)) else {
         return false;
     };
-    heal_faults(node.runtime());
+    heal_faults(node.simulator());
     true
 }
 
 /// Returns the status of a node's replicated store, if it has one.
 fn status_of(world: &World, node: NodeId) -> Option<RaftStatus> {
-    let stores = world.shared_state::<Handles<RaftStore<SimRuntime>>>();
+    let stores = world.shared_state::<Handles<RaftStore>>();
     match stores.latest(node) {
         Some(store) => store.status(),
         None => raft_of(&world.node(node)?)?.status(),

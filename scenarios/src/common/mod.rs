@@ -33,7 +33,7 @@ use std::time::Duration;
 use steadfast::process::Node;
 use steadfast::runtime::Clock as _;
 use steadfast_sim::check::builtin::Claims;
-use steadfast_sim::{Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Scenario, SimRuntime, Simulated as _, TestError, World};
 
 use crate::{CaughtBy, Specimen};
 
@@ -177,7 +177,7 @@ pub(crate) fn difference<T: PartialEq + Display>(found: &[T], expected: &[T]) ->
 /// Calls `start` until it succeeds, as a service manager would. A disk fault can make the
 /// start of a node fail.
 pub(crate) async fn retry_start<F>(
-    node: &Node<SimRuntime>,
+    node: &Node,
     delay: Duration,
     start: impl Fn() -> F,
 ) -> Result<(), TestError>
@@ -185,7 +185,7 @@ where
     F: Future<Output = Result<(), TestError>>,
 {
     while let Err(error) = start().await {
-        node.runtime().note(error.to_string());
+        node.simulator().note(error.to_string());
         node.runtime().sleep(delay).await;
     }
     Ok(())

@@ -8,7 +8,7 @@ use steadfast::runtime::{Identity as _, NodeId};
 use steadfast::supervision::{
     ChildStatus, Restart, Strategy, Supervisor, SupervisorRef, SupervisorSpec,
 };
-use steadfast_sim::{SimRuntime, TestError, World};
+use steadfast_sim::{SimRuntime, Simulated as _, TestError, World};
 
 use super::mutex::Mutex;
 use super::{CONFIRMED_HOLDS, Checks as _, require};
@@ -18,46 +18,39 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The latest top supervisor of each node.
 #[derive(Default)]
-struct TopSupervisors(Mutex<BTreeMap<NodeId, SupervisorRef<SimRuntime>>>);
+struct TopSupervisors(Mutex<BTreeMap<NodeId, SupervisorRef>>);
 
 impl TopSupervisors {
-    fn get(&self, node: NodeId) -> Option<SupervisorRef<SimRuntime>> {
+    fn get(&self, node: NodeId) -> Option<SupervisorRef> {
         self.0.lock().get(&node).cloned()
     }
 }
 
 /// Returns a one-for-one supervisor that allows `restarts` per second.
-pub(crate) fn one_for_one(restarts: u32) -> SupervisorSpec<SimRuntime> {
+pub(crate) fn one_for_one(restarts: u32) -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne).intensity(restarts, Duration::from_secs(1))
 }
 
 /// Starts and records the top supervisor of a node.
-pub(crate) async fn start_top(
-    node: &Node<SimRuntime>,
-    top: SupervisorSpec<SimRuntime>,
-) -> Result<(), TestError> {
+pub(crate) async fn start_top(node: &Node, top: SupervisorSpec) -> Result<(), TestError> {
     let top = Supervisor::start(node, "top", top).await?;
-    let tops = node.runtime().shared_state::<TopSupervisors>();
+    let tops = node.simulator().shared_state::<TopSupervisors>();
     tops.0.lock().insert(top.id().node, top);
     Ok(())
 }
 
 /// Returns the top supervisor of a node, if one was recorded.
-pub(crate) fn top_supervisor(world: &World, node: NodeId) -> Option<SupervisorRef<SimRuntime>> {
+pub(crate) fn top_supervisor(world: &World, node: NodeId) -> Option<SupervisorRef> {
     world.shared_state::<TopSupervisors>().get(node)
 }
 
 /// Like [`top_supervisor`], but for a process on that node.
-pub(crate) fn local_top_supervisor(runtime: &SimRuntime) -> Option<SupervisorRef<SimRuntime>> {
+pub(crate) fn local_top_supervisor(runtime: &SimRuntime) -> Option<SupervisorRef> {
     runtime.shared_state::<TopSupervisors>().get(runtime.node())
 }
 
 /// Returns the supervisor of a group on a node, or `None` if the lookup fails.
-pub(crate) async fn group(
-    world: &World,
-    node: NodeId,
-    group: &str,
-) -> Option<SupervisorRef<SimRuntime>> {
+pub(crate) async fn group(world: &World, node: NodeId, group: &str) -> Option<SupervisorRef> {
     let top = top_supervisor(world, node)?;
     top.child_supervisor(group).await.ok()
 }
@@ -70,7 +63,7 @@ pub(crate) async fn kill(world: &World, node: NodeId, group: &str, child: &str) 
 }
 
 /// Kills a child of `supervisor`, if it is running.
-pub(crate) async fn kill_child(world: &World, supervisor: &SupervisorRef<SimRuntime>, child: &str) {
+pub(crate) async fn kill_child(world: &World, supervisor: &SupervisorRef, child: &str) {
     if let Ok(info) = supervisor.which_child(child).await
         && let Some(process) = info.process
         && let Some(node) = world.node(process.node)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use steadfast::process::Node;
 use steadfast_sim::check::Checker;
-use steadfast_sim::{BoxFuture, Plan, Scenario, SimRuntime, World};
+use steadfast_sim::{BoxFuture, Plan, Scenario, World};
 
 thread_local! {
     /// Whether this thread generates uniform plans.
@@ -45,7 +45,7 @@ impl Scenario for Uniform {
         uniformly(|| self.0.plan(seed))
     }
 
-    fn boot(&self, node: Node<SimRuntime>, plan: Arc<Plan>) -> Step {
+    fn boot(&self, node: Node, plan: Arc<Plan>) -> Step {
         self.0.boot(node, plan)
     }
 

@@ -13,7 +13,7 @@ use steadfast::runtime::{Identity as _, NodeId, Port};
 use steadfast::supervision::{ChildStatus, Supervisor, SupervisorRef};
 use steadfast_sim::check::builtin::Membership as MembershipChecker;
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, Simulated as _, TestError, World};
 
 use crate::common::tree::{kill_child, one_for_one};
 use crate::common::{
@@ -40,21 +40,21 @@ actions! {
 
 #[derive(Clone)]
 struct View {
-    membership: Membership<SimRuntime>,
+    membership: Membership,
     /// A second instance that rejects all peers. Present in some runs only.
-    foreign: Option<Membership<SimRuntime>>,
-    supervisor: SupervisorRef<SimRuntime>,
+    foreign: Option<Membership>,
+    supervisor: SupervisorRef,
     subscribers: Arc<Mutex<[Subscriber; 2]>>,
 }
 
 /// A view of the peers that is built only from change notifications.
 struct Subscriber {
-    changes: MembershipSubscription<SimRuntime>,
+    changes: MembershipSubscription,
     peers: BTreeMap<NodeId, Peer>,
 }
 
 impl Subscriber {
-    const fn new(changes: MembershipSubscription<SimRuntime>) -> Self {
+    const fn new(changes: MembershipSubscription) -> Self {
         Self {
             changes,
             peers: BTreeMap::new(),
@@ -177,7 +177,7 @@ fn plan(plan: &mut Plan) {
     plan.episodes = fault_profiles::nodes_and_messages(plan);
 }
 
-async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
+async fn boot(node: Node, plan: Arc<Plan>) -> Result<(), TestError> {
     // All nodes are seeds, because any of them may be the only survivor.
     let config = MembershipConfig::fast("story").seeds(plan.topology.ids());
     let membership = Membership::new(node.runtime(), config)?;
@@ -202,7 +202,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
         supervisor,
         subscribers,
     };
-    Handles::publish(node.runtime(), view);
+    Handles::publish(node.simulator(), view);
     Ok(())
 }
 

@@ -15,7 +15,7 @@ use steadfast::runtime::{
 };
 use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 use steadfast_sim::check::builtin::Membership as MembershipChecker;
-use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, SimRuntime, Simulated as _, TestError, World};
 
 use crate::Specimen;
 use crate::common::{Rng, bare_builder, fault_profiles, specimen, violation};
@@ -77,11 +77,7 @@ fn plan(plan: &mut Plan) {
     plan.episodes = fault_profiles::nodes_and_messages(plan);
 }
 
-async fn boot(
-    node: Node<SimRuntime>,
-    plan: Arc<Plan>,
-    bug: Option<MembershipBug>,
-) -> Result<(), TestError> {
+async fn boot(node: Node, plan: Arc<Plan>, bug: Option<MembershipBug>) -> Result<(), TestError> {
     let nodes = plan.topology.nodes;
     let top = SupervisorSpec::new(Strategy::OneForOne)
         .child(ChildSpec::worker("heartbeats", move |context| {
@@ -111,11 +107,11 @@ struct Table {
 }
 
 async fn run_protocol(
-    context: Context<SimRuntime>,
+    context: Context,
     nodes: u32,
     bug: Option<MembershipBug>,
 ) -> Result<ExitReason, Failure<BindError>> {
-    let runtime = context.runtime();
+    let runtime = context.simulator();
     let own = runtime.node();
     let mut inbox = context.track_failure(runtime.bind(PORT, 256))?;
     let mut table = Table {

@@ -8,7 +8,7 @@ use steadfast::System;
 use steadfast::runtime::NodeId;
 use steadfast_sim::__private::RARE_STEP;
 use steadfast_sim::fault::{Fault, Start};
-use steadfast_sim::{Plan, TestError, World};
+use steadfast_sim::{Plan, Simulated as _, TestError, World};
 
 use super::caller::{self, CALL_MAX, CHANGE_IN_EFFECT, Call};
 use super::calm::{CALM_PHASE, Kind};
@@ -130,7 +130,8 @@ pub(super) fn are_ready(world: &World) -> bool {
         let node = world.node(id).filter(|_| system(world, id).is_some());
         node.is_some_and(|node| {
             let ledger = ledger.lock();
-            ledger.ready.contains(&member(node.runtime())) && !ledger.is_stopping(node.runtime())
+            ledger.ready.contains(&member(node.simulator()))
+                && !ledger.is_stopping(node.simulator())
         })
     })
 }

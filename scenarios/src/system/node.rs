@@ -12,7 +12,7 @@ use steadfast::store::Store;
 use steadfast::supervision::ChildSpec;
 use steadfast::{Context, System, SystemBuilder, SystemError};
 use steadfast_sim::__private::stop_with;
-use steadfast_sim::{Plan, SimRuntime, TestError};
+use steadfast_sim::{Plan, SimRuntime, Simulated as _, TestError};
 
 use super::caller::AMPLE;
 use super::calm::Kind;
@@ -96,8 +96,8 @@ impl Main {
     }
 }
 
-pub(super) async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
-    let runtime = node.runtime().clone();
+pub(super) async fn boot(node: Node, plan: Arc<Plan>) -> Result<(), TestError> {
+    let runtime = node.simulator().clone();
     let ledger = runtime.shared_state::<Mutex<Ledger>>();
     if ledger.lock().removed == Some(runtime.node()) {
         return Ok(());
@@ -139,7 +139,7 @@ pub(super) async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), 
     }
     Handles::publish(&runtime, main.clone());
     let task = runtime.spawn("main".into(), async move {
-        settings.roles.bootstrap(node.runtime()).await;
+        settings.roles.bootstrap(node.simulator()).await;
         let is_in_time = run(&node, &plan, builder, &main).await;
         // Only a stop ends the processes that a failed start has left running, such as etcd.
         let limit = main.signal.wait().await;
@@ -190,8 +190,8 @@ fn publish(runtime: &SimRuntime, system: &System) {
 
 /// Runs the system until it has started and stopped, or the signal interrupts its start. Returns
 /// whether it has stopped in time.
-async fn run(node: &Node<SimRuntime>, plan: &Plan, builder: SystemBuilder, main: &Main) -> bool {
-    let runtime = node.runtime();
+async fn run(node: &Node, plan: &Plan, builder: SystemBuilder, main: &Main) -> bool {
+    let runtime = node.simulator();
     let ledger = runtime.shared_state::<Mutex<Ledger>>();
     let topic = Topic::Start(runtime.node());
     let complain = |scope: Scope, invariant, detail: &dyn std::fmt::Display| {
@@ -243,13 +243,8 @@ async fn run(node: &Node<SimRuntime>, plan: &Plan, builder: SystemBuilder, main:
 }
 
 /// Checks the result of a run whose start has not failed.
-async fn check_end(
-    node: &Node<SimRuntime>,
-    main: &Main,
-    result: Result<(), SystemError>,
-    is_in_time: bool,
-) {
-    let runtime = node.runtime();
+async fn check_end(node: &Node, main: &Main, result: Result<(), SystemError>, is_in_time: bool) {
+    let runtime = node.simulator();
     let topic = Topic::Stop(runtime.node());
     let returned = outcome(&result.as_ref().map(|()| "success"));
     if main.signal.get().is_none() {

@@ -12,6 +12,7 @@ use super::net::settings::SocketSettings;
 use super::runtime::ownership::Policy;
 use super::runtime::{Processes, SimRuntime};
 use super::world::World;
+use crate::Simulated as _;
 use crate::check::{Checker, standard};
 use crate::plan::{Plan, Premises};
 
@@ -155,7 +156,7 @@ type CheckersFn = Box<dyn Fn() -> Vec<Box<dyn Checker>> + Send + Sync>;
 /// use steadfast_sim::trace::Capture;
 /// use steadfast_sim::{ScenarioBuilder, SimRuntime, TestError, run_plan};
 ///
-/// async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
+/// async fn boot(node: Node) -> Result<(), TestError> {
 ///     node.start(ProcessSpec::new("worker"), |_context| async {})?;
 ///     Ok(())
 /// }
@@ -362,7 +363,7 @@ impl ScenarioBuilder {
     ) -> Self {
         let boot = self.0.boot;
         self.0.boot = Box::new(move |node, plan| {
-            let after = prepare(node.runtime());
+            let after = prepare(node.simulator());
             let booting = boot(node, plan);
             Box::pin(async move {
                 booting.await?;

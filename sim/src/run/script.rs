@@ -8,7 +8,7 @@ use steadfast::process::{Context, ProcessSpec};
 use steadfast::runtime::NodeId;
 
 use super::driver::run_plan_reseeded;
-use super::runtime::{Reseed, SimRuntime};
+use super::runtime::Reseed;
 use super::scenario::{ScenarioBuilder, TestError};
 use super::world::World;
 use crate::plan::Plan;
@@ -25,7 +25,7 @@ impl ScenarioBuilder {
     /// Makes every node run `body` as its only process.
     pub(crate) fn process<F>(
         self,
-        body: impl Fn(Context<SimRuntime>) -> F + Clone + Send + Sync + 'static,
+        body: impl Fn(Context) -> F + Clone + Send + Sync + 'static,
     ) -> Self
     where
         F: Future<Output = ()> + Send + 'static,

@@ -13,7 +13,7 @@ use steadfast_base::label::Label;
 use steadfast_base::runtime::{Incarnation, NodeId};
 
 use super::incident::{Incident, Incidents};
-use super::runtime::{Census, Processes, Shared, SimRuntime, nanoseconds};
+use super::runtime::{Census, Processes, Shared, nanoseconds};
 use crate::check::{LedgerEntry, Obligation};
 use crate::plan::Plan;
 
@@ -150,7 +150,7 @@ impl World {
     /// have no effect.
     #[must_use]
     #[cfg(feature = "library")]
-    pub fn node(&self, node: NodeId) -> Option<Node<SimRuntime>> {
+    pub fn node(&self, node: NodeId) -> Option<Node> {
         self.processes(node)
     }
 

@@ -12,6 +12,7 @@ use steadfast::runtime::{Clock as _, Identity as _, Incarnation, NodeId};
 use steadfast::{System, SystemBuilder, SystemConfig, SystemError};
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::Simulated as _;
 use crate::plan::Plan;
 use crate::run::isolation::{Ending, RelayError, Separation, isolate, relay_with_digest};
 use crate::run::runtime::{ManagedSystem, Recovered, SimRuntime, SystemStop};
@@ -81,11 +82,11 @@ pub(super) fn session_ttl(name: &str, service: &Configure, nodes: u32) -> Option
 
 /// Starts a node's system as described in [`Test::system`](super::Test::system).
 pub(super) async fn start(
-    node: Node<SimRuntime>,
+    node: Node,
     plan: Arc<Plan>,
     service: Arc<Configure>,
 ) -> Result<(), TestError> {
-    let runtime = node.runtime();
+    let runtime = node.simulator();
     let nodes = plan.topology.nodes;
     let has_faults = || runtime.0.shared.lock().injector.has_episodes();
     loop {

@@ -20,7 +20,7 @@ use steadfast::store::{
 use steadfast::supervision::{Strategy, Supervisor, SupervisorSpec};
 use steadfast_sim::etcd::{Member, MemberWire, Restrictions};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
-use steadfast_sim::{Key, SimRuntime, Test, TestError, World, test};
+use steadfast_sim::{Key, Test, TestError, World, test};
 
 /// The timeout per seed, allowing for a busy machine.
 const WATCHDOG: Duration = Duration::from_secs(300);
@@ -28,12 +28,12 @@ const WATCHDOG: Duration = Duration::from_secs(300);
 const MEMBER_PORT: Port = Port(2_379);
 const RESPONSE_PORT: Port = Port(2_378);
 
-fn supervisor() -> SupervisorSpec<SimRuntime> {
+fn supervisor() -> SupervisorSpec {
     SupervisorSpec::new(Strategy::RestForOne).intensity(100, Duration::from_secs(1))
 }
 
 /// Returns a store on `node` that connects to `members`.
-fn over(node: &Node<SimRuntime>, members: &[NodeId]) -> Result<Store, TestError> {
+fn over(node: &Node, members: &[NodeId]) -> Result<Store, TestError> {
     let runtime = node.runtime().clone();
     let members = members.iter().copied();
     let wire = MemberWire::open(&runtime, members, MEMBER_PORT, RESPONSE_PORT)?;
@@ -60,7 +60,7 @@ const MEMBERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 const CLIENT: NodeId = NodeId(4);
 
 /// Starts one node's member of a cluster of `members`, in every incarnation.
-async fn boot(node: Node<SimRuntime>, members: &[NodeId]) -> Result<(), TestError> {
+async fn boot(node: Node, members: &[NodeId]) -> Result<(), TestError> {
     if !members.contains(&node.runtime().node()) {
         return Ok(());
     }
@@ -68,7 +68,7 @@ async fn boot(node: Node<SimRuntime>, members: &[NodeId]) -> Result<(), TestErro
 }
 
 async fn start(
-    node: Node<SimRuntime>,
+    node: Node,
     members: &[NodeId],
     restrictions: Restrictions,
 ) -> Result<(), TestError> {
@@ -428,7 +428,7 @@ fn prefix_permission_is_sufficient_for_all_operations() {
 }
 
 /// A session of a coordinator on a node.
-async fn session(world: &World, node: NodeId) -> Result<Session<SimRuntime>, TestError> {
+async fn session(world: &World, node: NodeId) -> Result<Session, TestError> {
     let node = world.node(node).ok_or("a client is down")?;
     let store = over(&node, &[NodeId(1)])?;
     let options = CoordinatorOptions::default();

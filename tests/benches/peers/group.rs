@@ -16,7 +16,7 @@ use steadfast_sim::explain::explain;
 use steadfast_sim::fault::{FaultKind, Swarm};
 use steadfast_sim::history::{HistoryRecorder, Value};
 use steadfast_sim::trace::Capture;
-use steadfast_sim::{Outcome, Scenario, ScenarioBuilder, SimRuntime, run_plan};
+use steadfast_sim::{Outcome, Scenario, ScenarioBuilder, Simulated as _, run_plan};
 
 use crate::meter::{Spread, cpu_time, on_thread};
 
@@ -28,8 +28,8 @@ const KEY: &str = "register";
 const LIMIT: Duration = Duration::from_secs(1);
 
 /// Issues sequential requests at the given rate and records them.
-async fn client(context: Context<SimRuntime>, store: Store, operations: u32) {
-    let runtime = context.runtime();
+async fn client(context: Context, store: Store, operations: u32) {
+    let runtime = context.simulator();
     let node = context.id().node;
     let recorder = HistoryRecorder::of_node(runtime, HISTORY);
     let mut rng = runtime.stream("client");
@@ -92,7 +92,7 @@ fn group(operations: u32, is_violated: bool) -> Arc<dyn Scenario> {
             if is_violated {
                 let mut nodes = (1..=NODES).filter_map(|id| world.node(NodeId(id)));
                 let node = nodes.next().ok_or("all nodes are down")?;
-                HistoryRecorder::of_node(node.runtime(), HISTORY)
+                HistoryRecorder::of_node(node.simulator(), HISTORY)
                     .invoke("last", "read", Some(KEY), Value::Null)
                     .ok(1_u64);
             }

@@ -6,7 +6,7 @@ use steadfast::process::{Context, Node, ProcessSpec, SpawnError};
 use steadfast::runtime::{Clock as _, Identity as _, Network as _, NodeId, Port, Spawner as _};
 use steadfast_sim::check::standard;
 use steadfast_sim::trace::Capture;
-use steadfast_sim::{Outcome, Scenario, ScenarioBuilder, SimRuntime, run_plan};
+use steadfast_sim::{Outcome, Scenario, ScenarioBuilder, SimRuntime, Simulated as _, run_plan};
 
 use crate::load::{self, SendTiming};
 
@@ -62,21 +62,20 @@ impl Mesh {
 }
 
 /// Starts the processes of a node.
-fn start(node: &Node<SimRuntime>, timing: SendTiming) -> Result<(), SpawnError> {
-    let receiver = |context: Context<SimRuntime>| receive(context.runtime().clone());
+fn start(node: &Node, timing: SendTiming) -> Result<(), SpawnError> {
+    let receiver = |context: Context| receive(context.simulator().clone());
     node.start(ProcessSpec::new("receiver"), receiver)?;
     for peer in load::peers(node.runtime().node().0) {
-        let sender = move |context: Context<SimRuntime>| {
-            send(context.runtime().clone(), NodeId(peer), timing)
-        };
+        let sender =
+            move |context: Context| send(context.simulator().clone(), NodeId(peer), timing);
         node.start(ProcessSpec::new("sender"), sender)?;
     }
     Ok(())
 }
 
 /// Spawns the tasks of a node and waits for them to finish.
-async fn run_tasks(context: Context<SimRuntime>, timing: SendTiming) {
-    let runtime = context.runtime();
+async fn run_tasks(context: Context, timing: SendTiming) {
+    let runtime = context.simulator();
     let mut tasks = vec![runtime.spawn("receiver".into(), receive(runtime.clone()))];
     for peer in load::peers(runtime.node().0) {
         let sender = send(runtime.clone(), NodeId(peer), timing);

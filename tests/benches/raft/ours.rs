@@ -21,8 +21,8 @@ const ANY: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST
 const START_LIMIT: Duration = Duration::from_secs(20);
 
 struct Member {
-    node: Node<TokioRuntime>,
-    store: RaftStore<TokioRuntime>,
+    node: Node,
+    store: RaftStore,
 }
 
 /// Running nodes.
@@ -91,7 +91,7 @@ impl Cluster {
         })
     }
 
-    pub(crate) fn node(&self, member: usize) -> &Node<TokioRuntime> {
+    pub(crate) fn node(&self, member: usize) -> &Node {
         &self.members[member].node
     }
 
@@ -103,7 +103,8 @@ impl Cluster {
     /// Takes a member off the network and kills all of its processes.
     pub(crate) async fn kill(&self, member: usize) {
         let node = &self.members[member].node;
-        node.runtime().close().await;
+        let runtime = node.runtime().downcast_ref::<TokioRuntime>();
+        runtime.expect("the node runs on tokio").close().await;
         let _is_clean = node.stop(Duration::ZERO).await;
     }
 

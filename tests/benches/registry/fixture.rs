@@ -29,8 +29,8 @@ impl Backend {
 /// A node with a registry.
 #[derive(Clone)]
 pub(crate) struct Fixture {
-    pub(crate) node: Node<TokioRuntime>,
-    pub(crate) registry: Registry<TokioRuntime>,
+    pub(crate) node: Node,
+    pub(crate) registry: Registry,
 }
 
 /// Creates an executor with two threads.
@@ -96,7 +96,7 @@ impl Fixture {
 
     /// Starts a process that waits forever.
     pub(crate) fn start_idle(&self) -> ProcessId {
-        let body = |_: Context<TokioRuntime>| std::future::pending::<()>();
+        let body = |_: Context| std::future::pending::<()>();
         let started = self.node.start(ProcessSpec::new("idler"), body);
         started.expect("the node is open")
     }

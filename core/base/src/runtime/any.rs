@@ -23,9 +23,7 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A type-erased runtime. Cheap to clone.
 ///
-/// This is the default for every runtime type parameter in `steadfast`, so `Context` means
-/// `Context<AnyRuntime>`. Code that uses the defaults runs on any runtime without being
-/// generic.
+/// Every node has its runtime in this form, so code runs on any runtime without being generic.
 #[derive(Clone)]
 pub struct AnyRuntime(Arc<dyn DynRuntime>);
 

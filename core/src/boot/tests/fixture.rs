@@ -9,15 +9,13 @@ use crate::label::Label;
 use crate::process::{Context, ExitReason, Node};
 use crate::runtime::Clock;
 use crate::supervision::{ChildSpec, ShutdownPolicy};
-use crate::testing::{self, TestRuntime};
+use crate::testing::{self};
 pub(super) use crate::testing::{millis, seconds};
-
-pub(super) type Rt = TestRuntime;
 
 const SEEDS: u64 = 30;
 
 /// See [`testing::for_each_seed`].
-pub(super) fn for_all_seeds<F: Future<Output = ()>>(body: impl Fn(Node<Rt>, ServiceControl) -> F) {
+pub(super) fn for_all_seeds<F: Future<Output = ()>>(body: impl Fn(Node, ServiceControl) -> F) {
     let body = |node| body(node, ServiceControl::default());
     testing::for_each_seed(SEEDS, seconds(600), body);
 }
@@ -65,26 +63,21 @@ impl ServiceControl {
     }
 
     /// Returns a controlled service that acknowledges its start explicitly.
-    pub(super) fn service(
-        &self,
-        name: &str,
-        phase: &str,
-        dependencies: &[&str],
-    ) -> ServiceSpec<Rt> {
+    pub(super) fn service(&self, name: &str, phase: &str, dependencies: &[&str]) -> ServiceSpec {
         ServiceSpec::new(phase, self.child(name)).depends_on(dependencies.iter().copied())
     }
 
-    pub(super) fn child(&self, name: &str) -> ChildSpec<Rt> {
+    pub(super) fn child(&self, name: &str) -> ChildSpec {
         let control = self.clone();
         let own = name.to_owned();
-        let body = move |context: Context<Rt>| service_body(context, control.clone(), own.clone());
+        let body = move |context: Context| service_body(context, control.clone(), own.clone());
         let child = ChildSpec::worker(name, body).acknowledged(seconds(5));
         child.shutdown(ShutdownPolicy::Timeout(seconds(2)))
     }
 
     /// Returns a health check that runs every second and is controlled under the key
     /// `name?`.
-    pub(super) fn check(&self, name: &str) -> HealthCheck<Rt> {
+    pub(super) fn check(&self, name: &str) -> HealthCheck {
         let control = self.clone();
         let own = format!("{name}?");
         let check = HealthCheck::new(seconds(1), move |context, _process| {
@@ -95,7 +88,7 @@ impl ServiceControl {
     }
 }
 
-async fn service_body(context: Context<Rt>, control: ServiceControl, own: String) -> ExitReason {
+async fn service_body(context: Context, control: ServiceControl, own: String) -> ExitReason {
     // Starting takes time, so that the order is observable.
     context.runtime().sleep(millis(1)).await;
     let mut acknowledged = false;
@@ -117,7 +110,7 @@ async fn service_body(context: Context<Rt>, control: ServiceControl, own: String
     }
 }
 
-async fn run_check(context: Context<Rt>, action: Option<Action>) -> Result<Health, ExitReason> {
+async fn run_check(context: Context, action: Option<Action>) -> Result<Health, ExitReason> {
     match action {
         None | Some(Action::Ignore) => Ok(Health::Good),
         Some(Action::Degraded(how)) => Ok(Health::Degraded(how.into())),
@@ -134,7 +127,7 @@ async fn run_check(context: Context<Rt>, action: Option<Action>) -> Result<Healt
 /// independent service.
 ///
 /// `web` needs `store`, which needs `disk`; `clock` and `mail` need nothing.
-pub(super) fn shop(control: &ServiceControl) -> BootSpec<Rt> {
+pub(super) fn shop(control: &ServiceControl) -> BootSpec {
     BootSpec::new(["base", "rest"])
         .intensity(10, seconds(60))
         .service(control.service("web", "rest", &["store"]))

@@ -12,7 +12,7 @@ const WEB_FAILED: Step<'_> =
 const WEB_RECOVERED: Step<'_> =
     Step::HealthChanged("web", HealthStatus::Unhealthy, HealthStatus::Healthy);
 
-async fn checked(node: &Node<Rt>, control: &ServiceControl) -> BootRef<Rt> {
+async fn checked(node: &Node, control: &ServiceControl) -> BootRef {
     let mut spec = BootSpec::new(["base"]).intensity(10, seconds(60));
     for name in ["web", "mail"] {
         let service = control.service(name, "base", &[]);
@@ -22,16 +22,16 @@ async fn checked(node: &Node<Rt>, control: &ServiceControl) -> BootRef<Rt> {
 }
 
 #[track_caller]
-fn assert_health_changes(node: &Node<Rt>, expected: &[Step<'_>]) {
-    let events = node.runtime().events();
+fn assert_health_changes(node: &Node, expected: &[Step<'_>]) {
+    let events = node.test_runtime().events();
     let mut changes = steps(&events);
     changes.retain(|step| matches!(step, Step::HealthChanged(..)));
     assert_eq!(changes, expected);
 }
 
-fn details(node: &Node<Rt>) -> Vec<String> {
+fn details(node: &Node) -> Vec<String> {
     let mut details = Vec::new();
-    for event in node.runtime().events() {
+    for event in node.test_runtime().events() {
         if let Event::Boot(BootEvent::HealthChanged { detail, .. }) = event {
             details.push(detail.to_string());
         }

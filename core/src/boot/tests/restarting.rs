@@ -9,9 +9,9 @@ use crate::runtime::Clock;
 use crate::supervision::{Restart, RestartLimit};
 
 /// Starts a boot, and returns it with the number of events so far.
-async fn booted(node: &Node<Rt>, control: &ServiceControl) -> (BootRef<Rt>, usize) {
+async fn booted(node: &Node, control: &ServiceControl) -> (BootRef, usize) {
     let boot = Boot::start(node, "shop", shop(control)).await.unwrap();
-    (boot, node.runtime().events().len())
+    (boot, node.test_runtime().events().len())
 }
 
 /// The starts of `disk` and its dependents, after all three have stopped.
@@ -38,7 +38,10 @@ fn dependents_are_restarted_with_their_dependency_in_order() {
             let (_boot, before) = booted(&node, &control).await;
             control.crash(victim);
             node.runtime().sleep(seconds(1)).await;
-            assert_eq!(lifecycle(&node.runtime().events()[before..]), *expected);
+            assert_eq!(
+                lifecycle(&node.test_runtime().events()[before..]),
+                *expected
+            );
         });
     }
 }
@@ -51,7 +54,7 @@ fn requested_restart_includes_the_dependents() {
         assert_eq!(boot.restart_service("disk", seconds(60)).await, Ok(()));
         let stops = ["web", "store", "disk"].map(Stopped);
         let expected = [&stops[..], &CHAIN_STARTS].concat();
-        assert_eq!(lifecycle(&node.runtime().events()[before..]), expected);
+        assert_eq!(lifecycle(&node.test_runtime().events()[before..]), expected);
         assert_eq!(boot.service("disk").unwrap().starts, 2);
         assert_eq!(boot.service("mail").unwrap().process, bystander);
     });
@@ -84,7 +87,7 @@ fn unknown_service_is_rejected() {
         let unknown = boot.service("lamp").unwrap_err();
         assert_eq!(unknown.service, "lamp");
         assert!(boot.plan().dependents("lamp").is_empty());
-        assert_eq!(lifecycle(&node.runtime().events()[before..]), []);
+        assert_eq!(lifecycle(&node.test_runtime().events()[before..]), []);
     });
 }
 
@@ -108,7 +111,7 @@ fn failed_restart_names_the_service_and_is_retried() {
 }
 
 /// Starts a boot, and requests a restart that times out because a dependent does not stop.
-async fn time_out_restart(node: &Node<Rt>, control: &ServiceControl) -> BootRef<Rt> {
+async fn time_out_restart(node: &Node, control: &ServiceControl) -> BootRef {
     let (boot, _) = booted(node, control).await;
     control.set("web once", Action::Hang);
     node.runtime().sleep(millis(20)).await;

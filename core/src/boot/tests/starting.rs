@@ -9,8 +9,8 @@ use crate::runtime::{Clock, timeout};
 use crate::supervision::{ChildSpec, Restart, Strategy, Supervisor, SupervisorSpec};
 
 #[track_caller]
-fn assert_ends_with(node: &Node<Rt>, expected: &[Step<'_>]) {
-    let events = node.runtime().events();
+fn assert_ends_with(node: &Node, expected: &[Step<'_>]) {
+    let events = node.test_runtime().events();
     let steps = steps(&events);
     assert!(steps.ends_with(expected), "{steps:?}");
 }
@@ -95,7 +95,7 @@ fn empty_phases_begin_and_an_empty_boot_completes() {
             Phase("c"),
             Completed,
         ];
-        assert_eq!(steps(&node.runtime().events()), expected);
+        assert_eq!(steps(&node.test_runtime().events()), expected);
         let empty = BootSpec::new(["x"]);
         Boot::start(&node, "none", empty).await.unwrap();
         assert_ends_with(&node, &[Completed, Planned(vec![]), Phase("x"), Completed]);
@@ -139,7 +139,7 @@ fn invalid_spec_is_rejected_before_anything_starts() {
             let expected = format!("error: invalid boot spec: {text}");
             assert_eq!(whole, expected);
         }
-        assert_eq!(steps(&node.runtime().events()), []);
+        assert_eq!(steps(&node.test_runtime().events()), []);
     });
 }
 
@@ -161,7 +161,7 @@ fn nested_boot_restarts_from_the_first_service() {
         expected.extend([Phase("base"), Started("disk"), Started("clock")]);
         expected.extend([Phase("rest"), Started("mail"), Started("store")]);
         expected.extend([Started("web"), Completed]);
-        let events = node.runtime().events();
+        let events = node.test_runtime().events();
         let steps = lifecycle(&events);
         assert!(steps.ends_with(&expected), "{steps:?}");
         assert_ne!(boot.service("clock").unwrap().process, first);

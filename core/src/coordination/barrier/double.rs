@@ -7,7 +7,6 @@ use super::error::BarrierError;
 use super::protocol::{BarrierClient, Participant};
 use crate::coordination::session::Session;
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, Runtime};
 use crate::store::Revision;
 use crate::types::LossCause;
 
@@ -59,16 +58,16 @@ use crate::types::LossCause;
 /// # })?;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
-pub struct DoubleBarrier<R: Runtime = AnyRuntime> {
-    session: Session<R>,
+pub struct DoubleBarrier {
+    session: Session,
     name: Label,
     expected: u64,
 }
 
-impl<R: Runtime> DoubleBarrier<R> {
+impl DoubleBarrier {
     /// Creates a handle to the named double barrier with `expected` participants, for a
     /// session.
-    pub fn new(session: &Session<R>, name: impl Into<Label>, expected: u64) -> Self {
+    pub fn new(session: &Session, name: impl Into<Label>, expected: u64) -> Self {
         Self {
             session: session.clone(),
             name: name.into(),
@@ -114,7 +113,7 @@ impl<R: Runtime> DoubleBarrier<R> {
     ///
     /// Dropping the future withdraws the participant in the background or, if the store is
     /// unavailable, when its session ends.
-    pub async fn enter(&self, within: Duration) -> Result<DoubleBarrierGuard<R>, BarrierError> {
+    pub async fn enter(&self, within: Duration) -> Result<DoubleBarrierGuard, BarrierError> {
         let participant = self.client().enter(self.expected, within).await?;
         let session = self.session.clone();
         Ok(DoubleBarrierGuard {
@@ -140,7 +139,7 @@ impl<R: Runtime> DoubleBarrier<R> {
     }
 }
 
-impl<R: Runtime> fmt::Debug for DoubleBarrier<R> {
+impl fmt::Debug for DoubleBarrier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("DoubleBarrier")
             .field("name", &self.name)
@@ -152,13 +151,13 @@ impl<R: Runtime> fmt::Debug for DoubleBarrier<R> {
 /// A guard for a participant inside a [`DoubleBarrier`]. Dropping it leaves in the
 /// background without waiting for the others.
 #[must_use = "a participant stays inside as long as its guard exists"]
-pub struct DoubleBarrierGuard<R: Runtime = AnyRuntime> {
+pub struct DoubleBarrierGuard {
     participant: Participant,
     // Dropped last: it may be the last handle that keeps the session open.
-    session: Session<R>,
+    session: Session,
 }
 
-impl<R: Runtime> DoubleBarrierGuard<R> {
+impl DoubleBarrierGuard {
     /// Returns the generation, which is shared by all participants that entered together
     /// and increases with each round.
     #[must_use]
@@ -168,7 +167,7 @@ impl<R: Runtime> DoubleBarrierGuard<R> {
 
     /// Returns the participant's session.
     #[must_use]
-    pub const fn session(&self) -> &Session<R> {
+    pub const fn session(&self) -> &Session {
         &self.session
     }
 
@@ -206,7 +205,7 @@ impl<R: Runtime> DoubleBarrierGuard<R> {
     }
 }
 
-impl<R: Runtime> fmt::Debug for DoubleBarrierGuard<R> {
+impl fmt::Debug for DoubleBarrierGuard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("DoubleBarrierGuard")
             .field("barrier", self.participant.barrier())

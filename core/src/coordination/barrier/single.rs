@@ -10,7 +10,7 @@ use crate::coordination::resource::{BarrierRole, Resource};
 use crate::coordination::session::{Session, SessionRef};
 use crate::event::{BarrierEvent, CoordinationEvent};
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
+use crate::runtime::BoxFuture;
 use crate::store::{Change, Key, Read, Reading, Revision};
 use crate::types::LossCause;
 
@@ -45,14 +45,14 @@ use crate::types::LossCause;
 /// # })?;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
-pub struct Barrier<R: Runtime = AnyRuntime> {
-    session: Session<R>,
+pub struct Barrier {
+    session: Session,
     name: Label,
 }
 
-impl<R: Runtime> Barrier<R> {
+impl Barrier {
     /// Creates a handle to the named barrier for a session.
-    pub fn new(session: &Session<R>, name: impl Into<Label>) -> Self {
+    pub fn new(session: &Session, name: impl Into<Label>) -> Self {
         let session = session.clone();
         let name = name.into();
         Self { session, name }
@@ -77,7 +77,7 @@ impl<R: Runtime> Barrier<R> {
     ///
     /// Dropping the future restores the barrier's previous state, immediately or in the
     /// background.
-    pub async fn hold(&self) -> Result<BarrierGuard<R>, BarrierError> {
+    pub async fn hold(&self) -> Result<BarrierGuard, BarrierError> {
         let grant = hold(self.session.state(), &self.name).await?;
         let session = self.session.clone();
         Ok(BarrierGuard { grant, session })
@@ -99,7 +99,7 @@ impl<R: Runtime> Barrier<R> {
     }
 }
 
-impl<R: Runtime> fmt::Debug for Barrier<R> {
+impl fmt::Debug for Barrier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Barrier")
             .field("name", &self.name)
@@ -110,13 +110,13 @@ impl<R: Runtime> fmt::Debug for Barrier<R> {
 /// A guard that holds a barrier. Dropping it releases the barrier in the background, so
 /// waiters may wait slightly longer than after [`release`](Self::release).
 #[must_use = "a barrier is held as long as its guard exists"]
-pub struct BarrierGuard<R: Runtime = AnyRuntime> {
+pub struct BarrierGuard {
     grant: Grant,
     // Dropped last: it may be the last handle that keeps the session open.
-    session: Session<R>,
+    session: Session,
 }
 
-impl<R: Runtime> BarrierGuard<R> {
+impl BarrierGuard {
     /// Returns the generation, which increases each time the barrier is held.
     #[must_use]
     pub fn generation(&self) -> Revision {
@@ -125,7 +125,7 @@ impl<R: Runtime> BarrierGuard<R> {
 
     /// Returns the session that holds the barrier.
     #[must_use]
-    pub const fn session(&self) -> &Session<R> {
+    pub const fn session(&self) -> &Session {
         &self.session
     }
 
@@ -162,7 +162,7 @@ impl<R: Runtime> BarrierGuard<R> {
     }
 }
 
-impl<R: Runtime> fmt::Debug for BarrierGuard<R> {
+impl fmt::Debug for BarrierGuard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("BarrierGuard")
             .field("generation", &self.generation())

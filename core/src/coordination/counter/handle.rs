@@ -1,7 +1,6 @@
 //! The handle of a counter.
 
 use std::fmt;
-use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use crate::coordination::coordinator::Coordinator;
 use crate::coordination::retry::RetryBudget;
 use crate::event::{CoordinationEvent, CounterEvent};
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
+use crate::runtime::BoxFuture;
 use crate::store::Key;
 
 /// A distributed 64-bit counter. Cheap to create and needs no session.
@@ -57,17 +56,15 @@ use crate::store::Key;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone)]
-pub struct Counter<R: Runtime = AnyRuntime> {
+pub struct Counter {
     shared: SharedCounter,
-    runtime: PhantomData<fn() -> R>,
 }
 
-impl<R: Runtime> Counter<R> {
+impl Counter {
     /// Creates a handle to the named counter.
-    pub fn new(coordinator: &Coordinator<R>, name: impl Into<Label>) -> Self {
+    pub fn new(coordinator: &Coordinator, name: impl Into<Label>) -> Self {
         let shared = SharedCounter::new(coordinator.client(), name.into());
-        let runtime = PhantomData;
-        Self { shared, runtime }
+        Self { shared }
     }
 
     /// Returns the name of the counter.
@@ -131,7 +128,7 @@ impl<R: Runtime> Counter<R> {
     }
 }
 
-impl<R: Runtime> fmt::Debug for Counter<R> {
+impl fmt::Debug for Counter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Counter")
             .field("name", self.name())

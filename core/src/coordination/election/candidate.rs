@@ -14,7 +14,7 @@ use crate::coordination::queue::{Grant, Queue, QueueError, Request};
 use crate::coordination::resource::Resource;
 use crate::coordination::session::{Claim, Session, SessionRef};
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
+use crate::runtime::BoxFuture;
 use crate::store::{Order, Read, Value};
 use crate::types::LockKind;
 
@@ -54,14 +54,14 @@ const RECIPE: &str = "election";
 /// # })?;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
-pub struct Election<R: Runtime = AnyRuntime> {
-    session: Session<R>,
+pub struct Election {
+    session: Session,
     name: Label,
 }
 
-impl<R: Runtime> Election<R> {
+impl Election {
     /// Creates a handle to the named election for a session.
-    pub fn new(session: &Session<R>, name: impl Into<Label>) -> Self {
+    pub fn new(session: &Session, name: impl Into<Label>) -> Self {
         let session = session.clone();
         let name = name.into();
         Self { session, name }
@@ -97,7 +97,7 @@ impl<R: Runtime> Election<R> {
         &self,
         value: impl Into<Value>,
         within: Duration,
-    ) -> Result<Leadership<R>, ElectionError> {
+    ) -> Result<Leadership, ElectionError> {
         let value = value.into();
         crate::process::gate::before_lock().await;
         let state = self.candidate().campaign(value, within).await?;
@@ -123,14 +123,14 @@ impl<R: Runtime> Election<R> {
         &self,
         record: &LeaderRecord,
         value: impl Into<Value>,
-    ) -> Result<Leadership<R>, ElectionError> {
+    ) -> Result<Leadership, ElectionError> {
         let state = self.candidate().resume(record, value.into()).await?;
         Ok(Leadership::new(state, &self.session))
     }
 
     /// Returns the session's leadership, if it is the leader.
     #[must_use]
-    pub fn leadership(&self) -> Option<Leadership<R>> {
+    pub fn leadership(&self) -> Option<Leadership> {
         let state = self.candidate().leadership()?;
         Some(Leadership::new(state, &self.session))
     }
@@ -152,13 +152,13 @@ impl<R: Runtime> Election<R> {
     /// Returns an observer that yields the current leader, then every change of the leader
     /// or its value. It never yields an older leader after a newer one.
     #[must_use]
-    pub fn observe(&self) -> Observer<R> {
+    pub fn observe(&self) -> Observer {
         let range = self.candidate().keyspace().range();
         Observer::new(&self.session, self.name.clone(), range)
     }
 }
 
-impl<R: Runtime> fmt::Debug for Election<R> {
+impl fmt::Debug for Election {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Election")
             .field("name", &self.name)

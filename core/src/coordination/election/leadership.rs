@@ -11,7 +11,7 @@ use crate::event::{CoordinationEvent, ElectionEvent};
 use crate::label::Label;
 use crate::process::gate;
 use crate::runtime::audit::Callee;
-use crate::runtime::{AnyRuntime, BoxFuture, Observer as _, Runtime};
+use crate::runtime::{BoxFuture, Observer as _};
 use crate::store::{Operation, Transacted, Transaction, Value};
 use crate::types::PermitRequest;
 use crate::types::{FencingToken, LossCause};
@@ -28,15 +28,15 @@ use crate::types::{FencingToken, LossCause};
 /// token to every resource it writes to.
 #[derive(Clone)]
 #[must_use = "a leader leads as long as its leadership exists"]
-pub struct Leadership<R: Runtime = AnyRuntime> {
+pub struct Leadership {
     usage: Usage,
     state: Arc<LeadershipState>,
     // Dropped last: it may be the last handle that keeps the session open.
-    session: Session<R>,
+    session: Session,
 }
 
-impl<R: Runtime> Leadership<R> {
-    pub(super) fn new(state: Arc<LeadershipState>, session: &Session<R>) -> Self {
+impl Leadership {
+    pub(super) fn new(state: Arc<LeadershipState>, session: &Session) -> Self {
         Self {
             usage: state.grant.usage(),
             state,
@@ -54,7 +54,7 @@ impl<R: Runtime> Leadership<R> {
 
     /// Returns the leader's session.
     #[must_use]
-    pub fn session(&self) -> &Session<R> {
+    pub fn session(&self) -> &Session {
         &self.session
     }
 
@@ -164,14 +164,14 @@ impl<R: Runtime> Leadership<R> {
     }
 }
 
-impl<R: Runtime> Drop for Leadership<R> {
+impl Drop for Leadership {
     fn drop(&mut self) {
         let keep = || (self.state.clone(), self.session.clone());
         gate::unlock_after_sends(|| self.state.grant.is_held().then(keep));
     }
 }
 
-impl<R: Runtime> fmt::Debug for Leadership<R> {
+impl fmt::Debug for Leadership {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Leadership")
             .field("election", &self.state.election)

@@ -9,17 +9,17 @@ use crate::coordination::queue::QueueError;
 use crate::coordination::session::{Session, SessionState};
 use crate::event::{CoordinationEvent, ElectionEvent};
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
+use crate::runtime::BoxFuture;
 use crate::store::{KeyRange, Read, Watch, WatchError};
 
 /// Observes the leader of an election. Does nothing unless [`next`](Self::next) is called.
-pub struct Observer<R: Runtime = AnyRuntime> {
+pub struct Observer {
     state: ObserverState,
-    session: Session<R>,
+    session: Session,
 }
 
-impl<R: Runtime> Observer<R> {
-    pub(super) fn new(session: &Session<R>, election: Label, range: KeyRange) -> Self {
+impl Observer {
+    pub(super) fn new(session: &Session, election: Label, range: KeyRange) -> Self {
         let state = ObserverState {
             election,
             range,
@@ -52,7 +52,7 @@ impl<R: Runtime> Observer<R> {
     }
 }
 
-impl<R: Runtime> fmt::Debug for Observer<R> {
+impl fmt::Debug for Observer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Observer")
             .field("election", &self.state.election)

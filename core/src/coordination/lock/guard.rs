@@ -9,7 +9,6 @@ use crate::coordination::queue::{Grant, ReleaseError};
 use crate::coordination::session::{Session, Usage};
 use crate::label::Label;
 use crate::process::gate;
-use crate::runtime::{AnyRuntime, Runtime};
 use crate::types::{FencingToken, LockKind, LossCause};
 
 /// A guard for a lock of any kind. Dropping it releases the lock in the background, so the
@@ -42,16 +41,16 @@ use crate::types::{FencingToken, LockKind, LossCause};
 /// [counts](crate::runtime::Clock::now). A holder that is paused or blocks its thread cannot be
 /// stopped in time, so pass the [`token`](Self::token) to the protected resource.
 #[must_use = "a lock is held as long as its guard exists"]
-pub struct LockGuard<R: Runtime = AnyRuntime> {
+pub struct LockGuard {
     usage: Usage,
     grant: Arc<Grant>,
     // Dropped last: it may be the last handle that keeps the session open.
-    session: Session<R>,
+    session: Session,
 }
 
-impl<R: Runtime> LockGuard<R> {
+impl LockGuard {
     pub(super) async fn acquire(
-        session: &Session<R>,
+        session: &Session,
         recipe: &'static str,
         names: Vec<Label>,
         kind: LockKind,
@@ -80,7 +79,7 @@ impl<R: Runtime> LockGuard<R> {
 
     /// Returns the session that holds the lock.
     #[must_use]
-    pub const fn session(&self) -> &Session<R> {
+    pub const fn session(&self) -> &Session {
         &self.session
     }
 
@@ -180,14 +179,14 @@ impl<R: Runtime> LockGuard<R> {
     }
 }
 
-impl<R: Runtime> Drop for LockGuard<R> {
+impl Drop for LockGuard {
     fn drop(&mut self) {
         let keep = || (self.grant.clone(), self.session.clone());
         gate::unlock_after_sends(|| self.grant.is_held().then(keep));
     }
 }
 
-impl<R: Runtime> fmt::Debug for LockGuard<R> {
+impl fmt::Debug for LockGuard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("LockGuard")
             .field("token", &self.grant.token())

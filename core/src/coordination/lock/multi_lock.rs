@@ -10,7 +10,6 @@ use super::guard::LockGuard;
 use super::mutex::RECIPE;
 use crate::coordination::session::Session;
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, Runtime};
 use crate::types::LockKind;
 
 /// A set of [mutexes](super::Mutex) that are acquired together, all or none.
@@ -18,17 +17,17 @@ use crate::types::LockKind;
 /// All queues are entered in one transaction, so requests cannot deadlock regardless of the
 /// names or their order. A failed request holds nothing. The grant has one fencing token,
 /// which is valid for each of the locks.
-pub struct MultiLock<R: Runtime = AnyRuntime> {
-    session: Session<R>,
+pub struct MultiLock {
+    session: Session,
     names: BTreeSet<Label>,
 }
 
-impl<R: Runtime> MultiLock<R> {
+impl MultiLock {
     /// The maximum number of locks in one request.
     pub const LOCKS_MAX: usize = LOCKS_MAX;
 
     /// Creates a handle to the named mutexes for a session. Duplicate names are ignored.
-    pub fn new<I>(session: &Session<R>, names: I) -> Self
+    pub fn new<I>(session: &Session, names: I) -> Self
     where
         I: IntoIterator,
         I::Item: Into<Label>,
@@ -54,7 +53,7 @@ impl<R: Runtime> MultiLock<R> {
     /// # Cancel safety
     ///
     /// Dropping the future withdraws the request.
-    pub async fn lock(&self, within: Duration) -> Result<LockGuard<R>, LockError> {
+    pub async fn lock(&self, within: Duration) -> Result<LockGuard, LockError> {
         self.acquire(Wait::Within(within)).await
     }
 
@@ -69,17 +68,17 @@ impl<R: Runtime> MultiLock<R> {
     /// # Cancel safety
     ///
     /// Dropping the future withdraws the request.
-    pub async fn try_lock(&self) -> Result<LockGuard<R>, LockError> {
+    pub async fn try_lock(&self) -> Result<LockGuard, LockError> {
         self.acquire(Wait::No).await
     }
 
-    async fn acquire(&self, wait: Wait) -> Result<LockGuard<R>, LockError> {
+    async fn acquire(&self, wait: Wait) -> Result<LockGuard, LockError> {
         let names = self.names.iter().cloned().collect();
         LockGuard::acquire(&self.session, RECIPE, names, LockKind::Mutex, wait).await
     }
 }
 
-impl<R: Runtime> fmt::Debug for MultiLock<R> {
+impl fmt::Debug for MultiLock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("MultiLock")
             .field("names", &self.names)

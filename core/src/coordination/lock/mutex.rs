@@ -8,7 +8,6 @@ use super::error::LockError;
 use super::guard::LockGuard;
 use crate::coordination::session::Session;
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, Runtime};
 use crate::types::LockKind;
 
 /// The recipe name of mutexes in keys and claims.
@@ -46,14 +45,14 @@ pub(super) const RECIPE: &str = "mutex";
 /// # })?;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
-pub struct Mutex<R: Runtime = AnyRuntime> {
-    session: Session<R>,
+pub struct Mutex {
+    session: Session,
     name: Label,
 }
 
-impl<R: Runtime> Mutex<R> {
+impl Mutex {
     /// Creates a handle to the named mutex for a session.
-    pub fn new(session: &Session<R>, name: impl Into<Label>) -> Self {
+    pub fn new(session: &Session, name: impl Into<Label>) -> Self {
         let session = session.clone();
         let name = name.into();
         Self { session, name }
@@ -76,7 +75,7 @@ impl<R: Runtime> Mutex<R> {
     ///
     /// Dropping the future withdraws the request. Its queue entry is removed immediately
     /// or, if the store is unavailable, when the session ends.
-    pub async fn lock(&self, within: Duration) -> Result<LockGuard<R>, LockError> {
+    pub async fn lock(&self, within: Duration) -> Result<LockGuard, LockError> {
         self.acquire(Wait::Within(within)).await
     }
 
@@ -92,7 +91,7 @@ impl<R: Runtime> Mutex<R> {
     /// # Cancel safety
     ///
     /// Dropping the future withdraws the request.
-    pub async fn try_lock(&self) -> Result<LockGuard<R>, LockError> {
+    pub async fn try_lock(&self) -> Result<LockGuard, LockError> {
         self.acquire(Wait::No).await
     }
 
@@ -112,13 +111,13 @@ impl<R: Runtime> Mutex<R> {
         request_revocation(self.session.state(), RECIPE, &self.name).await
     }
 
-    async fn acquire(&self, wait: Wait) -> Result<LockGuard<R>, LockError> {
+    async fn acquire(&self, wait: Wait) -> Result<LockGuard, LockError> {
         let names = vec![self.name.clone()];
         LockGuard::acquire(&self.session, RECIPE, names, LockKind::Mutex, wait).await
     }
 }
 
-impl<R: Runtime> fmt::Debug for Mutex<R> {
+impl fmt::Debug for Mutex {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Mutex")
             .field("name", &self.name)

@@ -10,7 +10,6 @@ use super::guard::LockGuard;
 use crate::coordination::queue::ReleaseError;
 use crate::coordination::session::Session;
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, Runtime};
 use crate::types::LockKind;
 
 /// The recipe name of read-write locks in keys and claims.
@@ -24,14 +23,14 @@ const RECIPE: &str = "rwlock";
 /// read lock and requests the write lock is rejected with
 /// [`NoUpgrade`](LockError::NoUpgrade), because two such sessions would deadlock. A writer
 /// may [downgrade](WriteGuard::downgrade).
-pub struct ReadWriteLock<R: Runtime = AnyRuntime> {
-    session: Session<R>,
+pub struct ReadWriteLock {
+    session: Session,
     name: Label,
 }
 
-impl<R: Runtime> ReadWriteLock<R> {
+impl ReadWriteLock {
     /// Creates a handle to the named lock for a session.
-    pub fn new(session: &Session<R>, name: impl Into<Label>) -> Self {
+    pub fn new(session: &Session, name: impl Into<Label>) -> Self {
         let session = session.clone();
         let name = name.into();
         Self { session, name }
@@ -53,7 +52,7 @@ impl<R: Runtime> ReadWriteLock<R> {
     /// # Cancel safety
     ///
     /// Dropping the future withdraws the request.
-    pub async fn read(&self, within: Duration) -> Result<LockGuard<R>, LockError> {
+    pub async fn read(&self, within: Duration) -> Result<LockGuard, LockError> {
         self.acquire(LockKind::Read, Wait::Within(within)).await
     }
 
@@ -68,7 +67,7 @@ impl<R: Runtime> ReadWriteLock<R> {
     /// # Cancel safety
     ///
     /// Dropping the future withdraws the request.
-    pub async fn try_read(&self) -> Result<LockGuard<R>, LockError> {
+    pub async fn try_read(&self) -> Result<LockGuard, LockError> {
         self.acquire(LockKind::Read, Wait::No).await
     }
 
@@ -82,7 +81,7 @@ impl<R: Runtime> ReadWriteLock<R> {
     /// # Cancel safety
     ///
     /// Dropping the future withdraws the request.
-    pub async fn write(&self, within: Duration) -> Result<WriteGuard<R>, LockError> {
+    pub async fn write(&self, within: Duration) -> Result<WriteGuard, LockError> {
         let wait = Wait::Within(within);
         self.acquire(LockKind::Write, wait).await.map(WriteGuard)
     }
@@ -98,7 +97,7 @@ impl<R: Runtime> ReadWriteLock<R> {
     /// # Cancel safety
     ///
     /// Dropping the future withdraws the request.
-    pub async fn try_write(&self) -> Result<WriteGuard<R>, LockError> {
+    pub async fn try_write(&self) -> Result<WriteGuard, LockError> {
         self.acquire(LockKind::Write, Wait::No)
             .await
             .map(WriteGuard)
@@ -120,13 +119,13 @@ impl<R: Runtime> ReadWriteLock<R> {
         request_revocation(self.session.state(), RECIPE, &self.name).await
     }
 
-    async fn acquire(&self, kind: LockKind, wait: Wait) -> Result<LockGuard<R>, LockError> {
+    async fn acquire(&self, kind: LockKind, wait: Wait) -> Result<LockGuard, LockError> {
         let names = vec![self.name.clone()];
         LockGuard::acquire(&self.session, RECIPE, names, kind, wait).await
     }
 }
 
-impl<R: Runtime> fmt::Debug for ReadWriteLock<R> {
+impl fmt::Debug for ReadWriteLock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ReadWriteLock")
             .field("name", &self.name)
@@ -136,9 +135,9 @@ impl<R: Runtime> fmt::Debug for ReadWriteLock<R> {
 
 /// A guard for a write lock. Dereferences to a [`LockGuard`].
 #[must_use = "a lock is held as long as its guard exists"]
-pub struct WriteGuard<R: Runtime = AnyRuntime>(LockGuard<R>);
+pub struct WriteGuard(LockGuard);
 
-impl<R: Runtime> WriteGuard<R> {
+impl WriteGuard {
     /// Atomically downgrades the write lock to a read lock, so that no other writer can
     /// intervene. The token is unchanged.
     ///
@@ -150,7 +149,7 @@ impl<R: Runtime> WriteGuard<R> {
     /// # Cancel safety
     ///
     /// Dropping the future releases the lock.
-    pub async fn downgrade(self) -> Result<LockGuard<R>, ReleaseError> {
+    pub async fn downgrade(self) -> Result<LockGuard, ReleaseError> {
         crate::process::gate::before_unlock().await;
         self.0.grant().downgrade().await?;
         Ok(self.0)
@@ -166,14 +165,14 @@ impl<R: Runtime> WriteGuard<R> {
     }
 }
 
-impl<R: Runtime> Deref for WriteGuard<R> {
-    type Target = LockGuard<R>;
-    fn deref(&self) -> &LockGuard<R> {
+impl Deref for WriteGuard {
+    type Target = LockGuard;
+    fn deref(&self) -> &LockGuard {
         &self.0
     }
 }
 
-impl<R: Runtime> fmt::Debug for WriteGuard<R> {
+impl fmt::Debug for WriteGuard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("WriteGuard").field(&self.0).finish()
     }

@@ -8,7 +8,6 @@ use super::error::LockError;
 use super::guard::LockGuard;
 use crate::coordination::session::Session;
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, Runtime};
 use crate::types::LockKind;
 
 /// The recipe name of semaphores in keys.
@@ -44,15 +43,15 @@ const RECIPE: &str = "semaphore";
 ///     Ok(())
 /// }
 /// ```
-pub struct Semaphore<R: Runtime = AnyRuntime> {
-    session: Session<R>,
+pub struct Semaphore {
+    session: Session,
     name: Label,
     capacity: u64,
 }
 
-impl<R: Runtime> Semaphore<R> {
+impl Semaphore {
     /// Creates a handle to the named semaphore with `capacity` permits, for a session.
-    pub fn new(session: &Session<R>, name: impl Into<Label>, capacity: u64) -> Self {
+    pub fn new(session: &Session, name: impl Into<Label>, capacity: u64) -> Self {
         Self {
             session: session.clone(),
             name: name.into(),
@@ -82,7 +81,7 @@ impl<R: Runtime> Semaphore<R> {
     /// # Cancel safety
     ///
     /// Dropping the future withdraws the request.
-    pub async fn acquire(&self, permits: u64, within: Duration) -> Result<LockGuard<R>, LockError> {
+    pub async fn acquire(&self, permits: u64, within: Duration) -> Result<LockGuard, LockError> {
         self.request(permits, Wait::Within(within)).await
     }
 
@@ -97,7 +96,7 @@ impl<R: Runtime> Semaphore<R> {
     /// # Cancel safety
     ///
     /// Dropping the future withdraws the request.
-    pub async fn try_acquire(&self, permits: u64) -> Result<LockGuard<R>, LockError> {
+    pub async fn try_acquire(&self, permits: u64) -> Result<LockGuard, LockError> {
         self.request(permits, Wait::No).await
     }
 
@@ -117,7 +116,7 @@ impl<R: Runtime> Semaphore<R> {
         request_revocation(self.session.state(), RECIPE, &self.name).await
     }
 
-    async fn request(&self, permits: u64, wait: Wait) -> Result<LockGuard<R>, LockError> {
+    async fn request(&self, permits: u64, wait: Wait) -> Result<LockGuard, LockError> {
         let names = vec![self.name.clone()];
         let capacity = self.capacity;
         let kind = LockKind::Semaphore { permits, capacity };
@@ -125,7 +124,7 @@ impl<R: Runtime> Semaphore<R> {
     }
 }
 
-impl<R: Runtime> fmt::Debug for Semaphore<R> {
+impl fmt::Debug for Semaphore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Semaphore")
             .field("name", &self.name)

@@ -1,14 +1,13 @@
 //! The handle of a session.
 
 use std::fmt;
-use std::marker::PhantomData;
 use std::sync::Arc;
 
 use super::coordinator_state::SessionRef;
 use super::error::CloseError;
 use super::state::CloseRequest;
+use crate::runtime::Timestamp;
 use crate::runtime::audit::Owner;
-use crate::runtime::{AnyRuntime, Runtime, Timestamp};
 use crate::store::{LeaseId, Store};
 use crate::types::{ProcessId, SessionEnd};
 
@@ -74,29 +73,19 @@ impl Drop for CloseOnDrop {
 /// }
 /// ```
 #[derive(Clone)]
-pub struct Session<R: Runtime = AnyRuntime>(Arc<CloseOnDrop>, PhantomData<fn() -> R>);
+pub struct Session(Arc<CloseOnDrop>);
 
 impl Session {
     /// Creates the first handle of a session that `process` renews.
     pub(super) fn new(state: SessionRef, process: ProcessId) -> Self {
         let _owner = Owner::new(state.runtime(), process, "session handle");
-        Self(Arc::new(CloseOnDrop { state, _owner }), PhantomData)
+        Self(Arc::new(CloseOnDrop { state, _owner }))
     }
 }
 
-impl<R: Runtime> Session<R> {
+impl Session {
     pub(in crate::coordination) fn state(&self) -> &SessionRef {
         &self.0.state
-    }
-
-    /// Returns the same session with the runtime type erased.
-    #[must_use]
-    pub fn erased(&self) -> Session {
-        self.cast()
-    }
-
-    pub(in crate::coordination) fn cast<S: Runtime>(&self) -> Session<S> {
-        Session(self.0.clone(), PhantomData)
     }
 
     /// Returns the session's lease ID, which identifies it in the store.
@@ -170,7 +159,7 @@ impl<R: Runtime> Session<R> {
     }
 }
 
-impl<R: Runtime> fmt::Debug for Session<R> {
+impl fmt::Debug for Session {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Session")
             .field("id", &self.id())

@@ -10,16 +10,16 @@ use crate::coordination::{Consensus, ConsensusError, Decision};
 use crate::event::ConsensusEvent;
 use crate::runtime::{Clock as _, timeout};
 use crate::store::{Invalid, TransactError};
-use crate::testing::{TestRuntime, assert_matches};
+use crate::testing::assert_matches;
 
 const WITHIN: Duration = Duration::from_secs(4);
 
-fn instance(fixture: &Fixture) -> Consensus<TestRuntime> {
+fn instance(fixture: &Fixture) -> Consensus {
     Consensus::new(&fixture.coordinator, "plan")
 }
 
 /// Returns the same instance over a faulty store.
-fn over(faulty: &Arc<FaultyStore>) -> Consensus<TestRuntime> {
+fn over(faulty: &Arc<FaultyStore>) -> Consensus {
     Consensus::new(&faulty.coordinator(), "plan")
 }
 

@@ -9,9 +9,9 @@ use crate::coordination::{Counter, CounterError};
 use crate::event::CounterEvent;
 use crate::failure::Severity;
 use crate::runtime::{Clock as _, timeout};
-use crate::testing::{TestRuntime, assert_matches, incidents};
+use crate::testing::{assert_matches, incidents};
 
-fn counter(fixture: &Fixture) -> Counter<TestRuntime> {
+fn counter(fixture: &Fixture) -> Counter {
     Counter::new(&fixture.coordinator, "hits")
 }
 
@@ -33,7 +33,7 @@ fn added(fixture: &Fixture) -> (i64, i64) {
 const WITHIN: Duration = Duration::from_secs(4);
 
 /// Returns the same counter over a faulty store.
-fn over(faulty: &Arc<FaultyStore>) -> Counter<TestRuntime> {
+fn over(faulty: &Arc<FaultyStore>) -> Counter {
     Counter::new(&faulty.coordinator(), "hits")
 }
 

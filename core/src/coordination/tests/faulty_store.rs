@@ -14,7 +14,6 @@ use crate::store::{
     Consistency, Engine, Pending, Read, ReadError, Reading, Store, TransactError, Transacted,
     Transaction, Unavailable, Unknown,
 };
-use crate::testing::TestRuntime;
 
 /// A fault of one transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,7 +35,7 @@ pub(super) enum Fault {
 type NextFault = Box<dyn FnMut(&mut EntropyStream) -> Option<Fault> + Send>;
 
 pub(super) struct FaultyStore {
-    node: Node<TestRuntime>,
+    node: Node,
     engine: Arc<dyn Engine>,
     next_fault: Mutex<NextFault>,
     random: Mutex<EntropyStream>,
@@ -49,7 +48,7 @@ pub(super) struct FaultyStore {
 
 impl FaultyStore {
     fn new(
-        node: &Node<TestRuntime>,
+        node: &Node,
         store: &Store,
         label: &str,
         next_fault: impl FnMut(&mut EntropyStream) -> Option<Fault> + Send + 'static,
@@ -79,7 +78,7 @@ impl FaultyStore {
     }
 
     /// Returns a store behind a network on which `percent` of the transactions time out.
-    pub(super) fn remote(node: &Node<TestRuntime>, store: &Store, percent: u64) -> Arc<Self> {
+    pub(super) fn remote(node: &Node, store: &Store, percent: u64) -> Arc<Self> {
         let next = move |random: &mut EntropyStream| {
             (random.below(100) < percent).then(|| match random.below(3) {
                 0 => Fault::ResponseLost,
@@ -94,7 +93,7 @@ impl FaultyStore {
     }
 
     /// Returns a separate coordinator over this store, as on another node.
-    pub(super) fn coordinator(self: &Arc<Self>) -> Coordinator<TestRuntime> {
+    pub(super) fn coordinator(self: &Arc<Self>) -> Coordinator {
         static COORDINATORS: AtomicU64 = AtomicU64::new(0);
         let name = format!("other {}", COORDINATORS.fetch_add(1, Ordering::Relaxed));
         let store = Store::new(self.clone());

@@ -8,27 +8,26 @@ use crate::process::{Node, ProcessSpec};
 use crate::runtime::Clock as _;
 use crate::store::{KeyRange, LocalOptions, LocalStore, Read, Store};
 use crate::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
-use crate::testing::TestRuntime;
 
 pub(super) const TTL: Duration = Duration::from_secs(9);
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 pub(super) const LONG: Duration = Duration::from_secs(3_600);
 
 pub(super) struct Fixture {
-    pub(super) node: Node<TestRuntime>,
-    pub(super) supervisor: SupervisorRef<TestRuntime>,
+    pub(super) node: Node,
+    pub(super) supervisor: SupervisorRef,
     pub(super) store: Store,
-    pub(super) coordinator: Coordinator<TestRuntime>,
+    pub(super) coordinator: Coordinator,
 }
 
 impl Fixture {
-    pub(super) async fn new(node: Node<TestRuntime>) -> Self {
+    pub(super) async fn new(node: Node) -> Self {
         Self::over(node, CoordinatorOptions::default(), Store::clone).await
     }
 
     /// Creates a fixture with a wrapper around the coordinator's store.
     pub(super) async fn over(
-        node: Node<TestRuntime>,
+        node: Node,
         options: CoordinatorOptions,
         wrap: impl FnOnce(&Store) -> Store,
     ) -> Self {
@@ -44,7 +43,7 @@ impl Fixture {
         }
     }
 
-    pub(super) async fn session(&self) -> Session<TestRuntime> {
+    pub(super) async fn session(&self) -> Session {
         let options = SessionOptions::ttl(TTL);
         // Behind a network several attempts may be lost.
         for _ in 0..10 {
@@ -56,7 +55,7 @@ impl Fixture {
     }
 
     /// Opens two sessions, one after the other.
-    pub(super) async fn two_sessions(&self) -> [Session<TestRuntime>; 2] {
+    pub(super) async fn two_sessions(&self) -> [Session; 2] {
         [self.session().await, self.session().await]
     }
 
@@ -105,7 +104,7 @@ impl Fixture {
     pub(super) async fn finish(self) {
         let orderly = self.node.stop(Duration::from_secs(60)).await;
         assert!(orderly, "a process did not stop in time");
-        self.node.runtime().assert_all_settled();
+        self.node.test_runtime().assert_all_settled();
     }
 }
 

@@ -5,7 +5,7 @@ macro_rules! events {
     ($fixture:expr, $variant:ident) => {{
         use crate::event::{CoordinationEvent, Event};
         let mut events = Vec::new();
-        for event in $fixture.node.runtime().events() {
+        for event in $fixture.node.test_runtime().events() {
             if let Event::Coordination(CoordinationEvent::$variant(event)) = event {
                 events.push(event);
             }

@@ -4,7 +4,6 @@ use std::sync::{Arc, Mutex};
 
 use super::fixture::{Fixture, LONG};
 use crate::coordination::{BarrierError, DoubleBarrier, DoubleBarrierGuard, Session};
-use crate::testing::TestRuntime;
 
 /// The result of a call that runs concurrently.
 pub(super) struct JoinHandle<T>(Arc<Mutex<Option<T>>>);
@@ -29,11 +28,11 @@ impl<T: Send + 'static> JoinHandle<T> {
     }
 }
 
-pub(super) type Entered = Result<DoubleBarrierGuard<TestRuntime>, BarrierError>;
+pub(super) type Entered = Result<DoubleBarrierGuard, BarrierError>;
 
 pub(super) fn spawn_enter_with(
     fixture: &Fixture,
-    session: &Session<TestRuntime>,
+    session: &Session,
     expected: u64,
 ) -> JoinHandle<Entered> {
     let barrier = DoubleBarrier::new(session, "x", expected);

@@ -11,7 +11,7 @@ use crate::process::Node;
 use crate::runtime::Clock as _;
 use crate::store::{Invalid, LeaseError};
 use crate::supervision::StartChildError;
-use crate::testing::{TestRuntime, assert_contains, assert_matches, run};
+use crate::testing::{assert_contains, assert_matches, run};
 
 #[test]
 fn stopping_the_coordinator_ends_sessions_and_wakes_waiters() {
@@ -54,7 +54,7 @@ fn invalid_session_options_are_rejected() {
 
 #[test]
 fn requests_above_the_limit_are_rejected_until_one_finishes() {
-    run(1, async |node: Node<TestRuntime>| {
+    run(1, async |node: Node| {
         node.reporter().keep_incidents();
         let options = CoordinatorOptions::default().requests_max(2);
         let fixture = Fixture::over(node, options, Clone::clone).await;
@@ -83,7 +83,7 @@ fn assert_refusal(fixture: &Fixture, limit: &str) {
 
 #[test]
 fn sessions_of_the_application_leave_room_for_that_of_a_cluster_host() {
-    run(1, async |node: Node<TestRuntime>| {
+    run(1, async |node: Node| {
         node.reporter().keep_incidents();
         let options = CoordinatorOptions::default().sessions_max(2);
         let fixture = Fixture::over(node, options, Clone::clone).await;
@@ -129,7 +129,7 @@ fn ttl_above_the_lease_maximum_is_rejected() {
 #[test]
 fn maximum_timeouts_do_not_overflow() {
     const ENDLESS: Duration = Duration::MAX;
-    run(1, async |node: Node<TestRuntime>| {
+    run(1, async |node: Node| {
         let options = CoordinatorOptions::default();
         let fixture = Fixture::over(node, options, |store| store.within(ENDLESS)).await;
         let session = fixture.session().await;

@@ -8,7 +8,6 @@ use super::queue::{FullPolicy, Queue};
 use super::receiver::Mailbox;
 use super::recipient::Recipient;
 use crate::process::Context;
-use crate::runtime::Runtime;
 
 /// A mailbox that survives restarts of its receiving process.
 ///
@@ -76,7 +75,7 @@ impl<M> DurableMailbox<M> {
     /// # Errors
     ///
     /// See [`LendError`].
-    pub fn lend<R: Runtime>(&self, context: &Context<R>) -> Result<Mailbox<M>, LendError> {
+    pub fn lend(&self, context: &Context) -> Result<Mailbox<M>, LendError> {
         let queue = &self.address.0;
         queue.lend(Some(context.discard_callback()))?;
         if !queue.has_hook() {

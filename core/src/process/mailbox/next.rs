@@ -8,7 +8,6 @@ use super::receiver::Mailbox;
 use super::recipient::Recipient;
 use crate::event::{Event, ProcessEvent};
 use crate::process::{Context, Signal};
-use crate::runtime::Runtime;
 
 /// The next input of a process.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,7 +20,7 @@ pub enum Next<M> {
     Closed,
 }
 
-impl<R: Runtime> Context<R> {
+impl Context {
     /// Creates a mailbox for this process that holds up to `capacity` messages, and its
     /// first address. Discards are emitted as
     /// [`MessageDiscarded`](ProcessEvent::MessageDiscarded) events.

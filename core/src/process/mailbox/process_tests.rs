@@ -8,7 +8,7 @@ use super::{
 };
 use crate::event::{Event, ProcessEvent};
 use crate::process::{ExitReason, Node, ProcessId, ProcessSpec};
-use crate::testing::{self, TestRuntime};
+use crate::testing::{self};
 
 const LONG: Duration = Duration::from_secs(30);
 const SHORT: Duration = Duration::from_millis(5);
@@ -16,13 +16,13 @@ const SHORT: Duration = Duration::from_millis(5);
 /// Number of task interleavings per test.
 const SEEDS: u64 = 50;
 
-fn on_node<F: Future<Output = ()>>(body: impl Fn(Node<TestRuntime>) -> F) {
+fn on_node<F: Future<Output = ()>>(body: impl Fn(Node) -> F) {
     testing::for_each_seed(SEEDS, LONG, body);
 }
 
-fn discards(node: &Node<TestRuntime>) -> Vec<(ProcessId, u64)> {
+fn discards(node: &Node) -> Vec<(ProcessId, u64)> {
     let mut discards = Vec::new();
-    for event in node.runtime().events() {
+    for event in node.test_runtime().events() {
         if let Event::Process(ProcessEvent::MessageDiscarded { process, discarded }) = event {
             discards.push((process, discarded));
         }
@@ -122,7 +122,7 @@ fn durable_with_hook() -> (Arc<DurableMailbox<u32>>, Batches) {
 /// Starts one incarnation of a worker that handles messages until it receives a poison
 /// message.
 fn start_worker(
-    node: &Node<TestRuntime>,
+    node: &Node,
     mailbox: &Arc<DurableMailbox<u32>>,
     handled: &Arc<Mutex<Vec<u32>>>,
 ) -> ProcessId {

@@ -20,7 +20,7 @@ use super::queue::{DiscardCallback, FullPolicy, Queue};
 /// use steadfast::runtime::NodeId;
 /// use steadfast::runtime::tokio::TokioRuntime;
 ///
-/// async fn worker(context: Context<TokioRuntime>) {
+/// async fn worker(context: Context) {
 ///     let (address, mut mailbox) = context.mailbox(1, FullPolicy::Reject);
 ///     assert!(address.try_send("first").is_ok());
 ///     assert!(address.try_send("second").is_err());

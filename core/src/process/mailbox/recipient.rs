@@ -4,7 +4,6 @@ use super::error::Unhandled;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Context, Loss, Node, ProcessId};
-use crate::runtime::Runtime;
 use crate::runtime::audit::Concern;
 
 /// The process that owns a mailbox, or that has last borrowed it.
@@ -15,9 +14,9 @@ pub(super) struct Recipient {
 }
 
 impl Recipient {
-    pub(super) fn of<R: Runtime>(context: &Context<R>) -> Box<Self> {
+    pub(super) fn of(context: &Context) -> Box<Self> {
         Box::new(Self {
-            node: context.node().erased(),
+            node: context.node().clone(),
             process: context.id(),
             path: context.path().clone(),
         })

@@ -1,13 +1,11 @@
 //! Specification of how to construct a backend and its driver process.
 
 use std::fmt;
-use std::marker::PhantomData;
 use std::sync::Arc;
 
 use super::traits::{Backend, SharedHost};
 use crate::label::Label;
 use crate::process::Node;
-use crate::runtime::{AnyRuntime, Runtime};
 use crate::store::Store;
 use crate::supervision::ChildSpec;
 
@@ -73,35 +71,35 @@ type Constructor = Box<dyn FnOnce(&Node, SharedHost, &Inherited) -> Constructed 
 ///
 /// The driver runs under the registry's supervisor and does not own the registrations. If
 /// it crashes, it is restarted without data loss.
-pub struct BackendSpec<R: Runtime = AnyRuntime>(Constructor, PhantomData<fn() -> R>);
+pub struct BackendSpec(Constructor);
 
-impl<R: Runtime> BackendSpec<R> {
+impl BackendSpec {
     /// Creates a spec for a backend without a driver.
     pub fn new<B: Backend + 'static>(
-        make: impl FnOnce(&Node<R>, SharedHost) -> B + Send + 'static,
+        make: impl FnOnce(&Node, SharedHost) -> B + Send + 'static,
     ) -> Self {
         let make = |node: &Node, host, _: &Inherited| {
             Ok(BackendParts {
-                backend: Arc::new(make(&node.cast(), host)),
+                backend: Arc::new(make(&node, host)),
                 driver: None,
             })
         };
-        Self(Box::new(make), PhantomData)
+        Self(Box::new(make))
     }
 
     /// Creates a spec for a backend with a driver, which is a permanent child. The driver
     /// is started when the backend becomes active and stopped when it is replaced.
     pub fn driven<B: Backend + 'static>(
-        make: impl FnOnce(&Node<R>, SharedHost) -> (Arc<B>, ChildSpec<R>) + Send + 'static,
+        make: impl FnOnce(&Node, SharedHost) -> (Arc<B>, ChildSpec) + Send + 'static,
     ) -> Self {
         let make = |node: &Node, host, _: &Inherited| {
-            let (backend, driver) = make(&node.cast(), host);
+            let (backend, driver) = make(&node, host);
             Ok(BackendParts {
                 backend,
-                driver: Some(driver.cast()),
+                driver: Some(driver),
             })
         };
-        Self(Box::new(make), PhantomData)
+        Self(Box::new(make))
     }
 
     /// Creates a spec that depends on the registry to which it is given.
@@ -111,12 +109,7 @@ impl<R: Runtime> BackendSpec<R> {
         let make = |node: &Node, host, inherited: &Inherited| {
             resolve(inherited)?.make(node, host, &Inherited::default())
         };
-        Self(Box::new(make), PhantomData)
-    }
-
-    /// Converts the spec to another runtime type. See [`Node::cast`].
-    pub(crate) fn cast<S: Runtime>(self) -> BackendSpec<S> {
-        BackendSpec(self.0, PhantomData)
+        Self(Box::new(make))
     }
 
     pub(crate) fn make(self, node: &Node, host: SharedHost, inherited: &Inherited) -> Constructed {
@@ -124,7 +117,7 @@ impl<R: Runtime> BackendSpec<R> {
     }
 }
 
-impl<R: Runtime> fmt::Debug for BackendSpec<R> {
+impl fmt::Debug for BackendSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("BackendSpec(..)")
     }

@@ -14,7 +14,7 @@ use crate::registry::consistent::Consistent;
 use crate::registry::data::{Keys, RegistryError, check_scope};
 use crate::registry::local::{Local, MemoryOptions};
 use crate::registry::replicated::clustered;
-use crate::runtime::{Port, Runtime};
+use crate::runtime::Port;
 
 /// The configuration of a registry.
 ///
@@ -243,9 +243,9 @@ impl RegistryConfig {
     /// # Errors
     ///
     /// Returns the first validation error found.
-    pub fn backend_spec<R: Runtime>(&self) -> Result<BackendSpec<R>, RegistryConfigError> {
+    pub fn backend_spec(&self) -> Result<BackendSpec, RegistryConfigError> {
         self.validate()?;
-        Ok(self.backend_spec_for(&self.backend).cast())
+        Ok(self.backend_spec_for(&self.backend))
     }
 
     /// Returns a spec of `backend` with this configuration's common options.

@@ -75,9 +75,9 @@ impl Consistent {
     /// # Errors
     ///
     /// Returns [`ConsistentConfigError`] if `config` is invalid.
-    pub fn new<R: Runtime>(
+    pub fn new(
         host: SharedHost,
-        runtime: &R,
+        runtime: &impl Runtime,
         config: ConsistentConfig,
     ) -> Result<Self, ConsistentConfigError> {
         config.validate()?;
@@ -107,8 +107,8 @@ impl Consistent {
     /// a session and has loaded the state. On shutdown it closes the session, which removes
     /// all names of this node.
     #[must_use]
-    pub fn child_spec<R: Runtime>(&self, id: impl Into<Label>, store: Store) -> ChildSpec<R> {
-        self.driver(id.into(), store).cast()
+    pub fn child_spec(&self, id: impl Into<Label>, store: Store) -> ChildSpec {
+        self.driver(id.into(), store)
     }
 
     fn driver(&self, id: Label, store: Store) -> ChildSpec {
@@ -130,10 +130,10 @@ impl Consistent {
     /// # Errors
     ///
     /// Returns [`ConsistentConfigError`] if `config` is invalid.
-    pub fn spec<R: Runtime>(
+    pub fn spec(
         config: ConsistentConfig,
         store: Store,
-    ) -> Result<BackendSpec<R>, ConsistentConfigError> {
+    ) -> Result<BackendSpec, ConsistentConfigError> {
         config.validate()?;
         let spec = BackendSpec::inheriting(move |inherited| {
             let mut config = config;
@@ -145,7 +145,7 @@ impl Consistent {
             );
             Ok(Self::driven(config, store, None))
         });
-        Ok(spec.cast())
+        Ok(spec)
     }
 
     pub(in crate::registry) fn driven(

@@ -29,7 +29,6 @@ use crate::registry::data::{
     Key, Keys, Query, Registered, Registration, RegistryEntry, RegistryError, Removal, Update,
     Updated, Value,
 };
-use crate::runtime::{AnyRuntime, Runtime};
 use crate::supervision::{ChildSpec, SupervisorRef};
 
 /// A name registry for the processes of a node and, depending on the backend, of its
@@ -70,8 +69,8 @@ use crate::supervision::{ChildSpec, SupervisorRef};
 /// }
 /// ```
 #[derive(Clone)]
-pub struct Registry<R: Runtime = AnyRuntime> {
-    pub(super) node: Node<R>,
+pub struct Registry {
+    pub(super) node: Node,
     pub(super) shared: Arc<Shared>,
     pub(super) tree: Arc<SupervisionTree>,
     pub(super) config: Arc<RegistryConfig>,
@@ -79,7 +78,7 @@ pub struct Registry<R: Runtime = AnyRuntime> {
     pub(super) limit: Duration,
 }
 
-impl<R: Runtime> Registry<R> {
+impl Registry {
     /// Starts a registry with the configured backend and scopes. Its processes run under a
     /// dedicated top-level supervisor.
     ///
@@ -94,12 +93,11 @@ impl<R: Runtime> Registry<R> {
     ///
     /// Dropping the future leaves nothing behind.
     pub async fn start(
-        node: &Node<R>,
+        node: &Node,
         name: impl Into<Label>,
         config: RegistryConfig,
     ) -> Result<Self, StartRegistryError> {
-        let registry = start::start(node.erased(), name.into(), config).await?;
-        Ok(registry.cast())
+        start::start(node.clone(), name.into(), config).await
     }
 
     /// Like [`start`](Self::start), but starts the registry's supervisor as a child of
@@ -111,8 +109,8 @@ impl<R: Runtime> Registry<R> {
     ///
     /// Returns [`StartRegistryError`] in the same cases as [`start`](Self::start).
     pub async fn start_under(
-        node: &Node<R>,
-        supervisor: &SupervisorRef<R>,
+        node: &Node,
+        supervisor: &SupervisorRef,
         name: impl Into<Label>,
         config: RegistryConfig,
     ) -> Result<Self, StartRegistryError> {
@@ -132,12 +130,11 @@ impl<R: Runtime> Registry<R> {
     /// Returns [`StartRegistryError`] if the configuration is invalid or a scope cannot be
     /// opened.
     pub async fn new(
-        node: &Node<R>,
+        node: &Node,
         name: impl Into<Label>,
         config: RegistryConfig,
     ) -> Result<Self, StartRegistryError> {
-        let registry = start::new(node.erased(), name.into(), config).await?;
-        Ok(registry.cast())
+        start::new(node.clone(), name.into(), config).await
     }
 
     /// Like [`new`](Self::new), but uses `backend` instead of the configured one.
@@ -150,15 +147,12 @@ impl<R: Runtime> Registry<R> {
     /// Returns [`StartRegistryError`] if the configuration is invalid or a scope cannot be
     /// opened.
     pub async fn new_on(
-        node: &Node<R>,
+        node: &Node,
         name: impl Into<Label>,
-        backend: BackendSpec<R>,
+        backend: BackendSpec,
         config: RegistryConfig,
     ) -> Result<Self, StartRegistryError> {
-        let node = node.erased();
-        let backend = backend.cast();
-        let registry = start::new_on(node, name.into(), backend, config).await?;
-        Ok(registry.cast())
+        start::new_on(node.clone(), name.into(), backend, config).await
     }
 
     /// Creates a registry with the backend returned by `make`, without scopes or processes.
@@ -166,11 +160,11 @@ impl<R: Runtime> Registry<R> {
     /// Prefer [`SystemBuilder::names`](crate::SystemBuilder::names), unless you are implementing a
     /// backend.
     pub fn with_backend<B: Backend + 'static>(
-        node: &Node<R>,
+        node: &Node,
         name: impl Into<Label>,
         make: impl FnOnce(SharedHost) -> B,
     ) -> Self {
-        let host = start::new_host(node.erased(), name.into());
+        let host = start::new_host(node.clone(), name.into());
         let parts = BackendParts {
             backend: Arc::new(make(host.clone())),
             driver: None,
@@ -181,23 +175,6 @@ impl<R: Runtime> Registry<R> {
             RegistryConfig::default(),
             DefaultStore::Private,
         )
-        .cast()
-    }
-
-    /// Returns a handle to the same registry with the runtime type erased.
-    #[must_use]
-    pub fn erased(&self) -> Registry {
-        self.cast()
-    }
-
-    fn cast<S: Runtime>(&self) -> Registry<S> {
-        Registry {
-            node: self.node.cast(),
-            shared: self.shared.clone(),
-            tree: self.tree.clone(),
-            config: self.config.clone(),
-            limit: self.limit,
-        }
     }
 
     /// Sets the timeout for each change made through this handle.
@@ -230,7 +207,7 @@ impl<R: Runtime> Registry<R> {
 
     /// Returns the node of the registry.
     #[must_use]
-    pub const fn node(&self) -> &Node<R> {
+    pub const fn node(&self) -> &Node {
         &self.node
     }
 
@@ -240,8 +217,8 @@ impl<R: Runtime> Registry<R> {
     ///
     /// These processes do not own the registrations, so a crash loses no data.
     #[must_use]
-    pub fn child_spec(&self) -> ChildSpec<R> {
-        supervisors::child_spec(self.erased()).cast()
+    pub fn child_spec(&self) -> ChildSpec {
+        supervisors::child_spec(self.clone())
     }
 
     /// Makes the registry follow a cluster, from the next start of its supervisor.
@@ -292,7 +269,7 @@ impl<R: Runtime> Registry<R> {
         limit: Duration,
     ) -> Result<(), SwitchError> {
         let peers = self.shared.peers.get().ok_or(SwitchError::NoCluster)?;
-        Box::pin(peers.switch(&self.erased(), backend, limit)).await
+        Box::pin(peers.switch(&self, backend, limit)).await
     }
 
     /// Replaces the backend and migrates all registrations while the registry is in use.
@@ -330,10 +307,10 @@ impl<R: Runtime> Registry<R> {
     /// switch has taken effect, and the driver is still replaced.
     pub async fn switch_to(
         &self,
-        backend: BackendSpec<R>,
+        backend: BackendSpec,
         options: SwitchOptions,
     ) -> Result<Switched, SwitchError> {
-        switch::switch(self.erased(), backend.cast(), options).await
+        switch::switch(self.clone(), backend, options).await
     }
 }
 
@@ -346,7 +323,7 @@ impl<R: Runtime> Registry<R> {
 /// # Cancel safety
 ///
 /// Dropping the future cancels the change as far as the backend can, like a timeout.
-impl<R: Runtime> Registry<R> {
+impl Registry {
     /// Maximum number of registrations in one call to [`register_all`](Self::register_all).
     pub const ROWS_MAX: usize = writes::ROWS_MAX;
 
@@ -548,7 +525,7 @@ impl<R: Runtime> Registry<R> {
 /// time.
 ///
 /// A name that violates a constraint of [`Key`] is treated as not registered.
-impl<R: Runtime> Registry<R> {
+impl Registry {
     /// Returns the process registered under a unique name in this node's view. This is the
     /// fastest read.
     ///
@@ -732,7 +709,7 @@ impl<R: Runtime> Registry<R> {
 }
 
 /// Waiting for names and sending to their holders.
-impl<R: Runtime> Registry<R> {
+impl Registry {
     /// Waits until a process is registered under the name or in the group, and returns the
     /// registration. It may already have been removed again.
     ///
@@ -801,7 +778,7 @@ impl<R: Runtime> Registry<R> {
         &self,
         scope: impl Into<Label>,
         name: impl Into<Label>,
-    ) -> Via<R, M> {
+    ) -> Via<M> {
         Via::new(self.shared.clone(), Key::new(scope, name))
     }
 
@@ -844,7 +821,7 @@ impl<R: Runtime> Registry<R> {
     }
 }
 
-impl<R: Runtime> fmt::Debug for Registry<R> {
+impl fmt::Debug for Registry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Registry")
             .field("name", self.name())

@@ -8,20 +8,19 @@ use std::time::Duration;
 use super::shared::Shared;
 use crate::process::{Address, CallError, DeliveryError, ExitReason, Reply};
 use crate::registry::data::{Key, RegistryError};
-use crate::runtime::Runtime;
 
 /// An address that resolves a name on each use, like `{via, Module, Name}` in Erlang. Cheap
 /// to clone. Using it fails if the name is unregistered or is a group.
 ///
 /// To call an actor, use its `ActorRef` instead. For an example of this type, see
 /// the [module](crate::registry).
-pub struct Via<R: Runtime, M> {
+pub struct Via<M> {
     shared: Arc<Shared>,
     key: Key,
-    types: PhantomData<fn(M) -> R>,
+    types: PhantomData<fn(M)>,
 }
 
-impl<R: Runtime, M: Send + 'static> Via<R, M> {
+impl<M: Send + 'static> Via<M> {
     pub(super) const fn new(shared: Arc<Shared>, key: Key) -> Self {
         Self {
             shared,
@@ -98,7 +97,7 @@ impl<R: Runtime, M: Send + 'static> Via<R, M> {
     }
 }
 
-impl<R: Runtime, M> Clone for Via<R, M> {
+impl<M> Clone for Via<M> {
     fn clone(&self) -> Self {
         Self {
             shared: self.shared.clone(),
@@ -108,7 +107,7 @@ impl<R: Runtime, M> Clone for Via<R, M> {
     }
 }
 
-impl<R: Runtime, M> fmt::Debug for Via<R, M> {
+impl<M> fmt::Debug for Via<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Via").field(&self.key).finish()
     }

@@ -1,5 +1,4 @@
-//! Mutating operations. None is `async` or generic over the runtime, so that dependent
-//! crates do not recompile them.
+//! Mutating operations. None is `async`, so that dependent crates do not recompile them.
 
 use std::time::Duration;
 

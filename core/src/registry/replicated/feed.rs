@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use crate::membership::{Member, MemberChange, MembershipSubscription};
-use crate::runtime::Runtime;
 use crate::sync::Mutex;
 
 /// A membership update for a replica. Updates about the local node are ignored.
@@ -33,7 +32,7 @@ pub trait MemberFeed: Send + 'static {
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<MemberUpdate>;
 }
 
-impl<R: Runtime> MemberFeed for MembershipSubscription<R> {
+impl MemberFeed for MembershipSubscription {
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<MemberUpdate> {
         loop {
             let Poll::Ready(change) = Self::poll_next(self, context) else {

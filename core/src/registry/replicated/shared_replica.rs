@@ -148,9 +148,9 @@ impl Replicated {
     /// # Errors
     ///
     /// Returns [`ReplicatedConfigError`] if `config` is invalid.
-    pub fn new<R: Runtime>(
+    pub fn new(
         host: SharedHost,
-        runtime: &R,
+        runtime: &impl Runtime,
         config: ReplicatedConfig,
     ) -> Result<Self, ReplicatedConfigError> {
         config.validate()?;
@@ -210,14 +210,13 @@ impl Replicated {
     ///
     /// On shutdown, the driver flushes unsent changes and exits.
     #[must_use]
-    pub fn child_spec<R, M, F>(&self, id: impl Into<Label>, feed: F) -> ChildSpec<R>
+    pub fn child_spec<M, F>(&self, id: impl Into<Label>, feed: F) -> ChildSpec
     where
-        R: Runtime,
         M: MemberFeed,
         F: Fn() -> M + Send + Sync + 'static,
     {
         let feed = Arc::new(move || Box::new(feed()) as Box<dyn MemberFeed>);
-        self.driver(id.into(), feed).cast()
+        self.driver(id.into(), feed)
     }
 
     fn driver(&self, id: Label, feed: FeedFactory) -> ChildSpec {
@@ -239,12 +238,11 @@ impl Replicated {
     /// # Errors
     ///
     /// Returns [`ReplicatedConfigError`] if `config` is invalid.
-    pub fn spec<R, M, F>(
+    pub fn spec<M, F>(
         config: ReplicatedConfig,
         feed: F,
-    ) -> Result<BackendSpec<R>, ReplicatedConfigError>
+    ) -> Result<BackendSpec, ReplicatedConfigError>
     where
-        R: Runtime,
         M: MemberFeed,
         F: Fn() -> M + Send + Sync + 'static,
     {
@@ -260,7 +258,7 @@ impl Replicated {
             );
             Ok(Self::driven(config, feed))
         });
-        Ok(spec.cast())
+        Ok(spec)
     }
 
     fn driven(config: ReplicatedConfig, feed: FeedFactory) -> BackendSpec {

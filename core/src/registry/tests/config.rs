@@ -12,7 +12,6 @@ use crate::registry::{
     StartRegistryError,
 };
 use crate::runtime::{NodeId, Port};
-use crate::testing::TestRuntime;
 
 /// Asserts that `config` is valid, equals the TOML `text` and survives a JSON round trip.
 fn assert_equivalent(text: &str, config: &RegistryConfig) {
@@ -129,7 +128,7 @@ fn invalid_replicated_config_names_the_field() {
 
 /// Starts a registry from `text`, and asserts that it has a backend of this `kind` and that the
 /// scope `agents` accepts two names, which only their holder can unregister.
-async fn start_and_check(fixture: &Fixture, text: &str, kind: &str) -> Registry<TestRuntime> {
+async fn start_and_check(fixture: &Fixture, text: &str, kind: &str) -> Registry {
     let registry = fixture.start(toml::from_str(text).unwrap()).await;
     assert_eq!(registry.backend_kind(), kind);
     let process = fixture.idle_process();

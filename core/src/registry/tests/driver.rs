@@ -13,7 +13,7 @@ use crate::registry::backend::BackendSpec;
 use crate::registry::data::{Cause, Key, Query, Registration, RegistryChange};
 use crate::registry::{Notice, Registry, RegistryConfig, SwitchError};
 use crate::supervision::ChildSpec;
-use crate::testing::{TestRuntime, millis};
+use crate::testing::millis;
 
 /// The observed state of a backend's driver.
 #[derive(Default)]
@@ -34,7 +34,7 @@ impl Driver {
 }
 
 /// A backend with a driver that does nothing.
-fn driven(driver: &Arc<Driver>) -> BackendSpec<TestRuntime> {
+fn driven(driver: &Arc<Driver>) -> BackendSpec {
     let driver = driver.clone();
     BackendSpec::driven(move |_node, host| {
         let backend = Arc::new(FaultyBackend::new(host, Arc::default()).named("driven"));
@@ -49,7 +49,7 @@ fn driven(driver: &Arc<Driver>) -> BackendSpec<TestRuntime> {
 }
 
 /// A registry on a driven backend, below a supervisor.
-async fn supervised(fixture: &Fixture) -> (Arc<Driver>, Registry<TestRuntime>) {
+async fn supervised(fixture: &Fixture) -> (Arc<Driver>, Registry) {
     let driver = Arc::new(Driver::default());
     let config = RegistryConfig::new();
     let registry = fixture.start_on(driven(&driver), config).await;

@@ -16,7 +16,6 @@ use crate::registry::data::{
 };
 use crate::registry::local::MemoryOptions;
 use crate::registry::{BackendHealth, BackendStats, Local};
-use crate::testing::TestRuntime;
 
 type Response<T> = Answer<Result<T, RegistryError>>;
 
@@ -89,7 +88,7 @@ impl FaultyBackend {
     }
 
     /// Returns the spec of a backend called `kind`, and its faults.
-    pub(super) fn spec(kind: &'static str) -> (Arc<Faults>, BackendSpec<TestRuntime>) {
+    pub(super) fn spec(kind: &'static str) -> (Arc<Faults>, BackendSpec) {
         let faults = Arc::new(Faults::default());
         let own = faults.clone();
         let spec = BackendSpec::new(move |_, host| Self::new(host, own).named(kind));

@@ -14,7 +14,7 @@ use crate::registry::local::MemoryOptions;
 use crate::registry::{Local, Notice, Registry, RegistryConfig, SwitchOptions};
 use crate::runtime::Clock;
 use crate::supervision::{Strategy, Supervisor, SupervisorSpec};
-use crate::testing::{self, TestRuntime};
+use crate::testing::{self};
 
 pub(super) const SEEDS: u64 = 50;
 pub(in crate::registry) const LIMIT: Duration = Duration::from_secs(10);
@@ -23,8 +23,8 @@ pub(in crate::registry) const WITHIN: SwitchOptions = SwitchOptions::within(LIMI
 /// A node with a registry that has the scopes `names` (unique) and `groups`.
 #[derive(Clone)]
 pub(super) struct Fixture {
-    pub(super) node: Node<TestRuntime>,
-    pub(super) registry: Registry<TestRuntime>,
+    pub(super) node: Node,
+    pub(super) registry: Registry,
     pub(super) faults: Arc<Faults>,
 }
 
@@ -57,14 +57,14 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    pub(super) fn spec(self, faults: Arc<Faults>) -> BackendSpec<TestRuntime> {
+    pub(super) fn spec(self, faults: Arc<Faults>) -> BackendSpec {
         let options = MemoryOptions::new;
         match self {
             Self::Faulty => BackendSpec::new(|_, host| FaultyBackend::new(host, faults)),
-            Self::Memory => BackendSpec::new(move |node: &Node<TestRuntime>, host| {
+            Self::Memory => BackendSpec::new(move |node: &Node, host| {
                 Local::memory(host, node.runtime(), options())
             }),
-            Self::Partitioned => BackendSpec::new(move |node: &Node<TestRuntime>, host| {
+            Self::Partitioned => BackendSpec::new(move |node: &Node, host| {
                 Local::partitioned(host, node.runtime(), options(), 3)
             }),
         }
@@ -78,14 +78,14 @@ fn run_on(seeds: u64, body: impl AsyncFn(Fixture), kind: impl Fn(u64) -> Kind) {
             let node = fixture.node.clone();
             body(fixture).await;
             assert!(node.stop(LIMIT).await);
-            node.runtime().events()
+            node.test_runtime().events()
         });
         testing::assert_all_settled(events);
     }
 }
 
 impl Fixture {
-    async fn new(node: Node<TestRuntime>, kind: Kind) -> Self {
+    async fn new(node: Node, kind: Kind) -> Self {
         let faults = Arc::new(Faults::default());
         let config = RegistryConfig::new()
             .scope("names", Keys::Unique)
@@ -141,7 +141,7 @@ impl Fixture {
     }
 
     /// Returns the spec of a backend that shares this fixture's faults.
-    pub(super) fn spec(&self, kind: Kind) -> BackendSpec<TestRuntime> {
+    pub(super) fn spec(&self, kind: Kind) -> BackendSpec {
         kind.spec(self.faults.clone())
     }
 
@@ -150,16 +150,12 @@ impl Fixture {
     }
 
     /// Starts a second registry.
-    pub(super) async fn start(&self, config: RegistryConfig) -> Registry<TestRuntime> {
+    pub(super) async fn start(&self, config: RegistryConfig) -> Registry {
         Registry::start(&self.node, "second", config).await.unwrap()
     }
 
     /// Starts a second registry on `backend`, below a supervisor.
-    pub(super) async fn start_on(
-        &self,
-        backend: BackendSpec<TestRuntime>,
-        config: RegistryConfig,
-    ) -> Registry<TestRuntime> {
+    pub(super) async fn start_on(&self, backend: BackendSpec, config: RegistryConfig) -> Registry {
         let config = config.scope("names", Keys::Unique);
         let registry = Registry::new_on(&self.node, "second", backend, config);
         let registry = registry.await.unwrap();
@@ -186,7 +182,7 @@ impl Fixture {
     {
         let result = Arc::new(Mutex::new(None));
         let slot = result.clone();
-        let body = |context: Context<TestRuntime>| {
+        let body = |context: Context| {
             let work = work(context.id());
             async move {
                 let output = work.await;
@@ -203,7 +199,7 @@ impl Fixture {
     }
 
     pub(super) fn events(&self) -> Vec<RegistryEvent> {
-        let events = self.node.runtime().events().into_iter();
+        let events = self.node.test_runtime().events().into_iter();
         let events = events.filter_map(|event| {
             let Event::Registry(event) = event else {
                 return None;
@@ -216,7 +212,7 @@ impl Fixture {
 
 /// A handle to concurrent work.
 pub(super) struct JoinHandle<T> {
-    node: Node<TestRuntime>,
+    node: Node,
     pub(super) process: ProcessId,
     result: Arc<Mutex<Option<T>>>,
 }
@@ -231,7 +227,7 @@ impl<T> JoinHandle<T> {
 
 /// Registers and unregisters names for `process`. Returns the names still held.
 pub(in crate::registry) async fn churn(
-    registry: &Registry<TestRuntime>,
+    registry: &Registry,
     scope: &str,
     process: ProcessId,
     number: u64,

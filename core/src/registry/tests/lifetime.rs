@@ -70,7 +70,7 @@ fn name_resolves_to_the_new_process_after_a_restart() {
             .intensity(100, LIMIT)
             .child(child.acknowledged(LIMIT));
         let supervisor = Supervisor::start(&fixture.node, "top", spec).await.unwrap();
-        let runtime = fixture.node.runtime().clone();
+        let runtime = fixture.node.test_runtime().clone();
         let whereis = || fixture.registry.whereis("names", "server").unwrap();
         let mut held_by = whereis().unwrap();
         for _ in 0..10 {

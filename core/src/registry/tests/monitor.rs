@@ -15,11 +15,10 @@ use crate::registry::data::Registration;
 use crate::registry::{
     BackendConfig, FailOver, MonitorConfig, Registry, RegistryConfig, SwitchOptions,
 };
-use crate::testing::TestRuntime;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-type Monitored = (Arc<Faults>, Registry<TestRuntime>);
+type Monitored = (Arc<Faults>, Registry);
 
 async fn monitored(fixture: &Fixture, monitor: MonitorConfig) -> Monitored {
     let (faults, spec) = FaultyBackend::spec("faulty");
@@ -67,7 +66,7 @@ fn restarted_monitor_reports_the_recovery() {
         let (faults, _registry) = monitored(&fixture, MonitorConfig::new()).await;
         faults.set_health(Unhealthy);
         fixture.sleep(SECOND * 5).await;
-        let mut events = fixture.node.runtime().events().into_iter();
+        let mut events = fixture.node.test_runtime().events().into_iter();
         let monitor = events.find_map(|event| {
             let Event::Process(ProcessEvent::Spawned { process, path, .. }) = event else {
                 return None;

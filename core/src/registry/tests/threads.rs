@@ -15,7 +15,6 @@ use crate::process::{ExitHook as _, ExitReason, ProcessId};
 use crate::registry::Registry;
 use crate::registry::data::{Query, Registration, RegistryEntry, Removal};
 use crate::registry::facade::RegistrySubscription;
-use crate::testing::TestRuntime;
 
 struct Unpark(Thread);
 
@@ -38,7 +37,7 @@ fn block_on<F: Future>(future: F) -> F::Output {
 }
 
 /// Registers and unregisters its own names, and asserts that held names always resolve.
-fn write(registry: &Registry<TestRuntime>, writer: usize, process: ProcessId) -> Vec<Label> {
+fn write(registry: &Registry, writer: usize, process: ProcessId) -> Vec<Label> {
     let mut held: Vec<Label> = Vec::new();
     for step in 0..600 {
         let name: Label = format!("{writer}/{}", step % 40).into();
@@ -64,7 +63,7 @@ struct Follower {
 }
 
 impl Follower {
-    fn new(registry: &Registry<TestRuntime>) -> Self {
+    fn new(registry: &Registry) -> Self {
         Self {
             subscription: registry.watch("names", Query::all()).unwrap(),
             table: Vec::new(),

@@ -21,7 +21,7 @@ use crate::store::{
     WatchError,
 };
 use crate::sync::join;
-use crate::testing::{TestRuntime, assert_matches, millis, run};
+use crate::testing::{assert_matches, millis, run};
 
 /// A member's reaction to the next request.
 #[derive(Debug, Clone)]
@@ -93,11 +93,11 @@ impl Scripted {
         self.0.lock().unwrap().requests.clone()
     }
 
-    fn store(&self, node: &Node<TestRuntime>) -> Store {
+    fn store(&self, node: &Node) -> Store {
         self.store_with(node, EtcdOptions::default())
     }
 
-    fn store_with(&self, node: &Node<TestRuntime>, options: EtcdOptions) -> Store {
+    fn store_with(&self, node: &Node, options: EtcdOptions) -> Store {
         let wire = Arc::new(self.clone());
         let store = EtcdStore::over(node.runtime().clone(), wire, options);
         store.within(Duration::from_secs(5))

@@ -66,24 +66,24 @@ impl LocalStore {
     /// # Errors
     ///
     /// Returns [`SpawnError`] if the store's process cannot be started.
-    pub fn start<R: Runtime>(
-        node: &Node<R>,
+    pub fn start(
+        node: &Node,
         name: impl Into<Label>,
         options: LocalOptions,
     ) -> Result<Store, SpawnError> {
-        start(&node.erased(), name.into(), options)
+        start(&node, name.into(), options)
     }
 
     /// Returns the spec of a supervised child that runs the store, and a handle to the
     /// store. The handle remains valid across restarts; requests wait until the child is
     /// running.
-    pub fn child_spec<R: Runtime>(
-        runtime: &R,
+    pub fn child_spec(
+        runtime: &impl Runtime,
         id: impl Into<Label>,
         options: LocalOptions,
-    ) -> (ChildSpec<R>, Store) {
+    ) -> (ChildSpec, Store) {
         let (store, body) = restartable(AnyRuntime::new(runtime.clone()), options);
-        let spec = ChildSpec::worker(id, move |context: Context<R>| body(context.cast()))
+        let spec = ChildSpec::worker(id, body)
             .trap_exit(true)
             .system(true)
             .acknowledged(Self::START_LIMIT);

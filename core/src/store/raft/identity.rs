@@ -336,7 +336,6 @@ mod tests {
     #[test]
     fn data_without_an_id_gets_a_durable_one() {
         run(0, async |node| {
-            let node = node.erased();
             let first = identity(node.runtime(), 8);
             let mut entropy = node.runtime().stream("id");
             first.open(None, true, &mut entropy).await.unwrap();
@@ -348,7 +347,6 @@ mod tests {
     #[test]
     fn damaged_or_newer_file_is_rejected_with_its_name() {
         run(0, async |node| {
-            let node = node.erased();
             let runtime = node.runtime();
             let stored = identity(node.runtime(), 7);
             stored.set(Affiliation::Member(A)).await.unwrap();

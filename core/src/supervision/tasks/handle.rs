@@ -1,7 +1,6 @@
 //! The handle of a task supervisor.
 
 use std::fmt;
-use std::marker::PhantomData;
 use std::sync::Arc;
 
 use super::error::{StartTaskError, StreamOptionsError};
@@ -11,7 +10,7 @@ use super::stream::TaskStream;
 use super::task::Task;
 use crate::label::Label;
 use crate::process::{Context, ExitReason, IntoExit, ProcessId};
-use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
+use crate::runtime::BoxFuture;
 use crate::sync::Mutex;
 
 /// A handle to a task supervisor, for starting tasks. Cheap to clone.
@@ -23,27 +22,12 @@ use crate::sync::Mutex;
 /// In all methods, `work` is an async function that takes the [`Context`] of the task's own
 /// process. It is called inside that process, so a panic terminates only the task.
 #[derive(Clone)]
-pub struct TaskSupervisorRef<R: Runtime = AnyRuntime> {
+pub struct TaskSupervisorRef {
     /// The state of the current or most recent supervisor process.
     current: Arc<Mutex<Option<Arc<SharedState>>>>,
-    runtime: PhantomData<fn() -> R>,
 }
 
-impl<R: Runtime> TaskSupervisorRef<R> {
-    /// Returns a handle with the runtime type erased.
-    #[must_use]
-    pub fn erased(&self) -> TaskSupervisorRef {
-        self.cast()
-    }
-
-    /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
-    pub(crate) fn cast<S: Runtime>(&self) -> TaskSupervisorRef<S> {
-        TaskSupervisorRef {
-            current: self.current.clone(),
-            runtime: PhantomData,
-        }
-    }
-
+impl TaskSupervisorRef {
     /// Starts a fire-and-forget task.
     ///
     /// If the task fails, the task supervisor reports the failure. The task can outlive the
@@ -54,17 +38,17 @@ impl<R: Runtime> TaskSupervisorRef<R> {
     /// See [`StartTaskError`].
     pub fn start_child<W, F>(
         &self,
-        caller: &Context<R>,
+        caller: &Context,
         spec: impl Into<TaskSpec>,
         work: W,
     ) -> Result<ProcessId, StartTaskError>
     where
-        W: FnOnce(Context<R>) -> F + Send + 'static,
+        W: FnOnce(Context) -> F + Send + 'static,
         F: Future + Send + 'static,
         F::Output: IntoExit,
     {
         let body = move |context: Context| -> BoxFuture<'static, ExitReason> {
-            Box::pin(async move { work(context.cast()).await.into_exit() })
+            Box::pin(async move { work(context).await.into_exit() })
         };
         let callers = callers(caller.id(), caller.callers());
         let shared = self.shared()?;
@@ -82,13 +66,13 @@ impl<R: Runtime> TaskSupervisorRef<R> {
     /// See [`StartTaskError`].
     pub fn spawn_async<T, W, F>(
         &self,
-        caller: &Context<R>,
+        caller: &Context,
         spec: impl Into<TaskSpec>,
         work: W,
-    ) -> Result<Task<R, T>, StartTaskError>
+    ) -> Result<Task<T>, StartTaskError>
     where
         T: Send + 'static,
-        W: FnOnce(Context<R>) -> F + Send + 'static,
+        W: FnOnce(Context) -> F + Send + 'static,
         F: Future<Output = T> + Send + 'static,
     {
         Task::start(self.shared()?, caller, spec.into(), true, work)
@@ -102,13 +86,13 @@ impl<R: Runtime> TaskSupervisorRef<R> {
     /// See [`StartTaskError`].
     pub fn spawn_async_nolink<T, W, F>(
         &self,
-        caller: &Context<R>,
+        caller: &Context,
         spec: impl Into<TaskSpec>,
         work: W,
-    ) -> Result<Task<R, T>, StartTaskError>
+    ) -> Result<Task<T>, StartTaskError>
     where
         T: Send + 'static,
-        W: FnOnce(Context<R>) -> F + Send + 'static,
+        W: FnOnce(Context) -> F + Send + 'static,
         F: Future<Output = T> + Send + 'static,
     {
         Task::start(self.shared()?, caller, spec.into(), false, work)
@@ -122,16 +106,16 @@ impl<R: Runtime> TaskSupervisorRef<R> {
     /// See [`StreamOptionsError`].
     pub fn stream<'a, Inputs, T, W, F>(
         &self,
-        caller: &'a Context<R>,
+        caller: &'a Context,
         inputs: Inputs,
         options: StreamOptions<Inputs::Item>,
         work: W,
-    ) -> Result<TaskStream<'a, R, Inputs::IntoIter, W, T>, StreamOptionsError>
+    ) -> Result<TaskStream<'a, Inputs::IntoIter, W, T>, StreamOptionsError>
     where
         Inputs: IntoIterator,
         Inputs::Item: Send + 'static,
         T: Send + 'static,
-        W: Fn(Context<R>, Inputs::Item) -> F + Send + Sync + 'static,
+        W: Fn(Context, Inputs::Item) -> F + Send + Sync + 'static,
         F: Future<Output = T> + Send + 'static,
     {
         let inputs = inputs.into_iter();
@@ -146,16 +130,16 @@ impl<R: Runtime> TaskSupervisorRef<R> {
     /// See [`StreamOptionsError`].
     pub fn stream_nolink<'a, Inputs, T, W, F>(
         &self,
-        caller: &'a Context<R>,
+        caller: &'a Context,
         inputs: Inputs,
         options: StreamOptions<Inputs::Item>,
         work: W,
-    ) -> Result<TaskStream<'a, R, Inputs::IntoIter, W, T>, StreamOptionsError>
+    ) -> Result<TaskStream<'a, Inputs::IntoIter, W, T>, StreamOptionsError>
     where
         Inputs: IntoIterator,
         Inputs::Item: Send + 'static,
         T: Send + 'static,
-        W: Fn(Context<R>, Inputs::Item) -> F + Send + Sync + 'static,
+        W: Fn(Context, Inputs::Item) -> F + Send + Sync + 'static,
         F: Future<Output = T> + Send + 'static,
     {
         let inputs = inputs.into_iter();
@@ -199,7 +183,6 @@ impl<R: Runtime> TaskSupervisorRef<R> {
     pub(super) fn detached() -> Self {
         Self {
             current: Arc::default(),
-            runtime: PhantomData,
         }
     }
 
@@ -219,7 +202,7 @@ impl<R: Runtime> TaskSupervisorRef<R> {
     }
 }
 
-impl<R: Runtime> fmt::Debug for TaskSupervisorRef<R> {
+impl fmt::Debug for TaskSupervisorRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("TaskSupervisorRef")
             .field("process", &self.id())

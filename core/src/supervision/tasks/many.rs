@@ -1,13 +1,12 @@
 //! Waiting for several tasks at once.
 
-use std::fmt;
 use std::task::Poll;
 use std::time::Duration;
 
 use super::error::TaskError;
 use super::task::Task;
 use crate::failure::Unread;
-use crate::runtime::{AnyRuntime, Runtime, timeout};
+use crate::runtime::timeout;
 use crate::supervision::ShutdownPolicy;
 
 /// Options for [`wait_many`].
@@ -61,27 +60,16 @@ impl WaitMany {
 }
 
 /// The result of waiting for one of several tasks.
-pub enum Waited<R: Runtime = AnyRuntime, T = ()> {
+#[derive(Debug)]
+pub enum Waited<T = ()> {
     /// The task finished.
     Done(Result<T, TaskError>),
     /// The task is still running.
-    Pending(Task<R, T>),
+    Pending(Task<T>),
     /// The task timed out and was detached.
     Ignored,
     /// The task timed out and was killed. The error is [`TaskError::TimedOut`].
     Killed(TaskError),
-}
-
-// Not derived: that would require `R: Debug`.
-impl<R: Runtime, T: fmt::Debug> fmt::Debug for Waited<R, T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Done(result) => f.debug_tuple("Done").field(result).finish(),
-            Self::Pending(task) => f.debug_tuple("Pending").field(task).finish(),
-            Self::Ignored => f.write_str("Ignored"),
-            Self::Killed(error) => f.debug_tuple("Killed").field(error).finish(),
-        }
-    }
 }
 
 /// Waits until `options.count` tasks or all tasks have finished, or the timeout elapses,
@@ -93,10 +81,7 @@ impl<R: Runtime, T: fmt::Debug> fmt::Debug for Waited<R, T> {
 /// # Cancel safety
 ///
 /// Dropping the future drops the tasks: they are stopped, and failures are reported.
-pub async fn wait_many<R: Runtime, T>(
-    tasks: Vec<Task<R, T>>,
-    options: WaitMany,
-) -> Vec<Waited<R, T>> {
+pub async fn wait_many<T>(tasks: Vec<Task<T>>, options: WaitMany) -> Vec<Waited<T>> {
     let Some(runtime) = tasks.first().map(Task::runtime).cloned() else {
         return Vec::new();
     };
@@ -130,11 +115,11 @@ pub async fn wait_many<R: Runtime, T>(
 }
 
 /// Handles the tasks that have not finished in time.
-async fn handle_timed_out<R: Runtime, T>(
-    mut waited: Vec<Waited<R, T>>,
+async fn handle_timed_out<T>(
+    mut waited: Vec<Waited<T>>,
     options: WaitMany,
     unread: &mut Vec<Unread<()>>,
-) -> Vec<Waited<R, T>> {
+) -> Vec<Waited<T>> {
     if options.late == LateTasks::Kill {
         // Kill all tasks before waiting for any of them.
         for slot in &mut waited {

@@ -14,7 +14,7 @@ use crate::event::{Event, SupervisionEvent};
 use crate::failure::Failure;
 use crate::label::Label;
 use crate::process::{Context, ExitReason, Link, Node, ProcessId, ProcessSpec};
-use crate::runtime::{AnyRuntime, BoxFuture, Clock, Timestamp};
+use crate::runtime::{BoxFuture, Clock, Timestamp};
 use crate::supervision::{Restart, ShutdownPolicy};
 use crate::sync::{Mutex, register_waker};
 
@@ -228,6 +228,6 @@ impl SharedState {
 pub(super) fn callers(caller: ProcessId, ancestors: &[ProcessId]) -> Arc<[ProcessId]> {
     std::iter::once(caller)
         .chain(ancestors.iter().copied())
-        .take(Context::<AnyRuntime>::CALLERS_MAX)
+        .take(Context::CALLERS_MAX)
         .collect()
 }

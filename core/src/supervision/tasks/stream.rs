@@ -14,7 +14,7 @@ use super::task::Task;
 use crate::failure::Unread;
 use crate::process::Context;
 use crate::runtime::audit::Owner;
-use crate::runtime::{Runtime, Timestamp};
+use crate::runtime::{Clock as _, Timestamp};
 use crate::supervision::ShutdownPolicy;
 
 /// The task for one input of a stream failed.
@@ -41,14 +41,14 @@ impl<I: fmt::Debug> std::error::Error for StreamError<I> {
 type Item<I, T> = Result<T, StreamError<I>>;
 
 /// The task of one input, or its result.
-struct Slot<R: Runtime, I, T> {
+struct Slot<I, T> {
     input: Option<I>,
-    state: State<R, T>,
+    state: State<T>,
     _owner: Option<Owner>,
 }
 
-enum State<R: Runtime, T> {
-    Running { task: Task<R, T>, limit: Timeout },
+enum State<T> {
+    Running { task: Task<T>, limit: Timeout },
     Done(Unread<Result<T, TaskError>>),
 }
 
@@ -66,32 +66,31 @@ enum Timeout {
 /// At most `max_concurrency` exist at any time, including those being killed. Dropping the
 /// stream stops its tasks, and reports the failures that it has not yielded as incidents.
 #[must_use = "a stream does nothing unless `next` is awaited"]
-pub struct TaskStream<'a, R: Runtime, Inputs: Iterator, W, T> {
-    tasks: TaskSupervisorRef<R>,
-    caller: &'a Context<R>,
+pub struct TaskStream<'a, Inputs: Iterator, W, T> {
+    tasks: TaskSupervisorRef,
+    caller: &'a Context,
     inputs: Fuse<Inputs>,
     options: StreamOptions<Inputs::Item>,
     linked: bool,
     work: Arc<W>,
     /// The tasks and the results that have not been yielded, in the order of their inputs.
-    slots: VecDeque<Slot<R, Inputs::Item, T>>,
+    slots: VecDeque<Slot<Inputs::Item, T>>,
     /// The number of slots that are [`State::Running`].
     running: usize,
     finished: bool,
 }
 
-impl<'a, R, Inputs, W, F, T> TaskStream<'a, R, Inputs, W, T>
+impl<'a, Inputs, W, F, T> TaskStream<'a, Inputs, W, T>
 where
-    R: Runtime,
     Inputs: Iterator,
     Inputs::Item: Send + 'static,
     T: Send + 'static,
-    W: Fn(Context<R>, Inputs::Item) -> F + Send + Sync + 'static,
+    W: Fn(Context, Inputs::Item) -> F + Send + Sync + 'static,
     F: Future<Output = T> + Send + 'static,
 {
     pub(super) fn new(
-        tasks: TaskSupervisorRef<R>,
-        caller: &'a Context<R>,
+        tasks: TaskSupervisorRef,
+        caller: &'a Context,
         inputs: Inputs,
         options: StreamOptions<Inputs::Item>,
         linked: bool,
@@ -157,7 +156,7 @@ where
         }
     }
 
-    fn start(&self, input: Inputs::Item) -> Slot<R, Inputs::Item, T> {
+    fn start(&self, input: Inputs::Item) -> Slot<Inputs::Item, T> {
         let options = &self.options;
         let kept = options.clone_input.map(|clone_input| clone_input(&input));
         let work = self.work.clone();
@@ -267,7 +266,7 @@ enum Wakeup {
     TimedOut,
 }
 
-impl<R: Runtime, I, T> Slot<R, I, T> {
+impl<I, T> Slot<I, T> {
     const fn is_done(&self) -> bool {
         matches!(self.state, State::Done(_))
     }
@@ -308,7 +307,7 @@ impl<R: Runtime, I, T> Slot<R, I, T> {
     }
 }
 
-impl<R: Runtime, Inputs: Iterator, W, T> fmt::Debug for TaskStream<'_, R, Inputs, W, T> {
+impl<Inputs: Iterator, W, T> fmt::Debug for TaskStream<'_, Inputs, W, T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("TaskStream")
             .field("running", &self.running)

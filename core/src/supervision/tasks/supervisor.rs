@@ -10,7 +10,6 @@ use super::shared_state::SharedState;
 use crate::event::{Event, SupervisionEvent};
 use crate::label::Label;
 use crate::process::{Context, ExitReason, Node, ProcessSpec, SpawnError, StartInfo};
-use crate::runtime::Runtime;
 use crate::supervision::{AutoShutdown, ChildKind, ChildSpec, Strategy};
 
 /// The entry point for starting task supervisors: processes whose children are tasks, like
@@ -55,13 +54,12 @@ impl TaskSupervisor {
     /// # Errors
     ///
     /// See [`SpawnError`].
-    pub fn start<R: Runtime>(
-        node: &Node<R>,
+    pub fn start(
+        node: &Node,
         name: impl Into<Label>,
         options: TaskSupervisorOptions,
-    ) -> Result<TaskSupervisorRef<R>, SpawnError> {
-        let tasks = start(&node.erased(), name.into(), options)?;
-        Ok(tasks.cast())
+    ) -> Result<TaskSupervisorRef, SpawnError> {
+        start(&node, name.into(), options)
     }
 
     /// Returns the child spec and the handle of a nested task supervisor.
@@ -69,12 +67,12 @@ impl TaskSupervisor {
     /// The handle remains valid across restarts. Before the first start, it returns
     /// [`NotRunning`](super::StartTaskError::NotRunning). Use the spec for only one child:
     /// with several, the handle refers to the one that started last.
-    pub fn child_spec<R: Runtime>(
+    pub fn child_spec(
         id: impl Into<Label>,
         options: TaskSupervisorOptions,
-    ) -> (ChildSpec<R>, TaskSupervisorRef<R>) {
+    ) -> (ChildSpec, TaskSupervisorRef) {
         let (child, tasks) = child(id.into(), options);
-        (child.cast(), tasks.cast())
+        (child, tasks)
     }
 }
 

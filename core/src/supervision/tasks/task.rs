@@ -1,7 +1,6 @@
 //! The handle of a task.
 
 use std::fmt;
-use std::marker::PhantomData;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context as PollContext, Poll};
@@ -15,7 +14,7 @@ use crate::label::Label;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
 use crate::process::{Context, ExitReason, Link, ProcessId};
 use crate::runtime::audit::{FailureEvidence, Owner};
-use crate::runtime::{AnyRuntime, BoxFuture, Runtime, timeout};
+use crate::runtime::{AnyRuntime, BoxFuture, timeout};
 use crate::supervision::ShutdownPolicy;
 use crate::sync::Mutex;
 
@@ -34,7 +33,7 @@ enum Outcome<T> {
 /// policy of its [`TaskSpec`]. To detach the task, call [`ignore`](Self::ignore). The value
 /// is available once the task's process and all its descendants have exited.
 #[must_use = "dropping the handle shuts the task down"]
-pub struct Task<R: Runtime = AnyRuntime, T = ()> {
+pub struct Task<T = ()> {
     shared: Arc<SharedState>,
     name: Label,
     process: ProcessId,
@@ -48,19 +47,18 @@ pub struct Task<R: Runtime = AnyRuntime, T = ()> {
     // Whether the task is unaffected by dropping the handle.
     released: bool,
     owner: Owner,
-    runtime: PhantomData<fn() -> R>,
 }
 
-impl<R: Runtime, T: Send + 'static> Task<R, T> {
+impl<T: Send + 'static> Task<T> {
     pub(super) fn start<W, F>(
         shared: Arc<SharedState>,
-        caller: &Context<R>,
+        caller: &Context,
         spec: TaskSpec,
         linked: bool,
         work: W,
     ) -> Result<Self, StartTaskError>
     where
-        W: FnOnce(Context<R>) -> F + Send + 'static,
+        W: FnOnce(Context) -> F + Send + 'static,
         F: Future<Output = T> + Send + 'static,
     {
         let (sender, receiver) = reply();
@@ -71,7 +69,7 @@ impl<R: Runtime, T: Send + 'static> Task<R, T> {
             Box::pin(async move {
                 let node = context.node().clone();
                 let process = context.id();
-                let output = work(context.cast()).await;
+                let output = work(context).await;
                 let returned = FailureEvidence::ValueReturned(process);
                 node.runtime().attest_failure(returned);
                 *value.lock() = Some(output);
@@ -93,12 +91,11 @@ impl<R: Runtime, T: Send + 'static> Task<R, T> {
             receiver,
             released: false,
             owner,
-            runtime: PhantomData,
         })
     }
 }
 
-impl<R: Runtime, T> Task<R, T> {
+impl<T> Task<T> {
     /// Returns the task's process id.
     pub const fn id(&self) -> ProcessId {
         self.process
@@ -332,7 +329,7 @@ impl<R: Runtime, T> Task<R, T> {
     }
 }
 
-impl<R: Runtime, T> Drop for Task<R, T> {
+impl<T> Drop for Task<T> {
     fn drop(&mut self) {
         if !self.released && !self.withdraw() {
             self.shared.request(Request::Stop(self.process, None));
@@ -340,7 +337,7 @@ impl<R: Runtime, T> Drop for Task<R, T> {
     }
 }
 
-impl<R: Runtime, T> fmt::Debug for Task<R, T> {
+impl<T> fmt::Debug for Task<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Task")
             .field("name", &self.name)

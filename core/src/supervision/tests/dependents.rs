@@ -8,12 +8,12 @@ use crate::supervision::{
 };
 use crate::sync::join;
 
-fn dependents_for_one() -> SupervisorSpec<Rt> {
+fn dependents_for_one() -> SupervisorSpec {
     SupervisorSpec::new(Strategy::DependentsForOne).intensity(10, seconds(60))
 }
 
 /// `d` needs `b`, which needs `a`; `c` stands between them and needs nothing.
-fn four(control: &ChildControl) -> SupervisorSpec<Rt> {
+fn four(control: &ChildControl) -> SupervisorSpec {
     dependents_for_one()
         .child(control.worker("a"))
         .child(control.worker("b").depends_on(["a"]))
@@ -66,7 +66,7 @@ fn dependent_of_two_keeps_waiting_when_one_restart_is_cancelled() {
 #[test]
 fn dependency_must_be_an_earlier_sibling() {
     let child = |id| idle(id).depends_on(["b"]);
-    let rejected = |spec: SupervisorSpec<Rt>| spec.validate().unwrap_err();
+    let rejected = |spec: SupervisorSpec| spec.validate().unwrap_err();
     let spec = || SupervisorSpec::new(Strategy::DependentsForOne);
     let unknown = |child: &str| SpecError::UnknownDependency {
         child: child.into(),

@@ -13,17 +13,13 @@ use crate::supervision::{
 };
 
 /// The supervisor that a child calls, once it is known.
-type Parent = Arc<OnceLock<SupervisorRef<Rt>>>;
+type Parent = Arc<OnceLock<SupervisorRef>>;
 
 /// The results that callers received.
 type Results<T> = Arc<Mutex<Vec<T>>>;
 
 /// Starts a supervisor and publishes its handle.
-async fn start_parent(
-    node: &Node<Rt>,
-    parent: &Parent,
-    spec: SupervisorSpec<Rt>,
-) -> SupervisorRef<Rt> {
+async fn start_parent(node: &Node, parent: &Parent, spec: SupervisorSpec) -> SupervisorRef {
     let supervisor = start(node, spec).await;
     parent.set(supervisor.clone()).unwrap();
     supervisor
@@ -31,9 +27,9 @@ async fn start_parent(
 
 /// A child that does `work` between its second start and its acknowledgement, which must
 /// take no time.
-fn runs_during_restart<W, F>(parent: &Parent, work: W) -> ChildSpec<Rt>
+fn runs_during_restart<W, F>(parent: &Parent, work: W) -> ChildSpec
 where
-    W: Fn(SupervisorRef<Rt>) -> F + Clone + Send + Sync + 'static,
+    W: Fn(SupervisorRef) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = ()> + Send + 'static,
 {
     let parent = parent.clone();
@@ -50,9 +46,9 @@ where
 }
 
 /// Returns a child that runs `work` on an exit request and then exits.
-fn runs_during_stop<W, F>(id: &str, work: W) -> ChildSpec<Rt>
+fn runs_during_stop<W, F>(id: &str, work: W) -> ChildSpec
 where
-    W: FnOnce(Context<Rt>) -> F + Clone + Send + Sync + 'static,
+    W: FnOnce(Context) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = ()> + Send + 'static,
 {
     let child = worker(id, |context| async move {
@@ -64,7 +60,7 @@ where
 
 /// Requests every kind of change; each must be rejected because the supervisor is waiting
 /// for the caller.
-async fn assert_changes_rejected(parent: SupervisorRef<Rt>) {
+async fn assert_changes_rejected(parent: SupervisorRef) {
     let rejected = CallError::WouldDeadlock;
     let started = parent.start_child(idle("new")).await.map(drop);
     assert_eq!(started, Err(StartChildError::Call(rejected)));

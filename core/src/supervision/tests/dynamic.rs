@@ -9,7 +9,7 @@ use crate::supervision::{
 };
 use crate::sync::join;
 
-fn lenient() -> DynamicSupervisorSpec<Rt> {
+fn lenient() -> DynamicSupervisorSpec {
     DynamicSupervisorSpec::new().intensity(1000, seconds(10))
 }
 
@@ -85,7 +85,7 @@ fn stop_during_starts_and_backoff_observes_every_exit() {
         let (hung, stopped) = join(hung, stop).await;
         assert_eq!(hung.unwrap_err(), SupervisorCallError::Stopping.into());
         assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
-        let events = node.runtime().events();
+        let events = node.test_runtime().events();
         let spawns = events
             .iter()
             .filter(|event| matches!(event, Event::Process(ProcessEvent::Spawned { .. })));

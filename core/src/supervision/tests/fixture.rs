@@ -13,21 +13,19 @@ use crate::supervision::{
     Backoff, ChildSpec, ChildStatus, DynamicSupervisor, DynamicSupervisorRef,
     DynamicSupervisorSpec, RestartLimit, Strategy, Supervisor, SupervisorRef, SupervisorSpec,
 };
-use crate::testing::{self, TestRuntime};
+use crate::testing::{self};
 pub(super) use crate::testing::{assert_contains, incidents, millis, seconds};
-
-pub(super) type Rt = TestRuntime;
 
 /// Number of interleavings per test.
 const SEEDS: u64 = 40;
 
 /// See [`testing::for_each_seed`].
-pub(super) fn for_all_seeds<F: Future<Output = ()>>(body: impl Fn(Node<Rt>) -> F) {
+pub(super) fn for_all_seeds<F: Future<Output = ()>>(body: impl Fn(Node) -> F) {
     testing::for_each_seed(SEEDS, seconds(600), body);
 }
 
 /// Like [`for_all_seeds`], with a new [`ChildControl`] for each seed.
-pub(super) fn with_control<F: Future<Output = ()>>(body: impl Fn(Node<Rt>, ChildControl) -> F) {
+pub(super) fn with_control<F: Future<Output = ()>>(body: impl Fn(Node, ChildControl) -> F) {
     for_all_seeds(|node| body(node, ChildControl::default()));
 }
 
@@ -38,7 +36,7 @@ pub(super) const OTP_STRATEGIES: [Strategy; 3] = [
 ];
 
 /// Returns a one-for-one spec whose restart limit no test reaches.
-pub(super) fn one_for_one() -> SupervisorSpec<Rt> {
+pub(super) fn one_for_one() -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne).intensity(1000, seconds(1))
 }
 
@@ -60,13 +58,13 @@ pub(super) const fn restart_limit(intensity: u32, period: Duration) -> RestartLi
 /// Returns a child that runs a clone of `body` at each start.
 pub(super) fn worker<F: Future<Output: IntoExit> + Send + 'static>(
     id: &str,
-    body: impl FnOnce(Context<Rt>) -> F + Clone + Send + Sync + 'static,
-) -> ChildSpec<Rt> {
+    body: impl FnOnce(Context) -> F + Clone + Send + Sync + 'static,
+) -> ChildSpec {
     ChildSpec::worker(id, move |context| body.clone()(context))
 }
 
 /// Returns a child that runs until it is stopped.
-pub(super) fn idle(id: &str) -> ChildSpec<Rt> {
+pub(super) fn idle(id: &str) -> ChildSpec {
     ChildSpec::worker(id, |_context| std::future::pending::<()>())
 }
 
@@ -84,7 +82,7 @@ struct Script {
 
 impl ChildControl {
     /// Returns a child that exits when `exit` is called for it.
-    pub(super) fn worker(&self, id: &str) -> ChildSpec<Rt> {
+    pub(super) fn worker(&self, id: &str) -> ChildSpec {
         let (control, name) = (self.clone(), id.to_owned());
         worker(id, |_| async move { control.run_until_exit(&name).await })
     }
@@ -100,7 +98,7 @@ impl ChildControl {
     }
 
     /// Crashes the child, and then lets virtual time pass.
-    pub(super) async fn crash_and_sleep(&self, id: &str, node: &Node<Rt>, time: Duration) {
+    pub(super) async fn crash_and_sleep(&self, id: &str, node: &Node, time: Duration) {
         self.exit(id, crash());
         sleep(node, time).await;
     }
@@ -131,7 +129,7 @@ impl ChildControl {
 
     /// Returns a child that starts as scripted, within a minute, and exits when
     /// [`exit`](ChildControl::exit) is called for it.
-    pub(super) fn scripted(&self, id: &str) -> ChildSpec<Rt> {
+    pub(super) fn scripted(&self, id: &str) -> ChildSpec {
         let (control, name) = (self.clone(), id.to_owned());
         worker(id, |context| async move {
             match control.next_start(&name) {
@@ -173,46 +171,43 @@ pub(super) fn crash() -> ExitReason {
 }
 
 /// Starts a supervisor and panics if that fails.
-pub(super) async fn start(node: &Node<Rt>, spec: SupervisorSpec<Rt>) -> SupervisorRef<Rt> {
+pub(super) async fn start(node: &Node, spec: SupervisorSpec) -> SupervisorRef {
     Supervisor::start(node, "top", spec).await.unwrap()
 }
 
 /// Like [`start`], with a cursor over the events after the start.
 pub(super) async fn start_observed(
-    node: &Node<Rt>,
-    spec: SupervisorSpec<Rt>,
-) -> (SupervisorRef<Rt>, EventCursor) {
+    node: &Node,
+    spec: SupervisorSpec,
+) -> (SupervisorRef, EventCursor) {
     (start(node, spec).await, EventCursor::at_end(node))
 }
 
-pub(super) async fn pool(
-    node: &Node<Rt>,
-    spec: DynamicSupervisorSpec<Rt>,
-) -> DynamicSupervisorRef<Rt> {
+pub(super) async fn pool(node: &Node, spec: DynamicSupervisorSpec) -> DynamicSupervisorRef {
     DynamicSupervisor::start(node, "pool", spec).await.unwrap()
 }
 
 /// Lets virtual time pass.
-pub(super) async fn sleep(node: &Node<Rt>, time: Duration) {
+pub(super) async fn sleep(node: &Node, time: Duration) {
     node.runtime().sleep(time).await;
 }
 
 /// A cursor over new events, summarized by [`summary`].
 pub(super) struct EventCursor {
-    node: Node<Rt>,
+    node: Node,
     read: usize,
 }
 
 impl EventCursor {
     /// Returns a cursor at the end of the event log.
-    pub(super) fn at_end(node: &Node<Rt>) -> Self {
-        let read = node.runtime().events().len();
+    pub(super) fn at_end(node: &Node) -> Self {
+        let read = node.test_runtime().events().len();
         let node = node.clone();
         Self { node, read }
     }
 
     pub(super) fn read(&mut self) -> String {
-        let events = self.node.runtime().events();
+        let events = self.node.test_runtime().events();
         let new = summary(&events[self.read..]);
         self.read = events.len();
         new
@@ -220,13 +215,13 @@ impl EventCursor {
 }
 
 /// Returns the process of a child, which must be running.
-pub(super) async fn process(supervisor: &SupervisorRef<Rt>, id: &str) -> ProcessId {
+pub(super) async fn process(supervisor: &SupervisorRef, id: &str) -> ProcessId {
     let child = supervisor.which_child(id).await.unwrap();
     assert_eq!(child.status, ChildStatus::Running, "{id}");
     child.process.unwrap()
 }
 
-pub(super) async fn status(supervisor: &SupervisorRef<Rt>, id: &str) -> ChildStatus {
+pub(super) async fn status(supervisor: &SupervisorRef, id: &str) -> ChildStatus {
     supervisor.which_child(id).await.unwrap().status
 }
 

@@ -9,9 +9,9 @@ use crate::supervision::{
     SupervisorSpec,
 };
 
-fn delays(node: &Node<Rt>) -> Vec<std::time::Duration> {
+fn delays(node: &Node) -> Vec<std::time::Duration> {
     let mut delays = Vec::new();
-    for event in node.runtime().events() {
+    for event in node.test_runtime().events() {
         if let Event::Supervision(SupervisionEvent::RestartScheduled { delay, .. }) = event {
             delays.push(delay);
         }
@@ -29,7 +29,7 @@ fn growing(jitter: f64) -> Backoff {
     }
 }
 
-fn spec(strategy: Strategy) -> SupervisorSpec<Rt> {
+fn spec(strategy: Strategy) -> SupervisorSpec {
     SupervisorSpec::new(strategy).intensity(1000, seconds(10))
 }
 

@@ -6,6 +6,6 @@ mod descendant_calls;
 mod dynamic;
 mod fixture;
 mod limits;
-mod runtimes;
+mod nested_handles;
 mod shutdown;
 mod starting;

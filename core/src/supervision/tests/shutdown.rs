@@ -8,7 +8,7 @@ use crate::supervision::{
 };
 
 /// Returns a child that takes `time` to stop and then exits with `reason`.
-fn slow(id: &str, time: std::time::Duration, reason: ExitReason) -> ChildSpec<Rt> {
+fn slow(id: &str, time: std::time::Duration, reason: ExitReason) -> ChildSpec {
     worker(id, move |context| async move {
         context.exit_requested().await;
         context.runtime().sleep(time).await;

@@ -8,7 +8,7 @@ use crate::supervision::{
 };
 use crate::sync::join;
 
-fn empty() -> SupervisorSpec<Rt> {
+fn empty() -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne)
 }
 
@@ -56,7 +56,7 @@ fn nested_start_failure_fails_the_parent() {
 #[test]
 fn panic_after_ignore_fails_the_start() {
     for_all_seeds(|node| async move {
-        let child = ChildSpec::worker("a", |context: Context<Rt>| async move {
+        let child = ChildSpec::worker("a", |context: Context| async move {
             drop(context.ignore());
             panics("after all")
         });
@@ -102,7 +102,7 @@ fn exit_request_during_start_fails_the_start() {
 #[test]
 fn invalid_dynamic_spec_is_rejected() {
     crate::testing::run(0, |node| async move {
-        let spec = DynamicSupervisorSpec::<Rt>::new().intensity(1, seconds(0));
+        let spec = DynamicSupervisorSpec::new().intensity(1, seconds(0));
         let rejected = DynamicSupervisor::start(&node, "top", spec).await;
         let expected = StartError::Invalid(SpecError::ZeroPeriod);
         assert_eq!(rejected.unwrap_err(), expected);

@@ -17,7 +17,7 @@ use crate::store::{
     WatchSource,
 };
 use crate::system::System;
-use crate::testing::{TestRuntime, run};
+use crate::testing::run;
 
 const SEEN: &str = "steadfast-cluster/children/brief/seen";
 const UNSEEN: &str = "steadfast-cluster/children/brief/unseen";
@@ -124,7 +124,7 @@ struct Fixture {
 }
 
 impl Fixture {
-    async fn start(node: &Node<TestRuntime>, conflicts: u32, is_frozen: bool) -> Self {
+    async fn start(node: &Node, conflicts: u32, is_frozen: bool) -> Self {
         // The store has a node of its own, so that it outlives the system.
         let other = Node::new(node.runtime().clone());
         let store = LocalStore::start(&other, "store", LocalOptions::default()).unwrap();

@@ -31,9 +31,9 @@ fn logged(level: Level, program: impl AsyncFnOnce(&dyn Fn() -> Vec<String>)) {
 
 /// A node with a replicated store and a replicated registry.
 struct TestNode {
-    node: Node<TokioRuntime>,
+    node: Node,
     store: Store,
-    registry: Registry<TokioRuntime>,
+    registry: Registry,
 }
 
 impl TestNode {
@@ -65,7 +65,8 @@ impl TestNode {
 
     /// Stops the node without notifying its peers, as a crash does.
     async fn crash(self) {
-        self.node.runtime().close().await;
+        let runtime = self.node.runtime().downcast_ref::<TokioRuntime>();
+        runtime.expect("the node runs on tokio").close().await;
         assert!(self.node.stop(STOP).await);
     }
 }

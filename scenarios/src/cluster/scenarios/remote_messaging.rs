@@ -13,7 +13,7 @@ use steadfast::process::{ExitReason, FullPolicy, Node, ProcessId, Reply};
 use steadfast::runtime::{Clock as _, Entropy as _, EntropyStream, NodeId, timeout};
 use steadfast::supervision::{Strategy, SupervisorSpec};
 use steadfast::{Context, System};
-use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, SimRuntime, Simulated as _, TestError, World};
 
 use crate::common::{
     Checks as _, Deliveries, EXPECTED_ERRORS, Handles, ONCE_AND_IN_ORDER, Order, Verdict,
@@ -304,7 +304,7 @@ async fn client(
     std::future::pending().await
 }
 
-async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
+async fn boot(node: Node, plan: Arc<Plan>) -> Result<(), TestError> {
     let tolerant = SupervisorSpec::new(Strategy::OneForOne).intensity(1_000, TIMEOUT);
     let mut builder = System::builder()
         .nodes(1..=plan.topology.nodes)
@@ -326,7 +326,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
         });
     }
     let system = builder.start_on(&node).await?;
-    Handles::publish(node.runtime(), system.cluster()?.clone());
+    Handles::publish(node.simulator(), system.cluster()?.clone());
     Ok(())
 }
 

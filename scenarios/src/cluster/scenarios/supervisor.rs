@@ -15,7 +15,7 @@ use steadfast::{Context, Label, System, SystemConfig, SystemError};
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::trace::Record;
-use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, SimRuntime, Simulated as _, TestError, World};
 
 use crate::common::{
     Checks as _, Handles, Order, Rng, await_safety_end, checker_metadata, fault_profiles,
@@ -190,7 +190,7 @@ async fn client(context: Context, length: Duration) -> Result<(), TestError> {
 }
 
 /// Starts the node's system, which waits for a quorum of the store.
-async fn start(node: &Node<SimRuntime>, plan: &Plan) -> Result<System, SystemError> {
+async fn start(node: &Node, plan: &Plan) -> Result<System, SystemError> {
     let mut config = SystemConfig::default();
     (config.session_ttl, config.stop_limit) = (TIMEOUT * 2, TIMEOUT);
     config.start_limit = Duration::from_secs(3_600);
@@ -210,11 +210,11 @@ async fn start(node: &Node<SimRuntime>, plan: &Plan) -> Result<System, SystemErr
         .await
 }
 
-async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
+async fn boot(node: Node, plan: Arc<Plan>) -> Result<(), TestError> {
     let own = node.clone();
     node.start(ProcessSpec::new("start"), async move |_| {
         let system = start(&own, &plan).await?;
-        Handles::publish(own.runtime(), system.cluster()?.clone());
+        Handles::publish(own.simulator(), system.cluster()?.clone());
         Ok::<_, SystemError>(())
     })?;
     Ok(())

@@ -193,7 +193,7 @@ pub(crate) fn standard_except(names: &[&str]) -> Vec<Box<dyn Checker>> {
 }
 
 pub(crate) fn node(world: &World, id: NodeId) -> Checked<Node> {
-    Ok(world.node(id).ok_or(format!("{id} is down"))?.erased())
+    Ok(world.node(id).ok_or(format!("{id} is down"))?.clone())
 }
 
 /// Returns a child that does nothing.

@@ -47,7 +47,7 @@ impl Host {
         with_hosts(world, |hosts| {
             let number = hosts.all.len() as u32 + 1;
             let runtime = FaultyRuntime::new(inner, Incarnation(INCARNATION_BASE + number));
-            let node = Node::new(runtime.clone()).erased();
+            let node = Node::new(runtime.clone()).clone();
             hosts.all.push(node.clone());
             Ok(Self { id, node, runtime })
         })

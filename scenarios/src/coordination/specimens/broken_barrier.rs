@@ -8,7 +8,6 @@ use steadfast::event::BarrierEvent;
 use steadfast::event::CoordinationEvent::Barrier;
 use steadfast::runtime::{Clock as _, EntropyStream};
 use steadfast::store::Compare;
-use steadfast_sim::SimRuntime;
 
 use super::participant::Participant;
 use crate::coordination::workload::TTL;
@@ -34,7 +33,7 @@ pub(super) enum BarrierBug {
 
 impl BarrierBug {
     /// Holds or waits at the barrier until the workload is closed.
-    pub(super) async fn run(self, coordinator: Coordinator<SimRuntime>, mut rng: EntropyStream) {
+    pub(super) async fn run(self, coordinator: Coordinator, mut rng: EntropyStream) {
         loop {
             let participant = Participant::open(&coordinator, self, TTL, 50, &mut rng).await;
             // A released waiter tries to hold the barrier next, racing with the others.

@@ -10,7 +10,7 @@ use steadfast::store::{
     Compare, Consistency, KeyRange, Operation, Read, Reading, Revision, Store, TransactError,
     Transaction,
 };
-use steadfast_sim::SimRuntime;
+use steadfast_sim::{SimRuntime, Simulated as _};
 
 use crate::coordination::workload::{draw_round, pause};
 
@@ -31,8 +31,8 @@ pub(super) enum ConsensusBug {
 
 impl ConsensusBug {
     /// Proposes values until the workload is closed.
-    pub(super) async fn run(self, coordinator: Coordinator<SimRuntime>, mut rng: EntropyStream) {
-        let runtime = coordinator.node().runtime();
+    pub(super) async fn run(self, coordinator: Coordinator, mut rng: EntropyStream) {
+        let runtime = coordinator.node().simulator();
         loop {
             pause(runtime, &mut rng, 150).await;
             let proposal = Proposal {

@@ -9,7 +9,6 @@ use steadfast::event::CoordinationEvent::Barrier;
 use steadfast::runtime::{Clock as _, EntropyStream};
 use steadfast::store::{Compare, KeyRange, Operation, Read, Revision, Transaction};
 use steadfast_sim::__private::notes::Leaving;
-use steadfast_sim::SimRuntime;
 
 use super::participant::Participant;
 use crate::coordination::workload::{TTL, millis};
@@ -39,7 +38,7 @@ pub(super) enum DoubleBarrierBug {
 impl DoubleBarrierBug {
     /// Enters and leaves or resets the barrier, with a new session each time, until the workload is
     /// closed.
-    pub(super) async fn run(self, coordinator: Coordinator<SimRuntime>, mut rng: EntropyStream) {
+    pub(super) async fn run(self, coordinator: Coordinator, mut rng: EntropyStream) {
         loop {
             let participant = Participant::open(&coordinator, self, TTL, 150, &mut rng).await;
             let within = match self {

@@ -8,7 +8,6 @@ use steadfast::event::CoordinationEvent::Election;
 use steadfast::event::ElectionEvent;
 use steadfast::runtime::{Clock as _, EntropyStream, timeout};
 use steadfast::store::{KeyRange, Read, Revision};
-use steadfast_sim::SimRuntime;
 
 use super::LONG;
 use super::participant::{OnDrop, Participant};
@@ -37,7 +36,7 @@ pub(super) enum ElectionBug {
 
 impl ElectionBug {
     /// Alternately observes the election and campaigns, until the workload is closed.
-    pub(super) async fn run(self, coordinator: Coordinator<SimRuntime>, mut rng: EntropyStream) {
+    pub(super) async fn run(self, coordinator: Coordinator, mut rng: EntropyStream) {
         loop {
             let participant = Participant::open(&coordinator, self, LONG, 200, &mut rng).await;
             for _ in 0..1 + rng.below(4) {

@@ -8,7 +8,7 @@ use steadfast::event::CoordinationEvent::Lock;
 use steadfast::event::LockEvent;
 use steadfast::runtime::{Clock as _, EntropyStream, Timestamp, timeout};
 use steadfast::store::{Compare, KeyRange, Order, Read, Revision, TransactError};
-use steadfast_sim::SimRuntime;
+use steadfast_sim::Simulated as _;
 
 use super::LONG;
 use super::participant::{OnDrop, Participant};
@@ -59,8 +59,8 @@ impl LockBug {
     /// Acquires locks until the workload is closed.
     ///
     /// Released capsules of `double_grant` depend on the number and order of the random draws.
-    pub(super) async fn run(self, coordinator: Coordinator<SimRuntime>, mut rng: EntropyStream) {
-        let runtime = coordinator.node().runtime();
+    pub(super) async fn run(self, coordinator: Coordinator, mut rng: EntropyStream) {
+        let runtime = coordinator.node().simulator();
         let expires = self == Self::OutlivesItsSession;
         let (ttl, hold_max) = if expires { (SHORT, 1_500) } else { (LONG, 250) };
         loop {
@@ -88,8 +88,8 @@ impl LockBug {
     }
 
     /// Returns whether every lock can be acquired in turn.
-    pub(super) async fn is_available(self, coordinator: Coordinator<SimRuntime>) -> bool {
-        let runtime = coordinator.node().runtime().clone();
+    pub(super) async fn is_available(self, coordinator: Coordinator) -> bool {
+        let runtime = coordinator.node().simulator().clone();
         let probe = |session| async move {
             let client = Participant {
                 runtime,

@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use steadfast::process::Context;
 use steadfast::runtime::{Entropy as _, EntropyStream};
+use steadfast_sim::Scenario;
 use steadfast_sim::check::builtin::{
     Barriers, Decisions, DoubleBarriers, Leaderships, LockHolders, Observers,
 };
-use steadfast_sim::{Scenario, SimRuntime};
 
 use crate::common::{fault_profiles, specimen, violation};
 use crate::coordination::calls::Preset;
@@ -46,7 +46,7 @@ pub(crate) fn all() -> Vec<Specimen> {
 const LONG: Duration = Duration::from_secs(4);
 
 /// Returns the random stream of a client.
-fn stream(context: &Context<SimRuntime>, name: &str) -> EntropyStream {
+fn stream(context: &Context, name: &str) -> EntropyStream {
     context.runtime().stream(name)
 }
 

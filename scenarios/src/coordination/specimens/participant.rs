@@ -6,27 +6,27 @@ use steadfast::coordination::{Coordinator, FencingToken, Session, SessionOptions
 use steadfast::event::{CoordinationEvent, Event};
 use steadfast::runtime::{Clock as _, EntropyStream, Observer as _};
 use steadfast::store::{Compare, Operation, Revision, Store, TransactError, Transaction};
-use steadfast_sim::SimRuntime;
+use steadfast_sim::{SimRuntime, Simulated as _};
 
 use crate::coordination::workload::pause;
 
 /// A client with one session, whose primitive has a bug of type `B`.
 pub(super) struct Participant<B> {
     pub(super) runtime: SimRuntime,
-    pub(super) session: Session<SimRuntime>,
+    pub(super) session: Session,
     pub(super) bug: B,
 }
 
 impl<B: Copy> Participant<B> {
     /// Opens a session after a [`pause`] of up to `pause_max` milliseconds.
     pub(super) async fn open(
-        coordinator: &Coordinator<SimRuntime>,
+        coordinator: &Coordinator,
         bug: B,
         ttl: Duration,
         pause_max: u64,
         rng: &mut EntropyStream,
     ) -> Self {
-        let runtime = coordinator.node().runtime().clone();
+        let runtime = coordinator.node().simulator().clone();
         loop {
             pause(&runtime, rng, pause_max).await;
             if let Ok(session) = coordinator.session(SessionOptions::ttl(ttl)).await {

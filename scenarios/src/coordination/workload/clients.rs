@@ -10,7 +10,7 @@ use steadfast::coordination::{
 use steadfast::process::Context;
 use steadfast::runtime::{Entropy as _, EntropyStream};
 use steadfast::supervision::ChildSpec;
-use steadfast_sim::SimRuntime;
+use steadfast_sim::{SimRuntime, Simulated as _};
 
 use super::fixture::{FINAL_TIMEOUT, TTL, millis, pause};
 use crate::common::model::Checked;
@@ -73,8 +73,8 @@ impl Primitive {
         self,
         preset: Preset,
         name: &'static str,
-        coordinator: &Coordinator<SimRuntime>,
-    ) -> ChildSpec<SimRuntime> {
+        coordinator: &Coordinator,
+    ) -> ChildSpec {
         let coordinator = coordinator.clone();
         ChildSpec::worker(name, move |context| {
             self.run(preset, context, name, coordinator.clone())
@@ -86,18 +86,18 @@ impl Primitive {
     pub(crate) async fn run(
         self,
         preset: Preset,
-        context: Context<SimRuntime>,
+        context: Context,
         name: &'static str,
-        coordinator: Coordinator<SimRuntime>,
+        coordinator: Coordinator,
     ) {
-        let runtime = context.runtime();
+        let runtime = context.simulator();
         let mut rng = runtime.stream(name);
         loop {
             pause(runtime, &mut rng, self.pause_max()).await;
             let (call, name) = self.draw(runtime, &mut rng);
             let mut client = Client {
                 runtime: runtime.clone(),
-                coordinator: coordinator.erased(),
+                coordinator: coordinator.clone(),
                 store: coordinator.store().clone(),
                 rng: Rng::new(rng.next_u64(), "call"),
                 name,
@@ -113,15 +113,11 @@ impl Primitive {
     }
 
     /// Returns whether the primitives can still be used.
-    pub(crate) async fn is_available(self, coordinator: Coordinator<SimRuntime>) -> bool {
+    pub(crate) async fn is_available(self, coordinator: Coordinator) -> bool {
         probe_in_session(&coordinator, |session| self.probe(&coordinator, session)).await
     }
 
-    async fn probe(
-        self,
-        coordinator: &Coordinator<SimRuntime>,
-        session: Session<SimRuntime>,
-    ) -> Checked {
+    async fn probe(self, coordinator: &Coordinator, session: Session) -> Checked {
         match self {
             Self::Locks => {
                 let mutexes = MultiLock::new(&session, MUTEXES);
@@ -148,7 +144,7 @@ impl Primitive {
             }
             // The checker compares the events of these calls with those of the proposals.
             Self::Consensus => {
-                for number in 0..=next_round(coordinator.node().runtime()) {
+                for number in 0..=next_round(coordinator.node().simulator()) {
                     let round = Consensus::new(coordinator, round_name(number));
                     round.learn(FINAL_TIMEOUT).await?;
                 }
@@ -162,14 +158,14 @@ impl Primitive {
 
 /// Returns whether a session can be opened, and `probe` succeeds with it.
 pub(crate) async fn probe_in_session<F: Future<Output = Checked>>(
-    coordinator: &Coordinator<SimRuntime>,
-    probe: impl FnOnce(Session<SimRuntime>) -> F,
+    coordinator: &Coordinator,
+    probe: impl FnOnce(Session) -> F,
 ) -> bool {
     let options = SessionOptions::ttl(FINAL_TIMEOUT);
     let Ok(session) = coordinator.session(options).await else {
         return false;
     };
-    let runtime = coordinator.node().runtime();
+    let runtime = coordinator.node().simulator();
     let result = probe(session.clone()).await;
     check_error(runtime, &result);
     runtime.check("close", &session.close().await, |()| !session.is_alive());

@@ -5,7 +5,7 @@ use std::time::Duration;
 use steadfast::coordination::{Coordinator, Counter, CounterError};
 use steadfast::process::Context;
 use steadfast::runtime::{Entropy as _, EntropyStream, Identity as _, timeout};
-use steadfast_sim::SimRuntime;
+use steadfast_sim::Simulated as _;
 use steadfast_sim::history::{HistoryRecorder, Value};
 
 use super::fixture::{millis, pause};
@@ -20,12 +20,7 @@ pub(crate) enum CounterBug {
 }
 
 impl CounterBug {
-    async fn add(
-        self,
-        counter: &Counter<SimRuntime>,
-        by: i64,
-        within: Duration,
-    ) -> Result<i64, CounterError> {
+    async fn add(self, counter: &Counter, by: i64, within: Duration) -> Result<i64, CounterError> {
         match self {
             Self::NonAtomic => {
                 let sum = counter.load(within).await? + by;
@@ -82,18 +77,14 @@ const SCORE: &str = "score";
 /// A named client that records its counter operations.
 struct Client<'a> {
     implementation: CounterImpl,
-    coordinator: &'a Coordinator<SimRuntime>,
+    coordinator: &'a Coordinator,
     recorder: HistoryRecorder,
     process: String,
 }
 
 impl<'a> Client<'a> {
-    fn new(
-        implementation: CounterImpl,
-        coordinator: &'a Coordinator<SimRuntime>,
-        name: &str,
-    ) -> Self {
-        let runtime = coordinator.node().runtime();
+    fn new(implementation: CounterImpl, coordinator: &'a Coordinator, name: &str) -> Self {
+        let runtime = coordinator.node().simulator();
         Self {
             implementation,
             coordinator,
@@ -151,12 +142,12 @@ fn generate(rng: &mut EntropyStream, seen: i64) -> (&'static str, Request) {
 
 /// Performs random operations until the workload is closed.
 pub(crate) async fn use_counters(
-    context: Context<SimRuntime>,
+    context: Context,
     name: &'static str,
-    coordinator: Coordinator<SimRuntime>,
+    coordinator: Coordinator,
     implementation: CounterImpl,
 ) {
-    let runtime = context.runtime();
+    let runtime = context.simulator();
     let mut rng = runtime.stream(name);
     let client = Client::new(implementation, &coordinator, name);
     let mut seen = 0;
@@ -184,7 +175,7 @@ pub(crate) async fn use_counters(
 /// Returns whether both counters can be read at the end of the run. The reads are recorded
 /// too.
 pub(crate) async fn counters_available(
-    coordinator: Coordinator<SimRuntime>,
+    coordinator: Coordinator,
     implementation: CounterImpl,
     within: Duration,
 ) -> bool {

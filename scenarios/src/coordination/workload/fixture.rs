@@ -9,7 +9,7 @@ use steadfast::runtime::{Clock as _, EntropyStream, NodeId};
 use steadfast::store::{Limits, RaftOptions, RaftStore};
 use steadfast::supervision::{ChildSpec, Supervisor};
 use steadfast_sim::fault::Episode;
-use steadfast_sim::{Plan, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, ScenarioBuilder, SimRuntime, Simulated as _, TestError, World};
 
 use super::fenced_resources::FencedResources;
 use crate::common::fault_profiles::set_length_and_faults;
@@ -27,9 +27,9 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Starts a node with a store, a coordinator and the clients of that coordinator.
 pub(crate) async fn start_node(
-    node: Node<SimRuntime>,
+    node: Node,
     plan: &Plan,
-    clients: impl FnOnce(&Coordinator<SimRuntime>) -> Vec<ChildSpec<SimRuntime>>,
+    clients: impl FnOnce(&Coordinator) -> Vec<ChildSpec>,
 ) -> Result<(), TestError> {
     // A shrunk plan may have fewer nodes than there are voters.
     let voters = plan.topology.nodes.max(NODES);
@@ -47,15 +47,15 @@ pub(crate) async fn start_node(
         spec = spec.child(client);
     }
     Supervisor::start(&node, "top", spec).await?;
-    Handles::publish(node.runtime(), raft);
-    Handles::publish(node.runtime(), coordinator);
+    Handles::publish(node.simulator(), raft);
+    Handles::publish(node.simulator(), coordinator);
     Ok(())
 }
 
 /// Closes the workload, and retries `probe` until it succeeds on one node of the healed quorum.
 pub(crate) async fn close_and_probe<F: Future<Output = bool> + Send>(
     world: World,
-    probe: impl Fn(Coordinator<SimRuntime>) -> F + Send + Sync,
+    probe: impl Fn(Coordinator) -> F + Send + Sync,
 ) -> Result<(), TestError> {
     world.shared_state::<FencedResources>().close();
     Handles::retry_on_quorum(&world, |_, coordinator| probe(coordinator)).await;
@@ -68,12 +68,8 @@ pub(crate) fn builder<B, W>(
     name: &'static str,
     description: &'static str,
     faults: fn(&Plan) -> Vec<Episode>,
-    body: impl Fn(Context<SimRuntime>, &'static str, Coordinator<SimRuntime>) -> B
-    + Copy
-    + Send
-    + Sync
-    + 'static,
-    probe: impl Fn(Coordinator<SimRuntime>) -> W + Copy + Send + Sync + 'static,
+    body: impl Fn(Context, &'static str, Coordinator) -> B + Copy + Send + Sync + 'static,
+    probe: impl Fn(Coordinator) -> W + Copy + Send + Sync + 'static,
 ) -> ScenarioBuilder
 where
     B: Future<Output = ()> + Send + 'static,
@@ -85,7 +81,7 @@ where
             set_length_and_faults(plan, faults);
         })
         .boot(move |node, plan| async move {
-            let clients = |coordinator: &Coordinator<SimRuntime>| {
+            let clients = |coordinator: &Coordinator| {
                 let client = |name| {
                     let coordinator = coordinator.clone();
                     ChildSpec::worker(name, move |context| {

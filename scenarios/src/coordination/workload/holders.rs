@@ -9,7 +9,7 @@ use steadfast::coordination::{
 };
 use steadfast::process::{Context, ProcessSpec, Signal};
 use steadfast::runtime::{Clock as _, Entropy as _, EntropyStream, Observer as _};
-use steadfast_sim::SimRuntime;
+use steadfast_sim::{SimRuntime, Simulated as _};
 
 use super::clients::probe_in_session;
 use super::fenced_resources::FencedResources;
@@ -117,18 +117,18 @@ impl Visit {
 
 /// Makes visits until the workload is closed, each in a process of its own.
 pub(crate) async fn visit_critical_section(
-    context: Context<SimRuntime>,
+    context: Context,
     name: &'static str,
-    coordinator: Coordinator<SimRuntime>,
+    coordinator: Coordinator,
 ) {
-    let runtime = context.runtime();
+    let runtime = context.simulator();
     let mut rng = runtime.stream(name);
     let kind = shared_kind(runtime, &mut rng);
     loop {
         pause(runtime, &mut rng, 300).await;
         let visit = Visit {
             runtime: runtime.clone(),
-            coordinator: coordinator.erased(),
+            coordinator: coordinator.clone(),
             kind,
             // The longest visits outlast the session and its delay.
             accesses: 1 + rng.below(240),
@@ -160,7 +160,7 @@ fn shared_kind(runtime: &SimRuntime, rng: &mut EntropyStream) -> Kind {
 }
 
 /// Returns whether a lock can still be acquired.
-pub(crate) async fn is_lock_available(coordinator: Coordinator<SimRuntime>) -> bool {
+pub(crate) async fn is_lock_available(coordinator: Coordinator) -> bool {
     probe_in_session(&coordinator, |session| async move {
         let guard = Mutex::new(&session, NAME).lock(FINAL_TIMEOUT).await?;
         Ok(guard.release().await?)

@@ -15,7 +15,7 @@ use steadfast::registry::{
     BackendConfig, Registered, Registration, Registry, RegistryConfig, RegistryError, SwitchOptions,
 };
 use steadfast::runtime::{Identity as _, NodeId};
-use steadfast_sim::{Scenario, World};
+use steadfast_sim::{Scenario, Simulated as _, World};
 
 use crate::common::model::{
     Checked, LONG, Workload, builder, expect_child_exit, expect_eq, ms, promptly, supervise,
@@ -214,11 +214,11 @@ impl Model {
 async fn start(world: &World, id: NodeId, feed: &ManualFeed) -> Checked<Exerciser> {
     let node = world.node(id).ok_or("a node is down")?;
     let backend = replicated(feed, &Arc::default())?;
-    let registry = Registry::new_on(&node.erased(), "registry", backend, config()).await?;
+    let registry = Registry::new_on(&node, "registry", backend, config()).await?;
     supervise(registry.node(), registry.child_spec()).await?;
     let mut domain = Domain::generate(world.plan().seed);
     domain.varies_joins = false;
-    Ok(Exerciser::new(registry, node.runtime().clone(), domain))
+    Ok(Exerciser::new(registry, node.simulator().clone(), domain))
 }
 
 async fn run(world: World, context: Context) -> Checked {

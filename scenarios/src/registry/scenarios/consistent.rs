@@ -12,7 +12,7 @@ use steadfast::store::{LocalOptions, LocalStore, RaftOptions, RaftStore};
 use steadfast::supervision::{ChildSpec, Supervisor};
 use steadfast_sim::check::linearizability::{Linearizable, Register};
 use steadfast_sim::history::{HistoryRecorder, RecordedCall, Value};
-use steadfast_sim::{Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Scenario, ScenarioBuilder, SimRuntime, Simulated as _, TestError, World};
 
 use crate::common::tree::one_for_one;
 use crate::common::{Handles, await_safety_end, fault_profiles, panics};
@@ -50,7 +50,7 @@ fn holder(node: NodeId, incarnation: Incarnation) -> Value {
 /// A client that registers and unregisters names and records each call in the history.
 struct Client {
     id: ProcessId,
-    registry: Registry<SimRuntime>,
+    registry: Registry,
     recorder: HistoryRecorder,
 }
 
@@ -128,9 +128,9 @@ fn record_releases(runtime: &SimRuntime) {
     }
 }
 
-async fn run_client(context: Context<SimRuntime>, registry: Registry<SimRuntime>) {
+async fn run_client(context: Context, registry: Registry) {
     let id = context.id();
-    let runtime = context.runtime();
+    let runtime = context.simulator();
     let client = Client {
         id,
         registry,
@@ -175,8 +175,8 @@ pub(crate) fn builder(
         .checker(|| Linearizable::new(HISTORY, Register))
 }
 
-async fn boot(node: Node<SimRuntime>, stores: Stores) -> Result<(), TestError> {
-    let runtime = node.runtime();
+async fn boot(node: Node, stores: Stores) -> Result<(), TestError> {
+    let runtime = node.simulator();
     let (child, store, raft) = match stores {
         Stores::Shared => {
             let options = with_short_history(RaftOptions::new((1..=NODES).map(NodeId)));
@@ -228,7 +228,7 @@ async fn settle(world: World) -> Result<(), TestError> {
 }
 
 /// Returns whether the registry can complete a write to its store.
-async fn accepts_writes(node: NodeId, registry: Registry<SimRuntime>) -> bool {
+async fn accepts_writes(node: NodeId, registry: Registry) -> bool {
     let value = i64::from(node.0);
     registry.put_meta("settled", value).await.is_ok()
 }

@@ -14,7 +14,6 @@ use steadfast::registry::{
 };
 use steadfast::runtime::NodeId;
 use steadfast::supervision::ChildSpec;
-use steadfast_sim::SimRuntime;
 
 use super::bug::RegistryBug;
 use super::filtering_host::FilteringHost;
@@ -36,7 +35,7 @@ struct BrokenBackend {
 }
 
 impl BrokenRegistry for RegistryBug {
-    fn open(&self, backends: &Backends, children: &mut Children) -> Registry<SimRuntime> {
+    fn open(&self, backends: &Backends, children: &mut Children) -> Registry {
         let (bug, node, setup) = (*self, &backends.node, backends.setup);
         Registry::with_backend(node, NAMES, |host| {
             let host_filter = Arc::new(FilteringHost::new(host, bug));
@@ -76,7 +75,7 @@ fn configure(config: ReplicatedConfig, bug: RegistryBug, me: NodeId) -> Replicat
 }
 
 /// Periodically re-registers the losers of conflicts, which succeeds once the name is free.
-async fn revive(context: Context<SimRuntime>, inner: Arc<dyn Backend>, host: Arc<FilteringHost>) {
+async fn revive(context: Context, inner: Arc<dyn Backend>, host: Arc<FilteringHost>) {
     loop {
         context.sleep(REVIVAL_INTERVAL).await;
         let losers = host.losers.lock().clone();

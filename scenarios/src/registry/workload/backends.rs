@@ -12,7 +12,7 @@ use steadfast::registry::replicated::{Replicated, ReplicatedConfig};
 use steadfast::runtime::NodeId;
 use steadfast::store::{RaftOptions, RaftStore};
 use steadfast::supervision::ChildSpec;
-use steadfast_sim::{Plan, SimRuntime};
+use steadfast_sim::Plan;
 
 use super::setup::{NAMES, Setup};
 use super::unhealthy_backend::UnhealthyBackend;
@@ -26,11 +26,11 @@ pub(super) const TO_SHARED: u64 = 2;
 const VALID: &str = "the configuration is valid";
 
 /// The children that a registry needs, which must start before all others.
-pub(crate) type Children = Vec<ChildSpec<SimRuntime>>;
+pub(crate) type Children = Vec<ChildSpec>;
 
 /// A registry with a planted bug.
 pub(crate) trait BrokenRegistry: Sync {
-    fn open(&self, backends: &Backends, children: &mut Children) -> Registry<SimRuntime>;
+    fn open(&self, backends: &Backends, children: &mut Children) -> Registry;
 }
 
 /// The backends of a scenario. In the first two modes, a registry has no processes of its own.
@@ -65,19 +65,19 @@ impl Mode {
 
 /// The components from which a node creates its backends.
 pub(crate) struct Backends {
-    pub(crate) node: Node<SimRuntime>,
+    pub(crate) node: Node,
     pub(crate) mode: Mode,
     pub(crate) setup: Setup,
     /// Whether an [`UnhealthyBackend`] fails its health checks.
     pub(super) is_unhealthy: Arc<AtomicBool>,
-    raft: Option<RaftStore<SimRuntime>>,
-    membership: Option<Membership<SimRuntime>>,
+    raft: Option<RaftStore>,
+    membership: Option<Membership>,
 }
 
 impl Backends {
     /// Creates the components that the mode needs, and adds their children.
     pub(super) fn new(
-        node: &Node<SimRuntime>,
+        node: &Node,
         plan: &Plan,
         mode: Mode,
         children: &mut Children,
@@ -106,7 +106,7 @@ impl Backends {
     }
 
     /// Opens the node's registry, and adds its children.
-    pub(super) async fn open(&self, children: &mut Children) -> Checked<Registry<SimRuntime>> {
+    pub(super) async fn open(&self, children: &mut Children) -> Checked<Registry> {
         let (node, setup) = (&self.node, self.setup);
         let (first, config) = match self.mode {
             Mode::Local => {
@@ -126,7 +126,7 @@ impl Backends {
         Ok(registry)
     }
 
-    fn membership(&self) -> Membership<SimRuntime> {
+    fn membership(&self) -> Membership {
         self.membership.clone().expect("the mode is shared")
     }
 
@@ -144,7 +144,7 @@ impl Backends {
     }
 
     /// Returns the backend that an operation's value selects.
-    pub(super) fn select(&self, value: u64) -> BackendSpec<SimRuntime> {
+    pub(super) fn select(&self, value: u64) -> BackendSpec {
         let setup = self.setup;
         let local = |partitions: u64| {
             let mut setup = setup;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use steadfast::process::{Context, ExitReason, FullPolicy, Next, Signal};
 use steadfast::registry::{MetadataValue, Registration, Registry, RegistryError, RegistryKey};
 use steadfast::runtime::NodeId;
-use steadfast_sim::SimRuntime;
+use steadfast_sim::Simulated as _;
 
 use super::exerciser::{Exerciser, SCOPES, WAITER_FINDS_NAME, Write, describe, options};
 use super::fixture::Fixture;
@@ -35,7 +35,7 @@ pub(super) fn private_name(node: NodeId, client: u64) -> RegistryKey {
 }
 
 struct Client<'a> {
-    context: Context<SimRuntime>,
+    context: Context,
     exerciser: &'a Exerciser,
     private_name: RegistryKey,
 }
@@ -52,7 +52,7 @@ impl Client<'_> {
                 break;
             };
             let may_fail = !self.exerciser.domain.is_synchronous;
-            ensure!(self.context.runtime(), may_fail, REGISTERS_AFTER_RESTART:
+            ensure!(self.context.simulator(), may_fail, REGISTERS_AFTER_RESTART:
                 "{id} cannot register {key}, held by {}: {error}", describe(&before));
             self.context.sleep(RETRY_DELAY).await;
         }
@@ -65,7 +65,7 @@ impl Client<'_> {
         let (key, id) = (&self.private_name, self.context.id());
         let entries = self.exerciser.lookup(key);
         let is_held = matches!(&entries[..], [entry] if entry.process == id);
-        ensure!(self.context.runtime(), is_held, KEEPS_NAME:
+        ensure!(self.context.simulator(), is_held, KEEPS_NAME:
             "{id} should hold {key}, but `members` returned {}", describe(&entries));
     }
 
@@ -85,7 +85,7 @@ impl Client<'_> {
             }
             Command::InvalidRequests => {
                 if let Err(error) = exerciser.invalid_requests(SERVICES, id).await {
-                    fail(self.context.runtime(), INVALID_REJECTED, error);
+                    fail(self.context.simulator(), INVALID_REJECTED, error);
                 }
                 exerciser.audit();
             }
@@ -119,7 +119,7 @@ impl Client<'_> {
         let _guard = lock(LIMIT).await?;
         let second = lock(ms(rng.between(0, 150))).await;
         let has_timed_out = matches!(second, Err(RegistryError::DeadlineExceeded { .. }));
-        ensure!(self.context.runtime(), has_timed_out, ONE_LOCK_HOLDER:
+        ensure!(self.context.simulator(), has_timed_out, ONE_LOCK_HOLDER:
             "a second `lock` of {scope}:{name} returned {}", outcome(&second.map(|_| "a guard")));
         Ok(())
     }
@@ -154,14 +154,14 @@ impl Client<'_> {
             Err(RegistryError::DeadlineExceeded { .. }) => before.is_empty(),
             Err(error) => matches!(error, RegistryError::UnknownScope { .. }),
         };
-        ensure!(self.context.runtime(), is_valid, WAITER_FINDS_NAME:
+        ensure!(self.context.simulator(), is_valid, WAITER_FINDS_NAME:
             "`await_registered` of {key} returned {}, after a lookup of {}",
             outcome(&found.map(|entry| describe(&[entry]))), describe(&before));
     }
 
     /// Opens a second registry, exercises it at its capacity and drops it.
     async fn fill_small_registry(&self, rng: &mut Rng) -> Checked {
-        let runtime = self.context.runtime();
+        let runtime = self.context.simulator();
         let name = format!("annex {}", self.exerciser.next_id());
         let config = options::common(rng).backend(options::local(rng));
         let node = self.exerciser.registry.node();
@@ -176,7 +176,7 @@ impl Client<'_> {
     }
 
     async fn handle(&self, command: Command, rng: &mut Rng) {
-        let runtime = self.context.runtime();
+        let runtime = self.context.simulator();
         if let Err(error) = Box::pin(self.execute(command, rng)).await
             && (self.exerciser.domain.is_synchronous || command == Command::Lock)
         {
@@ -191,11 +191,7 @@ impl Client<'_> {
 }
 
 /// Runs a client.
-pub(super) async fn run_client(
-    context: Context<SimRuntime>,
-    fixture: Arc<Fixture>,
-    index: u64,
-) -> ExitReason {
+pub(super) async fn run_client(context: Context, fixture: Arc<Fixture>, index: u64) -> ExitReason {
     let (address, mut mailbox) = context.mailbox(16, FullPolicy::Reject);
     let id = context.id();
     let client = Client {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use steadfast::process::ProcessId;
 use steadfast::registry::{Metadata, Registry, RegistryKey};
 use steadfast::runtime::NodeId;
-use steadfast_sim::{SimRuntime, TestError, World};
+use steadfast_sim::{TestError, World};
 
 use super::backends::{TO_LOCAL, TO_SHARED};
 use super::client::private_name;
@@ -162,7 +162,7 @@ fn scopes() -> impl Iterator<Item = &'static str> {
 }
 
 /// Returns whether a registry contains an entry of a process on `node`.
-fn has_entries_of(registry: &Registry<SimRuntime>, node: NodeId) -> bool {
+fn has_entries_of(registry: &Registry, node: NodeId) -> bool {
     let mut entries = scopes().flat_map(|scope| registry.list(scope).unwrap_or_default());
     entries.any(|entry| entry.process.node == node)
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use steadfast::process::{Address, ProcessId};
 use steadfast::registry::Registry;
 use steadfast::runtime::NodeId;
-use steadfast_sim::{SimRuntime, World};
+use steadfast_sim::World;
 
 use super::backends::Backends;
 use super::exerciser::Exerciser;
@@ -15,7 +15,7 @@ use crate::common::{Handles, Mutex};
 
 /// The registry and the clients of one incarnation of a node.
 pub(super) struct Fixture {
-    pub(super) registry: Registry<SimRuntime>,
+    pub(super) registry: Registry,
     pub(super) exerciser: Exerciser,
     pub(super) backends: Backends,
     /// The latest process of each client, and its address.

@@ -9,7 +9,7 @@ use steadfast::process::Node;
 use steadfast::registry::{Keys, RegistryError, SwitchError, SwitchOptions};
 use steadfast::runtime::{Clock as _, Identity as _, Incarnation, NodeId};
 use steadfast::supervision::{ChildSpec, Restart, SupervisorSpec};
-use steadfast_sim::{Plan, SimRuntime, World};
+use steadfast_sim::{Plan, Simulated as _, World};
 
 use super::backends::{Backends, Mode};
 use super::client::run_client;
@@ -55,8 +55,8 @@ impl RegistryScenario {
     /// Opens the registry of a node, then starts the group `players` under the top supervisor.
     /// The clients are its children `player0`, `player1`, …; these names appear in traces and
     /// must not change.
-    pub(super) async fn boot(self, node: Node<SimRuntime>, plan: Arc<Plan>) -> Checked {
-        let runtime = node.runtime();
+    pub(super) async fn boot(self, node: Node, plan: Arc<Plan>) -> Checked {
+        let runtime = node.simulator();
         let shape = self.shape(plan.seed);
         if self.late_node == Some(runtime.node()) && runtime.incarnation() == Incarnation(1) {
             runtime.sleep(shape.delay).await;
@@ -78,7 +78,7 @@ impl RegistryScenario {
             && actions.all(|action| *action != Action::SwitchBackend.name());
         // Specimens have resolvers of their own.
         domain.knows_remote_claims = false;
-        let mut exerciser = Exerciser::new(registry.erased(), runtime.clone(), domain);
+        let mut exerciser = Exerciser::new(registry.clone(), runtime.clone(), domain);
         // A custom backend has options that the registry's configuration lacks.
         exerciser.config.owner_only = backends.setup.owner_only;
         let fixture = Arc::new(Fixture {

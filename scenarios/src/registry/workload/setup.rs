@@ -9,7 +9,6 @@ use steadfast::registry::replicated::{OnConflict, ReplicatedConfig};
 use steadfast::registry::{
     BackendConfig, FailOver, Local, MemoryOptions, MonitorConfig, RegistryConfig,
 };
-use steadfast_sim::SimRuntime;
 
 use super::exerciser::SCOPES;
 use crate::common::Rng;
@@ -76,7 +75,7 @@ impl Setup {
     }
 
     /// Creates the local backend that the setup selects.
-    pub(crate) fn local(self, node: &Node<SimRuntime>, host: SharedHost) -> Local {
+    pub(crate) fn local(self, node: &Node, host: SharedHost) -> Local {
         let mut options = MemoryOptions::new();
         for field in self.indexed {
             options = options.indexed(*field);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use steadfast::runtime::NodeId;
 use steadfast::runtime::contract::{Harness, NODES, cases};
 use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
-use steadfast_sim::{Scenario, SimRuntime, World};
+use steadfast_sim::{Scenario, SimRuntime, Simulated as _, World};
 
 use crate::common::{on_event, panics};
 
@@ -60,7 +60,7 @@ impl Harness for SimHarness {
     async fn runtime(&self, node: NodeId) -> SimRuntime {
         loop {
             if let Some(node) = self.0.node(node) {
-                return node.runtime().clone();
+                return node.simulator().clone();
             }
             self.0.sleep(Duration::from_millis(1)).await;
         }

@@ -8,7 +8,7 @@ use steadfast::failure::{Failure, Severity};
 use steadfast::process::{Context, Node};
 use steadfast::runtime::{Clock as _, FileName, NodeId, Storage as _, StorageError};
 use steadfast::supervision::{Backoff, ChildSpec};
-use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, Simulated as _, TestError, World};
 
 use crate::common::tree::{one_for_one, start_top};
 use crate::common::{Mutex, Rng, failure_note, fault_profiles, invariants, panics};
@@ -86,11 +86,8 @@ fn recover(content: &[u8]) -> (u64, usize) {
     (last, len)
 }
 
-async fn write(
-    context: Context<SimRuntime>,
-    acknowledge: Acknowledge,
-) -> Result<(), Failure<StorageError>> {
-    let disk = context.runtime();
+async fn write(context: Context, acknowledge: Acknowledge) -> Result<(), Failure<StorageError>> {
+    let disk = context.simulator();
     let node = context.id().node;
     let ledger = disk.shared_state::<Ledger>();
     let file = context.track_failure(FileName::new("journal/entries"))?;
@@ -154,7 +151,7 @@ fn plan(plan: &mut Plan) {
     plan.episodes = fault_profiles::disks(plan);
 }
 
-async fn boot(node: Node<SimRuntime>, acknowledge: Acknowledge) -> Result<(), TestError> {
+async fn boot(node: Node, acknowledge: Acknowledge) -> Result<(), TestError> {
     let writer =
         ChildSpec::worker("writer", move |context| write(context, acknowledge)).backoff(Backoff {
             base: Duration::from_millis(10),

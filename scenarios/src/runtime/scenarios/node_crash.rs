@@ -10,7 +10,7 @@ use steadfast::runtime::{
     BindError, Clock as _, Entropy as _, NodeId, Port, RequestLimits, Requester, Responder,
 };
 use steadfast::supervision::ChildSpec;
-use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, Simulated as _, TestError, World};
 
 use crate::common::tree::{one_for_one, start_top};
 use crate::common::{Mutex, Rng, fault_profiles, generate_latency, panics};
@@ -23,7 +23,7 @@ const RESPONSES: Port = Port(2);
 struct Completed(Mutex<BTreeSet<(NodeId, NodeId)>>);
 
 /// Echoes the payload of every request.
-async fn serve(context: Context<SimRuntime>) -> Result<(), Failure<BindError>> {
+async fn serve(context: Context) -> Result<(), Failure<BindError>> {
     let mut responder = context.track_failure(Responder::open(context.runtime(), REQUESTS, 64))?;
     while let Some(request) = responder.receive().await {
         let payload = request.payload.clone();
@@ -36,11 +36,8 @@ async fn serve(context: Context<SimRuntime>) -> Result<(), Failure<BindError>> {
 }
 
 /// Sends requests to random peers at random intervals, forever.
-async fn run_client(
-    context: Context<SimRuntime>,
-    nodes: u32,
-) -> Result<ExitReason, Failure<BindError>> {
-    let runtime = context.runtime();
+async fn run_client(context: Context, nodes: u32) -> Result<ExitReason, Failure<BindError>> {
+    let runtime = context.simulator();
     let completed = runtime.shared_state::<Completed>();
     let here = context.id().node;
     let requester = context.track_failure(Requester::open(
@@ -95,7 +92,7 @@ fn plan(plan: &mut Plan) {
     plan.episodes = fault_profiles::nodes_and_messages(plan);
 }
 
-async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
+async fn boot(node: Node, plan: Arc<Plan>) -> Result<(), TestError> {
     let nodes = plan.topology.nodes;
     let group = one_for_one(20)
         .child(ChildSpec::worker("server", serve))

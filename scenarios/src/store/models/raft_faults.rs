@@ -11,7 +11,7 @@ use steadfast::store::{
     ReadError, TransactError, Transaction, TransferError, Unavailable, Unknown, WatchError,
 };
 use steadfast_sim::__private::close_ports;
-use steadfast_sim::{Scenario, World};
+use steadfast_sim::{Scenario, Simulated as _, World};
 
 use super::raft::{KEY, Member, Model, SOON, STORE, TIMEOUT, checkers};
 use crate::common::model::{
@@ -269,7 +269,7 @@ async fn shut_down(world: &World, members: &[Member; 3], rng: &mut Rng) -> Check
         world.sleep(rng.time(ms(0), ms(20))).await;
         let is_clean = member.node.stop(TIMEOUT).await;
         member.faults().send_error = Some(SendError::Closed { node: member.id });
-        close_ports(node.runtime());
+        close_ports(node.simulator());
         is_clean
     };
     let writes = join_all((0..IN_FLIGHT_MAX).map(write));

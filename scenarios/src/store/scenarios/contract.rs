@@ -10,7 +10,7 @@ use steadfast::store::etcd::EtcdOptions;
 use steadfast::store::{Limits, LocalOptions, LocalStore, RaftOptions, RaftStore, Store};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 use steadfast_sim::etcd::Member;
-use steadfast_sim::{Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Scenario, SimRuntime, Simulated as _, TestError, World};
 
 use crate::common::panics;
 use crate::store::workload::{MEMBER, RESPONSES, connect_etcd};
@@ -29,17 +29,13 @@ const ENGINES: [Engine; 3] = [Engine::Local, Engine::Etcd, Engine::Raft];
 /// A node with a supervised store.
 struct StoreHarness {
     engine: Engine,
-    node: Node<SimRuntime>,
-    supervisor: SupervisorRef<SimRuntime>,
+    node: Node,
+    supervisor: SupervisorRef,
     store: Store,
 }
 
 impl StoreHarness {
-    async fn start(
-        node: Node<SimRuntime>,
-        engine: Engine,
-        quota: usize,
-    ) -> Result<Self, TestError> {
+    async fn start(node: Node, engine: Engine, quota: usize) -> Result<Self, TestError> {
         let runtime = node.runtime();
         let limits = || Limits::default().history_len_max(150).bytes_max(quota);
         let (child, mut store) = if engine == Engine::Raft {
@@ -77,7 +73,7 @@ impl Harness for StoreHarness {
     }
 
     fn clock(&self) -> SimRuntime {
-        self.node.runtime().clone()
+        self.node.simulator().clone()
     }
 
     async fn depose(&self) {

@@ -8,7 +8,7 @@ use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, NodeId, Storage as _};
 use steadfast::store::{Limits, RaftOptions};
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, TestError, World};
 
 use super::slow_link::ten_megabits;
 use crate::common::Rng;
@@ -98,7 +98,7 @@ fn plan(plan: &mut Plan) {
     };
 }
 
-fn options(node: &Node<SimRuntime>, plan: &Plan) -> RaftOptions {
+fn options(node: &Node, plan: &Plan) -> RaftOptions {
     let is_replaced = node.runtime().incarnation().0 > 1;
     let joins = is_replaced && Rng::new(plan.seed, "join").chance(0.5);
     match Case::generate(plan) {

@@ -11,7 +11,7 @@ use steadfast::store::{RaftOptions, RaftStore};
 use steadfast::supervision::Supervisor;
 use steadfast_sim::check::linearizability::{Linearizable, Register};
 use steadfast_sim::fault::{Episode, Start};
-use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, Simulated as _, TestError, World};
 
 use crate::common::tree::one_for_one;
 use crate::common::{
@@ -96,7 +96,7 @@ async fn check_removal_causes_no_election(world: &World) -> Result<(), TestError
 /// Removes a node, retrying on each node in turn until the removal is confirmed.
 async fn remove(world: &World, removed: NodeId) {
     for turn in 0_usize.. {
-        let replicas = Handles::<RaftStore<SimRuntime>>::running(world);
+        let replicas = Handles::<RaftStore>::running(world);
         if let Some(turn) = turn.checked_rem(replicas.len()) {
             let (node, replica) = &replicas[turn];
             let removal = replica.remove_node(removed, TIMEOUT);
@@ -169,14 +169,14 @@ fn plan(plan: &mut Plan) {
     cues::add_cues(plan);
 }
 
-async fn boot(node: Node<SimRuntime>, mode: JoinMode) -> Result<(), TestError> {
+async fn boot(node: Node, mode: JoinMode) -> Result<(), TestError> {
     let options = with_short_history(options(node.runtime().node(), mode));
     let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
     let store = raft.store().within(TIMEOUT);
     let client = register_client("client", &store, ClientBehavior::Correct);
     let spec = one_for_one(100).child(child).child(client);
     Supervisor::start(&node, "top", spec).await?;
-    Handles::publish(node.runtime(), raft);
+    Handles::publish(node.simulator(), raft);
     Ok(())
 }
 

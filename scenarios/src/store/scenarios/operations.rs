@@ -9,7 +9,7 @@ use steadfast::runtime::NodeId;
 use steadfast::store::{LocalOptions, LocalStore, RaftOptions, RaftStore, Store};
 use steadfast::supervision::ChildSpec;
 use steadfast_sim::fault::{Episode, Fault, Target, Trigger};
-use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, Simulated as _, TestError, World};
 
 use crate::common::tree::{one_for_one, start_top, top_supervisor};
 use crate::common::{
@@ -94,10 +94,10 @@ fn plan(plan: &mut Plan) {
     cues::add_cues(plan);
 }
 
-fn store(node: &Node<SimRuntime>, plan: &Plan) -> (ChildSpec<SimRuntime>, Store) {
+fn store(node: &Node, plan: &Plan) -> (ChildSpec, Store) {
     let limits = small_limits(plan.seed);
     let mut rng = Rng::new(plan.seed, "options");
-    node.runtime().fact(Note::Limits(limits.clone()));
+    node.simulator().fact(Note::Limits(limits.clone()));
     if plan.topology.nodes == 1 {
         let options = LocalOptions::default().limits(limits).watches_max(WATCHES);
         return LocalStore::child_spec(node.runtime(), "store", options);
@@ -108,11 +108,11 @@ fn store(node: &Node<SimRuntime>, plan: &Plan) -> (ChildSpec<SimRuntime>, Store)
     options.in_flight_max = rng.one_of(&[3, 512, 512]);
     let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
     let store = raft.store();
-    Handles::publish(node.runtime(), raft);
+    Handles::publish(node.simulator(), raft);
     (child, store)
 }
 
-async fn start(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
+async fn start(node: &Node, plan: &Plan) -> Result<(), TestError> {
     let (child, store) = store(node, plan);
     let store = store.within(TIMEOUT);
     let mut spec = one_for_one(100).child(child);
@@ -124,7 +124,7 @@ async fn start(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
         let body = move |context| run_api_client(context, name, store.clone());
         spec = spec.child(ChildSpec::worker(name, body));
     }
-    let runtime = node.runtime();
+    let runtime = node.simulator();
     start_top(node, spec).await?;
     Handles::publish(runtime, (runtime.clone(), store));
     Ok(())

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use steadfast::coordination::Coordinator;
 use steadfast::supervision::ChildSpec;
+use steadfast_sim::Scenario;
 use steadfast_sim::check::linearizability::{Linearizable, Register};
-use steadfast_sim::{Scenario, SimRuntime};
 
 use crate::common::{await_safety_end, fault_profiles, generate_latency, panics, retry_start};
 use crate::coordination::calls::Preset;
@@ -41,13 +41,13 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     .build()
 }
 
-fn clients(coordinator: &Coordinator<SimRuntime>) -> Vec<ChildSpec<SimRuntime>> {
+fn clients(coordinator: &Coordinator) -> Vec<ChildSpec> {
     vec![
         Primitive::Locks.client(Preset::FENCED, "player", coordinator),
         register_client("client", coordinator.store(), ClientBehavior::Correct),
     ]
 }
 
-async fn accepts_writes(coordinator: Coordinator<SimRuntime>) -> bool {
+async fn accepts_writes(coordinator: Coordinator) -> bool {
     coordinator.store().put("settled", "1").await.is_ok()
 }

@@ -11,7 +11,7 @@ use steadfast::store::{RaftOptions, RaftStore, Store};
 use steadfast::supervision::{ChildSpec, Supervisor, SupervisorSpec};
 use steadfast_sim::check::linearizability::{Linearizable, Register};
 use steadfast_sim::etcd::{Member, MemberWire};
-use steadfast_sim::{Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Scenario, SimRuntime, Simulated as _, TestError, World};
 
 use crate::common::tree::one_for_one;
 use crate::common::{
@@ -57,15 +57,15 @@ pub(crate) enum Access {
 /// Returns the store handle for a node's clients and, in etcd mode, the child spec of its
 /// member.
 fn client_store(
-    node: &Node<SimRuntime>,
+    node: &Node,
     nodes: u32,
-    raft: &RaftStore<SimRuntime>,
+    raft: &RaftStore,
     access: Access,
-) -> Result<(Store, Option<ChildSpec<SimRuntime>>), TestError> {
+) -> Result<(Store, Option<ChildSpec>), TestError> {
     let Access::Etcd(bug) = access else {
         return Ok((raft.store(), None));
     };
-    let runtime = node.runtime();
+    let runtime = node.simulator();
     let member = Member::child_spec(runtime, "member", raft.store(), MEMBER);
     let members = (1..=nodes).map(NodeId);
     let wire = MemberWire::open(runtime, members, MEMBER, RESPONSES)?;
@@ -78,7 +78,7 @@ fn client_store(
 }
 
 /// Starts a node's member of an etcd cluster, and returns a client of all members.
-pub(crate) async fn start_etcd(node: &Node<SimRuntime>, nodes: u32) -> Result<Store, TestError> {
+pub(crate) async fn start_etcd(node: &Node, nodes: u32) -> Result<Store, TestError> {
     let options = RaftOptions::new((1..=nodes).map(NodeId));
     let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
     let (store, member) = client_store(node, nodes, &raft, Access::Etcd(None))?;
@@ -91,7 +91,7 @@ pub(crate) async fn start_etcd(node: &Node<SimRuntime>, nodes: u32) -> Result<St
 
 /// Starts a node's replica and its clients.
 async fn start(
-    node: &Node<SimRuntime>,
+    node: &Node,
     nodes: u32,
     behavior: ClientBehavior,
     access: Access,
@@ -120,8 +120,8 @@ async fn start(
         spec = spec.child(register_client(name, &store, behavior));
     }
     Supervisor::start(node, "top", spec).await?;
-    Handles::publish(node.runtime(), raft);
-    Handles::publish(node.runtime(), store);
+    Handles::publish(node.simulator(), raft);
+    Handles::publish(node.simulator(), store);
     Ok(())
 }
 

@@ -11,7 +11,7 @@ use steadfast::supervision::ChildSpec;
 use steadfast_sim::check::builtin::{Leaderships, LockHolders, Observers, RequestLifecycle};
 use steadfast_sim::check::linearizability::{Linearizable, Register};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
-use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Operation, Plan, Scenario, TestError, World};
 
 use crate::common::{Accepts as _, Handles, Rng, await_safety_end, fault_profiles, panics, tree};
 use crate::coordination::calls::Preset;
@@ -105,7 +105,7 @@ fn is_restarted_alone(plan: &Plan, shutdown: &Operation) -> bool {
 
 /// Transfers leadership away from a node if it is the leader, then stops the node.
 async fn shut_down(world: &World, node: NodeId) {
-    let replicas = Handles::<RaftStore<SimRuntime>>::running(world);
+    let replicas = Handles::<RaftStore>::running(world);
     let replica = replicas.iter().find(|(other, _)| *other == node);
     let target = replicas
         .iter()
@@ -122,7 +122,7 @@ async fn shut_down(world: &World, node: NodeId) {
 }
 
 /// Returns whether a session can be opened and a lock acquired.
-async fn can_lock(coordinator: Coordinator<SimRuntime>) -> bool {
+async fn can_lock(coordinator: Coordinator) -> bool {
     let lock = |session| async move {
         let guard = Mutex::new(&session, "last").lock(FINAL_TIMEOUT).await?;
         Ok(guard.release().await?)
@@ -166,7 +166,7 @@ pub(crate) fn build(
         .build()
 }
 
-fn clients(coordinator: &Coordinator<SimRuntime>) -> Vec<ChildSpec<SimRuntime>> {
+fn clients(coordinator: &Coordinator) -> Vec<ChildSpec> {
     let keeper = coordinator.clone();
     vec![
         ChildSpec::worker("keeper", move |context| {

@@ -9,7 +9,7 @@ use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, NodeId};
 use steadfast::store::RaftOptions;
 use steadfast_sim::fault::{Episode, Start, Target, Trigger};
-use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Operation, Plan, Scenario, TestError, World};
 
 use crate::common::{Accepts as _, Expected, PlanAction, Rng, actions, cues};
 use crate::store::workload::{
@@ -165,7 +165,7 @@ fn episode(plan: &Plan, rng: &mut Rng, start: Start, crashes: f64, outages: f64)
     }
 }
 
-async fn boot(node: Node<SimRuntime>, mut voters: Nodes) -> Result<(), TestError> {
+async fn boot(node: Node, mut voters: Nodes) -> Result<(), TestError> {
     if !voters.contains(&node.runtime().node()) {
         voters.clear();
     }

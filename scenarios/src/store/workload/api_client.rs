@@ -9,7 +9,7 @@ use futures_util::future::{Either, select};
 use steadfast::process::Context;
 use steadfast::runtime::{Clock as _, Entropy as _, EntropyStream, Identity as _, timeout};
 use steadfast::store::{Changes, KeepAlive, LeaseEnd, Limits, Read, Revision, Store, WatchError};
-use steadfast_sim::SimRuntime;
+use steadfast_sim::{SimRuntime, Simulated as _};
 
 use super::execute::{self, perform};
 use crate::common::{Rng, WITHIN_TIMEOUT, ensure, fail, invariants};
@@ -80,8 +80,8 @@ impl<'a> Client<'a> {
 }
 
 /// Makes random calls forever.
-pub(crate) async fn run_api_client(context: Context<SimRuntime>, name: &'static str, store: Store) {
-    let runtime = context.runtime();
+pub(crate) async fn run_api_client(context: Context, name: &'static str, store: Store) {
+    let runtime = context.simulator();
     let mut client = Client::new(runtime, store, format!("{}/{name}", context.id()));
     loop {
         let pause = 1 + client.below(PAUSE_MAX);
@@ -485,8 +485,8 @@ fn record_changes(runtime: &SimRuntime, keys: &Keys, from: u64, delivered: &Chan
 }
 
 /// Watches all keys forever and records every change.
-pub(crate) async fn watch_all_keys(context: Context<SimRuntime>, store: Store) {
-    let runtime = context.runtime();
+pub(crate) async fn watch_all_keys(context: Context, store: Store) {
+    let runtime = context.simulator();
     let progress = runtime.shared_state::<Progress>();
     let keys = Keys::Prefix(String::new());
     loop {

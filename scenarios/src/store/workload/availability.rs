@@ -6,7 +6,7 @@ use std::time::Duration;
 use steadfast::coordination::{Coordinator, Mutex, SessionOptions};
 use steadfast::process::Context;
 use steadfast::runtime::{Clock as _, Entropy as _};
-use steadfast_sim::SimRuntime;
+use steadfast_sim::Simulated as _;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{Phase, Record, RunEvent, TraceEvent};
 
@@ -83,11 +83,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Opens one session, acquires one lock, and writes until the workload is closed. The
 /// session must not expire, whatever happens to other nodes.
-pub(crate) async fn hold_session(
-    context: Context<SimRuntime>,
-    coordinator: Coordinator<SimRuntime>,
-) {
-    let runtime = context.runtime();
+pub(crate) async fn hold_session(context: Context, coordinator: Coordinator) {
+    let runtime = context.simulator();
     let mut rng = runtime.stream("keeper");
     let resources = runtime.shared_state::<FencedResources>();
     // The lock name is unique, even across restarts of this process.

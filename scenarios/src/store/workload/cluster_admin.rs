@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 use steadfast::store::{RaftStatus, RaftStore};
+use steadfast_sim::World;
 use steadfast_sim::check::Obligation;
-use steadfast_sim::{SimRuntime, World};
 
 use super::quorum_progress::AdminCall;
 use crate::common::{Checks as _, Expected, Handles, actions};
@@ -32,7 +32,7 @@ actions! {
     }
 }
 
-type Replica = RaftStore<SimRuntime>;
+type Replica = RaftStore;
 
 /// Returns whether `leader` may report the voters `found` after a successful request for `wanted`.
 fn is_changed(

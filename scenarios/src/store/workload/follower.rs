@@ -11,7 +11,7 @@ use steadfast::runtime::{Clock as _, Entropy as _};
 use steadfast::store::{Change, KeyRange, Store};
 use steadfast::supervision::{ChildSpec, SupervisorSpec};
 use steadfast_sim::__private::host;
-use steadfast_sim::SimRuntime;
+use steadfast_sim::Simulated as _;
 use steadfast_sim::check::{Checker, Findings, Obligation};
 use steadfast_sim::trace::Record;
 
@@ -36,8 +36,8 @@ impl fmt::Display for Followed {
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Watches all registers forever, opening a new watch whenever the store terminates one.
-pub(crate) async fn follow(context: Context<SimRuntime>, store: Store) {
-    let runtime = context.runtime();
+pub(crate) async fn follow(context: Context, store: Store) {
+    let runtime = context.simulator();
     for number in 0..u64::MAX {
         if let Ok(mut watch) = store.watch(KeyRange::prefix(PREFIX)).await {
             while let Ok(changes) = watch.next().await {
@@ -67,10 +67,7 @@ fn report_of(watcher: ProcessId, number: u64) -> String {
 
 /// Adds watches whose keys are written only once, so that no later change makes up for a lost
 /// wake-up. Neither may the timers of the writer, which is therefore a process of its own.
-pub(crate) fn with_single_changes(
-    spec: SupervisorSpec<SimRuntime>,
-    store: &Store,
-) -> SupervisorSpec<SimRuntime> {
+pub(crate) fn with_single_changes(spec: SupervisorSpec, store: &Store) -> SupervisorSpec {
     let (watched, written) = (store.clone(), store.clone());
     let watcher = move |context| await_changes(context, watched.clone());
     let changer = move |context| change_watched(context, written.clone());
@@ -78,8 +75,8 @@ pub(crate) fn with_single_changes(
         .child(ChildSpec::worker("changer", changer))
 }
 
-async fn await_changes(context: Context<SimRuntime>, store: Store) {
-    let (runtime, id) = (context.runtime(), context.id());
+async fn await_changes(context: Context, store: Store) {
+    let (runtime, id) = (context.simulator(), context.id());
     let unwritten = runtime.shared_state::<Unwritten>();
     for number in 0..u64::MAX {
         if let Ok(mut watch) = store.watch(KeyRange::key(watched_key(id))).await {
@@ -94,8 +91,8 @@ async fn await_changes(context: Context<SimRuntime>, store: Store) {
 }
 
 /// Writes the keys that the watchers of all nodes wait for.
-async fn change_watched(context: Context<SimRuntime>, store: Store) {
-    let runtime = context.runtime();
+async fn change_watched(context: Context, store: Store) {
+    let runtime = context.simulator();
     let unwritten = runtime.shared_state::<Unwritten>();
     let mut rng = runtime.stream("watched keys");
     let world = host::world(runtime);

@@ -9,7 +9,7 @@ use steadfast::store::{
     Compare, Consistency, KeyRange, Operation, Read, ReadError, Store, TransactError, Transaction,
 };
 use steadfast::supervision::ChildSpec;
-use steadfast_sim::SimRuntime;
+use steadfast_sim::Simulated as _;
 use steadfast_sim::history::{HistoryRecorder, RecordedCall, Value};
 
 /// The name of the history that clients record, and of its checker.
@@ -131,7 +131,7 @@ pub(crate) fn register_client(
     name: &'static str,
     store: &Store,
     behavior: ClientBehavior,
-) -> ChildSpec<SimRuntime> {
+) -> ChildSpec {
     let store = store.clone();
     ChildSpec::worker(name, move |context| {
         let store = store.clone();
@@ -141,8 +141,8 @@ pub(crate) fn register_client(
 
 /// Performs random register operations forever, and records them in the history under
 /// `name`.
-async fn client(context: Context<SimRuntime>, name: &'static str, registers: Registers) {
-    let runtime = context.runtime();
+async fn client(context: Context, name: &'static str, registers: Registers) {
+    let runtime = context.simulator();
     let recorder = HistoryRecorder::of_node(runtime, HISTORY);
     let process = format!("{}/{name}", context.id().node);
     let mut rng = runtime.stream(&process);

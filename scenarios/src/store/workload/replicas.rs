@@ -9,7 +9,7 @@ use steadfast::store::{
 };
 use steadfast::supervision::{ChildSpec, Supervisor};
 use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
-use steadfast_sim::{Plan, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, ScenarioBuilder, Simulated as _, TestError, World};
 
 use super::cluster_admin::ClusterAdmin;
 use super::recoverable::Recoverable;
@@ -29,7 +29,7 @@ const STEP_MAX: Duration = Duration::from_secs(60);
 /// The interval of polls and retries.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-type Replica = RaftStore<SimRuntime>;
+type Replica = RaftStore;
 
 /// Returns a builder for a scenario that ends with its driver. `complete` fills in its plans.
 pub(crate) fn scripted(
@@ -61,14 +61,14 @@ pub(crate) fn shuffled_voters(rng: &mut Rng) -> [NodeId; 3] {
 
 /// Starts a node's replica and clients, and retries as a service manager would.
 pub(crate) async fn boot_replica(
-    node: Node<SimRuntime>,
+    node: Node,
     options: RaftOptions,
     load: Load,
 ) -> Result<(), TestError> {
     retry_start(&node, REQUEST_MAX, || start(&node, options.clone(), load)).await
 }
 
-async fn start(node: &Node<SimRuntime>, options: RaftOptions, load: Load) -> Result<(), TestError> {
+async fn start(node: &Node, options: RaftOptions, load: Load) -> Result<(), TestError> {
     let (child, replica) = RaftStore::child_spec(node.runtime(), "store", options);
     let store = replica.store().within(REQUEST_MAX);
     let writer = move |context| write_forever(context, store.clone(), load);
@@ -84,7 +84,7 @@ async fn start(node: &Node<SimRuntime>, options: RaftOptions, load: Load) -> Res
         spec = spec.child(ChildSpec::worker("auditor", auditor));
     }
     Supervisor::start(node, "top", spec).await?;
-    Handles::publish(node.runtime(), replica);
+    Handles::publish(node.simulator(), replica);
     Ok(())
 }
 

@@ -10,7 +10,7 @@ use steadfast::runtime::{Clock as _, Entropy as _};
 use steadfast::store::{
     KeepAlive, Key, LeaseError, LeaseHandle, LeaseState, Revision, Store, TransactError, Value,
 };
-use steadfast_sim::SimRuntime;
+use steadfast_sim::{SimRuntime, Simulated as _};
 
 use crate::common::{Mutex, ensure, invariants};
 
@@ -89,8 +89,8 @@ impl Load {
 }
 
 /// Writes new keys forever.
-pub(super) async fn write_forever(context: Context<SimRuntime>, store: Store, load: Load) {
-    let runtime = context.runtime();
+pub(super) async fn write_forever(context: Context, store: Store, load: Load) {
+    let runtime = context.simulator();
     let acknowledged = runtime.shared_state::<Acknowledged>();
     let mut rng = runtime.stream("writer");
     loop {
@@ -102,8 +102,8 @@ pub(super) async fn write_forever(context: Context<SimRuntime>, store: Store, lo
 }
 
 /// Grants a lease and renews it five times per TTL. Fails the run if it expires.
-pub(super) async fn renew_forever(context: Context<SimRuntime>, store: Store, ttl: Duration) {
-    let runtime = context.runtime();
+pub(super) async fn renew_forever(context: Context, store: Store, ttl: Duration) {
+    let runtime = context.simulator();
     let store = store.within(ttl / 2);
     let lease = loop {
         match store.grant(ttl).await {
@@ -121,8 +121,8 @@ pub(super) async fn renew_forever(context: Context<SimRuntime>, store: Store, tt
 
 /// Keeps leases of up to six times `ttl` alive, so that their renewals fall anywhere in a term, and
 /// compares their handles with the store. The clocks must not drift.
-pub(super) async fn audit_leases(context: Context<SimRuntime>, store: Store, ttl: Duration) {
-    let runtime = context.runtime();
+pub(super) async fn audit_leases(context: Context, store: Store, ttl: Duration) {
+    let runtime = context.simulator();
     let mut rng = runtime.stream("audited leases");
     let ttls = [(); AUDITED_LEASES].map(|()| ttl * (100 + rng.below(500) as u32) / 100);
     let hold = async |own_ttl| {

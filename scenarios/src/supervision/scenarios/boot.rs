@@ -15,7 +15,7 @@ use steadfast::runtime::{Clock as _, Identity as _, NodeId};
 use steadfast::supervision::{Backoff, ChildSpec, Restart};
 use steadfast_sim::__private::notes::{BootNote, ServiceRules};
 use steadfast_sim::check::builtin::{Boots, ChildFailures};
-use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, Simulated as _, TestError, World};
 
 use crate::common::tree::{one_for_one, start_top};
 use crate::common::{
@@ -86,10 +86,10 @@ enum Condition {
 #[derive(Default)]
 struct Conditions(Mutex<BTreeMap<(NodeId, Label), Condition>>);
 
-type BootHandles = Handles<BootRef<SimRuntime>>;
+type BootHandles = Handles<BootRef>;
 
-async fn serve(context: Context<SimRuntime>, service: Label) -> ExitReason {
-    let workers = context.runtime().shared_state::<Workers>();
+async fn serve(context: Context, service: Label) -> ExitReason {
+    let workers = context.simulator().shared_state::<Workers>();
     let node = context.id().node;
     if workers.take_start_failure(node, &service).is_some() {
         return ExitReason::failed("injected start failure");
@@ -115,11 +115,11 @@ async fn serve(context: Context<SimRuntime>, service: Label) -> ExitReason {
 }
 
 async fn check_health(
-    context: Context<SimRuntime>,
+    context: Context,
     process: ProcessId,
     service: Label,
 ) -> Result<Health, ExitReason> {
-    let conditions = context.runtime().shared_state::<Conditions>();
+    let conditions = context.simulator().shared_state::<Conditions>();
     let key = (context.id().node, service.clone());
     let condition = conditions.0.lock().get(&key).copied().unwrap_or_default();
     let checked = BootNote::Checked {
@@ -133,7 +133,7 @@ async fn check_health(
             }
         },
     };
-    context.runtime().fact(checked);
+    context.simulator().fact(checked);
     match condition {
         Condition::Good => Ok(Health::Good),
         Condition::Degraded => Ok(Health::Degraded("injected degradation".into())),
@@ -143,7 +143,7 @@ async fn check_health(
     }
 }
 
-fn spec() -> BootSpec<SimRuntime> {
+fn spec() -> BootSpec {
     let mut spec = BootSpec::new(PHASES)
         .intensity(10_000, Duration::from_secs(1))
         .backoff(Backoff {
@@ -234,8 +234,8 @@ fn plan(plan: &mut Plan) {
     plan.episodes = fault_profiles::nodes(plan);
 }
 
-async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
-    let runtime = node.runtime();
+async fn boot(node: Node, plan: Arc<Plan>) -> Result<(), TestError> {
+    let runtime = node.simulator();
     let id = runtime.node();
     let (nested, mut rng) = first_boot(plan.seed);
     let path = if nested {
@@ -278,7 +278,7 @@ fn first_boot(seed: u64) -> (bool, Rng) {
     (rng.chance(0.4), rng)
 }
 
-async fn start_nested(node: &Node<SimRuntime>) -> Result<BootRef<SimRuntime>, TestError> {
+async fn start_nested(node: &Node) -> Result<BootRef, TestError> {
     let (services, boot) = Services::child_spec("services", spec())?;
     let top = one_for_one(10_000).child(services);
     start_top(node, top).await?;
@@ -308,7 +308,7 @@ fn is_explained(service: &ServiceStatus) -> bool {
 }
 
 /// Records the boot status of a node as a trace note.
-fn note_status(world: &World, node: NodeId, boot: &BootRef<SimRuntime>) {
+fn note_status(world: &World, node: NodeId, boot: &BootRef) {
     let started = boot.supervisor().map(|top| top.id().incarnation);
     if world.is_up(node) && started == world.incarnation(node) {
         let status = boot.status();
@@ -330,7 +330,7 @@ fn note_status(world: &World, node: NodeId, boot: &BootRef<SimRuntime>) {
 }
 
 /// Restarts a service and its dependents.
-async fn restart(boot: &BootRef<SimRuntime>, name: &str) -> Result<(), TestError> {
+async fn restart(boot: &BootRef, name: &str) -> Result<(), TestError> {
     let starts = |names: &[Label]| -> Vec<_> {
         let services = names.iter().map(|name| boot.service(name));
         services

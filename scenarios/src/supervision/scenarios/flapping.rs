@@ -11,7 +11,7 @@ use steadfast::process::{Node, ProcessId};
 use steadfast::supervision::{ChildSpec, Restart, RestartLimit, Strategy, SupervisorSpec};
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{NodeEvent, Record, TraceEvent};
-use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
+use steadfast_sim::{Plan, Scenario, TestError};
 
 use crate::common::tree::{one_for_one, start_top};
 use crate::common::{Accepts as _, PlanAction as _, Rng, fault_profiles, invariants, panics};
@@ -74,7 +74,7 @@ fn plan(plan: &mut Plan) {
     plan.episodes = fault_profiles::clocks(plan);
 }
 
-async fn boot(node: Node<SimRuntime>, limits: Limits) -> Result<(), TestError> {
+async fn boot(node: Node, limits: Limits) -> Result<(), TestError> {
     let minute = Duration::from_secs(60);
     let mut agents = SupervisorSpec::new(Strategy::OneForOne).intensity(
         match limits {

@@ -18,7 +18,7 @@ use steadfast::supervision::{
     ChildSpec, DynamicSupervisor, DynamicSupervisorSpec, Restart, ShutdownPolicy, Strategy,
     Supervisor, SupervisorSpec,
 };
-use steadfast_sim::{Scenario, SimRuntime, TestError};
+use steadfast_sim::{Scenario, Simulated as _, TestError};
 
 use crate::common::panics::{self, PanicOnDrop};
 use crate::common::tree::{local_top_supervisor, one_for_one, start_top};
@@ -58,7 +58,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     .build()
 }
 
-async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
+async fn boot(node: Node) -> Result<(), TestError> {
     let options = TaskSupervisorOptions::default().shutdown(SHUTDOWN);
     let (task_supervisor, tasks) = TaskSupervisor::child_spec("tasks", options);
     // Each node has a store of its own, so the nodes hold the same lock independently.
@@ -82,10 +82,10 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
 }
 
 /// Runs groups of programs in turn, and ends each in a random way.
-async fn run_groups(context: Context<SimRuntime>) -> Result<(), TestError> {
+async fn run_groups(context: Context) -> Result<(), TestError> {
     let runtime = context.runtime();
     let rng = &mut Rng::new(runtime.stream("groups").next_u64(), "groups");
-    let node = context.node().erased();
+    let node = context.node().clone();
     let parent = DynamicSupervisor::start(&node, "groups", DynamicSupervisorSpec::new()).await?;
     for _ in 0..GROUPS {
         run_group(context.node(), &parent, Focus::Any, rng).await?;
@@ -94,11 +94,7 @@ async fn run_groups(context: Context<SimRuntime>) -> Result<(), TestError> {
 }
 
 /// Runs each action in a process of its own, and kills some of them.
-async fn run(
-    context: Context<SimRuntime>,
-    tasks: TaskSupervisorRef<SimRuntime>,
-    coordinator: Coordinator<SimRuntime>,
-) -> Outcome {
+async fn run(context: Context, tasks: TaskSupervisorRef, coordinator: Coordinator) -> Outcome {
     let mut rng = context.runtime().stream("owner");
     for _ in 0..ACTIONS {
         let tasks = tasks.clone();
@@ -137,7 +133,7 @@ enum Behavior {
 }
 
 /// Runs work with a random behaviour.
-async fn work(context: Context<SimRuntime>) {
+async fn work(context: Context) {
     let mut rng = context.runtime().stream(&format!("work {}", context.id()));
     let behavior = match rng.below(6) {
         0 => Behavior::PanicsInDestructor,
@@ -163,15 +159,15 @@ async fn work(context: Context<SimRuntime>) {
 }
 
 /// Returns a child that never acknowledges its start.
-fn unready(limit: Duration) -> ChildSpec<SimRuntime> {
+fn unready(limit: Duration) -> ChildSpec {
     let child = ChildSpec::worker("unready", work).restart(Restart::Temporary);
     child.acknowledged(limit).shutdown(SHUTDOWN)
 }
 
 struct Action {
-    context: Context<SimRuntime>,
-    tasks: TaskSupervisorRef<SimRuntime>,
-    coordinator: Coordinator<SimRuntime>,
+    context: Context,
+    tasks: TaskSupervisorRef,
+    coordinator: Coordinator,
     rng: EntropyStream,
 }
 
@@ -211,7 +207,7 @@ impl Action {
         drop(timeout(self.context.runtime(), short_delay, future).await);
     }
 
-    fn spawn(&mut self) -> Result<Task<SimRuntime>, ExitReason> {
+    fn spawn(&mut self) -> Result<Task, ExitReason> {
         let started = if self.rng.chance(0.5) {
             self.tasks.spawn_async(&self.context, "linked", work)
         } else {
@@ -273,7 +269,7 @@ impl Action {
     }
 
     async fn start_child(&mut self) {
-        let Some(top) = local_top_supervisor(self.context.runtime()) else {
+        let Some(top) = local_top_supervisor(self.context.simulator()) else {
             return;
         };
         let child = unready(self.short_delay());
@@ -329,7 +325,7 @@ impl Action {
     /// destructor panics.
     async fn return_bad_value(&mut self) -> Outcome {
         let short_delay = self.short_delay();
-        let bad = async move |context: Context<SimRuntime>| {
+        let bad = async move |context: Context| {
             context.sleep(short_delay).await;
             PanicOnDrop::armed_if(true)
         };

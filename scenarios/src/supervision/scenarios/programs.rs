@@ -8,7 +8,7 @@ use steadfast::process::{Context, ExitReason, Node, ProcessId, ProcessSpec};
 use steadfast::runtime::NodeId;
 use steadfast::supervision::{DynamicSupervisor, DynamicSupervisorRef, DynamicSupervisorSpec};
 use steadfast_sim::check::builtin::{ChildFailures, Signals};
-use steadfast_sim::{Operation, Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Operation, Plan, Scenario, ScenarioBuilder, Simulated as _, TestError, World};
 
 use crate::common::{Accepts as _, Handles, PlanAction as _, Rng, fault_profiles, panics};
 use crate::supervision::workload::programs::outcomes::Outcomes;
@@ -89,18 +89,18 @@ fn operations(plan: &Plan, steps: &[Step], count_max: u64) -> Vec<Operation> {
     )
 }
 
-async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
+async fn boot(node: Node) -> Result<(), TestError> {
     let spec = DynamicSupervisorSpec::new();
-    let parent = DynamicSupervisor::start(&node.erased(), "groups", spec).await?;
-    Parents::publish(node.runtime(), parent);
+    let parent = DynamicSupervisor::start(&node, "groups", spec).await?;
+    Parents::publish(node.simulator(), parent);
     Ok(())
 }
 
 /// Starts the process that runs a group, unless the node is down or stopping.
 fn start_group(world: &World, node: NodeId, focus: Focus, seed: u64) -> Option<ProcessId> {
     let node = world.node(node)?;
-    let parent = Parents::own(node.runtime())?;
-    let body = async move |context: Context<SimRuntime>| {
+    let parent = Parents::own(node.simulator())?;
+    let body = async move |context: Context| {
         run_group(context.node(), &parent, focus, &mut Rng::new(seed, "group")).await
     };
     node.start(ProcessSpec::new("programs"), body).ok()

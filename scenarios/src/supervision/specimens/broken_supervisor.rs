@@ -10,7 +10,7 @@ use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::{Context, ExitReason, Node, ProcessId, ProcessSpec, Signal};
 use steadfast::runtime::{Clock as _, Observer as _, Timestamp, timeout};
 use steadfast::supervision::{AutoShutdown, ChildSpec, Restart, ShutdownPolicy, Strategy};
-use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
+use steadfast_sim::{Plan, Scenario, TestError};
 
 use crate::common::tree::{one_for_one, start_top};
 use crate::common::{Accepts as _, PlanAction as _, Rng, bare_builder};
@@ -52,17 +52,14 @@ struct Child {
 }
 
 struct BrokenSupervisor {
-    context: Context<SimRuntime>,
+    context: Context,
     bug: Option<SupervisorBug>,
     children: BTreeMap<Label, Child>,
     restarts: VecDeque<Timestamp>,
 }
 
 /// Runs the hand-written supervisor.
-async fn supervise(
-    context: Context<SimRuntime>,
-    bug: Option<SupervisorBug>,
-) -> Result<ExitReason, ExitReason> {
+async fn supervise(context: Context, bug: Option<SupervisorBug>) -> Result<ExitReason, ExitReason> {
     let children = BTreeMap::new();
     let mut supervisor = BrokenSupervisor {
         context,
@@ -326,7 +323,7 @@ fn plan(plan: &mut Plan) {
     }
 }
 
-async fn boot(node: Node<SimRuntime>, bug: Option<SupervisorBug>) -> Result<(), TestError> {
+async fn boot(node: Node, bug: Option<SupervisorBug>) -> Result<(), TestError> {
     let child = ChildSpec::worker("homemade", move |context| supervise(context, bug))
         .restart(Restart::Permanent)
         .shutdown(ShutdownPolicy::Infinite)

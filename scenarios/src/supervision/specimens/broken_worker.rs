@@ -8,7 +8,7 @@ use steadfast::runtime::{
     Clock as _, Entropy as _, Identity as _, Network as _, NodeId, Port, Spawner as _,
 };
 use steadfast::supervision::{ChildSpec, Supervisor};
-use steadfast_sim::{Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Scenario, Simulated as _, TestError, World};
 
 use crate::common::tree::one_for_one;
 use crate::common::{bare_builder, fault_profiles};
@@ -31,7 +31,7 @@ pub(super) enum WorkerBug {
 }
 
 /// Spawns a background task, then exits and leaves the task orphaned.
-async fn spawn_orphans(context: Context<SimRuntime>) -> ExitReason {
+async fn spawn_orphans(context: Context) -> ExitReason {
     let runtime = context.runtime().clone();
     let mut rng = runtime.stream("orphans");
     let clock = runtime.clone();
@@ -47,7 +47,7 @@ async fn spawn_orphans(context: Context<SimRuntime>) -> ExitReason {
 }
 
 /// Sends to peers that may be down, and ignores the result.
-async fn swallow_errors(context: Context<SimRuntime>, nodes: u32) -> ExitReason {
+async fn swallow_errors(context: Context, nodes: u32) -> ExitReason {
     let mut rng = context.runtime().stream("chatter");
     loop {
         context.runtime().sleep(Duration::from_millis(20)).await;
@@ -58,7 +58,7 @@ async fn swallow_errors(context: Context<SimRuntime>, nodes: u32) -> ExitReason 
 }
 
 /// Sends to a peer that may be down, and exits normally even if that fails.
-async fn discard_escalation(context: Context<SimRuntime>, nodes: u32) {
+async fn discard_escalation(context: Context, nodes: u32) {
     context.sleep(Duration::from_millis(100)).await;
     let peer = NodeId(context.runtime().node().0 % nodes + 1);
     if let Err(failure) = context.send(peer, PORT, Vec::new()) {
@@ -72,8 +72,8 @@ async fn discard_escalation(context: Context<SimRuntime>, nodes: u32) {
 struct TokenPasses(std::sync::atomic::AtomicU64);
 
 /// Forwards a token to the next node, waiting for it without a timeout.
-async fn wait_forever(context: Context<SimRuntime>, nodes: u32) -> Result<(), ExitReason> {
-    let runtime = context.runtime();
+async fn wait_forever(context: Context, nodes: u32) -> Result<(), ExitReason> {
+    let runtime = context.simulator();
     let passes = runtime.shared_state::<TokenPasses>();
     let mut inbox = context.track_failure(runtime.bind(PORT, 16))?;
     let next = NodeId(runtime.node().0 % nodes + 1);
@@ -104,7 +104,7 @@ pub(super) fn scenario(
         .build()
 }
 
-async fn boot(node: Node<SimRuntime>, nodes: u32, bug: WorkerBug) -> Result<(), TestError> {
+async fn boot(node: Node, nodes: u32, bug: WorkerBug) -> Result<(), TestError> {
     let worker = match bug {
         WorkerBug::SpawnsOrphan => ChildSpec::worker("worker", spawn_orphans),
         WorkerBug::SwallowsSendError => {

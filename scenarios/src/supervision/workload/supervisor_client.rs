@@ -8,7 +8,7 @@ use steadfast::supervision::SupervisorRef;
 use steadfast_sim::__private::notes::{
     SupervisorAnswer as Response, SupervisorCall as Call, SupervisorNote, SupervisorRefusal,
 };
-use steadfast_sim::{SimRuntime, World};
+use steadfast_sim::World;
 
 use crate::common::{failure_note, invariants};
 
@@ -66,7 +66,7 @@ impl SupervisorClient<'_> {
     }
 
     /// Stops the supervisor, and compares the returned reason with that of `ended`.
-    pub(crate) async fn stop(self, to: &SupervisorRef<SimRuntime>) {
+    pub(crate) async fn stop(self, to: &SupervisorRef) {
         let call = self.record(Call::Stop, to.stop(self.limit), |reason| {
             Response::Ended(reason.clone())
         });

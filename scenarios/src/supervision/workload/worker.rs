@@ -9,7 +9,7 @@ use steadfast::runtime::{Clock as _, NodeId};
 use steadfast::supervision::{
     ChildSpec, DeleteChildError, SupervisorCallError, SupervisorRef, TerminateChildError,
 };
-use steadfast_sim::{SimRuntime, TestError, World};
+use steadfast_sim::{Simulated as _, TestError, World};
 
 use crate::common::fault_profiles::{LOW_CALL_LIMITS, lowers_limits};
 use crate::common::panics::PanicOnDrop;
@@ -118,27 +118,23 @@ impl StopBehavior {
 }
 
 /// Runs a worker, which executes commands until it receives an exit request.
-pub(crate) async fn run_worker(
-    context: Context<SimRuntime>,
-    worker: Label,
-    stop: StopBehavior,
-) -> ExitReason {
+pub(crate) async fn run_worker(context: Context, worker: Label, stop: StopBehavior) -> ExitReason {
     execute_commands(&context, worker, stop).await
 }
 
 /// Returns a child that traps exits and runs [`run_worker`].
-pub(crate) fn worker_spec(name: Label, stop: StopBehavior) -> ChildSpec<SimRuntime> {
+pub(crate) fn worker_spec(name: Label, stop: StopBehavior) -> ChildSpec {
     let id = name.clone();
     ChildSpec::worker(id, move |context| run_worker(context, name.clone(), stop)).trap_exit(true)
 }
 
 /// Executes commands until the process receives an exit request.
 pub(crate) async fn execute_commands(
-    context: &Context<SimRuntime>,
+    context: &Context,
     worker: Label,
     stop: StopBehavior,
 ) -> ExitReason {
-    let workers = context.runtime().shared_state::<Workers>();
+    let workers = context.simulator().shared_state::<Workers>();
     let (address, mut mailbox) = context.mailbox(8, FullPolicy::Reject);
     let name = worker.clone();
     workers.add(context.id().node, worker, address);
@@ -170,14 +166,14 @@ pub(crate) async fn execute_commands(
 }
 
 /// Returns the `group` supervisor on the process's node.
-async fn group_of(context: &Context<SimRuntime>) -> Option<SupervisorRef<SimRuntime>> {
-    let top = local_top_supervisor(context.runtime())?;
+async fn group_of(context: &Context) -> Option<SupervisorRef> {
+    let top = local_top_supervisor(context.simulator())?;
     top.child_supervisor("group").await.ok()
 }
 
 /// Calls the group's supervisor while it may be waiting for this child to start or exit,
 /// and checks that it responds anyway.
-pub(crate) async fn call_own_supervisor(context: &Context<SimRuntime>) {
+pub(crate) async fn call_own_supervisor(context: &Context) {
     let Some(group) = group_of(context).await else {
         return;
     };
@@ -186,13 +182,13 @@ pub(crate) async fn call_own_supervisor(context: &Context<SimRuntime>) {
         .delete_child("nonexistent")
         .await;
     if let Err(DeleteChildError::Call(SupervisorCallError::TimedOut { .. })) = result {
-        fail(context.runtime(), NO_CALL_DEADLOCK, "the call timed out");
+        fail(context.simulator(), NO_CALL_DEADLOCK, "the call timed out");
     }
 }
 
 /// Requests this child's own termination from the group's supervisor. The call must fail
 /// instead of deadlocking with the supervisor, which would wait for the child to exit.
-async fn stop_itself(context: &Context<SimRuntime>, name: &Label) {
+async fn stop_itself(context: &Context, name: &Label) {
     let Some(group) = group_of(context).await else {
         return;
     };
@@ -215,11 +211,11 @@ async fn stop_itself(context: &Context<SimRuntime>, name: &Label) {
         result,
         Err(TerminateChildError::Call(SupervisorCallError::Overloaded { limit }))
             if LOW_CALL_LIMITS.contains(&limit)
-    ) && lowers_limits(context.runtime());
+    ) && lowers_limits(context.simulator());
     if !is_rejected && !is_overloaded {
         let found = result.map_or_else(|error| format!("failed: {error}"), |()| "succeeded".into());
         let detail = format!("`terminate_child` of {name} by that child {found}");
-        fail(context.runtime(), NO_SELF_STOP_DEADLOCK, detail);
+        fail(context.simulator(), NO_SELF_STOP_DEADLOCK, detail);
     }
 }
 

@@ -9,7 +9,7 @@ use steadfast::registry::consistent::ConsistentConfig;
 use steadfast::registry::{BackendConfig, RegistryConfig};
 use steadfast::runtime::Identity as _;
 use steadfast::{StoreSettings, System};
-use steadfast_sim::{Operation, Plan, ScenarioBuilder, SimRuntime, World};
+use steadfast_sim::{Operation, Plan, ScenarioBuilder, Simulated as _, World};
 
 use super::relay::Relay;
 use crate::common::model::{Checked, LONG, ms};
@@ -109,7 +109,7 @@ pub(super) fn outage(plan: &Plan, operation: &Operation) -> Option<Duration> {
     faults.filter_map(|episode| episode.duration).max()
 }
 
-async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Checked {
+async fn boot(node: Node, plan: Arc<Plan>) -> Checked {
     let settings = Settings::of(&plan);
     let start = || async {
         let registry = RegistryConfig::new().watch_capacity(WATCH_CAPACITY);
@@ -134,7 +134,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Checked {
                     election: settings.election,
                 });
             });
-        Handles::publish(node.runtime(), builder.start_on(&node).await?);
+        Handles::publish(node.simulator(), builder.start_on(&node).await?);
         Ok(())
     };
     retry_start(&node, ms(1_000), start).await

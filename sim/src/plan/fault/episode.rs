@@ -235,6 +235,20 @@ impl Target {
         }
     }
 
+    /// Like [`named`](Self::named), to change them.
+    pub(crate) fn named_mut(&mut self) -> Vec<&mut NodeId> {
+        match self {
+            Self::All | Self::Leader => Vec::new(),
+            Self::Node(node) => vec![node],
+            Self::Link { from, to } => vec![from, to],
+            Self::Between { left, right }
+            | Self::OneWay {
+                from: left,
+                to: right,
+            } => left.iter_mut().chain(right).collect(),
+        }
+    }
+
     /// Returns the nodes that the target names explicitly, excluding placeholders.
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeId> {

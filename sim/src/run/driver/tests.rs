@@ -77,7 +77,7 @@ fn reseeded_run_diverges_only_after_the_switch() {
 fn world_is_dropped_after_its_run() {
     /// Indirectly holds the world, as scenarios that share their nodes do.
     #[derive(Default)]
-    struct Token(Mutex<Option<Node<SimRuntime>>>);
+    struct Token(Mutex<Option<Node>>);
     let kept: Arc<Mutex<Vec<Weak<Token>>>> = Arc::default();
     let seen = kept.clone();
     let script = gossip().drive(move |world| {

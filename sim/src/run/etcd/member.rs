@@ -40,8 +40,8 @@ impl Member {
     /// # Errors
     ///
     /// See [`SpawnError`].
-    pub fn start<R: Runtime>(
-        node: &Node<R>,
+    pub fn start(
+        node: &Node,
         name: impl Into<Label>,
         store: Store,
         port: Port,
@@ -60,7 +60,7 @@ impl Member {
         id: impl Into<Label>,
         store: Store,
         port: Port,
-    ) -> ChildSpec<R> {
+    ) -> ChildSpec {
         Self::restricted(runtime, id, store, port, Restrictions::default())
     }
 
@@ -72,9 +72,9 @@ impl Member {
         store: Store,
         port: Port,
         restrictions: Restrictions,
-    ) -> ChildSpec<R> {
+    ) -> ChildSpec {
         let runs = Arc::new(AtomicU64::new(first(runtime)));
-        let body = move |context: Context<R>| {
+        let body = move |context: Context| {
             // Reserve more IDs than one start can use.
             let first = runs.fetch_add(1 << 20, Ordering::Relaxed);
             run(context, store.clone(), port, first, restrictions.clone())
@@ -88,8 +88,8 @@ fn first<R: Runtime>(runtime: &R) -> u64 {
     u64::from(runtime.incarnation().0) << 32
 }
 
-async fn run<R: Runtime>(
-    context: Context<R>,
+async fn run(
+    context: Context,
     store: Store,
     port: Port,
     first: u64,
@@ -130,7 +130,7 @@ fn advance(work: &mut Vec<Work>, task: &mut TaskContext<'_>) {
     work.retain_mut(|work| work.as_mut().poll(task) == Poll::Pending);
 }
 
-async fn handle_request<R: Runtime>(node: Node<R>, service: Arc<Service<R>>, request: Request<R>) {
+async fn handle_request<R: Runtime>(node: Node, service: Arc<Service<R>>, request: Request<R>) {
     let Some(message) = decode::<Message>(&request.payload) else {
         return warn_if_unsent(&node, request.decline());
     };
@@ -141,7 +141,7 @@ async fn handle_request<R: Runtime>(node: Node<R>, service: Arc<Service<R>>, req
 }
 
 /// Reports a failed send as a warning. To the client, the response is lost.
-fn warn_if_unsent<R: Runtime>(node: &Node<R>, sent: Result<(), SendError>) {
+fn warn_if_unsent(node: &Node, sent: Result<(), SendError>) {
     if let Err(error) = sent {
         node.failure(error).report(Severity::Warning);
     }

@@ -68,6 +68,7 @@ pub(crate) use node::{
 };
 pub use node::{SimRuntime, asked_to_end, violate};
 pub use ownership::Census;
+pub use processes::Simulated;
 pub(crate) use processes::{Processes, stop_in_time};
 #[cfg(feature = "library")]
 pub(crate) use releases::{FailedCall, Failures, Handler, Release, ReleaseLog, Results};

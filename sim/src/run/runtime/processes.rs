@@ -5,9 +5,39 @@ pub(crate) use empty::{Processes, stop_in_time};
 #[cfg(feature = "library")]
 pub(crate) use steadfast::__private::stop_in_time;
 
+use crate::run::runtime::SimRuntime;
+
 /// The processes of one incarnation.
 #[cfg(feature = "library")]
-pub(crate) type Processes = steadfast::process::Node<super::SimRuntime>;
+pub(crate) type Processes = steadfast::process::Node;
+
+/// Access to the simulator from a node or process of the library, which knows its runtime only as an
+/// `AnyRuntime`.
+pub trait Simulated {
+    /// Returns the simulator's runtime of the node.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the node runs on another runtime.
+    fn simulator(&self) -> &SimRuntime;
+}
+
+#[cfg(feature = "library")]
+impl Simulated for Processes {
+    #[track_caller]
+    fn simulator(&self) -> &SimRuntime {
+        let runtime = self.runtime().downcast_ref();
+        runtime.expect("`simulator` needs a node that runs in the simulator")
+    }
+}
+
+#[cfg(feature = "library")]
+impl Simulated for steadfast::process::Context {
+    #[track_caller]
+    fn simulator(&self) -> &SimRuntime {
+        self.node().simulator()
+    }
+}
 
 /// Only the library starts processes, so without it every tree is empty.
 #[cfg(not(feature = "library"))]
@@ -17,10 +47,10 @@ mod empty {
 
     use steadfast_base::types::ProcessId;
 
-    use crate::run::runtime::SimRuntime;
+    use super::{SimRuntime, Simulated};
 
-    /// The processes of one incarnation. Other crates cannot name this type, and its public method is
-    /// one of `Node`, so their code still compiles if another crate enables the feature `library`.
+    /// The processes of one incarnation. Other crates cannot name this type, and use it only as a
+    /// [`Simulated`], so their code still compiles if another crate enables the feature `library`.
     #[derive(Clone)]
     pub struct Processes(SimRuntime);
 
@@ -29,18 +59,18 @@ mod empty {
             Self(runtime)
         }
 
-        /// Returns the node's runtime.
-        #[must_use]
-        pub const fn runtime(&self) -> &SimRuntime {
-            &self.0
-        }
-
         pub(crate) const fn process_count(&self) -> usize {
             0
         }
 
         pub(crate) const fn is_alive(&self, _process: ProcessId) -> bool {
             false
+        }
+    }
+
+    impl Simulated for Processes {
+        fn simulator(&self) -> &SimRuntime {
+            &self.0
         }
     }
 

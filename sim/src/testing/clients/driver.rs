@@ -184,7 +184,7 @@ impl<S: Send + Sync + 'static> ClientState<S> {
             name: self.name.clone(),
             number: self.number,
             #[cfg(feature = "library")]
-            node: node.erased(),
+            node: node.clone(),
             id,
             world: self.world.clone(),
         };

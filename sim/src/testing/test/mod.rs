@@ -431,7 +431,7 @@ impl Test {
     /// use steadfast::process::{Node, ProcessSpec, SpawnError};
     /// use steadfast::runtime::{Clock as _, NodeId};
     ///
-    /// // In production: `app(Node::new(runtime).erased())`.
+    /// // In production: `app(Node::new(runtime).clone())`.
     /// async fn app(node: Node) -> Result<(), SpawnError> {
     ///     node.start(ProcessSpec::new("server"), |context| async move {
     ///         context.runtime().sleep(Duration::from_secs(3_600)).await;
@@ -455,7 +455,7 @@ impl Test {
         E: Into<TestError> + 'static,
     {
         self.boot(move |node| {
-            let running = app(node.erased());
+            let running = app(node.clone());
             async move { running.await.map_err(Into::into) }
         })
     }

@@ -14,7 +14,7 @@ use std::{env, fs, process, thread};
 use steadfast::process::Node;
 
 use super::{SECOND, assert_starts_with, failure_if_any};
-use crate::run::runtime::SimRuntime;
+use crate::Simulated as _;
 use crate::testing::test;
 
 /// The name of a source of nondeterminism, and a function that samples it.
@@ -23,8 +23,8 @@ type Kind = (&'static str, fn() -> String);
 /// Runs a test whose nodes record the result of `observe`, and returns its failure message, if
 /// any.
 fn divergence(observe: fn() -> String) -> Option<String> {
-    let boot = move |node: Node<SimRuntime>| async move {
-        node.runtime().note(format!("found {}", observe()));
+    let boot = move |node: Node| async move {
+        node.simulator().note(format!("found {}", observe()));
         Ok(())
     };
     failure_if_any(|| {

@@ -9,6 +9,7 @@ use serde_json::Value;
 use steadfast::runtime::{Clock as _, NodeId, Observer as _};
 
 use super::{after, assert_contains, crash, failure, note, output_of};
+use crate::Simulated as _;
 use crate::fault::{Episode, Start, Target, Trigger};
 use crate::run::host_support::record_external_kill;
 use crate::run::isolation::Separation;
@@ -139,7 +140,7 @@ fn pass_of_a_capsule_is_called_inexact_only_in_an_earlier_format() {
 /// Adds a program whose next start fails after a crash between its two steps.
 fn with_booking(test: Test, warm_up: u64) -> Test {
     test.boot(move |node| async move {
-        let runtime = node.runtime();
+        let runtime = node.simulator();
         let is_open = runtime.shared_state::<AtomicBool>();
         assert!(!is_open.load(Ordering::Relaxed), "half a booking");
         runtime.sleep(millis(warm_up)).await;
@@ -216,7 +217,7 @@ fn kept_fault_follows_its_host() {
 fn kept_race_is_found_with_other_decisions_or_is_reported_as_too_rare() {
     let racy = |period: u64, unlucky: u64| {
         one_run().boot(move |node| async move {
-            assert_ne!(node.runtime().0.shared.plan.seed % period, unlucky);
+            assert_ne!(node.simulator().0.shared.plan.seed % period, unlucky);
             Ok(())
         })
     };

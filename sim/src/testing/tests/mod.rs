@@ -28,13 +28,12 @@ use steadfast::supervision::tasks::{TaskSupervisor, TaskSupervisorOptions};
 use steadfast::{SystemBuilder, SystemError};
 
 use super::{Test, test, this_test};
-use crate::assert_trace_snapshot;
 use crate::fault::Episode;
 use crate::plan::Plan;
 use crate::report::LINES_MAX;
-use crate::run::runtime::SimRuntime;
 use crate::run::{TestError, World};
 use crate::trace::fixture::{CRASH, on_node};
+use crate::{Simulated as _, assert_trace_snapshot};
 
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 
@@ -324,9 +323,9 @@ async fn fails_at_stop() {
     std::future::pending::<()>().await;
 }
 
-async fn serve(context: Context<SimRuntime>, site: PanicSite) -> Result<(), TestError> {
+async fn serve(context: Context, site: PanicSite) -> Result<(), TestError> {
     let node = context.node().clone();
-    let runtime = context.runtime().clone();
+    let runtime = context.simulator().clone();
     let spec = || ProcessSpec::new("request");
     match site {
         PanicSite::Process => drop(node.start(spec(), |_| fails())?),
@@ -365,7 +364,7 @@ async fn serve(context: Context<SimRuntime>, site: PanicSite) -> Result<(), Test
 
 /// Runs a test with a concurrent panic and returns its failure message, if any.
 fn run_with_panic(site: PanicSite) -> Option<String> {
-    let boot = move |node: Node<SimRuntime>| async move {
+    let boot = move |node: Node| async move {
         node.start(ProcessSpec::new("server"), move |context| async move {
             serve(context, site).await.unwrap();
         })?;

@@ -6,9 +6,9 @@ use steadfast::process::{Context, ProcessSpec};
 use steadfast::runtime::NodeId;
 
 use super::{SECOND, assert_contains, failure_if_any, output_of, quick};
+use crate::Simulated as _;
 use crate::check::Obligation;
 use crate::fault::{Episode, Fault, Target};
-use crate::run::runtime::SimRuntime;
 use crate::trace::fixture::{CRASH, on_node, permanent};
 
 const N2: NodeId = NodeId(2);
@@ -16,10 +16,10 @@ const N2: NodeId = NodeId(2);
 /// Returns the report of a test that records `obligation` in the middle of its two seconds. n2
 /// fulfills it once a process that starts with that node has slept for `delay`.
 fn report(obligation: Obligation, delay: Duration, fault: Option<Episode>) -> Option<String> {
-    let worker = async move |context: Context<SimRuntime>| {
+    let worker = async move |context: Context| {
         context.sleep(delay).await;
         if context.id().node == N2 {
-            context.runtime().fulfill("the job is done");
+            context.simulator().fulfill("the job is done");
         }
     };
     let test = quick().nodes(3).end_early();
@@ -74,7 +74,7 @@ fn strictest_limit_on_the_exit_of_a_process_applies() {
         let found = failure_if_any(|| {
             quick().run(move |world| async move {
                 let node = world.node(NodeId(1)).ok_or("n1 is down")?;
-                let body = async |context: Context<SimRuntime>| context.sleep(SECOND * 2).await;
+                let body = async |context: Context| context.sleep(SECOND * 2).await;
                 let process = node.start(ProcessSpec::new("slow"), body)?;
                 for limit in limits {
                     let exit = Obligation::new("it exits").within(SECOND * limit);
@@ -91,8 +91,8 @@ fn strictest_limit_on_the_exit_of_a_process_applies() {
 fn obligation_that_follows_a_fulfilled_one_is_checked() {
     // The same request again, and a second stage.
     for next in ["first", "second"] {
-        let worker = async move |context: Context<SimRuntime>| {
-            let runtime = context.runtime();
+        let worker = async move |context: Context| {
+            let runtime = context.simulator();
             runtime.owe(Obligation::new("first"));
             context.sleep(SECOND * 5).await;
             runtime.fulfill("first");
@@ -110,10 +110,10 @@ fn obligation_that_follows_a_fulfilled_one_is_checked() {
 
 #[test]
 fn obligation_of_the_final_stop_does_not_fail_a_test() {
-    let worker = async |context: Context<SimRuntime>| {
+    let worker = async |context: Context| {
         context.trap_exit(true);
         context.exit_requested().await;
-        context.runtime().owe(Obligation::new("the last flush"));
+        context.simulator().owe(Obligation::new("the last flush"));
     };
     let test = quick().nodes(1).boot(move |node| async move {
         Ok(node.start(ProcessSpec::new("worker"), worker).map(drop)?)

@@ -226,7 +226,7 @@ fn partition_fires_monitors_and_kills_tasks() {
 
 #[test]
 fn node_without_messaging_is_reported_as_unreachable() {
-    let boot = async |node: Node<steadfast_sim::SimRuntime>| {
+    let boot = async |node: Node| {
         let old = System::builder()
             .nodes([1, 2])
             .names("names")

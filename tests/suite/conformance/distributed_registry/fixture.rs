@@ -11,7 +11,7 @@ use steadfast::registry::{Keys, Registration, Registry, RegistryError, Removal};
 use steadfast::runtime::{Identity as _, NodeId};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
-use steadfast_sim::{SimRuntime, TestError, World};
+use steadfast_sim::{Simulated as _, TestError, World};
 
 use crate::conformance::cluster_moves::CUT;
 use crate::conformance::harness::{Case, Cluster, SCHEDULES};
@@ -123,10 +123,10 @@ impl Setup {
 /// The components of one node.
 #[derive(Clone)]
 pub(super) struct Handles {
-    pub(super) registry: Registry<SimRuntime>,
+    pub(super) registry: Registry,
     pub(super) backend: Replicated,
-    pub(super) membership: Membership<SimRuntime>,
-    pub(super) top: SupervisorRef<SimRuntime>,
+    pub(super) membership: Membership,
+    pub(super) top: SupervisorRef,
 }
 
 #[derive(Default)]
@@ -146,11 +146,11 @@ impl Fixture {
         by_node[&NodeId(node)].clone()
     }
 
-    pub(super) fn registry(&self, node: u32) -> Registry<SimRuntime> {
+    pub(super) fn registry(&self, node: u32) -> Registry {
         self.handles(node).registry
     }
 
-    pub(super) fn node(&self, node: u32) -> Node<SimRuntime> {
+    pub(super) fn node(&self, node: u32) -> Node {
         self.world.node(NodeId(node)).unwrap()
     }
 
@@ -281,8 +281,8 @@ impl Fixture {
     }
 }
 
-async fn boot(node: Node<SimRuntime>, setup: Setup) -> Result<(), TestError> {
-    let runtime = node.runtime();
+async fn boot(node: Node, setup: Setup) -> Result<(), TestError> {
+    let runtime = node.simulator();
     let config = MembershipConfig::fast("fixture").seeds((1..=setup.nodes.min(3)).map(NodeId));
     let membership = Membership::new(runtime, config)?;
     let mut config = ReplicatedConfig::default().index("tier");

@@ -22,8 +22,8 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 /// One of the nodes, with its registry.
 struct TestNode {
-    node: Node<TokioRuntime>,
-    registry: Registry<TokioRuntime>,
+    node: Node,
+    registry: Registry,
 }
 
 impl TestNode {

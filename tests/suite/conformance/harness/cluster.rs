@@ -8,9 +8,7 @@ use std::time::Duration;
 use steadfast::process::Node;
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::trace::Capture;
-use steadfast_sim::{
-    BoxFuture, Outcome, Plan, Run, Scenario, SimRuntime, TestError, World, run_plan,
-};
+use steadfast_sim::{BoxFuture, Outcome, Plan, Run, Scenario, TestError, World, run_plan};
 use steadfast_tests::seeds;
 
 use super::journal::last_lines;
@@ -29,7 +27,7 @@ pub(crate) struct Cluster {
     nodes: u32,
     episodes: Vec<Episode>,
     length: Duration,
-    boot: Box<dyn Fn(Node<SimRuntime>) -> Step + Send + Sync>,
+    boot: Box<dyn Fn(Node) -> Step + Send + Sync>,
     drive: Box<dyn Fn(World) -> Step + Send + Sync>,
 }
 
@@ -79,10 +77,7 @@ impl Cluster {
     }
 
     /// Sets the function that runs at each start of a node.
-    pub(crate) fn boot<F>(
-        mut self,
-        boot: impl Fn(Node<SimRuntime>) -> F + Send + Sync + 'static,
-    ) -> Self
+    pub(crate) fn boot<F>(mut self, boot: impl Fn(Node) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static,
     {
@@ -142,7 +137,7 @@ impl Scenario for Cluster {
         plan
     }
 
-    fn boot(&self, node: Node<SimRuntime>, _plan: Arc<Plan>) -> Step {
+    fn boot(&self, node: Node, _plan: Arc<Plan>) -> Step {
         (self.boot)(node)
     }
 

@@ -50,7 +50,7 @@ async fn job(_: Context, mut child: Child<(), u8>) -> Result<u8, ExitReason> {
 /// Starts a store on the node `id`, and returns it with a client that has faults.
 async fn start_store(world: &World, id: u32) -> Result<(Arc<FaultyStore>, Store), TestError> {
     let server = bare_node(world, id).await;
-    let faulty = FaultyStore::with_limits(world, &server.erased(), Limits::default())?;
+    let faulty = FaultyStore::with_limits(world, &server, Limits::default())?;
     Ok((faulty.clone(), Store::new(faulty)))
 }
 

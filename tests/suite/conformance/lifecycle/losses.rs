@@ -198,7 +198,7 @@ fn durable_mailbox_reports_its_messages_once_no_instance_can_receive_them() {
         durable.address().try_send(1)?;
         durable.address().try_send(2)?;
         let lender = durable.clone();
-        let body = async move |context: Context<_>| lender.lend(&context).map(drop);
+        let body = async move |context: Context| lender.lend(&context).map(drop);
         let process = node.start(ProcessSpec::new("importer"), body)?;
         node.exited(process).await;
         assert!(!is_reported(&world, "without handling"));
@@ -231,7 +231,7 @@ fn stop_succeeds_if_the_policy_of_the_mailbox_drops_messages() {
 #[test]
 fn stop_of_a_node_without_a_system_fails_after_a_loss() {
     nodes("bare_hoarder", 1).run(async |world| {
-        let node = bare_node(&world, 1).await.erased();
+        let node = bare_node(&world, 1).await.clone();
         let body = |context| hoarder(context, FullPolicy::Reject);
         node.start(ProcessSpec::new("hoarder"), body)?;
         world.sleep(SECOND).await;

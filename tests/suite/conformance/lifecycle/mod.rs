@@ -22,7 +22,7 @@ use steadfast::actor::{Actor, ActorContext, ActorRef, ActorResult, ClusterActor,
 use steadfast::runtime::NodeId;
 use steadfast::{Node, System, SystemBuilder};
 use steadfast_sim::fault::Episode;
-use steadfast_sim::{Plan, SimRuntime, Test, TestError, World};
+use steadfast_sim::{Plan, Test, TestError, World};
 
 use super::actors::{allow_lost_changes, move_actor, selected_durability};
 use super::cluster_moves::{shared, short, this_node};
@@ -193,7 +193,7 @@ fn reaching(assertion: &str, name: &'static str, count: u32, faults: Vec<Episode
 }
 
 /// Returns a node, for a test that starts the system itself.
-async fn bare_node(world: &World, id: u32) -> Node<SimRuntime> {
+async fn bare_node(world: &World, id: u32) -> Node {
     let node = || world.node(NodeId(id));
     assert!(world.until(SECOND, || node().is_some()).await);
     node().unwrap()

@@ -11,7 +11,7 @@ use steadfast::runtime::{Identity as _, Incarnation, NodeId};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::trace::{Capture, Record, TraceEvent};
-use steadfast_sim::{Run, SimRuntime, TestError, World};
+use steadfast_sim::{Run, TestError, World};
 
 use crate::conformance::harness::Cluster;
 
@@ -21,8 +21,8 @@ type Views = Mutex<BTreeMap<NodeId, View>>;
 /// The handles of one node.
 #[derive(Clone)]
 pub(super) struct View {
-    pub(super) membership: Membership<SimRuntime>,
-    pub(super) supervisor: SupervisorRef<SimRuntime>,
+    pub(super) membership: Membership,
+    pub(super) supervisor: SupervisorRef,
 }
 
 pub(super) const MILLISECOND: Duration = Duration::from_millis(1);
@@ -97,7 +97,7 @@ impl Cluster {
     }
 }
 
-async fn boot(node: Node<SimRuntime>, config: MembershipConfig) -> Result<(), TestError> {
+async fn boot(node: Node, config: MembershipConfig) -> Result<(), TestError> {
     let membership = Membership::new(node.runtime(), config)?;
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, Duration::from_secs(1))
@@ -108,7 +108,7 @@ async fn boot(node: Node<SimRuntime>, config: MembershipConfig) -> Result<(), Te
         membership,
         supervisor,
     };
-    let views = node.runtime().shared_state::<Views>();
+    let views = node.simulator().shared_state::<Views>();
     views.lock().unwrap().insert(own, view);
     Ok(())
 }

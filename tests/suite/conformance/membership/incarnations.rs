@@ -16,8 +16,8 @@ use crate::conformance::harness::on_local_network;
 const LIMIT: Duration = Duration::from_secs(60);
 
 struct TestNode {
-    node: Node<TokioRuntime>,
-    membership: Membership<TokioRuntime>,
+    node: Node,
+    membership: Membership,
     incidents: Arc<Mutex<Vec<String>>>,
 }
 
@@ -66,7 +66,8 @@ impl TestNode {
         assert_eq!(self.reported("has ended"), Vec::<String>::new());
         assert!(self.reported("").len() <= 4, "{:#?}", self.reported(""));
         assert!(self.node.stop(LIMIT).await);
-        self.node.runtime().close().await;
+        let runtime = self.node.runtime().downcast_ref::<TokioRuntime>();
+        runtime.expect("the node runs on tokio").close().await;
     }
 
     /// Returns the incidents and exits that contain `what`.

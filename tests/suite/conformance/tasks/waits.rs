@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use steadfast::event::SupervisionEvent;
 use steadfast::process::{Context, ExitReason, ProcessSpec};
-use steadfast::runtime::{AnyRuntime, Clock as _};
+use steadfast::runtime::Clock as _;
 use steadfast::supervision::ShutdownPolicy;
 use steadfast::supervision::tasks::{
     LateTasks, Task, TaskError, TaskSupervisorRef, WaitMany, Waited, wait_many,
@@ -31,11 +31,7 @@ cases! {
 }
 
 /// Spawns a task that returns `number` after that many seconds.
-fn spawn_sleeper(
-    tasks: &TaskSupervisorRef,
-    caller: &Context,
-    number: u32,
-) -> Task<AnyRuntime, u32> {
+fn spawn_sleeper(tasks: &TaskSupervisorRef, caller: &Context, number: u32) -> Task<u32> {
     let task = tasks.spawn_async(caller, "slow", move |ctx| async move {
         ctx.runtime().sleep(number * SECOND).await;
         number
@@ -44,12 +40,12 @@ fn spawn_sleeper(
 }
 
 /// Spawns a task that returns 7 immediately.
-fn spawn_quick(tasks: &TaskSupervisorRef, caller: &Context) -> Task<AnyRuntime, u32> {
+fn spawn_quick(tasks: &TaskSupervisorRef, caller: &Context) -> Task<u32> {
     tasks.spawn_async(caller, "quick", |_| async { 7 }).unwrap()
 }
 
 /// Returns the error that `task` has if it exits with `reason`.
-fn exited(task: &Task<AnyRuntime, ()>, reason: ExitReason) -> TaskError {
+fn exited(task: &Task<()>, reason: ExitReason) -> TaskError {
     TaskError::Exited {
         name: task.name().clone(),
         process: task.id(),
@@ -204,7 +200,7 @@ async fn shutdown_without_a_result_returns_none(bench: Bench) {
 async fn shutdown_of_a_failed_task_returns_its_failure(bench: Bench) {
     run_caller(&bench, |context, tasks, bench| async move {
         let task = tasks.spawn_async_nolink(&context, "bad", |_| async { panic!("boom") });
-        let task: Task<AnyRuntime, ()> = task.unwrap();
+        let task: Task<()> = task.unwrap();
         let failed = exited(&task, panicked("boom"));
         bench.settle().await;
         assert_eq!(task.shutdown(ShutdownPolicy::Infinite).await, Err(failed));
@@ -258,7 +254,7 @@ impl<T: Clone> AmbiguousIfClone<Cloneable> for T {}
 
 async fn task_handle_can_be_moved_but_not_cloned(bench: Bench) {
     // Ambiguous, and so an error, if a task could be cloned.
-    let () = <Task<AnyRuntime, u32> as AmbiguousIfClone<_>>::CHECK;
+    let () = <Task<u32> as AmbiguousIfClone<_>>::CHECK;
     let tasks = task_supervisor(&bench);
     let results = SharedLog::default();
     let handles = SharedLog::default();
@@ -269,7 +265,7 @@ async fn task_handle_can_be_moved_but_not_cloned(bench: Bench) {
         forever().await;
     });
     bench.settle().await;
-    let task: Task<AnyRuntime, u32> = handles.take_one();
+    let task: Task<u32> = handles.take_one();
     // The holder of the handle owns the task, and waiting consumes the handle.
     let second = bench.start(ProcessSpec::new("second"), |_| async move {
         result.write(task.wait(LONG).await);
@@ -280,7 +276,7 @@ async fn task_handle_can_be_moved_but_not_cloned(bench: Bench) {
 }
 
 /// Returns a short description of each task's outcome.
-fn outcomes(waited: &[Waited<AnyRuntime, u32>]) -> Vec<String> {
+fn outcomes(waited: &[Waited<u32>]) -> Vec<String> {
     let outcomes = waited.iter().map(|waited| match waited {
         Waited::Done(Ok(number)) => number.to_string(),
         Waited::Done(Err(error)) => error.to_string(),
@@ -308,7 +304,7 @@ async fn wait_many_returns_once_the_count_is_reached(bench: Bench) {
         let waited = wait_many(left.collect(), WaitMany::new(LONG)).await;
         assert_eq!(outcomes(&waited), ["9", "7"]);
         bench.assert_elapsed(started_at, 9 * SECOND);
-        let waited = wait_many::<AnyRuntime, u32>(Vec::new(), options).await;
+        let waited = wait_many::<u32>(Vec::new(), options).await;
         assert!(waited.is_empty());
     })
     .await;

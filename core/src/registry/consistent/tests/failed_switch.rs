@@ -158,7 +158,7 @@ fn switch_to_the_same_store_fails_and_keeps_all_names() {
         assert!(fixture.node.is_alive(holder) && fixture.in_store("k").await);
         // A backend built from the registry's own configuration uses a different store.
         let own = BackendConfig::consistent(ConsistentConfig::default().ttl(TTL));
-        let spec = fixture.registry.config().backend_spec_for(&own).cast();
+        let spec = fixture.registry.config().backend_spec_for(&own);
         fixture.registry.switch_to(spec, WITHIN).await.unwrap();
         assert_eq!(fixture.holder("k"), Some(holder));
         assert!(!fixture.in_store("k").await);

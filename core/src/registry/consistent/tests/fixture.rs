@@ -16,7 +16,7 @@ use crate::registry::{
 use crate::runtime::Clock;
 use crate::store::{LocalOptions, LocalStore, Read, Store};
 use crate::supervision::{ChildSpec, Strategy, Supervisor, SupervisorRef, SupervisorSpec};
-use crate::testing::{self, TestRuntime};
+use crate::testing::{self};
 
 pub(super) const TTL: Duration = Duration::from_secs(4);
 const SEEDS: u64 = 20;
@@ -24,10 +24,10 @@ const SEEDS: u64 = 20;
 /// A node with a registry `names`, its unique scope `s`, and a store that the test can
 /// access directly.
 pub(super) struct Fixture {
-    pub(super) node: Node<TestRuntime>,
-    pub(super) registry: Registry<TestRuntime>,
+    pub(super) node: Node,
+    pub(super) registry: Registry,
     pub(super) store: Store,
-    pub(super) top: SupervisorRef<TestRuntime>,
+    pub(super) top: SupervisorRef,
 }
 
 /// Runs a test on a registry backed by the store.
@@ -67,10 +67,7 @@ pub(super) fn run_in_memory(body: impl AsyncFn(Fixture)) {
     });
 }
 
-fn run_on(
-    body: impl AsyncFn(Fixture),
-    open: &impl AsyncFn(&Node<TestRuntime>, Store) -> (Registry<TestRuntime>, ChildSpec<TestRuntime>),
-) {
+fn run_on(body: impl AsyncFn(Fixture), open: &impl AsyncFn(&Node, Store) -> (Registry, ChildSpec)) {
     for seed in 0..SEEDS {
         let body = &body;
         let events = testing::run(seed, |node| async move {
@@ -90,7 +87,7 @@ fn run_on(
             };
             body(fixture).await;
             assert!(node.stop(LIMIT).await);
-            node.runtime().events()
+            node.test_runtime().events()
         });
         testing::assert_all_settled(events);
     }
@@ -154,9 +151,9 @@ impl Fixture {
     }
 
     /// Returns the spec for switching back to memory.
-    pub(super) fn memory(&self) -> BackendSpec<TestRuntime> {
+    pub(super) fn memory(&self) -> BackendSpec {
         let config = self.registry.config();
-        config.backend_spec_for(&BackendConfig::memory()).cast()
+        config.backend_spec_for(&BackendConfig::memory())
     }
 
     /// Subscribes to scope `s` and consumes the initial snapshot.
@@ -212,7 +209,7 @@ impl Fixture {
 }
 
 /// Returns the spec for switching to a store.
-pub(super) fn consistent_spec(store: &Store) -> BackendSpec<TestRuntime> {
+pub(super) fn consistent_spec(store: &Store) -> BackendSpec {
     let config = ConsistentConfig::default().ttl(TTL);
     Consistent::spec(config, store.clone()).unwrap()
 }

@@ -100,7 +100,7 @@ fn name_conflict_fails_the_switch_unless_the_loss_is_accepted() {
         let moved = fixture.switch(WITHIN.giving_up_taken_names()).await;
         assert_eq!(moved, Ok(1));
         fixture.node.exited(loser).await;
-        let events = fixture.node.runtime().events();
+        let events = fixture.node.test_runtime().events();
         let why = exit_reason(&events, loser);
         assert!(
             matches!(&why, Some(ExitReason::Shutdown(Some(why))) if why.contains("s:lost is held by")),

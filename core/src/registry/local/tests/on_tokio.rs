@@ -18,8 +18,8 @@ use crate::runtime::tokio::TokioRuntime;
 /// A node on threads with a registry that has the scopes `s` (unique) and `g` (groups).
 #[derive(Clone)]
 struct Fixture {
-    node: Node<TokioRuntime>,
-    registry: Registry<TokioRuntime>,
+    node: Node,
+    registry: Registry,
 }
 
 /// Runs a test with each backend, then checks that no entry remains and that as many
@@ -65,14 +65,14 @@ fn weight(event: &Event) -> i64 {
 
 impl Fixture {
     fn idle_process(&self) -> ProcessId {
-        let body = |_: Context<TokioRuntime>| std::future::pending::<()>();
+        let body = |_: Context| std::future::pending::<()>();
         self.node.start(ProcessSpec::new("idler"), body).unwrap()
     }
 
     fn worker<F: Future<Output = ()> + Send + 'static>(&self, work: F) -> Worker {
         let done = Arc::new(AtomicBool::new(false));
         let finished = done.clone();
-        let body = |_: Context<TokioRuntime>| async move {
+        let body = |_: Context| async move {
             work.await;
             finished.store(true, Ordering::SeqCst);
         };

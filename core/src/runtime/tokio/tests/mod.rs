@@ -108,7 +108,7 @@ async fn directory_is_exclusive_until_its_node_stops() {
     let build = || runtime_in(&directory);
     let log = file("log");
     let first = Node::new(build().unwrap());
-    let idle = |_: Context<TokioRuntime>| std::future::pending::<()>();
+    let idle = |_: Context| std::future::pending::<()>();
     first.start(ProcessSpec::new("idle"), idle).unwrap();
     let rejected = build().unwrap_err();
     let own = Some(std::process::id());
@@ -143,14 +143,14 @@ async fn system_processes_and_their_children_run_on_the_dedicated_thread() {
         here.send((name, thread == Some("steadfast n1".to_owned())))
             .unwrap();
     };
-    let body = move |context: Context<TokioRuntime>| async move {
+    let body = move |context: Context| async move {
         record("parent");
         for (name, spec) in [
             ("child", ProcessSpec::new("child")),
             ("other", ProcessSpec::new("other").system(false)),
         ] {
             let record = record.clone();
-            let body = move |_: Context<TokioRuntime>| async move { record(name) };
+            let body = move |_: Context| async move { record(name) };
             context.spawn_child(spec, body).unwrap();
             context.signal().await;
         }

@@ -279,7 +279,7 @@ mod tests {
     fn with_member(body: impl AsyncFnOnce(Member)) {
         run(1, |node| {
             body(Member {
-                clock: node.runtime().clone(),
+                clock: node.test_runtime().clone(),
                 login: Login::new(AnyClock::new(node.runtime().clone())),
                 logins: AtomicU64::new(0),
             })

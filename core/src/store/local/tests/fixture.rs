@@ -4,26 +4,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::process::{ExitReason, Node};
-use crate::runtime::{Runtime, timeout};
+use crate::runtime::{AnyRuntime, Clock as _, timeout};
 use crate::store::contract::Harness;
 use crate::store::{Engine, Limits, LocalOptions, LocalStore, Store};
 use crate::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 
 pub(super) const TTL: Duration = Duration::from_millis(200);
 
-pub(super) struct Fixture<R: Runtime> {
-    pub(super) node: Node<R>,
-    pub(super) supervisor: SupervisorRef<R>,
+pub(super) struct Fixture {
+    pub(super) node: Node,
+    pub(super) supervisor: SupervisorRef,
     pub(super) store: Store,
 }
 
-impl<R: Runtime> Fixture<R> {
-    pub(super) async fn new(node: Node<R>) -> Self {
+impl Fixture {
+    pub(super) async fn new(node: Node) -> Self {
         Self::wrapped(node, |engine| engine).await
     }
 
     pub(super) async fn wrapped(
-        node: Node<R>,
+        node: Node,
         wrap: impl FnOnce(Arc<dyn Engine>) -> Arc<dyn Engine>,
     ) -> Self {
         let limits = Limits::default().history_len_max(150);
@@ -41,14 +41,14 @@ impl<R: Runtime> Fixture<R> {
     }
 }
 
-impl<R: Runtime> Harness for Fixture<R> {
-    type Clock = R;
+impl Harness for Fixture {
+    type Clock = AnyRuntime;
 
     async fn store(&self) -> Store {
         self.store.clone()
     }
 
-    fn clock(&self) -> R {
+    fn clock(&self) -> AnyRuntime {
         self.node.runtime().clone()
     }
 
@@ -75,7 +75,7 @@ impl<R: Runtime> Harness for Fixture<R> {
 }
 
 /// Waits until the store serves.
-pub(super) async fn wait_until_serving<R: Runtime>(fixture: &Fixture<R>) {
+pub(super) async fn wait_until_serving(fixture: &Fixture) {
     let clock = fixture.clock();
     let serving = async {
         while fixture.store.get("any").await.is_err() {

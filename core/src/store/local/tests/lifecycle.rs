@@ -11,11 +11,11 @@ use crate::store::{
     Unavailable, WatchError,
 };
 use crate::sync::join;
-use crate::testing::{self, TestRuntime};
+use crate::testing::{self};
 
 const SEEDS: u64 = 20;
 
-fn for_each_seed<F: Future<Output = ()>>(body: impl Fn(Node<TestRuntime>) -> F) {
+fn for_each_seed<F: Future<Output = ()>>(body: impl Fn(Node) -> F) {
     testing::for_each_seed(SEEDS, Duration::from_secs(5), body);
 }
 

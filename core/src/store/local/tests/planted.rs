@@ -12,7 +12,7 @@ use crate::store::{
     Pending, Read, ReadError, Reading, Revision, Revoked, TransactError, Transacted, Transaction,
     Watch, WatchError, WatchFrom, WatchSource,
 };
-use crate::testing::{TestRuntime, run};
+use crate::testing::run;
 
 /// The bug injected into an engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -192,7 +192,7 @@ impl WatchSource for FaultyWatch {
 fn failing_cases(bug: Bug) -> Vec<&'static str> {
     let wrap = move |inner| Arc::new(FaultyEngine { bug, inner }) as Arc<dyn Engine>;
     let mut failed = Vec::new();
-    for case in cases::<Fixture<TestRuntime>>() {
+    for case in cases::<Fixture>() {
         let verdict = run(1, |node| async {
             case.run(Arc::new(Fixture::wrapped(node, wrap).await)).await
         });

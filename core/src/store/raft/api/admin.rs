@@ -29,7 +29,7 @@ pub(crate) struct Obstacle {
     pub(crate) is_silence: bool,
 }
 
-impl<R: Runtime> RaftStore<R> {
+impl RaftStore {
     /// Bootstraps a cluster whose only member is this runtime's node, which must have no
     /// store files. Returns the cluster ID. The node can then be started, and other nodes
     /// can [join](RaftOptions::join) it.
@@ -43,7 +43,10 @@ impl<R: Runtime> RaftStore<R> {
     ///
     /// If the future is dropped, some files may have been written. Remove them before the next
     /// attempt.
-    pub async fn bootstrap(runtime: &R, options: &RaftOptions) -> Result<ClusterId, FoundError> {
+    pub async fn bootstrap(
+        runtime: &impl Runtime,
+        options: &RaftOptions,
+    ) -> Result<ClusterId, FoundError> {
         create_cluster(&AnyRuntime::new(runtime.clone()), options, None).await
     }
 
@@ -62,7 +65,7 @@ impl<R: Runtime> RaftStore<R> {
     /// If the future is dropped, some files may have been written. Remove them before the next
     /// attempt.
     pub async fn restore(
-        runtime: &R,
+        runtime: &impl Runtime,
         options: &RaftOptions,
         backup: &Backup,
     ) -> Result<ClusterId, FoundError> {
@@ -87,13 +90,16 @@ impl<R: Runtime> RaftStore<R> {
     /// # Errors
     ///
     /// Returns [`BackupError`] if the files are missing, incomplete, corrupt or unreadable.
-    pub async fn backup_stopped(runtime: &R, options: &RaftOptions) -> Result<Backup, BackupError> {
+    pub async fn backup_stopped(
+        runtime: &impl Runtime,
+        options: &RaftOptions,
+    ) -> Result<Backup, BackupError> {
         Ok(Self::inspect_stopped(runtime, options).await?.0)
     }
 
     /// Like [`backup_stopped`](Self::backup_stopped), and also describes the damage that it tolerates.
     pub(crate) async fn inspect_stopped(
-        runtime: &R,
+        runtime: &impl Runtime,
         options: &RaftOptions,
     ) -> Result<(Backup, Vec<&'static str>), BackupError> {
         backup::of_stopped(&AnyRuntime::new(runtime.clone()), options).await

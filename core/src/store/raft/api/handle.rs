@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -51,7 +50,7 @@ use crate::supervision::{Backoff, ChildSpec};
 /// }
 /// ```
 #[derive(Clone)]
-pub struct RaftStore<R: Runtime = AnyRuntime>(Arc<dyn DynRaftEngine>, PhantomData<fn() -> R>);
+pub struct RaftStore(Arc<dyn DynRaftEngine>);
 
 /// The state of one node's member of a replicated store.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -103,7 +102,7 @@ pub struct RaftStatus {
     pub problem: Option<String>,
 }
 
-impl<R: Runtime> RaftStore<R> {
+impl RaftStore {
     /// The restart backoff of the supervised child. A full or failing disk rarely recovers
     /// immediately.
     const BACKOFF: Backoff = Backoff {
@@ -147,12 +146,12 @@ impl<R: Runtime> RaftStore<R> {
     /// Returns [`SpawnError`] if the process cannot be started, in particular
     /// [`InvalidOption`](SpawnError::InvalidOption) if an option is invalid.
     pub fn start(
-        node: &Node<R>,
+        node: &Node,
         name: impl Into<Label>,
         options: RaftOptions,
     ) -> Result<Self, SpawnError> {
-        let engine = start(&node.erased(), name.into(), options)?;
-        Ok(Self(engine, PhantomData))
+        let engine = start(&node, name.into(), options)?;
+        Ok(Self(engine))
     }
 
     /// Returns the spec of a supervised child that runs this node's member, and a handle to
@@ -163,27 +162,21 @@ impl<R: Runtime> RaftStore<R> {
     /// The response port stays bound while any handle exists, including a [`Store`]. Drop
     /// them before starting another member with the same port on this node.
     pub fn child_spec(
-        runtime: &R,
+        runtime: &impl Runtime,
         id: impl Into<Label>,
         options: RaftOptions,
-    ) -> (ChildSpec<R>, Self) {
+    ) -> (ChildSpec, Self) {
         let (engine, body) = restartable(AnyRuntime::new(runtime.clone()), options);
-        let spec = ChildSpec::worker(id, move |context: Context<R>| body(context.cast()))
+        let spec = ChildSpec::worker(id, body)
             .trap_exit(true)
             .system(true)
             .backoff(Self::BACKOFF)
             .acknowledged(engine.engine().options.start_limit);
-        (spec, Self(engine, PhantomData))
+        (spec, Self(engine))
     }
 
     pub(crate) fn engine(&self) -> &RaftEngine {
         self.0.engine()
-    }
-
-    /// Returns the same handle with the runtime type erased.
-    #[must_use]
-    pub fn erased(&self) -> RaftStore {
-        RaftStore(self.0.clone(), PhantomData)
     }
 
     /// Returns a handle to the key-value store served by this node.
@@ -372,7 +365,7 @@ fn replicated(own: u32, metrics: &Metrics) -> BTreeMap<NodeId, Option<u64>> {
         .collect()
 }
 
-impl<R: Runtime> fmt::Debug for RaftStore<R> {
+impl fmt::Debug for RaftStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RaftStore")
             .field("status", &self.status())
@@ -394,7 +387,7 @@ mod tests {
         RaftOptions::new([NodeId(1)])
     }
 
-    fn start(node: &Node<impl Runtime>, name: &str, options: RaftOptions) -> Store {
+    fn start(node: &Node, name: &str, options: RaftOptions) -> Store {
         RaftStore::start(node, name, options).unwrap().store()
     }
 
@@ -478,7 +471,6 @@ mod tests {
     #[test]
     fn overwriting_one_key_keeps_the_files_small_and_a_restart_finds_it() {
         run(0, async |node| {
-            let node = node.erased();
             let options = single_voter()
                 .limits(Limits::default().history_len_max(2))
                 .snapshot_bytes(1 << 16);

@@ -403,7 +403,7 @@ mod tests {
     #[test]
     fn mark_lags_only_while_the_log_is_busy_and_all_voters_respond() {
         run(0, async |node| {
-            let runtime = node.erased().runtime().clone();
+            let runtime = node.runtime().clone();
             let file = FileName::new("mark").unwrap();
             let identity = Identity::new(runtime.clone(), file.clone(), 0);
             let durable = DurableWrites::default();

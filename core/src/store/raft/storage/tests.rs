@@ -89,7 +89,6 @@ async fn start_run(node: &Node, durable: &DurableWrites) -> (LogStore, SnapshotF
 /// Runs a test on a node whose log and snapshots have just been opened.
 fn with_log(seed: u64, body: impl AsyncFnOnce(Node, LogStore, SnapshotFiles)) {
     run(seed, async |node| {
-        let node = node.erased();
         let (log, snapshots) = start(&node).await;
         body(node, log, snapshots).await;
     });
@@ -265,7 +264,6 @@ async fn tear_busy_log(node: &Node, durable: &DurableWrites) {
 #[test]
 fn torn_end_is_trusted_by_the_next_run_and_stays_trusted_after_a_crash() {
     run(0, async |node| {
-        let node = node.erased();
         let durable = DurableWrites::default();
         tear_busy_log(&node, &durable).await;
         let after_crash = DurableWrites::default();
@@ -280,7 +278,6 @@ fn torn_end_is_trusted_by_the_next_run_and_stays_trusted_after_a_crash() {
 #[test]
 fn crash_between_a_torn_write_and_the_next_run_makes_all_later_runs_suspect() {
     run(0, async |node| {
-        let node = node.erased();
         tear_busy_log(&node, &DurableWrites::default()).await;
         let after_crash = DurableWrites::default();
         // The second run has an exact mark, which covers only the writes since the crash.
@@ -294,7 +291,6 @@ fn crash_between_a_torn_write_and_the_next_run_makes_all_later_runs_suspect() {
 #[test]
 fn parts_of_interrupted_snapshots_are_removed_before_the_next_is_written() {
     run(0, async |node| {
-        let node = node.erased();
         let (_, snapshots) = start(&node).await;
         save(&snapshots, log_id(1, 1)).await;
         let saved = files(&node).list("part-").await.unwrap();

@@ -107,7 +107,7 @@ fn value_returned_as_the_supervisor_is_killed_is_delivered() {
         let caller = caller.unwrap();
         node.exited(caller).await;
         node.exited(supervisor).await;
-        let events = node.runtime().events();
+        let events = node.test_runtime().events();
         assert_eq!(exit_reason(&events, caller), ExitReason::Normal);
     });
 }
@@ -120,7 +120,7 @@ fn failure_in_a_dropped_handle_is_settled() {
         settles(settled, move |context, tasks| async move {
             context.trap_exit(true);
             let broken = |_| async { panic!("broken") };
-            let task: Result<Task<_, ()>, _> = if linked {
+            let task: Result<Task, _> = if linked {
                 tasks.spawn_async(&context, "bad", broken)
             } else {
                 tasks.spawn_async_nolink(&context, "bad", broken)
@@ -159,7 +159,7 @@ fn handle_stays_valid_across_supervisor_restarts() {
         assert!(tree.ends_with("two#1 <n1.1.6> worker, running"), "{tree}");
         node.exited(caller).await;
         supervisor.stop(LONG).await.unwrap();
-        let events = node.runtime().events();
+        let events = node.test_runtime().events();
         assert_eq!(exit_reason(&events, caller), ExitReason::Normal);
     });
 }
@@ -171,7 +171,7 @@ fn ignored_task_keeps_running_and_its_failure_is_reported() {
             own.runtime().sleep(SHORT).await;
             panic!("unobserved")
         });
-        let task: Task<_, ()> = task.unwrap();
+        let task: Task = task.unwrap();
         task.ignore();
         assert_eq!(tasks.task_count(), 1);
         context.runtime().sleep(SHORT * 2).await;

@@ -6,9 +6,9 @@ use crate::event::{Event, FailureEvent, ProcessEvent};
 use crate::failure::Settlement;
 use crate::process::{Context, ExitReason, Node, ProcessId, ProcessSpec};
 use crate::supervision::tasks::{TaskSupervisor, TaskSupervisorOptions, TaskSupervisorRef};
-use crate::testing::{TestRuntime, run};
+use crate::testing::run;
 
-pub(super) type Tasks = TaskSupervisorRef<TestRuntime>;
+pub(super) type Tasks = TaskSupervisorRef;
 
 pub(super) const SEEDS: u64 = 50;
 pub(super) const SHORT: Duration = Duration::from_millis(10);
@@ -21,11 +21,11 @@ pub(super) fn each_seed<B, F>(
     body: B,
     check: impl Fn(&[Event], &ExitReason),
 ) where
-    B: Fn(Context<TestRuntime>, Tasks) -> F,
+    B: Fn(Context, Tasks) -> F,
     F: Future<Output = ()> + Send + 'static,
 {
     for seed in 0..SEEDS {
-        let (runtime, caller) = run(seed, |node: Node<TestRuntime>| {
+        let (runtime, caller) = run(seed, |node: Node| {
             let tasks = TaskSupervisor::start(&node, "tasks", options).unwrap();
             let body = |context| body(context, tasks.clone());
             let caller = node.start(ProcessSpec::new("caller"), body).unwrap();
@@ -33,7 +33,7 @@ pub(super) fn each_seed<B, F>(
                 node.exited(caller).await;
                 tasks.stop().await;
                 assert_eq!(node.process_count(), 0);
-                (node.runtime().clone(), caller)
+                (node.test_runtime().clone(), caller)
             }
         });
         runtime.assert_all_settled();
@@ -46,7 +46,7 @@ pub(super) fn each_seed<B, F>(
 /// must have been settled as in `expected`.
 pub(super) fn settles<B, F>(expected: &[Settlement], body: B)
 where
-    B: Fn(Context<TestRuntime>, Tasks) -> F,
+    B: Fn(Context, Tasks) -> F,
     F: Future<Output = ()> + Send + 'static,
 {
     each_seed(TaskSupervisorOptions::default(), body, |events, reason| {

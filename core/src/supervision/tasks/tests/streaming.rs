@@ -4,10 +4,9 @@ use super::fixture::{LONG, SHORT, each_seed, exits_normally};
 use crate::process::Context;
 use crate::runtime::Clock;
 use crate::supervision::tasks::*;
-use crate::testing::TestRuntime;
 
 /// Sleeps for `times` × `SHORT`, then returns `times`.
-async fn pause(own: Context<TestRuntime>, times: u32) -> u32 {
+async fn pause(own: Context, times: u32) -> u32 {
     own.runtime().sleep(SHORT * times).await;
     times
 }

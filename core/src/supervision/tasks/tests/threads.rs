@@ -12,16 +12,12 @@ use crate::supervision::ShutdownPolicy;
 use crate::supervision::tasks::*;
 use crate::testing::{assert_all_settled, assert_matches};
 
-type TaskContext = Context<TokioRuntime>;
+type TaskContext = Context;
 
 const CALLERS: u32 = 8;
 const ROUNDS: u32 = 60;
 
-async fn run_each_kind_of_task(
-    context: &TaskContext,
-    tasks: &TaskSupervisorRef<TokioRuntime>,
-    round: u32,
-) {
+async fn run_each_kind_of_task(context: &TaskContext, tasks: &TaskSupervisorRef, round: u32) {
     let value = tasks.spawn_async(context, "value", move |_| async move { round });
     assert_eq!(value.unwrap().wait(LONG).await, Ok(round));
 
@@ -33,7 +29,7 @@ async fn run_each_kind_of_task(
     drop(tasks.spawn_async(context, "raced", |_| async {}));
     let raced =
         tasks.spawn_async_nolink(context, "raced", |_| async { panic!("injected failure") });
-    let raced: Task<_, ()> = raced.unwrap();
+    let raced: Task = raced.unwrap();
     raced.ignore();
     let raced = tasks.spawn_async(context, "raced", |_| async { 1 });
     let raced = raced.unwrap().kill().await;
@@ -49,7 +45,7 @@ async fn run_each_kind_of_task(
     detached.unwrap();
 }
 
-async fn run_stream(context: &TaskContext, tasks: &TaskSupervisorRef<TokioRuntime>) {
+async fn run_stream(context: &TaskContext, tasks: &TaskSupervisorRef) {
     let options = StreamOptions::new(4).timeout(LONG, OnTimeout::Kill);
     let work = |_: TaskContext, number: u32| async move { number };
     let mut stream = tasks.stream(context, 0..100, options, work).unwrap();

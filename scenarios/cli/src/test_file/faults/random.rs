@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use steadfast_sim::__private::{Shapes, Turn, aimed_at_rare_calls, following_traffic};
+use steadfast_sim::__private::{Shapes, Turn, aimed_at_rare_calls, following_traffic, named_mut};
 use steadfast_sim::fault::{Episode, Fault, FaultKind, Start, Swarm, Target};
 use steadfast_sim::{Key, NodeId, Plan, Topology};
 
@@ -135,7 +135,7 @@ impl RandomFaults {
         let mut episodes = swarm.draw(seed, &extended);
         episodes.retain_mut(|episode| {
             let mut is_selected = false;
-            for node in nodes_of(&mut episode.target) {
+            for node in named_mut(&mut episode.target) {
                 if let Some(index) = node.0.checked_sub(topology.nodes + 1)
                     && let Some(selector) = selectors.get(index as usize)
                 {
@@ -281,19 +281,6 @@ fn swarm_of(kinds: &[Random], timed: f64) -> Swarm {
         .slow_disks(if has_slow_disks { 2.0 * per_kind } else { 0.0 })
         .intensity(per_kind * mixed.len() as f64)
         .extended(per_kind * additional.len() as f64, &additional)
-}
-
-fn nodes_of(target: &mut Target) -> Vec<&mut NodeId> {
-    match target {
-        Target::All | Target::Leader => Vec::new(),
-        Target::Node(node) => vec![node],
-        Target::Link { from, to } => vec![from, to],
-        Target::Between { left, right }
-        | Target::OneWay {
-            from: left,
-            to: right,
-        } => left.iter_mut().chain(right).collect(),
-    }
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use steadfast::runtime::{Clock as _, NodeId};
 use steadfast::store::{KeyRange, Read};
 use steadfast::{System, SystemBuilder};
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{Operation, Plan, Scenario, World};
+use steadfast_sim::{Operation, Plan, Scenario, Simulated as _, World};
 
 use self::planner::{Journal, Message, NAME, Planner, Script, Step, Trouble};
 use super::systems::{state_key, stop_orderly};
@@ -167,12 +167,12 @@ impl Client {
         for id in self.world.plan().topology.ids() {
             self.world.until(LIMIT, || self.world.is_up(id)).await;
             let node = self.world.node(id).ok_or("a node has not restarted")?;
-            if Handles::<System>::own(node.runtime()).is_some() {
+            if Handles::<System>::own(node.simulator()).is_some() {
                 continue;
             }
             let link = Link {
                 index: id.0 as usize,
-                runtime: node.runtime().clone(),
+                runtime: node.simulator().clone(),
                 ..self.link.clone()
             };
             let mut builder = System::builder()
@@ -187,7 +187,7 @@ impl Client {
                 builder = self.add_planners::<1>(builder);
             }
             let start = || async {
-                Handles::publish(node.runtime(), builder.clone().start_on(&node).await?);
+                Handles::publish(node.simulator(), builder.clone().start_on(&node).await?);
                 Ok(())
             };
             retry_start(&node, POLL_INTERVAL, start).await?;

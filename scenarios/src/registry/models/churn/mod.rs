@@ -22,7 +22,7 @@ use steadfast::runtime::timeout;
 use steadfast::store::{Limits, Store};
 use steadfast_sim::check::builtin::Reports;
 use steadfast_sim::fault::{FaultKind, Swarm};
-use steadfast_sim::{Plan, Scenario, World};
+use steadfast_sim::{Plan, Scenario, Simulated as _, World};
 
 use super::backends::{audit, member};
 use super::consistent::workers;
@@ -205,7 +205,7 @@ impl Model {
             Registry::new_on(&host.node, "registry", backend, self.config.clone()).await?;
         let node = self.world.node(host.id).ok_or("a node is down")?;
         let child = registry.child_spec();
-        let exerciser = Exerciser::new(registry, node.runtime().clone(), self.domain);
+        let exerciser = Exerciser::new(registry, node.simulator().clone(), self.domain);
         host.supervise(child, Arc::new(exerciser)).await
     }
 

@@ -18,7 +18,7 @@ use steadfast::runtime::{Identity as _, NodeId};
 use steadfast::store::{RaftOptions, RaftStore};
 use steadfast::{Context, System, SystemError};
 use steadfast_sim::fault::{Episode, Fault, FaultKind, Swarm, Target};
-use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, Simulated as _, TestError, World};
 
 use self::holders::{Holders, Promises};
 use crate::common::model::ms;
@@ -183,7 +183,7 @@ async fn start_jobs(context: Context, seed: u64) -> Result<(), SystemError> {
     }
 }
 
-async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
+async fn boot(node: Node, plan: Arc<Plan>) -> Result<(), TestError> {
     let (settings, id, seed) = (Settings::of(&plan), node.runtime().node(), plan.seed);
     let mut external = None;
     if !settings.has_peers {
@@ -214,8 +214,8 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
             .child(desk)
             .worker("jobs", move |context| start_jobs(context, seed));
         let system = builder.start_on(&node).await?;
-        Handles::publish(node.runtime(), system.registry()?.clone());
-        Handles::publish(node.runtime(), (system, address));
+        Handles::publish(node.simulator(), system.registry()?.clone());
+        Handles::publish(node.simulator(), (system, address));
         Ok(())
     };
     retry_start(&node, ms(1_000), start).await

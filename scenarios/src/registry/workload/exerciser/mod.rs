@@ -26,7 +26,7 @@ use steadfast::process::{
     Address, Context, ExitReason, FullPolicy, Mailbox, ProcessId, ProcessSpec, mailbox,
 };
 use steadfast::registry::{Registry, RegistryConfig, RegistryKey, Via};
-use steadfast::runtime::{AnyRuntime, Identity as _};
+use steadfast::runtime::Identity as _;
 use steadfast_sim::SimRuntime;
 
 use crate::common::model::{Checked, ms};
@@ -84,7 +84,7 @@ struct State {
     adopted: BTreeMap<u64, ProcessId>,
     /// The mailboxes stay here, so that a sender can see at once which has received its message.
     mailboxes: BTreeMap<ProcessId, (Address<()>, Mailbox<()>)>,
-    vias: BTreeMap<RegistryKey, Via<AnyRuntime, ()>>,
+    vias: BTreeMap<RegistryKey, Via<()>>,
     subscribers: [Option<Subscriber>; SLOTS],
 }
 

@@ -19,7 +19,7 @@ use steadfast::supervision::{
 use steadfast_sim::__private::notes::{
     BackoffRules, ChildRules, LimitRules, SupervisorNote, SupervisorRules,
 };
-use steadfast_sim::{SimRuntime, TestError, World};
+use steadfast_sim::{Simulated as _, TestError, World};
 
 use self::operation::{find, list_children, perform};
 use crate::common::tree::{one_for_one, start_top, top_supervisor};
@@ -147,7 +147,7 @@ impl Group {
         }
     }
 
-    fn spec(&self) -> SupervisorSpec<SimRuntime> {
+    fn spec(&self) -> SupervisorSpec {
         let mut spec = with_flags(self.flags);
         for child in self.children.iter().take(INITIAL_CHILDREN) {
             spec = spec.child(child.spec());
@@ -179,7 +179,7 @@ fn limit(rng: &mut Rng, max: u64) -> RestartLimit {
     }
 }
 
-fn with_flags(flags: SupervisorFlags) -> SupervisorSpec<SimRuntime> {
+fn with_flags(flags: SupervisorFlags) -> SupervisorSpec {
     let mut spec = SupervisorSpec::new(flags.strategy)
         .intensity(flags.limit.intensity, flags.limit.period)
         .auto_shutdown(flags.auto_shutdown);
@@ -234,7 +234,7 @@ impl Child {
         child
     }
 
-    fn spec(&self) -> ChildSpec<SimRuntime> {
+    fn spec(&self) -> ChildSpec {
         let Self {
             id,
             stop,
@@ -264,12 +264,12 @@ impl Child {
 
 /// Runs a child that starts normally, slowly or not at all, and then executes commands.
 async fn run_child(
-    context: Context<SimRuntime>,
+    context: Context,
     id: &'static str,
     stop: StopBehavior,
     is_erratic: bool,
 ) -> ExitReason {
-    let runtime = context.runtime();
+    let runtime = context.simulator();
     let workers = runtime.shared_state::<Workers>();
     if let Some(left) = workers.take_start_failure(context.id().node, id) {
         context.sleep(Duration::from_millis(left % 7)).await;
@@ -301,7 +301,7 @@ async fn run_child(
     reason
 }
 
-async fn boot(node: Node<SimRuntime>, seed: u64, group: Group) -> Result<(), TestError> {
+async fn boot(node: Node, seed: u64, group: Group) -> Result<(), TestError> {
     let pool = pool_flags(seed);
     let specs = [
         (
@@ -324,7 +324,7 @@ async fn boot(node: Node<SimRuntime>, seed: u64, group: Group) -> Result<(), Tes
     ];
     for (path, rules) in specs {
         let path = path.into();
-        node.runtime().fact(SupervisorNote::Spec { path, rules });
+        node.simulator().fact(SupervisorNote::Spec { path, rules });
     }
     let mut spec = DynamicSupervisorSpec::new()
         .intensity(pool.limit.intensity, pool.limit.period)
@@ -378,7 +378,7 @@ async fn settle(world: World) -> Result<(), TestError> {
 
 /// Returns whether the tree snapshot matches the supervisor's list of children. Returns
 /// `false` if the tree changed during the comparison, because children may still fail.
-async fn tree_matches(world: &World, top: &SupervisorRef<SimRuntime>) -> Result<bool, TestError> {
+async fn tree_matches(world: &World, top: &SupervisorRef) -> Result<bool, TestError> {
     let before = top.tree().await?;
     let Some(group) = find(world, top, GROUP).await else {
         return Ok(false);

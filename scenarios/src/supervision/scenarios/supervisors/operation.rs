@@ -11,14 +11,14 @@ use steadfast::supervision::{
     SupervisorRef, TerminateChildError,
 };
 use steadfast_sim::__private::notes::{SupervisorAnswer as Response, SupervisorCall as Call};
-use steadfast_sim::{Operation, SimRuntime, World};
+use steadfast_sim::{Operation, World};
 
 use super::{Child, GROUP, Group, NEST, POOL, START_LIMIT, limit_rules, pool_flags, with_flags};
 use crate::common::tree::{self, kill_child, top_supervisor};
 use crate::common::{Checks as _, PlanAction, WITHIN_TIMEOUT, actions, failure_note};
 use crate::supervision::workload::{Command, SupervisorClient, WorkerAction, Workers};
 
-type Handle = SupervisorRef<SimRuntime>;
+type Handle = SupervisorRef;
 
 /// Timeout of a query. Supervisors respond to queries immediately.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -169,7 +169,7 @@ const fn started(child: &StartedChild) -> Response {
     Response::Started(child.process)
 }
 
-fn start_request(spec: &ChildSpec<SimRuntime>, is_invalid: bool) -> Call {
+fn start_request(spec: &ChildSpec, is_invalid: bool) -> Call {
     Call::StartChild {
         id: spec.id().clone(),
         significant: spec.is_significant(),
@@ -305,12 +305,7 @@ fn modified_flags(group: &Group, value: u64) -> SupervisorFlags {
     flags
 }
 
-async fn call_pool(
-    world: &World,
-    pool: DynamicSupervisorRef<SimRuntime>,
-    action: PoolAction,
-    value: u64,
-) {
+async fn call_pool(world: &World, pool: DynamicSupervisorRef, action: PoolAction, value: u64) {
     let client = client(world, pool.id(), QUERY_TIMEOUT);
     match action {
         PoolAction::StartChild => {
@@ -369,10 +364,10 @@ async fn call_pool(
 }
 
 /// Returns a child of the pool, which declines to start, succeeds, fails, panics or hangs.
-fn job(value: u64) -> ChildSpec<SimRuntime> {
+fn job(value: u64) -> ChildSpec {
     const DECLINES: u64 = 3;
     let variant = value % 13;
-    let body = move |context: Context<SimRuntime>| async move {
+    let body = move |context: Context| async move {
         if variant == DECLINES {
             return context.ignore();
         }

@@ -29,7 +29,7 @@ use steadfast::supervision::{
     ChildSpec, DynamicSupervisorRef, Restart, ShutdownPolicy, Strategy, SupervisorRef,
     SupervisorSpec,
 };
-use steadfast_sim::{SimRuntime, TestError};
+use steadfast_sim::{SimRuntime, Simulated as _, TestError};
 
 pub(crate) use self::process::Step;
 use self::timing::LONG;
@@ -175,12 +175,12 @@ impl Group {
 
 /// Runs a group under `parent`, and ends it in a random way.
 pub(crate) async fn run_group(
-    node: &Node<SimRuntime>,
+    node: &Node,
     parent: &DynamicSupervisorRef,
     focus: Focus,
     rng: &mut Rng,
 ) -> Result<(), TestError> {
-    let runtime = node.runtime();
+    let runtime = node.simulator();
     let (group, spec) = Group::draw(runtime, "group", focus, rng);
     let info = parent.start_child(spec).await?.info;
     let root = info.and_then(|info| info.downcast::<SupervisorRef>());

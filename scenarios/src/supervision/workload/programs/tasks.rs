@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, ProcessId};
-use steadfast::runtime::{AnyRuntime, BoxFuture, Clock as _};
+use steadfast::runtime::{BoxFuture, Clock as _};
 use steadfast::supervision::ShutdownPolicy;
 use steadfast::supervision::tasks::{
     LateTasks, OnTimeout, StartTaskError, StreamOptions, Task, TaskError, TaskSpec, TaskStream,
@@ -40,7 +40,7 @@ invariants! {
     pub(crate) SIGNAL_NEEDS_LINK = "only the failure of a linked task sends a signal";
 }
 
-pub(super) type Handle = Task<AnyRuntime, Guard>;
+pub(super) type Handle = Task<Guard>;
 
 /// Returns the time within which a process must exit, unless its policy has none.
 const fn exit_limit(policy: ShutdownPolicy) -> Option<Duration> {

@@ -3,6 +3,7 @@
 use steadfast::runtime::NodeId;
 
 use super::fixture::at_most;
+use crate::Simulated as _;
 use crate::check::fixture::Trace;
 use crate::check::linearizability::{Linearizable, Lock, Register};
 use crate::history::HistoryRecorder;
@@ -136,9 +137,9 @@ fn run_is_checked_against_recorded_history() {
 fn crashed_node_records_nothing() {
     let run = recorded(|world: World| async move {
         let node = world.node(NodeId(1)).ok_or("n1 is down")?;
-        let recorder = HistoryRecorder::of_node(node.runtime(), "locks");
+        let recorder = HistoryRecorder::of_node(node.simulator(), "locks");
         let held = recorder.invoke("n1", "acquire", None, ());
-        node.runtime().0.die();
+        node.simulator().0.die();
         held.ok(1_i64);
         let other = HistoryRecorder::of_world(&world, "locks");
         other.invoke("n2", "acquire", None, ()).ok(2_i64);

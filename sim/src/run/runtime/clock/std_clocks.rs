@@ -102,6 +102,7 @@ mod tests {
     use steadfast::runtime::Clock;
 
     use super::*;
+    use crate::Simulated as _;
     use crate::fault::{Episode, Fault, Target};
     use crate::record::Run;
     use crate::run::scenario::ScenarioBuilder;
@@ -138,7 +139,7 @@ mod tests {
     #[cfg(target_os = "linux")]
     fn all_clocks_of_a_node_agree_under_clock_faults() {
         let script = script().process(|context| async move {
-            let runtime = context.runtime();
+            let runtime = context.simulator();
             let start = runtime.now();
             let instant = Instant::now();
             for _ in 0..10 {

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
+use crate::Simulated as _;
 use crate::fault::{Episode, Fault, Start, Target, Trigger};
 use crate::plan::Plan;
 use crate::run::runtime::SimRuntime;
@@ -69,5 +70,5 @@ fn on(event: Trigger, count: u32, fault: Fault, target: Target) -> Episode {
 }
 
 fn runtime(world: &World, id: u32) -> SimRuntime {
-    world.node(NodeId(id)).unwrap().runtime().clone()
+    world.node(NodeId(id)).unwrap().simulator().clone()
 }

@@ -7,6 +7,7 @@ use steadfast::runtime::{Clock, Identity, Incarnation, Network, NodeId, Port, Sp
 
 use super::observed::{Effect, Observed, chatter, is_on_link};
 use super::{CRASH, MILLISECOND, episode, link, ms, node, on, plan};
+use crate::Simulated as _;
 use crate::fault::{Episode, Fault, Target, Trigger};
 use crate::record::Run;
 use crate::run::runtime::SimRuntime;
@@ -135,7 +136,7 @@ fn operations_of_a_dead_incarnation_have_no_effect() {
     let kept = results.clone();
     let script = script().process(move |context| {
         let last = ProbeOnDrop {
-            runtime: context.runtime().clone(),
+            runtime: context.simulator().clone(),
             results: kept.clone(),
         };
         async move {
@@ -308,7 +309,7 @@ fn tasks_have_an_owner_and_a_location_and_foreign_tasks_are_detected() {
         drop(madsim::task::spawn(std::future::pending::<()>()));
     }
     let script = script().boot(|node, _| async move {
-        let start = |context: Context<SimRuntime>| async move {
+        let start = |context: Context| async move {
             let runtime = context.runtime();
             let inner = runtime.spawn("inner".into(), std::future::pending());
             inner.ended().await;

@@ -10,6 +10,7 @@ use std::time::Duration;
 use steadfast::process::Context;
 use steadfast::runtime::{Clock, Identity, NodeId};
 
+use crate::Simulated as _;
 use crate::fault::{Delay, Episode, Fault, Target};
 use crate::plan::Plan;
 use crate::record::{Outcome, Run};
@@ -70,8 +71,8 @@ async fn write(stream: &TcpStream, mut bytes: &[u8]) -> std::io::Result<()> {
 }
 
 /// Echoes each connection's data, one connection at a time.
-async fn echo(context: Context<SimRuntime>) {
-    let runtime = context.runtime();
+async fn echo(context: Context) {
+    let runtime = context.simulator();
     let listener = TcpListener::bind(runtime, at(runtime.node().0), 16).unwrap();
     loop {
         let stream = accept(&listener).await;
@@ -247,8 +248,8 @@ fn closed_port_refuses_and_crashed_host_refuses_or_is_silent() {
 #[test]
 fn workload_reaches_the_one_node_that_listens_on_a_loopback_port() {
     let everywhere: SocketAddr = "0.0.0.0:80".parse().unwrap();
-    let server = move |context: Context<SimRuntime>| async move {
-        let runtime = context.runtime();
+    let server = move |context: Context| async move {
+        let runtime = context.simulator();
         let port = if runtime.node() == NodeId(2) { 81 } else { 80 };
         let address = SocketAddr::new(everywhere.ip(), port);
         let listener = TcpListener::bind(runtime, address, 1).unwrap();

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
+use crate::Simulated as _;
 use crate::fault::{Fault, Target};
 use crate::plan::Plan;
 use crate::run::runtime::SimRuntime;
@@ -42,7 +43,7 @@ fn datagrams_are_lost_duplicated_and_reordered_but_never_split() {
     }
     let echo = script().process(|context| async move {
         let here = SocketAddr::new(address(NodeId(1)), 53);
-        let socket = UdpSocket::bind(context.runtime(), here).unwrap();
+        let socket = UdpSocket::bind(context.simulator(), here).unwrap();
         while let Ok((bytes, from)) = receive(&socket).await {
             socket.send(&bytes, Some(from)).unwrap();
         }
