@@ -48,8 +48,10 @@ def build():
     subprocess.check_call(
         ["cargo", "build", "--bin", "steadfast", "--target-dir", TARGET, "--profile", "test"]
         + ["--config", "profile.test.package.steadfast.opt-level=0"]
+        + ["--config", "profile.test.package.steadfast-base.opt-level=0"]
         # The linker would omit a unit that is never called, and with it the unreached regions.
-        + ["--config", "profile.test.package.steadfast.codegen-units=1"],
+        + ["--config", "profile.test.package.steadfast.codegen-units=1"]
+        + ["--config", "profile.test.package.steadfast-base.codegen-units=1"],
         cwd=ROOT,
         env=os.environ | {"RUSTC_WORKSPACE_WRAPPER": str(ROOT / "tests/coverage/rustc")},
     )
