@@ -48,6 +48,10 @@ fn denied_calls_fail_the_run_before_they_have_an_effect() {
 #[test]
 fn socket_of_a_library_is_reported_with_its_name_and_the_remedy() {
     let client = async || {
+        // The library sets a timer before it opens its socket.
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        let runtime = builder.enable_time().build()?;
+        let _entered = runtime.enter();
         let listener =
             steadfast_sim::__private::host::unmonitored(|| TcpListener::bind("127.0.0.1:0"))?;
         let client = redis::Client::open(format!("redis://{}", listener.local_addr()?))?;
