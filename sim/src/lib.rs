@@ -167,7 +167,8 @@ pub use plan::{Key, Limits, Operation, Plan, PlanError, Topology};
 pub use record::{Build, EpisodeReport, Outcome, Run, RunReport, Violation, trace};
 #[cfg(feature = "library")]
 pub use run::etcd;
-pub use run::runtime::{Census, SimRuntime, sockets};
+pub use run::runtime::network::sockets;
+pub use run::runtime::{Census, SimRuntime};
 pub use run::{BoxFuture, Incident, Scenario, ScenarioBuilder, TestError, World, run_plan};
 pub use search::capsule::{Capsule, CapsuleError, CapsuleFolder, CapsuleOrigin, CapsuleWriteError};
 #[cfg(any(test, feature = "proptest"))]

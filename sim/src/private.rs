@@ -34,8 +34,8 @@ pub use crate::run::runtime::ownership::Policy;
 // For `steadfast-tokio`, which runs tokio's tasks, timers and sockets on a simulated node.
 
 pub use crate::run::isolation::descriptors::OwnedSocket;
-pub use crate::run::net::options::SocketOption;
-pub use crate::run::runtime::sockets::socket::{InterfaceId, Protocol, Socket};
+pub use crate::run::runtime::network::sockets::socket::{InterfaceId, Protocol, Socket};
+pub use crate::run::runtime::network::stack::options::SocketOption;
 pub use crate::run::runtime::tokio_support as tokio;
 
 // For `steadfast-host`, which runs operating-system processes as the programs of nodes.
@@ -43,8 +43,8 @@ pub use crate::run::runtime::tokio_support as tokio;
 // `steadfast` command uses the allocator.
 
 pub use crate::run::isolation::allocator::CachingAllocator;
-pub use crate::run::net::connection::PeerTimeouts;
-pub use crate::run::net::readiness::Readiness;
+pub use crate::run::runtime::network::stack::connection::PeerTimeouts;
+pub use crate::run::runtime::network::stack::readiness::Readiness;
 pub use crate::run::{host_support as host, isolation};
 
 pub const fn with_processes(test: Test) -> Test {

@@ -181,7 +181,7 @@ const SIM_LAYERS: &[&str] = &[
     "run/incident",
     "run/injector",
     "run/disk",
-    "run/net",
+    "run/runtime/network/stack",
     "run/runtime",
     "run/world",
     "run/scenario",
@@ -753,8 +753,8 @@ fn hidden_items_are_in_the_private_module() {
     let allowed_files = [
         // The methods through which process hosts serve system calls.
         "sim/src/run/runtime/disk/files.rs",
-        "sim/src/run/runtime/sockets/tcp.rs",
-        "sim/src/run/runtime/sockets/udp.rs",
+        "sim/src/run/runtime/network/sockets/tcp.rs",
+        "sim/src/run/runtime/network/sockets/udp.rs",
     ];
     let allowed_items = [
         "pub mod ", // A method of a trait.

@@ -8,8 +8,8 @@
 //! | `panic` | conversion of panics into outcomes |
 //! | `call_site` | the frames of a backtrace that locate a call |
 //! | `injector` | the state of each fault episode, without side effects |
-//! | `disk`, `net` | the state of disks and of sockets, without side effects |
-//! | `runtime` | simulated nodes with their tasks, clocks and links, and the interfaces to disks and sockets |
+//! | `disk` | the state of disks, without side effects |
+//! | `runtime` | simulated nodes with their tasks and clocks, the network, and the interfaces to disks |
 //! | `world`, `scenario`, `history_recorder` | the API that workloads are written against |
 //! | `isolation` | running a closure in its own process; detection of real I/O |
 //! | `phases`, `host_support` | the entry points of `steadfast-host` |
@@ -28,7 +28,6 @@ mod incident;
 mod injector;
 mod invariants;
 pub mod isolation;
-pub(crate) mod net;
 pub(crate) mod os;
 mod panic;
 mod phases;

@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::net::settings::SocketSettings;
+use super::runtime::network::stack::settings::SocketSettings;
 use super::runtime::ownership::Policy;
 use super::runtime::{Processes, SimRuntime};
 use super::world::World;

@@ -24,7 +24,7 @@ use super::shared::Shared;
 use super::state::{State, nanoseconds};
 use super::task::wake_on;
 use crate::plan::Key;
-use crate::run::net::kernel::Exit;
+use crate::run::runtime::network::stack::kernel::Exit;
 
 /// Dispatches all due events. The caller must process `wakeups` and `commands` outside the
 /// world's lock.

@@ -20,7 +20,7 @@
 //! | `ownership` | the evidence of leaks, orphans and swallowed errors |
 //! | `annotate` | the program's own events, for the report of a failure |
 //! | `clock` | node clocks, timers, and the clocks of `std::time` |
-//! | `network`, `sockets` | links and messages; the interface to TCP and UDP over those links |
+//! | `network` | links and messages, and TCP and UDP over those links |
 //! | `disk` | the interfaces to disks: storage, and path-based files |
 //! | `backend` | the runtime traits, which call the modules above |
 
@@ -33,7 +33,7 @@ mod event_queue;
 mod event_waits;
 mod faults;
 mod journal;
-mod network;
+pub(crate) mod network;
 mod node;
 pub(crate) mod ownership;
 mod processes;
@@ -41,7 +41,6 @@ mod progress;
 #[cfg(feature = "library")]
 mod releases;
 mod shared;
-pub mod sockets;
 mod state;
 mod task;
 

@@ -29,7 +29,7 @@ use crate::plan::{Key, Plan};
 use crate::record::{Outcome, StallBound};
 use crate::run::disk::Disk;
 use crate::run::injector::{Injector, NodeFaults, Transition};
-use crate::run::net::tables::Sockets;
+use crate::run::runtime::network::stack::tables::Sockets;
 use crate::trace::{
     Capture, FaultEvent, NetEvent, NodeEvent, RunEvent, TaskEvent, TaskId, TraceEvent,
 };

@@ -13,7 +13,7 @@ use nix::libc::{
 
 use super::transfer::array;
 use super::{code, define, next, serve, with_twin};
-use crate::run::net::options::SocketOption;
+use crate::run::runtime::network::stack::options::SocketOption;
 use crate::sockets::socket::{InterfaceId, Protocol, Socket};
 
 /// Returns the option with this level and name, if its value is a number.

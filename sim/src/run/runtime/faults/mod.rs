@@ -26,8 +26,8 @@ use crate::fault::{Episode, Fault};
 use crate::plan::Key;
 use crate::run::disk::LossReport;
 use crate::run::injector::Healed;
-use crate::run::net::kernel::Exit;
 use crate::run::runtime::annotate::annotate;
+use crate::run::runtime::network::stack::kernel::Exit;
 use crate::trace::annotation::ProgramEvent;
 use crate::trace::{DiskEvent, FaultEvent, NodeEvent, RunEvent, TraceEvent};
 

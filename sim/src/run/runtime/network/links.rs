@@ -8,8 +8,8 @@ use steadfast_base::runtime::{NodeId, Port};
 use super::bandwidth::Bandwidth;
 use crate::plan::{Key, Plan};
 use crate::run::injector::{Injector, LinkFault};
-use crate::run::net::packet::SocketPacket;
 use crate::run::runtime::event_queue::slot_of;
+use crate::run::runtime::network::stack::packet::SocketPacket;
 use crate::trace::MessageId;
 
 /// A directed link between two nodes.

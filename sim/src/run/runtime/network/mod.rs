@@ -1,11 +1,17 @@
-//! Sending and delivery of messages and socket packets.
+//! The simulated network. This file sends and delivers messages and socket packets.
 //!
-//! `links` holds the messages in flight. `message_faults` and `bandwidth` compute the effect of
-//! faults on them.
+//! | module | contents |
+//! |---|---|
+//! | `links` | the messages in flight |
+//! | `message_faults`, `bandwidth` | the effect of faults on them |
+//! | `stack` | the state of TCP and UDP, without side effects or access to the rest of the runtime |
+//! | `sockets` | the interface to TCP and UDP, which applies the events of `stack` |
 
 mod bandwidth;
 mod links;
 mod message_faults;
+pub mod sockets;
+pub(crate) mod stack;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Waker;
@@ -19,12 +25,12 @@ use xxhash_rust::xxh3::xxh3_64;
 use self::bandwidth::throttle;
 use self::links::{InFlight, Packet};
 use self::message_faults::{MessageEffect, decide, resetting};
+use self::stack::packet::SocketPacket;
 use super::event_queue::QueuedEvent;
 use super::node::NodeInstance;
 use super::ownership::current_task;
 use super::state::State;
 use crate::fault::Fault;
-use crate::run::net::packet::SocketPacket;
 use crate::trace::{DropCause, MessageId, NetEvent};
 
 pub(crate) use bandwidth::{release_throttled, transfer_time};

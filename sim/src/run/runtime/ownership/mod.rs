@@ -23,7 +23,7 @@ use steadfast_base::runtime::NodeId;
 
 use super::State;
 use super::annotate::annotate_as;
-use super::sockets::connection_peer;
+use super::network::sockets::connection_peer;
 use crate::check::ownership::{ConnectionStatus, EndpointId, Kind, Spawn, Surroundings, TaskEvent};
 use crate::trace::annotation::{ProgramEvent, Source, TaskChange};
 

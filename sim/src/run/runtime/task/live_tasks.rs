@@ -8,7 +8,7 @@ use steadfast_base::runtime::NodeId;
 use super::{LiveTask, describe};
 use crate::record::{Outcome, TaskLine};
 use crate::run::runtime::State;
-use crate::run::runtime::sockets::socket_waits;
+use crate::run::runtime::network::sockets::socket_waits;
 use crate::trace::conventions::is_tokio_task;
 
 /// The maximum number of waits listed per task.

@@ -9,15 +9,15 @@ use steadfast_base::runtime::Identity;
 
 use super::driver::{live_host, with_kernel, with_state};
 use super::inspect::{on_read, on_use, on_write};
-use crate::run::net::binding::Binding;
-use crate::run::net::connection::{Close, PeerTimeouts, ReadMode};
-use crate::run::net::event::ConnectionEvent;
-use crate::run::net::kernel::crashed;
-use crate::run::net::options::{Options, SocketOption};
-use crate::run::net::packet::EndpointId;
-use crate::run::net::readiness::Readiness;
-use crate::run::net::tables::Endpoint;
 use crate::run::runtime::SimRuntime;
+use crate::run::runtime::network::stack::binding::Binding;
+use crate::run::runtime::network::stack::connection::{Close, PeerTimeouts, ReadMode};
+use crate::run::runtime::network::stack::event::ConnectionEvent;
+use crate::run::runtime::network::stack::kernel::crashed;
+use crate::run::runtime::network::stack::options::{Options, SocketOption};
+use crate::run::runtime::network::stack::packet::EndpointId;
+use crate::run::runtime::network::stack::readiness::Readiness;
+use crate::run::runtime::network::stack::tables::Endpoint;
 use crate::run::runtime::ownership::current_task;
 use crate::run::runtime::task::poll_host;
 

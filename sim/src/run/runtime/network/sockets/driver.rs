@@ -6,9 +6,9 @@ use std::task::Waker;
 use steadfast_base::runtime::{Identity, NodeId};
 
 use super::inspect::on_connection;
-use crate::run::net::event::SocketEvent;
-use crate::run::net::kernel::{Kernel, crashed};
 use crate::run::runtime::annotate::annotate;
+use crate::run::runtime::network::stack::event::SocketEvent;
+use crate::run::runtime::network::stack::kernel::{Kernel, crashed};
 use crate::run::runtime::{QueuedEvent, SimRuntime, State};
 use crate::trace::annotation::ProgramEvent;
 

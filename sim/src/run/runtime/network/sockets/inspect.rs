@@ -3,10 +3,10 @@
 use std::task::Waker;
 
 use crate::check::ownership::{EndpointId, Link};
-use crate::run::net::event::{ConnectionEvent, Description};
-use crate::run::net::tables::Endpoint;
 use crate::run::runtime::State;
 use crate::run::runtime::annotate::annotate_as;
+use crate::run::runtime::network::stack::event::{ConnectionEvent, Description};
+use crate::run::runtime::network::stack::tables::Endpoint;
 use crate::run::runtime::ownership::{current_task, is_repeated_use, source};
 use crate::trace::annotation::ProgramEvent;
 

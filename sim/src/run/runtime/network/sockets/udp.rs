@@ -8,10 +8,10 @@ use nix::errno::Errno;
 use steadfast_base::runtime::Identity;
 
 use super::driver::{live_host, with_kernel};
-use crate::run::net::binding::Binding;
-use crate::run::net::options::Options;
-use crate::run::net::readiness::Readiness;
-use crate::run::net::udp::{self, BoundUdp};
+use crate::run::runtime::network::stack::binding::Binding;
+use crate::run::runtime::network::stack::options::Options;
+use crate::run::runtime::network::stack::readiness::Readiness;
+use crate::run::runtime::network::stack::udp::{self, BoundUdp};
 use crate::run::runtime::task::poll_host;
 use crate::run::runtime::{SimRuntime, annotate_node};
 use crate::trace::annotation::{BRIEF_BYTES_MAX, ProgramEvent};

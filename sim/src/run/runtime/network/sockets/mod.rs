@@ -27,8 +27,8 @@ mod tcp;
 mod tests;
 mod udp;
 
-pub use crate::run::net::address::address;
-pub use crate::run::net::settings::SocketSettings;
+pub use crate::run::runtime::network::stack::address::address;
+pub use crate::run::runtime::network::stack::settings::SocketSettings;
 pub(crate) use inspect::{connection_peer, socket_waits};
 pub use names::{lookup, name_host};
 pub use tcp::{PortReservation, TcpListener, TcpStream};

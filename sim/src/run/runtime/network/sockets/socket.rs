@@ -15,10 +15,10 @@ use tokio::io::{Interest, ReadBuf, Ready};
 
 use super::driver::with_kernel;
 use super::{PortReservation, TcpListener, TcpStream, UdpSocket};
-use crate::run::net::connection::ReadMode;
-use crate::run::net::options::{Interface, Options, SocketOption};
-use crate::run::net::readiness::Readiness;
 use crate::run::runtime::SimRuntime;
+use crate::run::runtime::network::stack::connection::ReadMode;
+use crate::run::runtime::network::stack::options::{Interface, Options, SocketOption};
+use crate::run::runtime::network::stack::readiness::Readiness;
 use crate::run::runtime::task::poll_host;
 use crate::sync::Mutex;
 
