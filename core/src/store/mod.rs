@@ -45,7 +45,7 @@
 //! | `lease_clock.rs`, `watchers.rs`, `response.rs` | I/O-free code shared by engines that use the state machine |
 //! | `readiness.rs` | tracking and awaiting an engine's readiness |
 //! | `evidence.rs` | descriptions of calls, for the simulator's reports |
-//! | `budgets.rs`, `permit.rs`, `wait_queue.rs` | the bounds on concurrent requests and watches, and the queue of their waiters |
+//! | `budgets.rs`, `permit.rs` | the bounds on concurrent requests and watches |
 //! | `paging.rs` | completing the reads that an engine has truncated |
 //! | `splitting.rs` | splitting the long reads that precede a change in a transaction |
 //! | `reserve.rs` | space beyond the quota |
@@ -91,7 +91,6 @@ mod reserve;
 mod response;
 mod splitting;
 mod transaction;
-mod wait_queue;
 mod watch;
 mod watchers;
 
@@ -126,5 +125,4 @@ pub(crate) use reserve::Reserve;
 #[cfg(test)]
 pub(crate) use reserve::is_coordination_key;
 pub use transaction::{Compare, Done, Operand, Operation, Relation, Transacted, Transaction};
-pub(crate) use wait_queue::{Ticket, WaitQueue};
 pub use watch::{Change, Changes, Watch, WatchFrom, WatchSource};

@@ -3,8 +3,7 @@
 use std::future::poll_fn;
 use std::sync::Arc;
 
-use super::wait_queue::{Ticket, WaitQueue};
-use crate::sync::Mutex;
+use crate::sync::{Mutex, Ticket, WaitQueue};
 
 #[derive(Default)]
 struct State {

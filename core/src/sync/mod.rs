@@ -8,6 +8,7 @@
 //! the hot path, and extra wake-ups would change schedules.
 
 mod notify;
+mod wait_queue;
 
 use std::pin::pin;
 
@@ -15,6 +16,7 @@ pub(crate) use async_lock::Semaphore;
 pub(crate) use futures_util::future::{Either, join};
 pub(crate) use notify::{Latch, Notify};
 pub(crate) use steadfast_base::__private::{Mutex, RwLock, register_waker, yield_now};
+pub(crate) use wait_queue::{Ticket, WaitQueue};
 
 /// Returns the output of the future that completes first, preferring `left`.
 pub(crate) async fn either<L: Future, R: Future>(

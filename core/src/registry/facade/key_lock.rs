@@ -6,8 +6,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use crate::registry::data::{Key, RegistryError};
-use crate::store::{Ticket, WaitQueue};
-use crate::sync::Mutex;
+use crate::sync::{Mutex, Ticket, WaitQueue};
 
 /// The locks of one registry: the waiters for each locked key. An unlocked key uses no memory.
 ///

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::task::Poll;
 
-use crate::store::wait_queue::{Ticket, WaitQueue};
-use crate::sync::Mutex;
+use crate::sync::{Mutex, Ticket, WaitQueue};
 
 #[derive(Default)]
 struct State {

@@ -16,8 +16,7 @@ use super::window::{Bounds, Window};
 use crate::runtime::{BoxFuture, Clock, NodeId, RequestError};
 use crate::store::raft::codec::{encode, encoded_len};
 use crate::store::raft::semaphore::{Semaphore, SemaphorePermit};
-use crate::store::wait_queue::Ticket;
-use crate::sync::Mutex;
+use crate::sync::{Mutex, Ticket};
 
 /// The timeouts of the attempts to transfer one chunk, in election timeouts. A transfer fails
 /// only if a chunk exhausts them, however long it takes as a whole.
