@@ -20,6 +20,7 @@ use super::record;
 use crate::label::Label;
 use crate::runtime::Timestamp;
 use crate::store::{self, Entry, Revision, Value};
+use crate::supervision::Backoff;
 use crate::types::Key;
 
 /// The number of actors that a node has activated, and whose alarms are still unchanged. A lane that
@@ -209,8 +210,10 @@ impl Alarms {
         let time = retry.map_or_else(
             || self.get(actor).time.due.remaining(Duration::ZERO),
             |retry| {
-                let delay = REPEAT_DELAY * 2_u32.saturating_pow(retry.failed.saturating_sub(2));
-                retry.last_at.since(Timestamp::ZERO) + delay.min(REPEAT_DELAY_MAX)
+                // The first two failures have the same delay.
+                let attempt = retry.failed.saturating_sub(1).max(1);
+                let delay = Backoff::doubling(REPEAT_DELAY, REPEAT_DELAY_MAX).ceiling(attempt);
+                retry.last_at.since(Timestamp::ZERO) + delay
             },
         );
         let lane = Lane {
