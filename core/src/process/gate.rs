@@ -552,28 +552,37 @@ pub(crate) async fn before_unlock() {
     .await;
 }
 
-/// Runs one poll of work that needs a lock. In a handler, its sends then leave only if that is not
-/// lost, because they could otherwise follow those of the next holder.
-pub(crate) fn under_lock<T, L>(is_lost: impl FnOnce() -> L, poll: impl FnOnce() -> T) -> T
-where
-    L: Fn() -> bool + Send + Sync + 'static,
-{
-    /// Removes the lock again, also if the work panics.
-    struct Section(Arc<Gate>);
+/// Work that needs a lock. In a handler, its sends leave only if that is not lost, because they could
+/// otherwise follow those of the next holder.
+#[derive(Default)]
+pub(crate) struct CriticalSection {
+    /// Created by the first poll in a handler.
+    is_lost: Option<IsLost>,
+}
 
-    impl Drop for Section {
-        fn drop(&mut self) {
-            let lock = self.0.state.lock().locks.pop();
-            drop(lock);
+impl CriticalSection {
+    /// Runs one poll of the work.
+    pub(crate) fn poll<T, L>(&mut self, is_lost: impl FnOnce() -> L, poll: impl FnOnce() -> T) -> T
+    where
+        L: Fn() -> bool + Send + Sync + 'static,
+    {
+        /// Removes the lock again, also if the work panics.
+        struct Entered(Arc<Gate>);
+
+        impl Drop for Entered {
+            fn drop(&mut self) {
+                let lock = self.0.state.lock().locks.pop();
+                drop(lock);
+            }
         }
-    }
 
-    let _section = current().map(|gate| {
-        let lock = Arc::new(is_lost());
-        gate.state.lock().locks.push(lock);
-        Section(gate)
-    });
-    poll()
+        let _entered = current().map(|gate| {
+            let lock = self.is_lost.get_or_insert_with(|| Arc::new(is_lost()));
+            gate.state.lock().locks.push(lock.clone());
+            Entered(gate)
+        });
+        poll()
+    }
 }
 
 /// In a handler with pending sends, keeps the result of `guard` until each of them has an outcome.

@@ -154,11 +154,12 @@ impl Grant {
         let result = {
             let mut work = pin!(work);
             let mut ended = self.wait_for_end();
+            let mut section = gate::CriticalSection::default();
             poll_fn(|task| {
                 // This reads the clock: after a pause, the session's timer may not have fired yet.
                 if self.is_held()
                     && let Poll::Ready(output) =
-                        gate::under_lock(|| self.loss_check(), || work.as_mut().poll(task))
+                        section.poll(|| self.loss_check(), || work.as_mut().poll(task))
                 {
                     // The pause may also have begun during the poll.
                     return Poll::Ready(self.check().map(|()| output));
