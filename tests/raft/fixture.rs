@@ -76,15 +76,10 @@ impl Replica {
 }
 
 /// The most recently started replica of each node.
+#[derive(Default)]
 pub(crate) struct Replicas(Mutex<BTreeMap<NodeId, Replica>>);
 
 pub(crate) type SimReplicas = Replicas;
-
-impl Default for Replicas {
-    fn default() -> Self {
-        Self(Mutex::default())
-    }
-}
 
 impl Replicas {
     pub(crate) fn add(&self, replica: Replica) {

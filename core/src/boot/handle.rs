@@ -75,7 +75,7 @@ impl BootRef {
     /// its [`tree`](SupervisorRef::tree). Returns `None` before the boot has begun.
     #[must_use]
     pub fn supervisor(&self) -> Option<SupervisorRef> {
-        self.0.top().map(|top| top)
+        self.0.top()
     }
 
     /// Stops the services in reverse order, waits for them to exit, and returns the boot's

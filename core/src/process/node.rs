@@ -222,13 +222,13 @@ impl Node {
     /// remaining ones keep running. Call this method again to resume the shutdown.
     #[must_use = "`false` means that the stop has lost work"]
     pub async fn stop(&self, limit: Duration) -> bool {
-        let (completion, loss) = self.stop_extent(Extent::Node, limit).await;
+        let (completion, loss) = self.clone().stop_extent(Extent::Node, limit).await;
         completion != Completion::TimedOut && loss == Loss::NONE
     }
 
     /// Like [`stop`](Self::stop), but returns only whether no top-level process had to be killed.
     pub(crate) async fn stop_in_time(&self, limit: Duration) -> bool {
-        let (completion, _) = self.stop_extent(Extent::Node, limit).await;
+        let (completion, _) = self.clone().stop_extent(Extent::Node, limit).await;
         completion != Completion::TimedOut
     }
 
@@ -347,7 +347,7 @@ impl Node {
         F::Output: IntoExit,
     {
         let has_callers = spec.callers.is_some();
-        let (context, system) = self.admit(parent, spec, start)?;
+        let (context, system) = self.clone().admit(parent, spec, start)?;
         let process = context.id();
         let path = context.path().clone();
         // The process already exists, so a panic must terminate it and not the caller.
@@ -599,7 +599,10 @@ impl Drop for Unwatch {
         let watcher = self.node.table().take_watcher(self.process, self.monitor);
         drop(watcher);
     }
+}
 
+/// The non-generic parts of a spawn, which are compiled once.
+impl Node {
     pub(super) fn set_stopped(&self) {
         self.0.stopped.store(true, Ordering::Release);
     }
@@ -675,7 +678,7 @@ impl Drop for Unwatch {
 
     /// Spawns the task of an admitted process.
     fn launch(
-        self,
+        &self,
         process: ProcessId,
         path: Label,
         location: &'static Location<'static>,

@@ -86,7 +86,7 @@ impl ChildSpec {
     /// Creates the spec of a nested supervisor, whose start is complete once all its
     /// children have started.
     pub fn supervisor(id: impl Into<Label>, spec: SupervisorSpec) -> Self {
-        ChildSpec::static_supervisor(id.into(), spec)
+        Self::static_supervisor(id.into(), spec)
     }
 
     /// Creates the spec of a nested supervisor that calls `init` on each start to build its
@@ -96,7 +96,7 @@ impl ChildSpec {
         I: Fn() -> SupervisorInit + Send + Sync + 'static,
     {
         let init = Arc::new(init);
-        ChildSpec::initialized_supervisor(id.into(), init)
+        Self::initialized_supervisor(id.into(), init)
     }
 
     /// Creates the spec of a nested dynamic supervisor.
@@ -105,7 +105,7 @@ impl ChildSpec {
         reason = "specs are passed by value everywhere"
     )]
     pub fn dynamic_supervisor(id: impl Into<Label>, spec: DynamicSupervisorSpec) -> Self {
-        ChildSpec::dynamic(id.into(), spec.flags())
+        Self::dynamic(id.into(), spec.flags())
     }
 
     /// Sets the restart policy. The default is permanent.

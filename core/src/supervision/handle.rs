@@ -79,7 +79,7 @@ impl SupervisorRef {
         let started = self
             .client
             .call(|reply| StaticCall::Start(policy, factory, reply));
-        Ok(started.await??)
+        started.await?
     }
 
     /// Starts a child that has no process.
@@ -91,7 +91,7 @@ impl SupervisorRef {
         let started = self
             .client
             .call(|reply| StaticCall::Restart(id.into(), reply));
-        Ok(started.await??)
+        started.await?
     }
 
     /// Restarts a child together with the siblings that its failure would restart.
@@ -338,7 +338,7 @@ impl DynamicSupervisorRef {
         let started = self
             .client
             .request(|reply| DynamicCall::Start(policy, factory, reply));
-        Ok(started.await??)
+        started.await?
     }
 
     /// Stops a child according to its shutdown policy and removes its spec.

@@ -80,7 +80,7 @@ impl BackendSpec {
     ) -> Self {
         let make = |node: &Node, host, _: &Inherited| {
             Ok(BackendParts {
-                backend: Arc::new(make(&node, host)),
+                backend: Arc::new(make(node, host)),
                 driver: None,
             })
         };
@@ -93,7 +93,7 @@ impl BackendSpec {
         make: impl FnOnce(&Node, SharedHost) -> (Arc<B>, ChildSpec) + Send + 'static,
     ) -> Self {
         let make = |node: &Node, host, _: &Inherited| {
-            let (backend, driver) = make(&node, host);
+            let (backend, driver) = make(node, host);
             Ok(BackendParts {
                 backend,
                 driver: Some(driver),

@@ -269,7 +269,7 @@ impl Registry {
         limit: Duration,
     ) -> Result<(), SwitchError> {
         let peers = self.shared.peers.get().ok_or(SwitchError::NoCluster)?;
-        Box::pin(peers.switch(&self, backend, limit)).await
+        Box::pin(peers.switch(self, backend, limit)).await
     }
 
     /// Replaces the backend and migrates all registrations while the registry is in use.

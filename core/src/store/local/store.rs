@@ -71,7 +71,7 @@ impl LocalStore {
         name: impl Into<Label>,
         options: LocalOptions,
     ) -> Result<Store, SpawnError> {
-        start(&node, name.into(), options)
+        start(node, name.into(), options)
     }
 
     /// Returns the spec of a supervised child that runs the store, and a handle to the

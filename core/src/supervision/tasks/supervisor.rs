@@ -59,7 +59,7 @@ impl TaskSupervisor {
         name: impl Into<Label>,
         options: TaskSupervisorOptions,
     ) -> Result<TaskSupervisorRef, SpawnError> {
-        start(&node, name.into(), options)
+        start(node, name.into(), options)
     }
 
     /// Returns the child spec and the handle of a nested task supervisor.

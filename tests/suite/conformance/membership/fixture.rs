@@ -11,7 +11,7 @@ use steadfast::runtime::{Identity as _, Incarnation, NodeId};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::trace::{Capture, Record, TraceEvent};
-use steadfast_sim::{Run, TestError, World};
+use steadfast_sim::{Run, Simulated as _, TestError, World};
 
 use crate::conformance::harness::Cluster;
 

@@ -150,7 +150,7 @@ impl RaftStore {
         name: impl Into<Label>,
         options: RaftOptions,
     ) -> Result<Self, SpawnError> {
-        let engine = start(&node, name.into(), options)?;
+        let engine = start(node, name.into(), options)?;
         Ok(Self(engine))
     }
 

@@ -13,10 +13,6 @@ use crate::trace::conventions::is_library_process;
 const VALUE_MAX: usize = 400;
 
 /// Annotates the evidence that a report shows.
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "the other evidence is for checkers and snapshots"
-)]
 pub(crate) fn annotate_detail(state: &mut State, now: u64, node: NodeId, detail: &Detail) {
     if state.annotator.is_none() {
         return;
