@@ -11,7 +11,7 @@ use steadfast::store::{
 use steadfast_sim::fault::{Episode, Start, Target, Trigger};
 use steadfast_sim::{TestError, World};
 
-use crate::fixture::{CRASH, Cluster, NODES, SimReplicas, ensure, simulation};
+use crate::fixture::{CRASH, Cluster, NODES, Replicas, ensure, simulation};
 
 /// Client timeout, since the node may have crashed.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -42,7 +42,7 @@ async fn increment(store: &Store) -> Result<bool, TransactError> {
 }
 
 async fn client(world: World, node: NodeId) -> ClientLog {
-    let replicas = world.shared_state::<SimReplicas>();
+    let replicas = world.shared_state::<Replicas>();
     let mut log = ClientLog::default();
     let mut number = 0_u64;
     while world.time() < DURATION {

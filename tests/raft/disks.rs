@@ -10,13 +10,13 @@ use steadfast_sim::{Key, TestError, World};
 
 use crate::crashes::run_clients;
 use crate::fixture::{
-    CRASH, CUT, NODES, SECOND, SimReplicas, WIPE, bare_simulation, cut, default_boot, ensure,
-    leader, put, simulation, store_of,
+    CRASH, CUT, NODES, Replicas, SECOND, WIPE, bare_simulation, cut, default_boot, ensure, leader,
+    put, simulation, store_of,
 };
 
 /// Waits until all nodes belong to one cluster and returns its ID.
 async fn cluster(world: &World) -> Result<ClusterId, TestError> {
-    let replicas = world.shared_state::<SimReplicas>();
+    let replicas = world.shared_state::<Replicas>();
     let common = || {
         let known = replicas.statuses();
         let first = known.first()?.1.cluster;

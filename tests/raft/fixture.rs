@@ -79,8 +79,6 @@ impl Replica {
 #[derive(Default)]
 pub(crate) struct Replicas(Mutex<BTreeMap<NodeId, Replica>>);
 
-pub(crate) type SimReplicas = Replicas;
-
 impl Replicas {
     pub(crate) fn add(&self, replica: Replica) {
         lock(&self.0).insert(replica.node.runtime().node(), replica);
@@ -119,7 +117,7 @@ pub(crate) fn options() -> RaftOptions {
 
 /// Starts the replica of a simulated node.
 pub(crate) async fn boot_with(node: Node, options: RaftOptions) -> Result<(), TestError> {
-    let replicas = node.simulator().shared_state::<SimReplicas>();
+    let replicas = node.simulator().shared_state::<Replicas>();
     let replica = Replica::start(node, options).await?;
     replicas.add(replica);
     Ok(())
@@ -194,7 +192,7 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// Returns the replica of a node.
 pub(crate) fn replica_of(world: &World, node: NodeId) -> Result<Replica, TestError> {
-    let replica = world.shared_state::<SimReplicas>().get(node);
+    let replica = world.shared_state::<Replicas>().get(node);
     replica.ok_or_else(|| format!("{node} has not booted").into())
 }
 
@@ -257,7 +255,7 @@ impl Cluster {
 impl Cluster {
     /// The store of a simulated world, once its first node has booted.
     pub(crate) async fn from_world(world: &World) -> Self {
-        let replicas = world.shared_state::<SimReplicas>();
+        let replicas = world.shared_state::<Replicas>();
         let clock = loop {
             if let Some(replica) = replicas.get(NODES[0]) {
                 break replica.node.runtime().clone();
@@ -314,7 +312,7 @@ impl Harness for Cluster {
 
 /// Waits for a leader and returns its replica.
 pub(crate) async fn leader(world: &World) -> Result<Replica, TestError> {
-    let replicas = world.shared_state::<SimReplicas>();
+    let replicas = world.shared_state::<Replicas>();
     let led = || {
         let leader = replicas.leader()?;
         let replica = replicas.get(leader)?;
@@ -344,7 +342,7 @@ pub(crate) async fn until_status(
     what: &str,
     holds: impl Fn(&RaftStatus) -> bool,
 ) -> Result<(), TestError> {
-    let replicas = world.shared_state::<SimReplicas>();
+    let replicas = world.shared_state::<Replicas>();
     let is_met = || status(world, node).is_ok_and(|status| holds(&status));
     if world.until(Duration::from_secs(5), is_met).await {
         return Ok(());

@@ -11,8 +11,8 @@ use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::{Test, TestError, World};
 
 use crate::fixture::{
-    CRASH, NODES, Replica, SECOND, SimReplicas, boot_with, cut, ensure, leader, on_note, options,
-    put, simulation_without_boot, status,
+    CRASH, NODES, Replica, Replicas, SECOND, boot_with, cut, ensure, leader, on_note, options, put,
+    simulation_without_boot, status,
 };
 use crate::matching::assert_matches;
 
@@ -45,7 +45,7 @@ async fn leader_with_a_write(world: &World) -> Result<Replica, TestError> {
 }
 
 async fn add_and_remove_nodes(world: World) -> Result<(), TestError> {
-    let replicas = world.shared_state::<SimReplicas>();
+    let replicas = world.shared_state::<Replicas>();
     let first = leader_with_a_write(&world).await?;
     // A node that is not yet a learner cannot become a voter.
     let all = NODES.into_iter().chain([NEW]);
@@ -123,7 +123,7 @@ fn uncommitted_change_blocks_the_next() {
 
 /// Returns the current leader's voters, unless a change is in progress.
 fn settled(world: &World) -> Option<Vec<NodeId>> {
-    let replicas = world.shared_state::<SimReplicas>();
+    let replicas = world.shared_state::<Replicas>();
     let status = replicas.get(replicas.leader()?)?.raft.status()?;
     let is_settled = status.changing_to.is_none();
     is_settled.then(|| status.voters.into_iter().collect())
@@ -175,7 +175,7 @@ async fn abandon_change(world: World, ending: Ending) -> Result<(), TestError> {
     }
     let done = || settled(&world).as_ref() == Some(&all);
     let is_done = world.until(SECOND * 2, done).await;
-    let statuses = world.shared_state::<SimReplicas>().statuses();
+    let statuses = world.shared_state::<Replicas>().statuses();
     ensure!(is_done, "the change was not completed: {statuses:?}");
     put(&world, NEW, "b").await?;
     leader(&world).await?.raft.change_voters(all, LIMIT).await?;
@@ -202,7 +202,7 @@ fn change_of_a_crashed_leader_is_completed_by_the_next() {
 }
 
 fn leads(world: &World, nodes: &[NodeId]) -> bool {
-    let leader = world.shared_state::<SimReplicas>().leader();
+    let leader = world.shared_state::<Replicas>().leader();
     leader.is_some_and(|leader| nodes.contains(&leader))
 }
 

@@ -9,8 +9,8 @@ use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Simulated as _, Test};
 
 use crate::fixture::{
-    CRASH, Replica, SECOND, SimReplicas, delay, ensure, leader, make_leader, on_note, put,
-    simulation, status, store_of,
+    CRASH, Replica, Replicas, SECOND, delay, ensure, leader, make_leader, on_note, put, simulation,
+    status, store_of,
 };
 use crate::incidents::Incidents;
 
@@ -32,7 +32,7 @@ fn single_voter(name: &'static str, faults: Vec<Episode>) -> Test {
     test.faults(move |_| faults.clone()).boot(async |node| {
         let options = RaftOptions::new([LEADER]);
         let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(20, SECOND * 60);
-        let replicas = node.simulator().shared_state::<SimReplicas>();
+        let replicas = node.simulator().shared_state::<Replicas>();
         replicas.add(Replica::start_under(spec, node, options).await?);
         Ok(())
     })

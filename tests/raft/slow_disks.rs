@@ -12,8 +12,8 @@ use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Test, TestError, World};
 
 use crate::fixture::{
-    CRASH, CUT, NODES, SECOND, SimReplicas, bare_simulation, boot_with, default_boot, delay,
-    ensure, make_leader, on_note, put, simulation, simulation_without_boot, status, store_of,
+    CRASH, CUT, NODES, Replicas, SECOND, bare_simulation, boot_with, default_boot, delay, ensure,
+    make_leader, on_note, put, simulation, simulation_without_boot, status, store_of,
 };
 use crate::incidents::Incidents;
 
@@ -84,14 +84,14 @@ async fn prepare(world: &World) -> Result<(), TestError> {
 
 /// Returns the highest term of any node.
 fn term(world: &World) -> u64 {
-    let statuses = world.shared_state::<SimReplicas>().statuses().into_iter();
+    let statuses = world.shared_state::<Replicas>().statuses().into_iter();
     statuses.map(|(_, status)| status.term).max().unwrap_or(0)
 }
 
 /// Waits for a leader in a term after `before`. Checks that it needs few elections, and commits
 /// several writes.
 async fn check_election(world: &World, before: u64) -> Result<(), TestError> {
-    let replicas = world.shared_state::<SimReplicas>();
+    let replicas = world.shared_state::<Replicas>();
     let limit = SECOND * 2 + fsync(world.plan().seed) * 30;
     let leader = || {
         let mut statuses = replicas.statuses().into_iter();

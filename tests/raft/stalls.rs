@@ -12,7 +12,7 @@ use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::{Simulated as _, Test, TestError, World};
 
 use crate::fixture::{
-    Replica, SECOND, SimReplicas, bare_simulation, ensure, leader, lock, on_note, put, replica_of,
+    Replica, Replicas, SECOND, bare_simulation, ensure, leader, lock, on_note, put, replica_of,
     store_of,
 };
 
@@ -31,7 +31,7 @@ async fn boot(node: Node, nodes: u32) -> Result<(), TestError> {
     let options = CoordinatorOptions::default();
     let coordinator = Coordinator::start(&node, "coordination", store, options).await?;
     let runtime = node.simulator();
-    runtime.shared_state::<SimReplicas>().add(replica);
+    runtime.shared_state::<Replicas>().add(replica);
     let coordinators = runtime.shared_state::<Coordinators>();
     lock(&coordinators).insert(runtime.node(), coordinator);
     Ok(())
@@ -104,7 +104,7 @@ fn sessions_outlive_a_stalled_disk_of_the_leader() {
 
 /// Returns the leader reported by each node.
 fn leaders(world: &World) -> Vec<Option<NodeId>> {
-    let statuses = world.shared_state::<SimReplicas>().statuses().into_iter();
+    let statuses = world.shared_state::<Replicas>().statuses().into_iter();
     statuses.map(|(_, status)| status.leader).collect()
 }
 

@@ -8,8 +8,8 @@ use steadfast_sim::fault::Target;
 use steadfast_sim::{TestError, World};
 
 use crate::fixture::{
-    CUT, NODES, SECOND, SimReplicas, another, ensure, leader, make_leader, on_note, put,
-    replica_of, simulation, status,
+    CUT, NODES, Replicas, SECOND, another, ensure, leader, make_leader, on_note, put, replica_of,
+    simulation, status,
 };
 
 const LIMIT: Duration = Duration::from_secs(2);
@@ -63,7 +63,7 @@ async fn transfer_to_unreachable(world: World) -> Result<(), TestError> {
     put(&world, NODES[0], "before").await?;
     world.note("cut");
     world.sleep(SECOND * 2).await;
-    let replicas = world.shared_state::<SimReplicas>();
+    let replicas = world.shared_state::<Replicas>();
     let first = replica_of(&world, NODES[0])?;
     put(&world, first.node(), "a").await?;
     let limit = Duration::from_millis(500);

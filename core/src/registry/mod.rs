@@ -13,7 +13,7 @@
 //! use steadfast::registry::{
 //!     BackendConfig, Keys, Notice, Query, Registration, Registry, RegistryConfig, SwitchOptions,
 //! };
-//! use steadfast::runtime::{NodeId, Runtime, tokio::TokioRuntime};
+//! use steadfast::runtime::{NodeId, tokio::TokioRuntime};
 //! use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 //!
 //! /// A request and its reply channel.

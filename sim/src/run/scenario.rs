@@ -154,7 +154,7 @@ type CheckersFn = Box<dyn Fn() -> Vec<Box<dyn Checker>> + Send + Sync>;
 /// use std::time::Duration;
 /// use steadfast::process::{Node, ProcessSpec};
 /// use steadfast_sim::trace::Capture;
-/// use steadfast_sim::{ScenarioBuilder, SimRuntime, TestError, run_plan};
+/// use steadfast_sim::{ScenarioBuilder, TestError, run_plan};
 ///
 /// async fn boot(node: Node) -> Result<(), TestError> {
 ///     node.start(ProcessSpec::new("worker"), |_context| async {})?;

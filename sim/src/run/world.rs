@@ -65,7 +65,7 @@ impl World {
     }
 
     /// Returns the run's value of type `T`, which is shared by the workload and all nodes.
-    /// See [`SimRuntime::shared_state`].
+    /// See [`SimRuntime::shared_state`](crate::SimRuntime::shared_state).
     #[must_use]
     pub fn shared_state<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
         self.shared.shared_state.get()
@@ -212,7 +212,7 @@ impl World {
         self.shared.lock().record_note(now, None, text);
     }
 
-    /// Records a note with a typed value; see [`SimRuntime::fact`].
+    /// Records a note with a typed value; see [`SimRuntime::fact`](crate::SimRuntime::fact).
     pub fn fact(&self, fact: impl fmt::Display + Send + Sync + 'static) {
         self.shared.record_fact(None, fact);
     }

@@ -431,7 +431,7 @@ impl Test {
     /// use steadfast::process::{Node, ProcessSpec, SpawnError};
     /// use steadfast::runtime::{Clock as _, NodeId};
     ///
-    /// // In production: `app(Node::new(runtime).clone())`.
+    /// // In production: `app(Node::new(runtime))`.
     /// async fn app(node: Node) -> Result<(), SpawnError> {
     ///     node.start(ProcessSpec::new("server"), |context| async move {
     ///         context.runtime().sleep(Duration::from_secs(3_600)).await;
