@@ -185,8 +185,9 @@ fn version_1_is_converted_once_no_host_has_a_release_before_0_1_7() {
         let cluster = all[0].cluster()?;
         let stored = vec![1, 0xe8, 7, 7];
         store.put(KEY, stored.clone()).await?;
-        assert_eq!(call::<First>(&all, None).await?, first_state());
         let lease = announce_host(store, HOST_OF_0_1_6.to_vec()).await?;
+        // The activation also brings the node's view of the hosts up to date.
+        assert_eq!(call::<First>(&all, None).await?, first_state());
         let convert = || cluster.convert_states(First::NAME, LIMIT);
         assert_matches!(convert().await, Err(ChildError::States(_)));
         store.revoke(lease).await?;
