@@ -519,15 +519,27 @@ impl Cluster {
         self.end_drain(node, limit).await.map(drop)
     }
 
-    /// Moves the children off a node before its removal. Sets `has_drained` if it drains the node.
+    /// Moves the children off a node before its removal. If it drains the node, it sets `own_mark`.
     #[cfg(feature = "raft")]
     pub(super) async fn vacate(
         &self,
         node: NodeId,
         limit: Duration,
-        has_drained: &mut bool,
+        own_mark: &mut Option<crate::store::Revision>,
     ) -> Result<(), ChildError> {
-        self.request(limit, |requests| requests.vacate(node, has_drained))
+        self.request(limit, |requests| requests.vacate(node, own_mark))
+            .await
+    }
+
+    /// Ends the drain that [`vacate`](Self::vacate) has begun, unless another one has begun since.
+    #[cfg(feature = "raft")]
+    pub(super) async fn undo_vacate(
+        &self,
+        node: NodeId,
+        limit: Duration,
+        own_mark: crate::store::Revision,
+    ) -> Result<(), ChildError> {
+        self.request(limit, |requests| requests.undo_vacate(node, own_mark))
             .await
     }
 

@@ -9,7 +9,8 @@ use super::error::ChildError;
 use super::handle::{Cluster, Shared};
 use crate::runtime::NodeId;
 use crate::store::{
-    ChangeMembersError, MemberChange, RaftStore, ReadError, TransactError, Unavailable, Vacate,
+    ChangeMembersError, MemberChange, RaftStore, ReadError, Revision, TransactError, Unavailable,
+    Vacate,
 };
 
 impl Cluster {
@@ -38,10 +39,10 @@ async fn remove(
 ) -> Result<(), ChangeMembersError> {
     let mut drained = Vec::new();
     for node in nodes {
-        let mut has_drained = false;
-        let error = match cluster.vacate(node, limit, &mut has_drained).await {
+        let mut own_mark = None;
+        let error = match cluster.vacate(node, limit, &mut own_mark).await {
             Ok(()) => {
-                drained.extend(has_drained.then_some(node));
+                drained.extend(own_mark.map(|mark| (node, mark)));
                 continue;
             }
             // It stays drained, so that the next attempt has nothing to hand over.
@@ -50,7 +51,7 @@ async fn remove(
                 ChangeMembersError::HandoverFailed { reason }
             }
             Err(error) => {
-                drained.extend(has_drained.then_some(node));
+                drained.extend(own_mark.map(|mark| (node, mark)));
                 handover_error(node, error, limit)
             }
         };
@@ -65,7 +66,7 @@ async fn remove(
 /// Undrains the nodes if `cause` means that they stay members. Returns the error for the caller.
 async fn undo_drains(
     cluster: &Cluster,
-    drained: Vec<NodeId>,
+    drained: Vec<(NodeId, Revision)>,
     cause: ChangeMembersError,
     limit: Duration,
 ) -> ChangeMembersError {
@@ -76,8 +77,8 @@ async fn undo_drains(
         ChangeMembersError::Unknown(_) | ChangeMembersError::Unfinished { .. } => return cause,
     }
     let mut result = cause;
-    for node in drained {
-        if let Err(error) = cluster.undrain(node, limit).await {
+    for (node, own_mark) in drained {
+        if let Err(error) = cluster.undo_vacate(node, limit, own_mark).await {
             let reason =
                 format!("{node} stays a member ({result}), and may stay drained ({error})");
             result = ChangeMembersError::HandoverFailed { reason };

@@ -49,13 +49,13 @@ impl Requests<'_> {
 
     /// Moves the children off a node that is about to be removed, or waits until its lease has
     /// ended. Unless the node is drained already, this drains it for the duration of that lease, so
-    /// that a later node with its ID is not drained, and sets `has_drained`. Fails if the handover
-    /// loses work during this call.
+    /// that a later node with its ID is not drained, and sets `own_mark` to the revision of that
+    /// write. Fails if the handover loses work during this call.
     #[cfg(feature = "raft")]
     pub(crate) async fn vacate(
         self,
         node: NodeId,
-        has_drained: &mut bool,
+        own_mark: &mut Option<Revision>,
     ) -> Result<(), ChildError> {
         use crate::store::TransactError;
 
@@ -83,7 +83,9 @@ impl Requests<'_> {
                 }
                 marked => marked?,
             };
-            *has_drained |= marked.succeeded;
+            if marked.succeeded {
+                *own_mark = Some(marked.revision);
+            }
             let earlier = marked.readings().find_map(|read| read.entries.first());
             let drained_since = earlier.map_or(marked.revision, |mark| mark.create_revision);
             self.directory.catch_up(drained_since).await;
@@ -186,8 +188,25 @@ impl Requests<'_> {
     }
 
     pub(crate) async fn undrain(self, node: NodeId) -> Result<bool, ChildError> {
-        let unmark = Transaction::when([Compare::exists(record::drained_key(node))])
-            .then([Operation::delete(record::drained_key(node))]);
+        let is_drained = Compare::exists(record::drained_key(node));
+        self.unmark(node, is_drained).await
+    }
+
+    /// Undoes [`vacate`](Self::vacate), unless a drain has repeated its mark and now relies on it.
+    #[cfg(feature = "raft")]
+    pub(crate) async fn undo_vacate(
+        self,
+        node: NodeId,
+        own_mark: Revision,
+    ) -> Result<(), ChildError> {
+        let is_unchanged = Compare::mod_revision(record::drained_key(node), own_mark);
+        self.unmark(node, is_unchanged).await.map(drop)
+    }
+
+    /// Deletes a node's mark as drained if `condition` holds, and returns whether it did.
+    async fn unmark(self, node: NodeId, condition: Compare) -> Result<bool, ChildError> {
+        let unmark =
+            Transaction::when([condition]).then([Operation::delete(record::drained_key(node))]);
         let unmarked = self.store.transact(unmark).await?;
         if unmarked.succeeded {
             self.directory.catch_up(unmarked.revision).await;

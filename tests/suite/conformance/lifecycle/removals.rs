@@ -137,6 +137,26 @@ fn removal_is_refused_if_no_other_node_can_run_a_child() {
 }
 
 #[test]
+fn failed_removal_keeps_a_drain_that_began_during_it() {
+    counters("drained_in_removal", 3).run_systems(async |world, all| {
+        let (leader, host) = leader_and_next(&all);
+        let (raft, cluster) = (leader.raft()?, leader.cluster()?);
+        let counter = counter_on(leader, "a", host.0).await?;
+        // The handover waits for this handler, which outlasts the removal.
+        counter.send(Job::Sleep(SECOND * 4)).await?;
+        let drain = async {
+            world.sleep(SECOND).await;
+            cluster.drain(host, SECOND * 30).await
+        };
+        let (removed, drained) = join(raft.remove_node(host, SECOND * 2), drain).await;
+        assert_matches!(removed, Err(_));
+        drained?;
+        assert_eq!(Vec::from_iter(cluster.drained()), [host]);
+        Ok(())
+    });
+}
+
+#[test]
 fn removal_fails_once_if_its_handover_loses_work() {
     counters("removed_lossy", 3).run_systems(async |world, all| {
         let counter = counter_on(&all[0], "a", 3).await?;
