@@ -74,6 +74,11 @@ pub mod system {
     use crate::runtime::BoxFuture;
     use crate::{Label, Node, System, SystemBuilder, SystemError};
 
+    /// For the simulator, whose nodes need no data directory.
+    pub fn with_own_disk(builder: SystemBuilder) -> SystemBuilder {
+        builder.with_own_disk()
+    }
+
     pub const fn has_actors(builder: &SystemBuilder) -> bool {
         builder.has_actors()
     }

@@ -85,6 +85,8 @@ pub struct SystemBuilder {
     /// Cluster nodes configured without an address.
     nodes: BTreeSet<NodeId>,
     store_choice: StoreChoice,
+    /// Whether the node's runtime has a disk of its own, which takes the place of `data`.
+    has_own_disk: bool,
     store: Option<MakeStore>,
     tree: SupervisorSpec,
     children: Vec<ChildSpec>,
@@ -100,6 +102,7 @@ impl SystemBuilder {
             config,
             nodes: BTreeSet::new(),
             store_choice: StoreChoice::Explicit,
+            has_own_disk: false,
             store: None,
             tree: SupervisorSpec::new(Strategy::OneForOne).default_intensity(3),
             children: Vec::new(),
@@ -224,6 +227,9 @@ impl SystemBuilder {
     /// It is kept in the [`data`](Self::data) directory and replicated across the cluster, which
     /// requires the `raft` feature. Only a standalone node without a data directory keeps it in
     /// memory. The order of the builder's calls does not matter.
+    ///
+    /// In a simulated test, each node has a disk. With the `raft` feature, it therefore has the store
+    /// that it would have with a data directory.
     pub fn store(mut self) -> Self {
         if self.config.store.is_none() {
             self.store_choice = StoreChoice::Inferred;
@@ -231,11 +237,18 @@ impl SystemBuilder {
         self.infer_store()
     }
 
+    /// Declares that the node will [start on](Self::start_on) a runtime with a disk of its own.
+    pub(crate) fn with_own_disk(mut self) -> Self {
+        self.has_own_disk = true;
+        self.infer_store()
+    }
+
     fn infer_store(mut self) -> Self {
         if self.store_choice != StoreChoice::Inferred {
             return self;
         }
-        let is_durable = self.config.data.is_some();
+        // Without Raft, no engine could use a disk, and a node with `data` would refuse to start.
+        let is_durable = self.config.data.is_some() || self.has_own_disk && cfg!(feature = "raft");
         let is_alone = !self.has_peers();
         self.config.store = match self.config.start {
             StartMode::Found if self.store.is_some() => None,

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use steadfast::__private::system::stop_within;
+use steadfast::__private::system::{stop_within, with_own_disk};
 use steadfast::process::Node;
 use steadfast::runtime::{Clock as _, Identity as _, Incarnation, NodeId};
 use steadfast::{System, SystemBuilder, SystemConfig, SystemError};
@@ -43,7 +43,7 @@ impl Systems {
 }
 
 fn configure(service: &Configure, node: NodeId, nodes: u32) -> SystemBuilder {
-    let mut builder = System::builder().id(node.0);
+    let mut builder = with_own_disk(System::builder()).id(node.0);
     if nodes > 1 {
         builder = builder.nodes(1..=nodes);
     }
