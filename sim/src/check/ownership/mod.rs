@@ -11,6 +11,7 @@
 //! | `growth` | the rules that distinguish a leak from a bounded number |
 //! | `leaks` | the application of those rules in a census run |
 //! | `orphans` | the rules for a single task whose purpose has ended |
+//! | `waits` | the waiting tasks that a report lists |
 //! | `finding`, `site` | the results, and the code that each is about |
 
 mod actors;
@@ -25,6 +26,7 @@ mod site;
 mod tasks;
 #[cfg(test)]
 mod tests;
+mod waits;
 
 use std::collections::BTreeMap;
 

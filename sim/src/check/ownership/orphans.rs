@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 use super::finding::{CUT_SHORT, duration_text};
 use super::tasks::{Handle, SiteHistory, Spawner, Task};
 use super::{ConnectionStatus, Kind, Ownership, Problem, Site, Surroundings, Timers, WAIT_MAX};
-use crate::trace::annotation::Source;
 
 /// The time that suspects have to finish. It exceeds TCP's connect timeout and longest backoff.
 pub(crate) const LINGER: Duration = Duration::from_secs(150);
@@ -370,29 +369,5 @@ impl Ownership {
                           actor from `spawn` belongs to the node, so use `spawn_child` for a helper";
             self.report(Problem::OrphanedActor, &site, source, detail);
         }
-    }
-
-    /// Describes each distinct wait of the inspected tasks of a site, except for listening.
-    pub(crate) fn waits(&self) -> Vec<(Source, String)> {
-        let is_listening = |op: &Operation| matches!(op, Operation::Listen | Operation::Shutdown);
-        let mut waits = BTreeMap::<_, Vec<&Source>>::new();
-        for (number, Task { spawn, wait, .. }) in &self.tasks.running {
-            if let Some(wait) = wait
-                && !wait.observed.iter().any(is_listening)
-            {
-                // Programs have no site, and each has its own name.
-                let key = (
-                    spawn.host,
-                    spawn.site.as_ref().ok_or(*number),
-                    &wait.description,
-                );
-                waits.entry(key).or_default().push(&spawn.source);
-            }
-        }
-        let described = waits.into_iter().map(|((.., wait), all)| match all.len() {
-            1 => (all[0].clone(), wait.clone()),
-            count => (all[0].clone(), format!("{wait} (one of {count})")),
-        });
-        described.collect()
     }
 }
