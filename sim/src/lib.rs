@@ -16,7 +16,7 @@
 //! | [`Swarm`](fault::Swarm), [`FaultKind`](fault::FaultKind) | Generate each seed's faults |
 //! | [`Test::run`], [`World`] | Run a test's body, with access to the nodes and the clock |
 //! | [`Clients`] | Generates a workload, and checks its history for linearizability |
-//! | [`Test::check_tasks`] | Fails a test on an orphaned task or a swallowed error |
+//! | [`Test::no_faults`], [`Test::allow_site`] | Turn off the default faults, and accept an intended finding |
 //! | [`Test::replay`] | Keeps a failure as a regression test |
 //! | [`assert_behavior!`] | Compares the behavior of a service with a snapshot |
 //!
@@ -27,7 +27,6 @@
 //!
 //! ```no_run
 //! use std::{io, time::Duration};
-//! use steadfast_sim::fault::{FaultKind, Swarm};
 //! use tokio::net::UdpSocket;
 //! use tokio::time::{sleep, timeout};
 //!
@@ -64,8 +63,6 @@
 //! steadfast_sim::this_test()
 //!     .host("leader", leader)
 //!     .host("follower", follower)
-//!     .swarm(Swarm::of(&[FaultKind::Crash]))
-//!     .check_tasks()
 //!     .run_programs();
 //! ```
 //!

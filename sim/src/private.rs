@@ -97,7 +97,8 @@ pub use crate::search::capsule::StoredRun;
 pub use crate::search::examination::{
     Examination, PROCESS_GAPS, checks_tasks, examine, for_census,
 };
-pub use crate::search::kept::{Replayed, check_as_recorded, replay_stored};
+pub use crate::search::kept::{Replayed, replay_stored};
+pub use crate::search::verdict::{Doubt, Evidence, assertions, doubts};
 pub use crate::search::{
     AnnotatedRun, CurvePoint, chance_after, curve, is_same_trace, steepest, try_compare,
 };

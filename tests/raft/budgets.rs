@@ -24,7 +24,11 @@ const DELAY: Duration = Duration::from_millis(10);
 #[track_caller]
 fn slow_links(name: &'static str) -> Test {
     let slow = Episode::during(delay(DELAY, DELAY), Target::All, SECOND..SECOND * 60);
-    let test = test(name).seeds(0..1).watchdog(WATCHDOG).end_early();
+    let test = test(name)
+        .no_faults()
+        .seeds(0..1)
+        .watchdog(WATCHDOG)
+        .end_early();
     let test = test.shrink(Duration::ZERO);
     test.faults(move |_| vec![slow.clone()])
 }

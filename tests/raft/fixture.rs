@@ -138,6 +138,7 @@ pub(crate) fn limit_to_a_minute(plan: &mut Plan) {
 #[track_caller]
 pub(crate) fn bare_simulation(name: &'static str, seeds: Range<u64>) -> Test {
     test(name)
+        .no_faults()
         .seeds(steadfast_tests::seeds(seeds))
         .watchdog(WATCHDOG)
 }

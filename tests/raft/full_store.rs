@@ -53,9 +53,13 @@ fn small_store(builder: SystemBuilder) -> SystemBuilder {
 
 #[track_caller]
 fn one_run(name: &'static str, nodes: u32) -> Test {
-    let test = test(name).seeds(0..1).nodes(nodes).watchdog(WATCHDOG);
+    let test = test(name)
+        .no_faults()
+        .seeds(0..1)
+        .nodes(nodes)
+        .watchdog(WATCHDOG);
     let test = test.duration(SECOND * 60).end_early();
-    test.shrink(Duration::ZERO).faults(|_| Vec::new())
+    test.shrink(Duration::ZERO).no_faults()
 }
 
 /// Returns the system of the first node, once the application has used the whole quota.

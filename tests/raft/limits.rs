@@ -27,6 +27,7 @@ fn quota_of_the_leader_applies_to_all_nodes() {
         boot_with(node, options).await
     };
     test("raft_quota")
+        .no_faults()
         .seeds(0..2)
         .watchdog(WATCHDOG)
         .boot(boot)
@@ -86,7 +87,10 @@ fn lease_query_without_a_response_is_unavailable_and_not_unknown() {
 
 #[test]
 fn writers_at_all_followers_succeed_or_are_refused_and_a_lease_is_still_renewed() {
-    let test = test("raft_writers").seeds(0..1).watchdog(WATCHDOG);
+    let test = test("raft_writers")
+        .no_faults()
+        .seeds(0..1)
+        .watchdog(WATCHDOG);
     let test = test.boot(|node| {
         let mut options = RaftOptions::new(NODES);
         // The first writes of a node must not evict each other's sessions.

@@ -25,6 +25,7 @@ fn crash() -> Episode {
 #[track_caller]
 fn single_voter(name: &'static str, faults: Vec<Episode>) -> Test {
     let test = steadfast_sim::test(name)
+        .no_faults()
         .seeds(0..2)
         .duration(SECOND * 60)
         .nodes(1)

@@ -22,6 +22,7 @@ fn cluster(
     service: impl Fn(SystemBuilder) -> SystemBuilder + Send + Sync + 'static,
 ) -> Test {
     this_test()
+        .no_faults()
         .nodes(nodes)
         .duration(SECOND * 3)
         .system(service)
@@ -389,7 +390,7 @@ fn failover<F>(job: impl Fn(Context) -> F + Copy + Send + Sync + 'static) -> Tes
 where
     F: Future<Output = ActorResult> + Send + 'static,
 {
-    let test = this_test().seeds(0..3).duration(SECOND * 25);
+    let test = this_test().no_faults().seeds(0..3).duration(SECOND * 25);
     test.system_per_node(move |node, system| {
         let system = system.store().names("api");
         let Some(name) = ["primary", "standby"].get(node.0 as usize - 1) else {

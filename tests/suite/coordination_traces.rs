@@ -87,6 +87,7 @@ where
 
 fn traced(name: &'static str, safety: Duration) -> steadfast_sim::Test {
     steadfast_sim::test(name)
+        .no_faults()
         .nodes(3)
         .plan(move |plan| plan.limits.safety = safety)
         .shows([Domain::Coordination, Domain::Run, Domain::Fault])

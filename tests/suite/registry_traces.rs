@@ -51,6 +51,7 @@ async fn register_at(context: Context, registry: Registry, at: Duration) -> Exit
 #[test]
 fn one_of_three_concurrent_registrations_wins() {
     let trace = steadfast_sim::test("race")
+        .no_faults()
         .nodes(1)
         .plan(|plan| plan.limits.safety = SECOND)
         .shows([Domain::Registry, Domain::Run, Domain::Process])
@@ -87,6 +88,7 @@ async fn crashes_once(context: Context, registry: Registry) -> ExitReason {
 #[test]
 fn restarted_process_finds_its_name_free() {
     let trace = steadfast_sim::test("handover")
+        .no_faults()
         .nodes(1)
         .plan(|plan| plan.limits.safety = SECOND)
         .shows([Domain::Registry, Domain::Process, Domain::Supervision])
@@ -102,6 +104,7 @@ fn restarted_process_finds_its_name_free() {
 #[test]
 fn backend_switch_keeps_the_holder() {
     let trace = steadfast_sim::test("migration")
+        .no_faults()
         .nodes(1)
         .plan(|plan| plan.limits.safety = SECOND)
         .shows([Domain::Registry, Domain::Run])

@@ -111,7 +111,10 @@ fn closed_pipe_does_not_affect_the_system() {
 #[test]
 fn simulated_incident_is_not_written() {
     let program = || {
-        let test = steadfast_sim::test("quiet").nodes(1).seeds(0..1);
+        let test = steadfast_sim::test("quiet")
+            .no_faults()
+            .nodes(1)
+            .seeds(0..1);
         test.system(with_failing_worker).run(async |world| {
             world.sleep(Duration::from_secs(1)).await;
             assert!(!world.incidents().is_empty());

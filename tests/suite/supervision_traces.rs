@@ -27,6 +27,7 @@ async fn idle(_context: Context) {
 #[test]
 fn exceeded_restart_limit_stops_the_supervisor() {
     let trace = steadfast_sim::test("escalation")
+        .no_faults()
         .nodes(1)
         .plan(|plan| plan.limits.safety = Duration::from_secs(1))
         .boot(|node| {

@@ -4,9 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use steadfast_sim::__private::{
-    AnnotatedRun, StoredRun, check_actions, check_as_recorded, try_digest,
-};
+use steadfast_sim::__private::{AnnotatedRun, StoredRun, check_actions, try_digest};
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 use steadfast_sim::trace::Digest;
@@ -132,7 +130,6 @@ impl Target {
             let hint = "correct or remove the operation, or record the run again";
             CommandError::usage(format!("{name}: {error}"), hint)
         })?;
-        check_as_recorded(&*scenario, &stored);
         Ok(Self::Stored {
             // The programs of a test file are not part of the build, and change with every fix.
             is_same_build: is_same_build && !is_test_file(&stored.plan.scenario),

@@ -120,6 +120,7 @@ mod tests {
     /// Asserts the time at which an operation is due, if many processes named `a` start before it.
     fn assert_due(event: &'static str, expected: Duration) {
         steadfast_sim::test("cue")
+            .no_faults()
             .seeds(0..3)
             .run(move |world: World| async move {
                 let operation = |action: &str| Operation {

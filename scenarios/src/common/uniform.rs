@@ -65,10 +65,6 @@ impl Scenario for Uniform {
         self.0.knows_action(action)
     }
 
-    fn ignores_lost_panics(&self) -> bool {
-        self.0.ignores_lost_panics()
-    }
-
     fn nodes_min(&self) -> u32 {
         self.0.nodes_min()
     }

@@ -6,7 +6,6 @@
 use std::io;
 use std::time::Duration;
 
-use steadfast_sim::fault::{FaultKind, Swarm};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
@@ -43,10 +42,7 @@ async fn client() {
 fn requests_succeed_after_faults() {
     steadfast_sim::this_test()
         .seeds(0..20)
-        .duration(Duration::from_secs(120))
         .host("server", server)
         .client("client", client)
-        .swarm(Swarm::of(FaultKind::MESSAGES).and(FaultKind::NODES))
-        .check_tasks()
         .run_programs();
 }

@@ -11,7 +11,7 @@ use steadfast_sim::fault::Episode;
 use crate::{Process, Workload, WorkloadError};
 
 pub use crate::invariants::HOST_NAMES;
-pub use crate::workload::verdicts::{Inconclusive, OVERLAPPED, RESUMED, describe_untested};
+pub use crate::workload::verdicts::Inconclusive;
 
 /// Returns whether `Process::fail_call` accepts this name.
 pub fn is_system_call(name: &str) -> bool {

@@ -286,6 +286,7 @@ fn store_is_linearizable_and_lock_is_exclusive_under_faults() {
         return std::io::stderr().write_all(notice.as_bytes()).unwrap();
     }
     let mut test = steadfast_sim::test("etcd_engine")
+        .no_faults()
         .seeds(seeds_or(0..few_or_all(1, 2)))
         .shrink(Duration::ZERO);
     for name in MEMBERS {

@@ -43,7 +43,7 @@ pub(super) const HIGHER_LAYERS: &[Names] = &[
     Names::new("program", "program", &[&[
         ("no task is orphaned", "no task is orphaned"),
         ("no error is swallowed", "no error is swallowed"),
-        ("no actor keeps panicking", "no actor keeps panicking"),
+        ("nothing fails without a fault", "nothing fails without a fault"),
         ("every message can be decoded", "every message can be decoded"),
     ]]),
     Names::new("signals", "signals", &[&[

@@ -17,11 +17,17 @@ impl Syntax {
         }
     }
 
-    /// Returns the setting that turns findings about tasks into failures.
-    pub(crate) const fn check_tasks_snippet(self) -> &'static str {
+    /// Returns the advice to allow a site.
+    pub(crate) fn allow_site(self, site: &str) -> String {
+        let (start, end) = self.allow_site_snippet();
+        format!("if it is intended, add {start}{site:?}{end}")
+    }
+
+    /// Returns the setting that turns off all faults.
+    pub(crate) const fn no_faults_snippet(self) -> &'static str {
         match self {
-            Self::Rust => "`.check_tasks()`",
-            Self::TestFile => "`check_tasks = true`",
+            Self::Rust => "`.no_faults()`",
+            Self::TestFile => "`kinds = []` in [faults]",
         }
     }
 }

@@ -38,7 +38,8 @@ pub use super::runtime::ownership::process::{ProcessTasks, TASK_REPORT};
 pub use super::runtime::{asked_to_end, has_moments, is_fault_due, reach_moment, violate};
 pub use crate::check::ownership::{Holding, LastUse, Member, Resource, Sink};
 pub use crate::run::isolation::external_kill::record_external_kill;
-pub use crate::run::isolation::{call_site, warn_once};
+pub use crate::run::isolation::{call_site, remark_once};
+use crate::run::runtime::panics::allows_panic;
 pub use crate::trace::render::text::printable;
 
 /// Spawns a task that stands for a thread of the node's program. It ends with the node at
@@ -121,7 +122,6 @@ pub enum ProcessProblem {
 pub fn report_process(runtime: &SimRuntime, name: &str, problem: ProcessProblem, detail: &str) {
     let (shared, node) = (&runtime.0.shared, runtime.0.node);
     let mut state = shared.lock();
-    let checks_tasks = shared.checks_tasks();
     let (problem, part, applies) = match problem {
         ProcessProblem::Killed => (Problem::KilledChild, "signals", true),
         ProcessProblem::FailedThread => (
@@ -130,7 +130,7 @@ pub fn report_process(runtime: &SimRuntime, name: &str, problem: ProcessProblem,
             !state.panics.are_ignored,
         ),
         ProcessProblem::FailedClient => (Problem::FailedClient, "exits", true),
-        ProcessProblem::UnexaminedTasks => (Problem::UnexaminedTasks, "tasks", checks_tasks),
+        ProcessProblem::UnexaminedTasks => (Problem::UnexaminedTasks, "tasks", true),
     };
     let is_stopping = state.progress.is_stopping || state.node(node).program.is_stopping;
     if applies && runtime.0.is_alive() && !is_stopping {
@@ -138,13 +138,9 @@ pub fn report_process(runtime: &SimRuntime, name: &str, problem: ProcessProblem,
     }
 }
 
-/// Requests a census run with the disk errors of this run, if they have raised a count. A single
-/// error cannot show that, so `check_tasks` always does.
-pub fn on_disk_error(runtime: &SimRuntime, has_grown: bool) {
-    let shared = &runtime.0.shared;
-    if has_grown || shared.checks_tasks() {
-        observe(shared, Observation::DiskError(runtime.0.node));
-    }
+/// Requests a census run with the disk errors of this run, because a single error cannot show a leak.
+pub fn on_disk_error(runtime: &SimRuntime) {
+    observe(&runtime.0.shared, Observation::DiskError(runtime.0.node));
 }
 
 /// Returns whether the incarnation is still running.
@@ -153,10 +149,15 @@ pub fn is_alive(runtime: &SimRuntime) -> bool {
     runtime.0.is_alive()
 }
 
-/// Returns whether the test tolerates panics that do not end a program.
+/// Returns whether the run continues after a panic at `place` that does not end its program.
 #[must_use]
-pub fn ignores_lost_panics(runtime: &SimRuntime) -> bool {
-    runtime.0.shared.lock().panics.are_ignored
+pub fn tolerates_panic(runtime: &SimRuntime, place: Option<&str>) -> bool {
+    let shared = &runtime.0.shared;
+    let place = place.map(portable_path);
+    let is_allowed = (shared.policy.as_ref()).is_some_and(|policy| allows_panic(policy, place));
+    let panics = &mut shared.lock().panics;
+    panics.is_latest_allowed = is_allowed;
+    panics.tolerates_latest()
 }
 
 /// Ends the run with a panic of the code under test at `place`, a `file:line:column`.
@@ -195,7 +196,7 @@ pub fn seed(runtime: &SimRuntime) -> u64 {
     runtime.0.shared.plan.seed
 }
 
-/// Runs `work`, which uses the real machine on behalf of the simulator, without a warning.
+/// Runs `work`, which uses the real machine on behalf of the simulator, without reporting it.
 pub fn unmonitored<T>(work: impl FnOnce() -> T) -> T {
     crate::run::isolation::unmonitored(work)
 }

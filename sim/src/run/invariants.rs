@@ -43,7 +43,7 @@ pub(super) mod program {
     crate::check::invariants! {
         pub(crate) NO_ORPHANED_TASK = "no task is orphaned";
         pub(crate) NO_SWALLOWED_ERROR = "no error is swallowed";
-        pub(crate) NO_REPEATED_PANICS = "no actor keeps panicking";
+        pub(crate) NO_UNEXPLAINED_ERROR = "nothing fails without a fault";
         pub(crate) DECODABLE = "every message can be decoded";
     }
 }

@@ -20,6 +20,7 @@ use crate::record::Outcome;
 thread_local! {
     static QUIET: Cell<bool> = const { Cell::new(false) };
     static LAST_PANIC: RefCell<Option<Caught>> = const { RefCell::new(None) };
+    static ON_PANIC: Cell<Option<fn(&Caught)>> = const { Cell::new(None) };
     static REFUSED_THREADS: Cell<u64> = const { Cell::new(0) };
     // Code that catches a panic reports only its message, so the location is looked up
     // here.
@@ -62,7 +63,7 @@ struct Limit {
 
 impl Caught {
     /// Returns the message for a report.
-    fn reason(&self) -> String {
+    pub(crate) fn reason(&self) -> String {
         let Some(limit) = &self.limit else {
             return self.text.clone();
         };
@@ -193,7 +194,15 @@ fn record_panic(info: &PanicHookInfo<'_>) {
         }
         recent.push_back(caught.clone());
     });
+    if let Some(on_panic) = ON_PANIC.get() {
+        on_panic(&caught);
+    }
     LAST_PANIC.set(Some(caught));
+}
+
+/// Calls `on_panic` at the start of each recorded panic of this thread, whoever catches it.
+pub(crate) fn watch_panics(on_panic: fn(&Caught)) {
+    ON_PANIC.set(Some(on_panic));
 }
 
 /// Returns the outcome for an unobserved panic with message `text` in the task described by

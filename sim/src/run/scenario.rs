@@ -108,11 +108,6 @@ pub trait Scenario: Send + Sync + 'static {
         true
     }
 
-    /// Returns whether the run continues after a task panic that no other task can observe.
-    fn ignores_lost_panics(&self) -> bool {
-        false
-    }
-
     /// Returns the time of the wall clocks at the start of a run, since the Unix epoch. `None`
     /// means 2022-01-01.
     fn start_date(&self) -> Option<Duration> {
@@ -214,7 +209,6 @@ pub(crate) struct ClosureScenario {
     premises: Option<Box<dyn Fn(u64) -> Premises + Send + Sync>>,
     policy: Option<Arc<Policy>>,
     knows_action: Box<dyn Fn(&str) -> bool + Send + Sync>,
-    ignores_lost_panics: bool,
     start_date: Option<Duration>,
     socket_settings: Option<SocketSettings>,
     nodes_min: u32,
@@ -242,7 +236,6 @@ impl ScenarioBuilder {
             premises: None,
             policy: None,
             knows_action: Box::new(|_| true),
-            ignores_lost_panics: false,
             start_date: None,
             socket_settings: None,
             nodes_min: 1,
@@ -346,12 +339,6 @@ impl ScenarioBuilder {
     /// See [`Scenario::start_date`].
     pub(crate) const fn start_date(mut self, since_epoch: Duration) -> Self {
         self.0.start_date = Some(since_epoch);
-        self
-    }
-
-    /// See [`Scenario::ignores_lost_panics`].
-    pub(crate) const fn ignores_lost_panics(mut self, ignores: bool) -> Self {
-        self.0.ignores_lost_panics = ignores;
         self
     }
 
@@ -488,10 +475,6 @@ impl Scenario for ClosureScenario {
 
     fn knows_action(&self, action: &str) -> bool {
         (self.knows_action)(action)
-    }
-
-    fn ignores_lost_panics(&self) -> bool {
-        self.ignores_lost_panics
     }
 
     fn start_date(&self) -> Option<Duration> {

@@ -6,7 +6,8 @@
 //! | `comparison` | repeating a failed run to check that it is deterministic |
 //! | `coverage` | the protocol phases that faults hit, and the events that occur |
 //! | `sweep` | parallel runs over many seeds |
-//! | `examination` | the further runs that find the leaks and orphans of a test |
+//! | `verdict` | whether a test without a failed run has passed or is inconclusive |
+//! | `examination` | the further runs that repeat a seed of a test, and find its leaks |
 //! | `work` | the budget of a search |
 //! | `shrink` | minimization of failing plans |
 //! | `kept` | replaying a stored run, and searching its neighbourhood |
@@ -26,6 +27,7 @@ pub mod shrink;
 #[cfg(any(test, feature = "proptest"))]
 pub mod strategy;
 pub mod sweep;
+pub(crate) mod verdict;
 mod work;
 
 pub use annotated::AnnotatedRun;

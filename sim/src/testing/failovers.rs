@@ -8,12 +8,13 @@ use steadfast_base::event::{CoordinationEvent, ElectionEvent, Event, LockEvent};
 use steadfast_base::label::Label;
 use steadfast_base::runtime::NodeId;
 
-#[cfg(feature = "library")]
-use super::actors;
 use super::takeovers;
 use crate::check::framework::checker_metadata;
 use crate::check::{Checker, Findings};
+use crate::record::Syntax;
 use crate::run::os::record_assertion;
+use crate::run::runtime::ownership::Policy;
+use crate::search::verdict::Doubt;
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
 thread_local! {
@@ -42,12 +43,16 @@ const ACTOR: &str = "steadfast.failover.actor.";
 const LOCK: &str = "steadfast.failover.lock";
 const LEADERSHIP: &str = "steadfast.failover.leadership";
 
-/// Returns the warning for an assertion about failovers that has held in no run.
-pub(super) fn warning(assertion: &str) -> Option<String> {
+/// The site by which a test accepts that it tests no failover.
+pub(super) const SITE: &str = "failover";
+
+/// Returns the doubt for an assertion about failovers that has held in no run, unless the test allows it.
+pub(super) fn doubt(assertion: &str, policy: &Policy) -> Option<Doubt> {
     let missing = match assertion {
-        takeovers::ASSERTION => return Some(takeovers::WARNING.to_owned()),
-        #[cfg(feature = "library")]
-        actors::KEEPS_CHANGES => return Some(actors::loss_warning()),
+        takeovers::ASSERTION => {
+            return (!policy.allows_name(takeovers::SITE)).then(takeovers::doubt);
+        }
+        _ if policy.allows_name(SITE) => return None,
         LOCK => "no lock was granted again after its holder had crashed".to_owned(),
         LEADERSHIP => "no leader was elected after its predecessor had crashed".to_owned(),
         _ => format!(
@@ -55,11 +60,12 @@ pub(super) fn warning(assertion: &str) -> Option<String> {
             assertion.strip_prefix(ACTOR)?
         ),
     };
-    Some(format!(
+    let reason = format!(
         "the workload never met a failover: {missing}\n  a failover takes up to twice the \
          `session_ttl`, so 20 s by default: raise `.duration(…)`, and keep the workload running that \
          long after a crash"
-    ))
+    );
+    Some(Doubt::new(reason, Syntax::Rust.allow_site(SITE)))
 }
 
 /// Evaluates those assertions. It reports no violation.

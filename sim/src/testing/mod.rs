@@ -9,6 +9,7 @@ mod failure;
 mod failure_directory;
 mod programs;
 mod recommended;
+mod rehearsal;
 mod replay;
 mod runs;
 mod scheduled;

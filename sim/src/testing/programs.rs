@@ -1,5 +1,6 @@
 //! Plain tokio programs in a simulated test: server hosts and their clients.
 
+use std::any::{TypeId, type_name};
 use std::fmt::Display;
 use std::future::Future;
 use std::panic::resume_unwind;
@@ -50,6 +51,8 @@ type Main = dyn Fn() -> Pin<Box<dyn Future<Output = Result<(), String>>>> + Send
 struct Program {
     name: &'static str,
     main: Arc<Main>,
+    /// The type of its future, unless that is boxed and so could be any code.
+    code: Option<TypeId>,
 }
 
 impl Program {
@@ -64,6 +67,7 @@ impl Program {
         Self {
             name,
             main: Arc::new(main),
+            code: (!type_name::<F>().contains("dyn ")).then(TypeId::of::<F>),
         }
     }
 }
@@ -99,6 +103,23 @@ impl Programs {
         ids.chain(self.hosts.iter().map(|host| host.name)).collect()
     }
 
+    /// Returns the nodes of the hosts, grouped by the `async fn` or block that they run.
+    pub(super) fn alike_hosts(&self) -> impl Iterator<Item = Vec<NodeId>> + use<> {
+        // The order of type IDs depends on the build, so the groups keep that of the hosts.
+        let mut groups: Vec<(TypeId, Vec<NodeId>)> = Vec::new();
+        for (node, host) in (self.nodes_before_hosts() + 1..)
+            .map(NodeId)
+            .zip(&self.hosts)
+        {
+            let Some(code) = host.code else { continue };
+            match groups.iter_mut().find(|(other, _)| *other == code) {
+                Some((_, nodes)) => nodes.push(node),
+                None => groups.push((code, vec![node])),
+            }
+        }
+        groups.into_iter().map(|(_, nodes)| nodes)
+    }
+
     /// Returns a function that names a node after its program, if it has one, and returns a
     /// closure that starts the program.
     pub(super) fn starter(
@@ -119,7 +140,7 @@ impl Programs {
             }
             let index = runtime.node().0.checked_sub(cluster.unwrap_or(0) + 1);
             let host = index.and_then(|index| hosts.get(index as usize));
-            let Some(Program { name, main }) = host.cloned() else {
+            let Some(Program { name, main, .. }) = host.cloned() else {
                 return Box::new(|| {});
             };
             name_host(runtime, name);
@@ -154,7 +175,7 @@ pub(super) async fn both(
 /// Runs a client as a task on the workload's host.
 fn run_client(client: Program) -> BoxFuture<'static, Result<(), TestError>> {
     Box::pin(async move {
-        let Program { name, main } = client;
+        let Program { name, main, .. } = client;
         let Some(runtime) = SimRuntime::current() else {
             return Err(format!("{name} runs outside of a simulation").into());
         };
@@ -225,8 +246,7 @@ impl Test {
     /// [`restart_on_failure`](Self::restart_on_failure) and
     /// [`allow_failure`](Self::allow_failure).
     ///
-    /// A panic fails the run, whether in the program itself or in a task whose handle was
-    /// dropped; see [`ignore_lost_panics`](Self::ignore_lost_panics).
+    /// Any panic fails the run, unless the test [allows](Self::allow_site) its site.
     pub fn host<F>(
         mut self,
         name: &'static str,
@@ -277,21 +297,18 @@ impl Test {
     /// - If it does not start, the run fails if it has no faults, or if production would reject a
     ///   setting other than the addresses and the data directory. Otherwise the start is retried
     ///   every second.
-    /// - If its supervision tree gives up before any fault has started, the run fails. It only
-    ///   warns if the tree is still stopping when the run ends.
-    /// - If the tree gives up after a fault has started, the node stops, as in production. It is
-    ///   restarted as often as needed while a fault lasts, and otherwise three times, with a
-    ///   warning.
-    /// - In a run without faults, a stop that exceeds `stop_limit` fails the run, and a stop that
-    ///   loses work causes a warning.
+    /// - If its supervision tree gives up, the node stops, as in production. The run fails, unless a
+    ///   fault is active or has ended within the last 20 s. The node is then restarted: as often as
+    ///   needed while a fault lasts, and otherwise three times.
+    /// - If no other fault overlaps with it, a stop that loses work fails the run. Without any faults,
+    ///   so does one that exceeds `stop_limit`.
     /// - If an actor's message or reply cannot be decoded, the run fails, even if the actor was
-    ///   local. With one node, this is a warning. The first 64 MiB of messages are checked.
-    /// - If a message or reply is too large to cross nodes, or must cross them and cannot be
-    ///   encoded, a warning names the actor.
-    /// - If a worker or an actor fails three times on one node, with no fault on any node to
-    ///   explain it, a warning names it and its error.
+    ///   local. The first 64 MiB of messages are checked. It also fails if one is too large to cross
+    ///   nodes, or must cross them and cannot be encoded.
+    /// - If a worker or an actor returns an error three times on one node, with no fault on any node
+    ///   to explain it, the run fails.
     ///
-    /// `allow_site("system")` hides a system's warnings.
+    /// The report names the [site](Self::allow_site) that accepts such an error, such as `system`.
     ///
     /// An error of a [`boot`](Self::boot) function fails the run. If the
     /// node was paused or its disk stalled during that boot, it is restarted instead.
@@ -331,8 +348,8 @@ impl Test {
         self
     }
 
-    /// Fails the test if it leaks or orphans a task, or swallows an error. By default, it passes with
-    /// one warning for each `spawn` site.
+    /// Fails the test if it leaks or orphans a task, or swallows an error. This is the default, so the
+    /// call only undoes [`no_task_checks`](Self::no_task_checks).
     ///
     /// - A site *leaks* if the number of its tasks or actors, or of a process's threads, descriptors or
     ///   children, keeps growing while the same work is repeated or time passes, and does not fall
@@ -343,20 +360,15 @@ impl Test {
     /// - An error is *swallowed* if a task of `steadfast-tokio` returns an `Err` that it has not logged
     ///   and no code reads, or if an actor replies with `Err` to a message without a caller. So are the
     ///   uncaught exception of a thread and the abort of a child process.
-    ///
-    /// It also fails a run in which actors of one type panic three times.
-    ///
-    /// ```
-    /// # async fn server() {}
-    /// steadfast_sim::test("no_leaks")
-    ///     .seeds(0..3)
-    ///     .host("server", server)
-    ///     .check_tasks()
-    ///     .allow_site("send_metrics")
-    ///     .run_programs();
-    /// ```
     pub const fn check_tasks(mut self) -> Self {
         self.policy.checks_tasks = true;
+        self
+    }
+
+    /// Turns off all [checks of tasks](Self::check_tasks). Prefer [`allow_site`](Self::allow_site), which
+    /// keeps them for the rest of the program. A panic still fails the run.
+    pub const fn no_task_checks(mut self) -> Self {
+        self.policy.checks_tasks = false;
         self
     }
 
@@ -367,12 +379,31 @@ impl Test {
         self
     }
 
-    /// Ignores the findings of a site, both as warnings and under [`check_tasks`](Self::check_tasks).
+    /// Accepts the panics, findings and doubts of a site. Each report names the site to pass.
     ///
-    /// `site` is the `file:line` of a `spawn`, its file, the spawned function, an actor's type, or an
+    /// `site` is the `file:line` of a `spawn` or of a panic, its file, the spawned function, an actor's type, or an
     /// operation of [`Clients`](crate::Clients). An `async` block has the name of the function that
     /// contains it. Leading directories and modules may be omitted. The sites of a process
     /// have the form `python3/threads`, of which either half may stand alone.
+    ///
+    /// The name of a reachability assertion lets the test pass although it never holds. These names
+    /// accept a gap in the whole test:
+    ///
+    /// | Name | The test passes although |
+    /// |---|---|
+    /// | `failover` | The workload meets no failover, or needs every replica |
+    /// | `fencing` | No fault takes a lock or leadership from a running holder |
+    /// | `determinism` | Its first seed does not repeat |
+    /// | `threads`, `unix socket`, `blocking socket` | A call has failed because the simulator does not support it |
+    ///
+    /// ```
+    /// # async fn server() {}
+    /// steadfast_sim::test("no_leaks")
+    ///     .seeds(0..3)
+    ///     .host("server", server)
+    ///     .allow_site("send_metrics")
+    ///     .run_programs();
+    /// ```
     pub fn allow_site(mut self, site: &'static str) -> Self {
         self.policy.allowed.push(site);
         self

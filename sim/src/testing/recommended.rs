@@ -1,13 +1,16 @@
-//! The faults of [`Test::recommended_faults`], which `run_actor` and upgrades have by default.
+//! The faults of [`Test::recommended_faults`], which a test has unless it names others.
 
 use std::time::Duration;
 
+use steadfast_base::runtime::NodeId;
+
 use super::Test;
+use super::rehearsal::Rehearsal;
 use crate::fault::FaultKind::{Cut, Pause};
 use crate::fault::swarm::{Holder, Takeover};
-use crate::fault::{Episode, Fault, FaultKind, Start, Swarm};
+use crate::fault::{Episode, Fault, FaultKind, Start, Swarm, Target};
 use crate::plan::{Key, Plan};
-use crate::run::runtime::supports_clock_faults;
+use crate::run::runtime::{nanoseconds, supports_clock_faults};
 
 /// The default duration, unless the session TTL is above its default of 10 s.
 pub(super) const DURATION: Duration = Duration::from_secs(60);
@@ -19,10 +22,59 @@ const TTLS: u32 = 6;
 const LEASE_DRIFT_PPM: i64 = 40_000;
 const NTP_DRIFT_PPM: i64 = 500;
 
-/// The last of every so many seeds has only takeovers.
-const PERIOD: u64 = 4;
+/// The kind of faults that a seed has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Turn {
+    /// A shape, a solo or a random mix of the swarm.
+    Mix,
+    /// Only pauses and partitions that outlast a timeout.
+    Takeovers,
+    /// One crash. Any further fault could restart the peer that it has left waiting.
+    PowerFailure,
+    /// Crashes of a minority of replicas, which stay down.
+    LostReplicas,
+}
 
-/// The first takeover of those seeds, in turn.
+/// The turns of consecutive seeds. A test with a few seeds gets mostly mixes.
+const CYCLE: [Turn; 16] = {
+    use Turn::{LostReplicas, Mix, PowerFailure, Takeovers};
+    [
+        Mix,
+        Mix,
+        Mix,
+        Takeovers,
+        Mix,
+        PowerFailure,
+        Mix,
+        Takeovers,
+        Mix,
+        LostReplicas,
+        Mix,
+        Takeovers,
+        Mix,
+        PowerFailure,
+        Mix,
+        Takeovers,
+    ]
+};
+
+/// Returns the turn of a seed, and the number of lower seeds that have the same.
+fn turn_of(seed: u64) -> (Turn, u64) {
+    let length = CYCLE.len() as u64;
+    let (cycles, position) = (seed / length, (seed % length) as usize);
+    let turn = CYCLE[position];
+    let count = |turns: &[Turn]| turns.iter().filter(|other| **other == turn).count() as u64;
+    (turn, cycles * count(&CYCLE) + count(&CYCLE[..position]))
+}
+
+/// The lengths of a single power failure, as divisors of the duration.
+const OUTAGES: [u32; 4] = [600, 60, 12, 4];
+
+/// The shortest window for the starts of faults. A shorter workload is over before its first packet
+/// has arrived.
+const WINDOW_MIN: Duration = Duration::from_micros(100);
+
+/// The first takeover of each seed that has them, in turn.
 const TAKEOVERS: [(Holder, FaultKind); 8] = [
     (Holder::LatestLock, Pause),
     (Holder::Leadership, Pause),
@@ -46,28 +98,38 @@ const DIVISOR_MIN: u32 = 3;
 const SYSTEM_SCALES: [u32; 5] = [1, 1, 2, 4, 4];
 const PROGRAM_SCALES: [u32; 7] = [1, 2, 4, 4, 8, 16, 128];
 
-/// The origin of a test's recommended faults.
+/// Whether a test has the recommended faults.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Recommendation {
+    /// They apply unless the test names a fault, or takes a snapshot.
     #[default]
-    None,
-    /// They apply unless the test chooses its own random faults.
-    #[cfg(feature = "library")]
     Default,
     Requested,
+    None,
+}
+
+/// Nodes that run the same code, so that the others should take over for a minority.
+#[derive(Clone)]
+pub(super) struct Replicas {
+    pub(super) nodes: Vec<NodeId>,
+    /// Whether they run a system, in which case the test may depend on particular ones.
+    pub(super) is_system: bool,
 }
 
 /// The properties of a test that determine its recommended faults.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(super) struct Recommended {
     /// The session TTL, if the test runs a system with a store.
     pub(super) ttl: Option<Duration>,
     /// Whether the workload is known to last for most of the duration.
     pub(super) is_workload_spread: bool,
+    /// Whether a run ends with its workload.
+    pub(super) ends_early: bool,
+    pub(super) replicas: Vec<Replicas>,
 }
 
 impl Recommended {
-    pub(super) fn default_duration(self) -> Duration {
+    pub(super) fn default_duration(&self) -> Duration {
         DURATION.max(self.ttl.unwrap_or_default() * TTLS)
     }
 
@@ -76,12 +138,16 @@ impl Recommended {
         faults_end(duration) - duration / 12
     }
 
-    pub(super) fn episodes(self, plan: &Plan) -> Vec<Episode> {
+    pub(super) fn episodes(&self, plan: &Plan, rehearsal: &Rehearsal) -> Vec<Episode> {
         let duration = plan.limits.safety;
-        let mut episodes = if plan.seed % PERIOD == PERIOD - 1 {
-            self.takeovers(plan)
-        } else {
-            self.mix(plan)
+        let last_start = self.last_start(plan, rehearsal);
+        let mut episodes = match turn_of(plan.seed) {
+            (Turn::Mix, number) => self.mix(plan, number, last_start),
+            (Turn::Takeovers, number) => self.takeovers(plan, number, last_start),
+            (Turn::PowerFailure, number) => vec![power_failure(plan, number, last_start)],
+            (Turn::LostReplicas, number) => self
+                .lost_replicas(plan, number, last_start, rehearsal)
+                .unwrap_or_else(|| vec![power_failure(plan, number, last_start)]),
         };
         let drift_max = self.ttl.map_or(NTP_DRIFT_PPM, |_| LEASE_DRIFT_PPM);
         bound_clocks(&mut episodes, drift_max, supports_clock_faults());
@@ -103,8 +169,53 @@ impl Recommended {
         episodes
     }
 
-    /// Returns a shape, a solo or a random mix.
-    fn mix(self, plan: &Plan) -> Vec<Episode> {
+    /// Returns the latest time at which a fault starts.
+    fn last_start(&self, plan: &Plan, rehearsal: &Rehearsal) -> Duration {
+        let half = plan.limits.safety / 2;
+        // If the run outlasts the workload, the nodes may have work of their own after it.
+        let follows_workload = self.ends_early || Key::new(plan.seed, "fit").below(2) == 0;
+        match rehearsal.workload_end {
+            Some(end) if follows_workload => end.max(WINDOW_MIN).min(half),
+            Some(_) | None => half,
+        }
+    }
+
+    /// Returns the crashes of a minority of replicas, unless the test can do without none.
+    fn lost_replicas(
+        &self,
+        plan: &Plan,
+        number: u64,
+        last_start: Duration,
+        rehearsal: &Rehearsal,
+    ) -> Option<Vec<Episode>> {
+        // Together with the test's own faults, these could take away the majority for good.
+        if self.replicas.is_empty() || !plan.episodes.is_empty() {
+            return None;
+        }
+        let groups = self.replicas.len() as u64;
+        let (group, round) = (&self.replicas[(number % groups) as usize], number / groups);
+        let mut candidates = group.nodes.clone();
+        if group.is_system {
+            let used = rehearsal.used_nodes.as_ref()?;
+            candidates.retain(|node| !used.contains(node));
+        }
+        let first = round.checked_rem(candidates.len() as u64)?;
+        candidates.rotate_left(first as usize);
+        candidates.truncate((group.nodes.len() - 1) / 2);
+        let crash = |node: NodeId| {
+            let key = Key::new(plan.seed, "lost replica").with(node.0.into());
+            Episode {
+                fault: CRASH,
+                target: Target::Node(node),
+                // Early, so that the workload has something left to do.
+                start: Start::At(time_before(last_start / 2, key)),
+                duration: None,
+            }
+        };
+        Some(candidates.into_iter().map(crash).collect())
+    }
+
+    fn mix(&self, plan: &Plan, number: u64, last_start: Duration) -> Vec<Episode> {
         use FaultKind::{Kill, Reset, Stop, StoreErrors};
         let scales: &[u32] = match self.ttl {
             _ if self.is_workload_spread => &[1],
@@ -114,22 +225,23 @@ impl Recommended {
         let index = Key::new(plan.seed, "scale").below(scales.len() as u64);
         let mut kinds = vec![Stop, Stop, Kill, Reset];
         kinds.extend(self.ttl.map(|_| StoreErrors));
-        let swarm = swarm(plan.limits.safety / scales[index as usize], &kinds);
+        let scaled = plan.limits.safety / scales[index as usize];
+        let swarm = swarm(scaled, &kinds).between(Duration::ZERO, last_start.min(scaled / 2));
         // The swarm assigns its turns to consecutive seeds.
-        swarm.draw_for_test(plan.seed - plan.seed / PERIOD, &plan.topology)
+        swarm.draw_for_test(number, &plan.topology)
     }
 
     /// Returns successive takeovers. The first starts early, so that a short workload sees its end.
-    fn takeovers(self, plan: &Plan) -> Vec<Episode> {
+    fn takeovers(&self, plan: &Plan, number: u64, last_start: Duration) -> Vec<Episode> {
         let duration = plan.limits.safety;
-        let turn = (plan.seed / PERIOD) as usize;
+        let turn = number as usize;
         let divisor = UNKNOWN_TIMEOUTS[turn % UNKNOWN_TIMEOUTS.len()];
         let timeout = match self.ttl {
             // A system can also have longer sessions, and timeouts of its own.
             Some(ttl) if divisor != DIVISOR_MIN => ttl,
             Some(_) | None => duration / divisor,
         };
-        let span = timeout.min(duration / 6) / 2;
+        let span = (timeout.min(duration / 6) / 2).min(last_start);
         let swarm = swarm(duration, &[]);
         let mut episodes = Vec::new();
         for round in 0..ROUNDS {
@@ -154,6 +266,22 @@ impl Recommended {
         }
         episodes
     }
+}
+
+const CRASH: Fault = Fault::Crash { wipe_disk: false };
+
+/// Returns a random time before `end`.
+fn time_before(end: Duration, key: Key) -> Duration {
+    Duration::from_nanos(key.below(nanoseconds(end).max(1)))
+}
+
+/// Returns a crash of one node. The nodes take turns.
+fn power_failure(plan: &Plan, number: u64, last_start: Duration) -> Episode {
+    let node = NodeId(1 + (number % u64::from(plan.topology.nodes)) as u32);
+    let start = time_before(last_start, Key::new(plan.seed, "power failure"));
+    let index = Key::new(plan.seed, "outage").below(OUTAGES.len() as u64);
+    let length = plan.limits.safety / OUTAGES[index as usize];
+    Episode::during(CRASH, Target::Node(node), start..start + length)
 }
 
 /// Returns the time by which all faults have ended.
@@ -197,11 +325,17 @@ pub(super) fn bound_clocks(episodes: &mut Vec<Episode>, drift_max: i64, is_suppo
 }
 
 impl Test {
-    /// Adds random faults of the kinds that a correct program must survive. Start with this call, and
-    /// use [`swarm`](Self::swarm) to choose the faults yourself or to add others.
+    /// Adds random faults of the kinds that a correct program must survive.
+    ///
+    /// A test that names no fault has them without this call, unless it takes a snapshot or has
+    /// [`no_faults`](Self::no_faults). Call it to add them to the faults that the test schedules, calls
+    /// or draws from a [`swarm`](Self::swarm).
     ///
     /// ```
-    /// let test = steadfast_sim::test("recommended").seeds(0..3);
+    /// use std::time::Duration;
+    ///
+    /// let secs = Duration::from_secs;
+    /// let test = steadfast_sim::test("recommended").seeds(0..3).crash("n2", secs(1)..secs(2));
     /// test.recommended_faults().run(|_world| async { Ok(()) });
     /// ```
     ///
@@ -217,9 +351,17 @@ impl Test {
     ///
     /// The [duration](Self::duration) defaults to 60 s, or to six times the `session_ttl` if that is
     /// longer. The body may then take up to three times as long, so that faults cannot make it miss
-    /// its deadline. All faults end within the first two thirds of the duration: check for recovery
-    /// after that, for example in [`settle`](Self::settle). Every crashed node returns, which can hide a
-    /// missing failover. To test that, also schedule a [`crash`](Self::crash) that outlasts the check.
+    /// its deadline. The faults end within the first two thirds of the duration: check for recovery
+    /// after that, for example in [`settle`](Self::settle).
+    ///
+    /// The test first runs once without these faults, to see when its body and its clients end. The
+    /// faults then start before that time. If the run continues after it, that holds for half of the seeds.
+    ///
+    /// One seed in eight has just one power failure, of each node in turn. One in sixteen crashes a
+    /// minority of *replicas*, which stay down until the workload has ended. Replicas are three or more
+    /// [hosts](Self::host) that run the same `async fn`, or the nodes of a [system](Self::system) with a
+    /// store, except those that the test passes to `World::system`. If the test needs every one of
+    /// them, as with shards, add `.allow_site("failover")`.
     ///
     /// Every fourth seed pauses or partitions a node for longer than the `session_ttl`, often while it
     /// holds a lock, a leadership or a name. Keep the workload running for at least 25 s to observe the
@@ -229,6 +371,13 @@ impl Test {
     /// To read the TTL, the test calls the function of `system` once per node outside the simulation.
     pub const fn recommended_faults(mut self) -> Self {
         self.settings.recommendation = Recommendation::Requested;
+        self
+    }
+
+    /// Turns off the [recommended faults](Self::recommended_faults). Faults that the test names
+    /// remain.
+    pub const fn no_faults(mut self) -> Self {
+        self.settings.recommendation = Recommendation::None;
         self
     }
 }

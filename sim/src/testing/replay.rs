@@ -5,11 +5,11 @@ use std::panic::{Location, resume_unwind};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::failure::failure_text;
-use super::summary::warn;
+use super::summary::{inconclusive, note};
 use super::test_id::TestId;
 use crate::plan::Plan;
 use crate::run::Scenario;
-use crate::run::isolation::{Separation, is_echo, relay_with_digest};
+use crate::run::isolation::{Separation, relay_with_digest};
 use crate::search::capsule::StoredRun;
 use crate::search::kept::{Replayed, replay_stored};
 use crate::sweep::Watchdog;
@@ -61,10 +61,6 @@ pub fn assert_passes(scenario: &dyn Scenario, plan: &Plan) {
 }
 
 #[track_caller]
-#[expect(
-    clippy::print_stdout,
-    reason = "the output of a test belongs to its harness"
-)]
 fn assert_run_passes(scenario: &dyn Scenario, stored: &StoredRun) {
     let id = TestId::current(Location::caller());
     let digest = postcard::to_vec(&stored.plan).map_or(0, |bytes| xxh3_128(&bytes));
@@ -83,14 +79,16 @@ fn assert_run_passes(scenario: &dyn Scenario, stored: &StoredRun) {
         Err(error) => panic!("the plan could not be run: {error}"),
     };
     let text = match kept {
-        Replayed::Passed { note, warnings, .. } => {
-            if let Some(note) = note.filter(|_| !is_echo()) {
-                println!("note: {note}");
+        Replayed::Passed {
+            note: runs, doubts, ..
+        } => {
+            if let Some(runs) = runs {
+                note(&runs);
             }
-            for text in &warnings {
-                warn(text);
+            if doubts.is_empty() {
+                return;
             }
-            return;
+            inconclusive(scenario.name(), &doubts)
         }
         Replayed::Unreached(text) => text,
         Replayed::Failed { planned, remarks } => {

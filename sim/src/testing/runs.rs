@@ -14,11 +14,14 @@ use super::clients::Tally;
 use super::determinism::check_determinism;
 use super::failovers;
 use super::failure::{Failure, describe};
-use super::summary::{Summary, warn_if_not_isolated};
-use super::takeovers;
+use super::recommended::Recommendation;
+use super::rehearsal::Rehearsed;
+use super::summary::{Summary, inconclusive};
 use super::test_id::TestId;
+use super::variables::named_seed;
 use super::ways::Purpose;
-use crate::record::Outcome;
+use crate::fault::Episode;
+use crate::record::{Outcome, Syntax};
 use crate::run::Scenario;
 use crate::run::isolation::{
     Monitor, PROPTEST, RelayError, Separation, case_generator, notify, relay_with_digest,
@@ -27,8 +30,9 @@ use crate::run::os::OperationLog;
 use crate::run::runtime::check_std_clocks;
 use crate::run::runtime::ownership::{Policy, Site, is_orphan};
 use crate::search::capsule::StoredRun;
-use crate::search::examination::{Examiner, first_findings, for_census};
+use crate::search::examination::{DETERMINISM, Examiner, first_findings, for_census};
 use crate::search::kept::{Replayed, plan_of_seed, replay_stored};
+use crate::search::verdict::Doubt;
 use crate::shrink::PlanSize;
 use crate::sweep::{PlannedRun, Reachability, Seeds, Source, Sweep, Watchdog, run_seed};
 
@@ -47,6 +51,9 @@ pub(super) struct Prepared {
     pub(super) policy: Arc<Policy>,
     /// The kinds and starts of the faults that the test scheduled by name.
     pub(super) scheduled: Vec<(&'static str, Duration)>,
+    /// The origin of the recommended faults, and the run to which they are fitted.
+    pub(super) recommendation: Recommendation,
+    pub(super) rehearsal: Rehearsed,
 }
 
 /// The runs to make, and their limits. `None` selects a limit's default.
@@ -115,8 +122,8 @@ impl TestResult {
 }
 
 impl Runs {
-    /// Calls `run` in a process that can fork, checks determinism if requested, and prints the warnings.
-    /// Returns the output of a test that has passed.
+    /// Calls `run` in a process that can fork, checks determinism if requested, and prints the summary.
+    /// Returns the output of a test that has passed, and panics if it has failed or is inconclusive.
     #[track_caller]
     pub(super) fn check<T: Serialize + DeserializeOwned + Send>(
         &self,
@@ -124,9 +131,6 @@ impl Runs {
     ) -> T {
         let undecided = check_determinism(self);
         let result = relay_with_digest(self.digest(), |separation| {
-            if separation == Separation::Thread {
-                self.warn_on_thread();
-            }
             run(self.watchdog.with_separation(separation))
         });
         match result {
@@ -135,7 +139,12 @@ impl Runs {
                 if let Err(undecided) = undecided {
                     panic!("{undecided}");
                 }
-                self.print(&summary);
+                if self.test.purpose == Purpose::Verdict {
+                    summary.print();
+                }
+                let doubts = summary.doubts();
+                let name = self.test.scenario.name();
+                assert!(doubts.is_empty(), "\n{}\n", inconclusive(name, &doubts));
                 output
             }
             // Skip the panic hook: proptest prints the message of the minimal case, and the
@@ -150,27 +159,20 @@ impl Runs {
         }
     }
 
-    /// Warns about the checks and options that need a process for each run.
-    fn warn_on_thread(&self) {
-        if warn_if_not_isolated(self.test.scenario.name(), self.test.policy.checks_tasks) {
-            let shrinks = self.checks.shrink.is_some_and(|limit| !limit.is_zero());
-            let unused = [
-                ("watchdog", self.checks.watchdog.is_some()),
-                ("shrink", shrinks),
-            ];
-            self.test.refuse("runs on threads", &unused);
-        }
-    }
-
-    fn print(&self, summary: &Summary) {
-        if self.test.purpose == Purpose::Verdict {
-            summary.print();
-        }
-        let seeds = self.checks.seeds.map_or(0, |seeds| seeds.count());
-        let is_single_run = self.checks.stored.len() as u64 + seeds == 1;
-        // One run need not exercise random faults, but must exercise the others.
-        let names_faults = !summary.scheduled.is_empty() || summary.called > 0;
-        summary.warn(!is_single_run || names_faults);
+    /// Returns the doubt about a test whose runs share its process, so that no leak is counted. Those of
+    /// a property test always do, which its author knows.
+    fn doubt_on_threads(&self) -> Option<Doubt> {
+        let policy = &self.test.policy;
+        let needs_census = policy.checks_tasks && !policy.skips_census;
+        (needs_census && case_generator().is_none()).then(|| {
+            Doubt::new(
+                "it runs on threads instead of processes, because a second execution of the test does \
+                 not make the same call: statics are not reset, leaks are not counted, and a failure \
+                 is not shrunk and has no logs",
+                "call it from the thread of a `#[test]`, with the same cases in every execution, or \
+                 add `.no_census()`",
+            )
+        })
     }
 
     /// Returns a digest of the first seed's plan.
@@ -192,14 +194,13 @@ impl Runs {
         } = &self.test;
         let is_isolated = watchdog.separation == Separation::Process;
         let mut summary = Summary::new(scenario.name(), watchdog.separation);
-        let seeds = self.checks.seeds.iter().flat_map(Seeds::range);
-        match check_std_clocks(seeds.map(|seed| scenario.plan(seed))) {
-            // Snapshots with such faults may already be stored.
-            Err(error) if self.test.purpose == Purpose::Snapshot => {
-                summary.run_warnings.push(error);
-            }
-            result => result?,
+        summary.is_replay = self.test.purpose == Purpose::Verdict
+            && (self.checks.seeds.is_none() || named_seed().is_some());
+        if !is_isolated {
+            summary.unchecked.extend(self.doubt_on_threads());
         }
+        let seeds = self.checks.seeds.iter().flat_map(Seeds::range);
+        check_std_clocks(seeds.map(|seed| scenario.plan(seed)))?;
         // On threads, the process is shared with other tests. A snapshot shows one course of events,
         // which need not reach every assertion.
         let counts_assertions = is_isolated && self.test.purpose == Purpose::Verdict;
@@ -236,12 +237,13 @@ impl Runs {
                 Replayed::Passed {
                     reports,
                     note,
-                    warnings,
+                    doubts,
                 } => {
                     for report in &reports {
                         summary.add(report);
                     }
-                    summary.warnings.extend(warnings.into_iter().chain(changes));
+                    summary.unchecked.extend(doubts);
+                    summary.notes.extend(changes);
                     match note {
                         // The user is checking a fix, and the harness would hide the summary.
                         Some(note) if self.checks.seeds.is_none() => notify(&note),
@@ -266,7 +268,6 @@ impl Runs {
                 }
             }
         }
-        self.test.policy.set_kept(None);
         Ok(None)
     }
 
@@ -290,7 +291,9 @@ impl Runs {
             && let Some(leak) =
                 self.examine(watchdog, |examiner| examiner.leak_of(&planned.plan))?
         {
-            return Ok(Some(Stop::Failed(self.describe_leak(leak, watchdog))));
+            return Ok(Some(Stop::Failed(
+                self.describe_further_run(leak, watchdog),
+            )));
         }
         let seed = planned.plan.seed;
         let mut failure = self.failure(planned, Some(seed), watchdog);
@@ -316,38 +319,39 @@ impl Runs {
             .into_iter()
             .flat_map(Reachability::never_held)
             .collect();
-        if self.test.policy.allowed.contains(&takeovers::SITE) {
-            (summary.never_held).retain(|assertion| assertion != takeovers::ASSERTION);
-        }
-        let unmet = summary.never_held.iter();
-        summary.warnings.extend(
-            unmet
-                .filter_map(|assertion| failovers::warning(assertion))
-                .map(|text| format!("{} passed, but {text}", self.test.scenario.name())),
-        );
+        let policy = &self.test.policy;
+        summary.missed_failovers = (summary.never_held.iter())
+            .filter_map(|assertion| failovers::doubt(assertion, policy))
+            .collect();
         summary.scheduled = self
             .test
             .scheduled
             .iter()
             .map(|fault| fault.0.to_owned())
             .collect();
-        summary.run_warnings.extend(self.test.monitor.warnings());
+        for remark in self.test.monitor.remarks() {
+            if remark.is_limit && !policy.allows_name(&remark.topic) {
+                let remedy = Syntax::Rust.allow_site(&remark.topic);
+                summary.unchecked.push(Doubt::new(remark.text, remedy));
+            }
+        }
         // A kept failure must fail again, even if it was recorded as a single orphan.
-        let kept = self
-            .checks
-            .stored
-            .iter()
-            .filter(|_| self.test.policy.checks_tasks);
-        let kept = kept.map(|stored| stored.plan.clone()).collect();
+        let kept = Vec::from_iter(self.checks.stored.iter().map(|stored| stored.plan.clone()));
+        // A snapshot is compared with that of an earlier process anyway.
+        let digest = summary
+            .first_digest
+            .filter(|_| self.test.purpose == Purpose::Verdict);
         let first = self.checks.seeds.map(|seeds| seeds.range().start);
         let first = first.or(self.checks.stored.first().map(|stored| stored.plan.seed));
         let examined = self.examine(watchdog, |examination| {
-            examination.examine(first.unwrap_or(0), kept)
+            examination.examine((first.unwrap_or(0), digest), kept)
         })?;
-        if let Some(leak) = examined.leak {
-            return Ok(TestResult::Failed(self.describe_leak(leak, watchdog)));
+        if let Some(failed) = examined.failure {
+            return Ok(TestResult::Failed(
+                self.describe_further_run(failed, watchdog),
+            ));
         }
-        summary.run_warnings.extend(examined.warnings);
+        summary.unchecked.extend(examined.doubts);
         summary.notes.extend(examined.notes);
         Ok(TestResult::Passed(Box::new(summary), ()))
     }
@@ -362,10 +366,12 @@ impl Runs {
         })
     }
 
-    fn describe_leak(&self, planned: PlannedRun, watchdog: Watchdog) -> String {
+    fn describe_further_run(&self, planned: PlannedRun, watchdog: Watchdog) -> String {
         let seed = planned.plan.seed;
         let seed = matches!(self.source(seed), Source::Seed(_)).then_some(seed);
+        let has_diverged = matches!(planned.run.report.outcome, Outcome::Diverged { .. });
         let mut failure = self.failure(planned, seed, for_census(watchdog));
+        (failure.remarks).extend(has_diverged.then(|| Syntax::Rust.allow_site(DETERMINISM)));
         // Census runs are long, and most have no faults to remove.
         failure.shrink = Some(Duration::ZERO);
         describe(&failure)
@@ -406,6 +412,7 @@ impl Runs {
         let mut failed = None;
         let mut on_run = |planned: PlannedRun| {
             summary.add(&planned.run.report);
+            summary.first_digest = summary.first_digest.or(planned.run.report.known_digest());
             summary.add_starts(&self.test.scheduled, &planned);
             summary.add_counts(log.as_mut().and_then(|log| log.take(planned.plan.seed)));
             if planned.run.report.outcome == Outcome::Passed {
@@ -451,13 +458,26 @@ impl Runs {
 
     fn failure(&self, planned: PlannedRun, seed: Option<u64>, watchdog: Watchdog) -> Failure<'_> {
         let mut remarks = Vec::new();
-        for text in self.test.monitor.warnings() {
-            remarks.extend(format!("warning: {text}").lines().map(str::to_owned));
+        for remark in self.test.monitor.remarks() {
+            remarks.extend(
+                format!("warning: {}", remark.text)
+                    .lines()
+                    .map(str::to_owned),
+            );
         }
         let findings =
             first_findings(&self.test.policy, |seed| seed == planned.plan.seed).unwrap_or_default();
         for (_, finding) in findings.iter().take(FINDINGS_MAX) {
             remarks.push(format!("warning: {}", finding.heading()));
+        }
+        let episodes = &planned.plan.episodes;
+        if self.test.recommendation != Recommendation::None
+            && episodes.iter().any(Episode::is_permanent)
+        {
+            let remedy = Syntax::Rust.allow_site(failovers::SITE);
+            remarks.push(format!(
+                "this seed keeps a replica down, which the test needs; {remedy}"
+            ));
         }
         Failure {
             scenario: &*self.test.scenario,

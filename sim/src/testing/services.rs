@@ -29,6 +29,8 @@ pub(super) enum Boot {
 #[derive(Clone, Default)]
 pub(super) struct Services {
     pub(super) boot: Boot,
+    /// Whether the nodes of the system may have different roles.
+    pub(super) has_roles: bool,
     pub(super) restart: Option<RestartPolicy>,
     /// The names of the hosts and nodes that may stay down with an error.
     pub(super) may_fail: Vec<&'static str>,

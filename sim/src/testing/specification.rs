@@ -8,7 +8,8 @@ use std::time::Duration;
 use super::clients::OperationMix;
 #[cfg(feature = "library")]
 use super::recommended::{DURATION, add_upgrade_faults};
-use super::recommended::{Recommendation, Recommended};
+use super::recommended::{Recommendation, Recommended, Replicas};
+use super::rehearsal::Rehearsed;
 use super::scheduled::{ScheduledFault, WorkloadSchedule};
 #[cfg(feature = "library")]
 use super::systems::{Configure, session_ttl};
@@ -55,6 +56,12 @@ pub(super) struct Settings {
     pub(super) swarms: Vec<Swarm>,
     pub(super) operations: Option<OperationMix>,
     pub(super) recommendation: Recommendation,
+    pub(super) rehearsal: Rehearsed,
+    /// Whether a run ends with its workload.
+    pub(super) ends_early: bool,
+    /// Whether the workload is that of `run_actor`, which must outlast a failover.
+    pub(super) checks_actor: bool,
+    pub(super) replicas: Vec<Replicas>,
     #[cfg(feature = "library")]
     pub(super) service: Option<Arc<Configure>>,
     #[cfg(feature = "library")]
@@ -78,18 +85,21 @@ impl Settings {
         nodes
     }
 
-    #[cfg(feature = "library")]
-    const fn chooses_faults(&self) -> bool {
+    /// Returns `true` if the test draws random faults of its own.
+    pub(super) const fn chooses_faults(&self) -> bool {
         self.faults.is_some() || !self.swarms.is_empty()
     }
 
-    const fn has_recommended_faults(&self) -> bool {
-        match self.recommendation {
-            Recommendation::None => false,
-            #[cfg(feature = "library")]
-            Recommendation::Default => !self.chooses_faults(),
-            Recommendation::Requested => true,
+    /// Withdraws the default faults from a test that names a fault, or takes a snapshot.
+    pub(super) fn settle_recommendation(&mut self) {
+        let names_faults = self.chooses_faults() || !self.scheduled.is_empty();
+        if self.recommendation == Recommendation::Default && (names_faults || self.is_snapshot) {
+            self.recommendation = Recommendation::None;
         }
+    }
+
+    fn has_recommended_faults(&self) -> bool {
+        self.recommendation != Recommendation::None
     }
 
     /// Returns the swarm whose takeovers outlast the session TTL, if the test can have any.
@@ -111,22 +121,14 @@ impl Settings {
         session_ttl(name, service, self.cluster.unwrap_or(nodes)).filter(|ttl| *ttl <= TTL_MAX)
     }
 
-    /// Returns `true` if only a scheduled fault turns off the random faults of an upgrade.
-    #[cfg(feature = "library")]
-    pub(super) const fn drops_upgrade_faults(&self) -> bool {
-        self.upgrade.is_requested
-            && !self.has_recommended_faults()
-            && !self.chooses_faults()
-            && !self.scheduled.is_empty()
-    }
-
     /// Returns the duration of a test that sets none, or `None` for the default of a plan.
-    fn default_duration(&self, recommended: Recommended) -> Option<Duration> {
+    fn default_duration(&self, recommended: &Recommended) -> Option<Duration> {
         #[cfg(feature = "library")]
         if self.upgrade.is_requested {
             return Some(DURATION);
         }
-        (self.recommendation != Recommendation::None).then(|| recommended.default_duration())
+        let is_long = self.has_recommended_faults() || self.checks_actor;
+        is_long.then(|| recommended.default_duration())
     }
 
     /// Resolves the names in the settings.
@@ -144,15 +146,23 @@ impl Settings {
         if has_processes {
             self.swarms = self.swarms.into_iter().map(Swarm::for_processes).collect();
         }
+        let ttl = self.session_ttl(name, nodes);
+        let mut replicas = std::mem::take(&mut self.replicas);
+        // Without a store, nothing takes over for a node.
+        replicas.retain(|group| !group.is_system || ttl.is_some());
         let recommended = Recommended {
-            ttl: self.session_ttl(name, nodes),
+            ttl,
             is_workload_spread: self.operations.is_some(),
+            ends_early: self.ends_early,
+            replicas,
         };
         let resolve =
             |fault: &ScheduledFault| fault.episode(&hosts, &self.by_workload.selectors, nodes);
         Specification {
             nodes,
-            duration: self.duration.or_else(|| self.default_duration(recommended)),
+            duration: self
+                .duration
+                .or_else(|| self.default_duration(&recommended)),
             recommended,
             scheduled: self.scheduled.iter().map(resolve).collect(),
             hosts,
@@ -185,9 +195,8 @@ impl Specification {
         self.add_inputs(plan, true);
         #[cfg(feature = "library")]
         {
-            let has_faults = self.settings.chooses_faults() || !self.scheduled.is_empty();
             let nodes = self.settings.cluster.unwrap_or(plan.topology.nodes);
-            self.settings.upgrade.add_to(plan, nodes, has_faults);
+            self.settings.upgrade.add_to(plan, nodes);
         }
     }
 
@@ -205,7 +214,7 @@ impl Specification {
             || (settings.operations.as_ref()).is_some_and(|mix| mix.knows_action(action))
     }
 
-    /// Adds the consequences of the faults' lengths: more time for the body, or a warning.
+    /// Adds the consequences of the faults' lengths: more time for the body, or a doubt.
     pub(super) fn allow_for_faults(&self, mut scenario: ScenarioBuilder) -> ScenarioBuilder {
         if let Some(reach) = self.longest_suspension() {
             scenario = scenario.checker(move || Takeovers::new(reach));
@@ -325,6 +334,13 @@ impl Specification {
     }
 
     fn add_recommended(&self, plan: &mut Plan) {
+        // The plan of the rehearsal itself has none.
+        let Some(rehearsal) = self.settings.rehearsal.get() else {
+            return;
+        };
+        if rehearsal.has_own_faults && self.settings.recommendation == Recommendation::Default {
+            return;
+        }
         #[cfg(feature = "library")]
         if self.settings.upgrade.is_requested {
             if !self.settings.upgrade.is_calm(plan.seed) {
@@ -332,6 +348,7 @@ impl Specification {
             }
             return;
         }
-        plan.episodes.extend(self.recommended.episodes(plan));
+        plan.episodes
+            .extend(self.recommended.episodes(plan, rehearsal));
     }
 }

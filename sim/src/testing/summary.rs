@@ -1,9 +1,7 @@
-//! The summary of a passing test, with warnings if it exercised nothing.
+//! The summary of a test whose runs have passed, and the doubts about what they have exercised.
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::io::{self, Write as _};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -12,10 +10,13 @@ use super::clients::{CountsByName, OperationCounts};
 use crate::fault::names::describe_left_out;
 use crate::fault::{Fault, Start};
 use crate::record::{PlannedRun, RunReport};
-use crate::run::isolation::{Separation, case_generator, is_echo};
+use crate::run::isolation::{Separation, is_echo};
 use crate::run::os::{self, MomentCounts, RunCounts};
+use crate::search::verdict::{Doubt, Evidence, doubts};
+use crate::trace::Digest;
+use crate::trace::render::OneLine;
 
-/// The number of calls from which an operation that never succeeds gets a warning.
+/// The number of calls from which an operation that never succeeds is a doubt.
 const INVOCATIONS_MIN: u64 = 10;
 
 /// Totals over all runs of a passing test.
@@ -23,13 +24,15 @@ const INVOCATIONS_MIN: u64 = 10;
 pub(super) struct Summary {
     name: String,
     runs: u64,
+    /// The digest of the first seed.
+    pub(super) first_digest: Option<Digest>,
     messages: u64,
     /// The number of fault episodes in the plans.
     planned: u64,
     /// The names of their faults, and of those of calls.
     planned_faults: BTreeSet<String>,
     /// The number of episodes that calls have started.
-    pub(super) called: u64,
+    called: u64,
     /// Whether any of those has had an effect, by fault name.
     call_effects: BTreeMap<String, bool>,
     /// The number of effective episodes of the plans, by fault name.
@@ -38,8 +41,10 @@ pub(super) struct Summary {
     pub(super) scheduled: BTreeSet<String>,
     /// Whether each of those faults has started in any run, by kind and time.
     starts: BTreeMap<(String, Duration), bool>,
-    /// Whether these are all of the test's runs, so that warnings are meaningful.
+    /// Whether these are all of the test's runs, so that their coverage is meaningful.
     is_whole_test: bool,
+    /// Whether the environment has selected one seed or capsule, which need not exercise everything.
+    pub(super) is_replay: bool,
     pub(super) operations: CountsByName,
     /// The operations in the histories that the programs of a workload have printed.
     printed: Option<os::OperationCounts>,
@@ -48,12 +53,12 @@ pub(super) struct Summary {
     pub(super) may_fail: Vec<String>,
     /// The searches for kept failures, and what was not checked.
     pub(super) notes: Vec<String>,
-    /// Warnings that a pass may not mean what it should, which hold even for a single run.
-    pub(super) warnings: Vec<String>,
+    /// The checks that could not run or could not decide, even in a single run.
+    pub(super) unchecked: Vec<Doubt>,
     /// The reachability assertions that held in no run.
     pub(super) never_held: Vec<String>,
-    /// Warnings from inside the runs, which hold even for a single run.
-    pub(super) run_warnings: Vec<String>,
+    /// The failovers that the workload has never met.
+    pub(super) missed_failovers: Vec<Doubt>,
 }
 
 impl Summary {
@@ -119,68 +124,58 @@ impl Summary {
         }
     }
 
-    /// Prints the warnings directly to stderr, but those about faults and assertions only if
-    /// `with_coverage` is set.
-    pub(super) fn warn(&self, with_coverage: bool) {
-        let warnings = if with_coverage {
-            self.coverage_warnings()
-        } else {
-            [self.warnings.clone(), self.operation_warnings()].concat()
-        };
-        for warning in &warnings {
-            warn(warning);
+    /// Returns the reasons why the test is inconclusive.
+    pub(super) fn doubts(&self) -> Vec<Doubt> {
+        let unchecked = self.unchecked.clone();
+        if !self.is_whole_test || self.is_replay {
+            return doubts(Evidence {
+                unchecked,
+                ..Evidence::default()
+            });
         }
-        for warning in &self.run_warnings {
-            warn(&format!("{}: {warning}", self.name));
-        }
+        let missed = [
+            self.missed_faults(),
+            self.failed_operations(),
+            self.missed_failovers.clone(),
+            unchecked,
+        ];
+        doubts(Evidence {
+            is_test_file: false,
+            planned_faults: self.planned,
+            effective_faults: self.effective.values().sum(),
+            never_held: self.never_held.clone(),
+            unchecked: missed.concat(),
+        })
     }
 
-    /// Returns warnings that suggest the test exercised nothing.
-    pub(super) fn coverage_warnings(&self) -> Vec<String> {
-        let name = &self.name;
-        let planned = self.planned;
-        let mut warnings = self.warnings.clone();
-        if !self.is_whole_test {
-            return warnings;
-        }
-        if planned > 0 && self.effective.is_empty() {
-            warnings.push(format!(
-                "{name} passed, but none of its {planned} planned faults had any effect: check \
-                 that they overlap with the workload"
-            ));
-        } else {
-            let is_unused = |fault: &&String| !self.effective.contains_key(*fault);
+    /// Returns a doubt for each fault that the test has scheduled or called in vain.
+    fn missed_faults(&self) -> Vec<Doubt> {
+        let mut missed = Vec::new();
+        // If no fault at all has had an effect, one doubt says so.
+        let is_unused = |fault: &&String| !self.effective.contains_key(*fault);
+        if !self.effective.is_empty() {
             for fault in self.scheduled.iter().filter(is_unused) {
-                warnings.push(format!(
-                    "{name} passed, but its scheduled {fault} had no effect: check that it \
-                     overlaps with the workload, and that its target exists at that time"
+                missed.push(Doubt::new(
+                    format!("its scheduled {fault} had no effect"),
+                    "check that it overlaps with the workload, and that its target exists at that time",
                 ));
             }
         }
         for (fault, _) in self.call_effects.iter().filter(|(_, effect)| !**effect) {
-            warnings.push(format!(
-                "{name} passed, but no {fault} from a call had any effect: check that its hosts \
-                 are in use before the fault ends"
+            missed.push(Doubt::new(
+                format!("no {fault} from a call had any effect"),
+                "check that its hosts are in use before the fault ends",
             ));
         }
         for ((fault, at), has_started) in &self.starts {
             if !has_started && self.effective.contains_key(fault) {
-                warnings.push(format!(
-                    "{name} passed, but its scheduled {fault} at {at:?} never started: check that \
-                     the run lasts that long, and that its target exists at that time"
+                missed.push(Doubt::new(
+                    format!("its scheduled {fault} at {at:?} never started"),
+                    "check that the run lasts that long, and that its target exists at that time",
                 ));
             }
         }
-        for assertion in &self.never_held {
-            // A test need not reach every case of the library.
-            if !assertion.starts_with("steadfast.") {
-                warnings.push(format!(
-                    "{name} passed, but the assertion {assertion:?} held in none of its runs"
-                ));
-            }
-        }
-        warnings.extend(self.operation_warnings());
-        warnings
+        missed
     }
 
     fn total_counts(&self) -> OperationCounts {
@@ -191,72 +186,53 @@ impl Summary {
         total
     }
 
-    /// Returns warnings about the clients' operations that never succeeded.
-    fn operation_warnings(&self) -> Vec<String> {
-        let name = &self.name;
-        let mut warnings = Vec::new();
-        if !self.is_whole_test {
-            return warnings;
-        }
+    /// Returns a doubt for each operation of the clients that has never succeeded.
+    fn failed_operations(&self) -> Vec<Doubt> {
+        let last_error = |counts: &OperationCounts| {
+            let error = counts.error.as_deref().unwrap_or("none");
+            format!("fix the cause of the last error: {}", OneLine(error))
+        };
         let total = self.total_counts();
         if total.invoked > 0 && total.ok == 0 {
-            let error = total.error.as_deref().unwrap_or("none");
-            warnings.push(format!(
-                "{name} passed, but none of the {} operations of its clients ever succeeded; the \
-                 last error: {error}",
+            let reason = format!(
+                "none of the {} operations of its clients succeeded",
                 total.invoked
-            ));
-            return warnings;
+            );
+            return vec![Doubt::new(reason, last_error(&total))];
         }
+        let mut failed = Vec::new();
         for (operation, counts) in &self.operations {
             let has_always_failed = counts.ok == 0 && counts.invoked >= INVOCATIONS_MIN;
             if has_always_failed && !self.may_fail.contains(operation) {
-                warnings.push(format!(
-                    "{name} passed, but all {} calls of its operation `{operation}` failed; the last \
-                     error: {}",
-                    counts.invoked,
-                    counts.error.as_deref().unwrap_or("none")
-                ));
+                let reason = format!(
+                    "all {} calls of its operation `{operation}` failed",
+                    counts.invoked
+                );
+                failed.push(Doubt::new(reason, last_error(counts)));
             }
         }
-        warnings
+        failed
     }
 }
 
-/// Warns that a test's runs share its process. Those of a property test always do, so it gets a
-/// warning only if it `checks_tasks`. Returns `false` if an earlier call has said everything.
-pub(super) fn warn_if_not_isolated(name: &str, checks_tasks: bool) -> bool {
-    thread_local! {
-        /// Whether an earlier call has warned, and whether that one checked tasks.
-        static WARNED: Cell<Option<bool>> = const { Cell::new(None) };
+/// Returns the message with which an inconclusive test panics.
+pub(super) fn inconclusive(name: &str, doubts: &[Doubt]) -> String {
+    let mut text = format!("{name}: inconclusive");
+    for doubt in doubts {
+        text += &format!("\n  {}", doubt.to_string().replace('\n', "\n  "));
     }
-    if WARNED.get() >= Some(checks_tasks) {
-        return false;
-    }
-    WARNED.set(Some(checks_tasks));
-    if checks_tasks {
-        warn(&format!(
-            "{name} runs on threads, where `.check_tasks()` finds orphans and swallowed errors, but counts no leaks"
-        ));
-    }
-    if case_generator().is_none() {
-        warn(&format!(
-            "{name} runs on threads instead of processes, because a second execution of the test \
-             does not make the same call: statics are not reset, orphans need `.check_tasks()`, and \
-             a failure is not shrunk and has no logs\n  call it from the thread of a `#[test]`, with \
-             the same cases in every execution"
-        ));
-    }
-    true
+    text
 }
 
-/// Prints a warning directly to stderr, which the test harness does not capture.
-pub(super) fn warn(text: &str) {
-    if is_echo() {
-        return;
+/// Prints a line to stdout, which the harness captures.
+#[expect(
+    clippy::print_stdout,
+    reason = "the output of a test belongs to its harness"
+)]
+pub(super) fn note(text: &str) {
+    if !is_echo() {
+        println!("note: {text}");
     }
-    // A failed write does not fail the test.
-    drop(writeln!(io::stderr(), "warning: {text}"));
 }
 
 impl fmt::Display for Summary {

@@ -15,6 +15,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::Simulated as _;
 use crate::run::isolation::{Ending, RelayError, Separation, isolate, relay_with_digest};
+use crate::run::runtime::ownership::{Observation, observe_in_rehearsal};
 use crate::run::runtime::{ManagedSystem, Recovered, SimRuntime, SystemStop};
 use crate::run::{BoxFuture, Quiet, TestError, World, catch, error_chain};
 
@@ -183,6 +184,7 @@ impl World {
     ///
     /// Dropping the future has no effect.
     pub async fn system(&self, node: NodeId) -> System {
+        observe_in_rehearsal(&self.shared(), Observation::NodeUsed(node));
         let systems = self.shared_state::<Systems>();
         loop {
             if let Some((incarnation, system)) = systems.get(node)

@@ -8,20 +8,27 @@ use steadfast_base::types::LeaseId;
 
 use crate::check::framework::checker_metadata;
 use crate::check::{Checker, Findings};
+use crate::record::Syntax;
 use crate::run::os::record_assertion;
+use crate::search::verdict::Doubt;
 use crate::trace::{Record, TraceEvent};
 
 /// The reachability assertion that holds if a running holder can lose its lock or leadership.
 pub(super) const ASSERTION: &str = "steadfast.failover.takeover";
 
-pub(super) const WARNING: &str = "no fault was long enough to take a lock or leadership from a \
-    running holder, so missing fencing goes unnoticed\n  a pause or partition must outlast the \
-    session's TTL, which is 10 s by default: use `.recommended_faults()` with its default duration, or \
-    raise `.duration(…)` and the swarm's `.lengths(…)` to twice the TTL\n  if it is intended, add \
-    `.allow_site(\"fencing\")`";
-
-/// The site by which a test accepts that.
+/// The site by which a test accepts that it never does.
 pub(super) const SITE: &str = "fencing";
+
+/// Returns the doubt about a test in which that assertion has never held.
+pub(super) fn doubt() -> Doubt {
+    Doubt::new(
+        "no fault was long enough to take a lock or leadership from a running holder, so missing \
+         fencing goes unnoticed\n  a pause or partition must outlast the session's TTL, which is 10 s \
+         by default: use the recommended faults with their default duration, or raise `.duration(…)` \
+         and the swarm's `.lengths(…)` to twice the TTL",
+        Syntax::Rust.allow_site(SITE),
+    )
+}
 
 /// Evaluates that assertion. It reports no violation.
 pub(super) struct Takeovers {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::determinism;
 use super::runs::{Checks, Prepared};
-use super::summary::warn;
+use super::summary::note;
 use super::variables::{SEED_VARIABLE, named_capsule, named_seed};
 use crate::run::isolation::relay_with_digest;
 use crate::run::{BoxFuture, Scenario, TestError, World};
@@ -64,11 +64,11 @@ pub(super) trait Way {
 }
 
 impl Prepared {
-    /// Warns about each option that the test has set, but that has no effect in `method`.
+    /// Mentions each option that the test has set, but that has no effect in `method`.
     pub(super) fn refuse(&self, method: &str, options: &[(&str, bool)]) {
         let name = self.scenario.name();
         for (option, _) in options.iter().filter(|(_, is_set)| *is_set) {
-            warn(&format!(
+            note(&format!(
                 "{name} sets `.{option}(…)`, which has no effect in {method}"
             ));
         }
@@ -83,7 +83,7 @@ impl Prepared {
     ) -> (Vec<StoredRun>, Option<Seeds>) {
         let name = self.scenario.name();
         if let Some(seed) = named_seed().filter(|seed| !seeds.contains(seed)) {
-            warn(&format!(
+            note(&format!(
                 "{name} runs its own seeds, {seeds:?}, although {SEED_VARIABLE} is {seed}"
             ));
         }
@@ -167,8 +167,6 @@ impl Way for Digests {
             ("stable", stable.is_some()),
         ];
         test.refuse("`digests`", &unused);
-        let unchecked = [("check_tasks", test.policy.checks_tasks)];
-        test.refuse("`digests`, except on the digests themselves", &unchecked);
         let runs = test.into_runs(Checks {
             stored: Vec::new(),
             seeds,

@@ -268,6 +268,7 @@ const DEADLINE: Duration = Duration::from_secs(16);
 /// Returns a test of three members and a client. By default, it runs only the first seed.
 fn cluster_test(name: &'static str, seeds: u64) -> Test {
     test(name)
+        .no_faults()
         .nodes(4)
         .seeds(0..few_or_all(1, seeds))
         .watchdog(WATCHDOG)
@@ -387,6 +388,7 @@ fn client_survives_auth_changes_and_demoted_members() {
 #[test]
 fn prefix_permission_is_sufficient_for_all_operations() {
     test("etcd_permissions")
+        .no_faults()
         .nodes(2)
         .seeds(0..2)
         .run(|world| async move {
@@ -440,6 +442,7 @@ async fn session(world: &World, node: NodeId) -> Result<Session, TestError> {
 #[test]
 fn lock_rejected_by_a_full_store_is_free_afterwards() {
     test("etcd_locks_without_room")
+        .no_faults()
         .nodes(4)
         .seeds(0..6)
         .run(|world| async move {

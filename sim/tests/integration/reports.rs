@@ -11,7 +11,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 /// Returns the report of three nodes that run a service for a second.
 fn report(service: fn(SystemBuilder) -> SystemBuilder) -> String {
-    report_of(this_test(), service, SECOND, "by design")
+    report_of(this_test().no_faults(), service, SECOND, "by design")
 }
 
 fn report_of(
@@ -120,7 +120,12 @@ fn report_shows_the_store_writes_of_a_named_lock_or_actor() {
         std::future::pending().await
     }
     let service = |system: SystemBuilder| system.actors::<Shop>().worker("customer", customer);
-    let report = report_of(this_test(), service, SECOND * 2, "Shop/tea or the door");
+    let report = report_of(
+        this_test().no_faults(),
+        service,
+        SECOND * 2,
+        "Shop/tea or the door",
+    );
     for key in ["steadfast-actors/kiosk/tea", "steadfast/mutex/4:door/"] {
         assert!(report.contains(&format!("put {key}")), "{report}");
     }

@@ -27,7 +27,7 @@ async fn client() -> sqlx::Result<()> {
 fn committed_transactions_survive_faults() {
     common::test(3)
         // sqlx looks for a local Unix socket and for `~/.pgpass`.
-        .allow_real_io()
+        .allow_real_io("/")
         .process_host("db", servers::postgres())
         .client("client", client)
         .run_programs();

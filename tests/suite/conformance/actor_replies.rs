@@ -187,6 +187,7 @@ fn typed_reply_is_withheld_if_its_checkpoint_fails() {
 fn actor_with_typed_replies_is_its_own_model() {
     short("asking", 20)
         .seeds(0..1)
+        .recommended_faults()
         .run_actor_asking::<Desk, _>(|_, reply| Request::Grow(1, reply));
 }
 

@@ -81,7 +81,7 @@ fn on_first_node(builder: SystemBuilder) -> SystemBuilder {
 }
 
 pub(super) fn short(name: &'static str, seconds: u32) -> Test {
-    let test = test(name).seeds(0..2).shrink(Duration::ZERO);
+    let test = test(name).no_faults().seeds(0..2).shrink(Duration::ZERO);
     test.duration(SECOND * seconds)
 }
 

@@ -24,12 +24,14 @@ const LONG: Duration = Duration::from_secs(600);
 const NAME: &str = "ledger";
 
 fn cluster(nodes: u32) -> Test {
-    let test = steadfast_sim::this_test().seeds(steadfast_tests::seeds(0..2));
+    let test = steadfast_sim::this_test()
+        .no_faults()
+        .seeds(steadfast_tests::seeds(0..2));
     test.shrink(Duration::ZERO)
         .nodes(nodes)
         .duration(SECOND * 200)
         .end_early()
-        .faults(|_| Vec::new())
+        .no_faults()
         .system(SystemBuilder::store)
 }
 

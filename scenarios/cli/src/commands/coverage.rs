@@ -6,7 +6,6 @@ use std::ops::ControlFlow;
 use clap::Args;
 use indicatif::HumanCount;
 use serde::Serialize;
-use steadfast_sim::__private::checks_tasks;
 use steadfast_sim::Outcome;
 use steadfast_sim::coverage::{Cell, Coverage, ProtocolPhase};
 use steadfast_sim::sweep::Seeds;
@@ -16,9 +15,9 @@ use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::interruption::Interruption;
 use crate::options::{Format, WatchdogArguments, parse_jobs};
+use crate::output::Output;
 use crate::output::progress::counter;
 use crate::output::table::Table;
-use crate::output::{Output, warn};
 use crate::shell::program;
 use crate::sweep::{new_sweep, sweep_error};
 
@@ -64,11 +63,6 @@ pub(super) fn coverage(
 ) -> Result<ExitCode, CommandError> {
     let scenarios = catalogue.select(&arguments.scenarios, "coverage", Entry::is_scenario)?;
     let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name()).collect();
-    if scenarios.iter().any(|scenario| checks_tasks(&**scenario)) {
-        warn(
-            "`coverage` counts no leaks, although the test has `check_tasks`: use `test` for that",
-        );
-    }
     let interruption = Interruption::install()?;
     let bar = counter(names.len() as u64 * arguments.seeds.count());
     let watchdog = arguments.watchdog.build();

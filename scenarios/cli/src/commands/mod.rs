@@ -79,6 +79,10 @@ pub(crate) enum Command {
     /// A sweep that finds no bug is inconclusive, with exit code 14, if:
     ///
     /// - it has no runs, or none of its faults had an effect;
+    /// - the clients always ended before a fault had an effect, or a scheduled fault never had one;
+    /// - a reachability assertion never held, and `allow_sites` does not name it;
+    /// - the checks of leaks and swallowed errors could not decide, or a client failed
+    ///   during a disk error;
     /// - a selector never named a host;
     /// - no operation of a client ever succeeded, or no write did;
     /// - no read ever observed a key that a client had written (or that `setup` had, if
@@ -93,9 +97,6 @@ pub(crate) enum Command {
     ///
     /// JSON then has `"inconclusive": true`, and JUnit an error. A resumed or merged sweep
     /// considers all runs together, so it can pass although one shard is inconclusive.
-    ///
-    /// A sweep warns if the clients always end before a fault has an effect. It also lists
-    /// each kind of fault and each scheduled fault that never had one.
     #[command(verbatim_doc_comment)]
     #[command(after_help = ExitCode::HELP, mut_args = run::test::adapt)]
     Test(run::RunArguments),
@@ -109,7 +110,7 @@ pub(crate) enum Command {
     /// Rerun a seed or a capsule (replay file) and compare the digests.
     ///
     /// The capsule of a failure passes only if nearby runs pass too. A replay exits with 14 if
-    /// it misses an assertion in its `reaches`.
+    /// it misses an assertion in its `reaches`, or if its pass is weak evidence.
     #[command(after_help = ExitCode::HELP)]
     Replay(replay::ReplayArguments),
     /// Shrink a failing run and write a minimized capsule and a regression test.

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use clap::Args;
 use steadfast_sim::__private::{
-    CurvePoint, LostRun, Replayed, StoredRun, chance_after, checks_tasks, curve, examine,
-    is_census, replay_stored, steepest, story_between, try_compare, try_digest,
+    CurvePoint, Doubt, LostRun, PROCESS_GAPS, Replayed, StoredRun, chance_after, checks_tasks,
+    curve, examine, is_census, replay_stored, steepest, story_between, try_compare, try_digest,
 };
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::sweep::{Keep, PlannedRun, Watchdog, compare_with_capsule, run_isolated};
@@ -20,7 +20,7 @@ use crate::catalogue::Catalogue;
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::{WatchdogArguments, parse_timestamp};
-use crate::output::{Output, describe_outcome, note, warn};
+use crate::output::{Output, describe_outcome, note};
 use crate::shell::{capsule_command, further_commands, program, shell_quote};
 use crate::target::{Replay, Target, annotate, recorded_run, require_trace, run_once};
 use crate::test_file;
@@ -165,11 +165,12 @@ fn confirm_pass(
     let replayed = replay_stored(scenario, stored, watchdog)
         .map_err(|error| CommandError::internal("cannot execute a run", &error))?;
     match replayed {
-        Replayed::Passed { note, warnings, .. } => {
-            let warnings = warnings.iter().map(|warning| format!("warning: {warning}"));
-            let note = note.iter().map(|note| format!("note: {note}"));
-            for line in note.chain(warnings) {
-                output.line(line);
+        Replayed::Passed { note, doubts, .. } => {
+            if let Some(note) = note {
+                output.line(format!("note: {note}"));
+            }
+            if !doubts.is_empty() {
+                return Ok(Some(report_doubts(&doubts, output)));
             }
             first.run.report.outcome = Outcome::Passed;
         }
@@ -194,8 +195,16 @@ fn confirm_pass(
     Ok(None)
 }
 
-/// Prints the findings of a test file's passing run. Under `check_tasks`, also counts the leaks of
-/// its `seed`, and returns an exit code unless there are none.
+/// Prints the doubts about a run that has not failed, and returns their exit code.
+fn report_doubts(doubts: &[Doubt], output: &mut Output) -> ExitCode {
+    for doubt in doubts {
+        output.line(format!("inconclusive: {doubt}"));
+    }
+    ExitCode::Unknown
+}
+
+/// Prints the findings of a test file's passing run, and counts the leaks of its `seed`. Returns an
+/// exit code unless the run stands as a pass.
 fn examine_pass(
     scenario: &dyn Scenario,
     planned: &PlannedRun,
@@ -208,17 +217,25 @@ fn examine_pass(
     }
     let seed = seed.or(is_census(&planned.plan).then_some(planned.plan.seed));
     let seed = seed.filter(|_| checks_tasks(scenario));
-    let examined = examine(scenario, seed, &[], watchdog, &|| false).map_err(|error| {
+    let examined = examine(
+        scenario,
+        seed.map(|seed| (seed, None)),
+        &[],
+        watchdog,
+        &|| false,
+    )
+    .map_err(|error| {
         CommandError::internal("cannot count the leaks", &std::io::Error::other(error))
     })?;
-    for warning in &examined.warnings {
-        warn(warning);
+    for text in examined.notes.iter().filter(|text| *text != PROCESS_GAPS) {
+        note(text);
     }
     if seed.is_none() {
         note("not checked: leaks, which the command `test` counts");
     }
-    let Some(planned) = &examined.leak else {
-        return Ok(examined.is_inconclusive.then_some(ExitCode::Unknown));
+    let Some(planned) = &examined.failure else {
+        let doubts = &examined.doubts;
+        return Ok((!doubts.is_empty()).then(|| report_doubts(doubts, output)));
     };
     let report = FailureReport {
         planned,

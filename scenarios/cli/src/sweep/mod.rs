@@ -82,8 +82,6 @@ pub(crate) fn require_assertions(
     for name in named.iter().map(String::as_str).chain(built_in) {
         totals.assertions.entry(name.to_owned()).or_default();
     }
-    // The user has not written these, and files from before they existed must keep their exit code.
-    let is_required = |name: &String| named.contains(name) || !crate::test_file::is_advisory(name);
     let mut error = if totals.sum().runs == 0 {
         let (message, hint) = EMPTY_SHARD;
         CommandError::usage(message, hint)
@@ -93,7 +91,7 @@ pub(crate) fn require_assertions(
             "run more seeds, or omit --require-assertions if the scenarios have none",
         )
     } else {
-        let Some(first) = totals.never_held().into_iter().find(is_required) else {
+        let Some(first) = totals.never_held().into_iter().next() else {
             if declared.is_none() && named.is_empty() {
                 note(
                     "all evaluated assertions have held; to require one that may never be evaluated, \

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use steadfast_sim::__private::host::{MomentCounts, OperationCounts, RunCounts};
-use steadfast_sim::__private::{PROCESS_GAPS, kind_of};
+use steadfast_sim::__private::{Doubt, PROCESS_GAPS, kind_of};
 use steadfast_sim::Outcome;
 use steadfast_sim::sweep::{
     FaultFigures, Figures, ScenarioFigures, SeedResult, Seeds, SweepDigest,
@@ -22,7 +22,7 @@ use super::inputs::Inputs;
 use super::rounds::{Candidate, next_round};
 use super::runs::{RunId, RunSet};
 use super::shard::Shard;
-use crate::output::{note, warn};
+use crate::output::note;
 
 /// Reachability assertions, and whether each has held in some run.
 pub(crate) type Assertions = BTreeMap<String, bool>;
@@ -30,9 +30,10 @@ pub(crate) type Assertions = BTreeMap<String, bool>;
 /// The results of a test file's examination for leaks, orphans and swallowed errors.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Findings {
-    /// Whether `check_tasks` has no verdict on the leaks, or none yet.
+    /// Whether the leaks have yet to be counted.
     pub(crate) is_undecided: bool,
-    pub(crate) warnings: Vec<String>,
+    #[serde(rename = "warnings")]
+    pub(crate) doubts: Vec<Doubt>,
     /// The checks that have not run.
     pub(crate) notes: Vec<String>,
 }
@@ -40,24 +41,21 @@ pub(crate) struct Findings {
 impl Findings {
     fn absorb(&mut self, other: Self) {
         self.is_undecided |= other.is_undecided;
-        for (known, mut new) in [
-            (&mut self.warnings, other.warnings),
-            (&mut self.notes, other.notes),
-        ] {
-            new.retain(|seed| !known.contains(seed));
-            known.extend(new);
-        }
+        add_new(&mut self.doubts, other.doubts);
+        add_new(&mut self.notes, other.notes);
     }
 
-    /// Prints the warnings and notes. Only `verbose` adds the note that is the same for every sweep.
+    /// Prints the notes. Only `verbose` adds the one that is the same for every sweep.
     pub(crate) fn print(&self, verbose: bool) {
-        for warning in &self.warnings {
-            warn(warning);
-        }
         for text in (self.notes.iter()).filter(|text| verbose || *text != PROCESS_GAPS) {
             note(text);
         }
     }
+}
+
+fn add_new<T: PartialEq>(known: &mut Vec<T>, mut new: Vec<T>) {
+    new.retain(|item| !known.contains(item));
+    known.extend(new);
 }
 
 /// A batch of consecutive runs, stored as one line of a journal.
@@ -235,6 +233,11 @@ impl Results {
     /// Returns the highest completed run.
     pub(crate) const fn last(&self) -> Option<RunId> {
         self.last
+    }
+
+    /// Returns the digest of the first scenario's lowest seed, if that has run.
+    pub(crate) fn first_digest(&self) -> Option<Digest> {
+        self.digests.first()?.first().copied()
     }
 
     /// Returns the planned runs.

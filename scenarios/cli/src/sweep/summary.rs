@@ -79,7 +79,7 @@ pub(crate) struct Summary {
     interrupted_of: Option<u64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     assertions_never_held: Vec<String>,
-    /// The findings of a test file that do not fail it.
+    /// The reasons why a test file is inconclusive.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) warnings: Vec<String>,
     /// The checks of a test file that have not run.
@@ -217,7 +217,12 @@ impl Summary {
             simulated_per_wall_second: per_second(sum.simulated.as_secs_f64()),
             total: sum,
             interrupted_of: options.planned,
-            warnings: total.findings.warnings,
+            warnings: total
+                .findings
+                .doubts
+                .into_iter()
+                .map(String::from)
+                .collect(),
             notes: total.findings.notes,
             assertions_never_held: options.never_held.clone(),
             inconclusive: options.error == Some(ExitCode::Unknown),

@@ -17,6 +17,9 @@ const SHELL_SYNTAX: &str = "|&;<>()$`*?[#~\n";
 /// The first words that only a shell can run.
 const BUILTINS: [&str; 4] = ["!", ".", "exec", "exit"];
 
+/// The shell for `pipefail`, which many versions of `/bin/sh` lack.
+const BASH: &str = "/bin/bash";
+
 /// The number of bytes of a script in which its first line is expected to end.
 const FIRST_LINE_MAX: u64 = 256;
 
@@ -77,17 +80,42 @@ pub(super) fn has_bare_wait(command: &str) -> bool {
     split(command) == Syntax::Shell && statements.any(|statement| statement.trim() == "wait")
 }
 
+/// Whether a pipeline succeeds although one of its earlier commands has failed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pipelines {
+    /// As in `/bin/sh`, only the last command counts. A client may well end with `| head`.
+    LastCommand,
+    EveryCommand,
+}
+
+/// Returns a shell that runs `command`.
+fn script(command: &Text, pipelines: Pipelines) -> Result<Process, Mistake> {
+    let text = command.get_ref();
+    if pipelines == Pipelines::LastCommand || !text.replace("||", "").contains('|') {
+        return Ok(Process::command("/bin/sh").args(["-ec", text]));
+    }
+    if !Path::new(BASH).exists() {
+        let message =
+            format!("a pipeline needs {BASH} here, so that each of its commands can fail");
+        let hint = "install bash, or pass the output through a file";
+        return Err(Mistake::at(command, message, hint));
+    }
+    // The other options make it behave like `/bin/sh`, also in the escapes of `echo`.
+    let options = ["--posix", "-O", "xpg_echo", "-o", "pipefail"];
+    Ok(Process::command(BASH).args(options).args(["-ec", text]))
+}
+
 /// Returns the process of a command. `is_provided` returns whether `files` creates a path.
 pub(super) fn process(
     command: &Text,
+    pipelines: Pipelines,
     directory: &Path,
     search_path: &SearchPath,
     is_provided: impl Fn(&Path) -> bool,
 ) -> Result<Process, Mistake> {
-    let shell = || Process::command("/bin/sh").args(["-ec"]);
     let words = match split(command.get_ref()) {
         Syntax::Words(words) => words,
-        Syntax::Shell => return Ok(shell().args([command.get_ref()])),
+        Syntax::Shell => return script(command, pipelines),
         Syntax::OpenQuote => {
             return Err(Mistake::at(
                 command,
@@ -105,7 +133,8 @@ pub(super) fn process(
     };
     if is_provided(&directory.join(program)) {
         // The program exists only on the simulated disk, so an installed one must execute it.
-        return Ok(shell().args([r#"exec "$0" "$@""#]).args(&words));
+        let shell = Process::command("/bin/sh").args(["-ec", r#"exec "$0" "$@""#]);
+        return Ok(shell.args(&words));
     }
     let path = find(program, command, directory, search_path)?;
     Ok(Process::command(path).args(arguments))

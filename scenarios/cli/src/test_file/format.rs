@@ -73,7 +73,7 @@ pub(super) struct WorkloadTable {
     duration: Option<Length>,
     pub(super) timeout: Option<Length>,
     pub(super) allow_unavailability: bool,
-    pub(super) check_tasks: bool,
+    pub(super) check_tasks: Option<bool>,
     pub(super) allow_sites: Vec<String>,
     env: BTreeMap<Text, Text>,
     files: BTreeMap<Text, Spanned<Contents>>,

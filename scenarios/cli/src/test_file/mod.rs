@@ -26,9 +26,9 @@ use steadfast_sim::trace::Digest;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::error::CommandError;
-use crate::output::warn;
+use crate::output::note;
 use faults::Faults;
-pub(crate) use faults::{is_advisory, is_optional};
+pub(crate) use faults::is_optional;
 use format::TestFile;
 use names::Names;
 use source::{Mistake, Source};
@@ -78,7 +78,7 @@ pub(crate) fn load(path: &str) -> Result<Arc<dyn Scenario>, CommandError> {
     let scenario = file.and_then(|file| scenario(name, &file, &source.directory));
     let scenario = scenario.map_err(|mistake| source.error(mistake))?;
     if let Some(warning) = randomization_warning() {
-        warn(&warning);
+        note(&warning);
     }
     Ok(scenario)
 }
@@ -98,8 +98,8 @@ fn scenario(
     if file.workload.allow_unavailability {
         workload = workload.allow_unavailability();
     }
-    if file.workload.check_tasks {
-        test = test.check_tasks();
+    if file.workload.check_tasks == Some(false) {
+        test = test.no_task_checks();
     }
     for site in &file.workload.allow_sites {
         test = test.allow_site(site.clone().leak());

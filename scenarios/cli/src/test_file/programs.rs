@@ -10,7 +10,7 @@ use steadfast_host::{Client, Host, Process, Workload, servers};
 use steadfast_sim::files::FileSystem;
 use toml::Spanned;
 
-use super::command::{self, Syntax, split};
+use super::command::{self, Pipelines, Syntax, split};
 use super::format::TestFile;
 use super::format::{Contents, Disk, ENTRIES_MAX, HostTable, Ready, Settings, Text};
 use super::names::{Member, Names};
@@ -56,6 +56,7 @@ pub(super) fn workload(
         number,
         settings: table.settings(),
         directory,
+        pipelines: Pipelines::LastCommand,
     };
     if let Some(command) = &table.setup {
         workload = workload.setup(program("setup", 1).step(command)?);
@@ -76,7 +77,11 @@ pub(super) fn workload(
         workload = workload.selector(name, program(name, 1).step(command)?);
     }
     if let Some(command) = &table.check {
-        workload = workload.check(program("check", 1).step(command)?);
+        let check = Program {
+            pipelines: Pipelines::EveryCommand,
+            ..program("check", 1)
+        };
+        workload = workload.check(check.step(command)?);
     }
     if let Some(command) = &table.checker {
         workload = workload.checker(program("checker", 1).step(command)?);
@@ -149,6 +154,7 @@ fn host(
         number: member.number,
         settings: table.settings(),
         directory,
+        pipelines: Pipelines::LastCommand,
     };
     let process = |command: &Option<Text>, server: &Option<Text>| {
         program.service(command.as_ref(), server.as_ref(), member, names)
@@ -225,6 +231,7 @@ struct Program<'a> {
     number: u32,
     settings: Settings<'a>,
     directory: &'a Path,
+    pipelines: Pipelines,
 }
 
 impl Program<'_> {
@@ -260,7 +267,13 @@ impl Program<'_> {
         let configured = variables.find(|(name, _)| name.get_ref() == "PATH");
         let configured = configured.map(|(_, value)| self.fill(value.get_ref()));
         let search_path = SearchPath::of_command(configured.as_deref(), self.directory);
-        let process = command::process(&command, self.directory, &search_path, is_provided)?;
+        let process = command::process(
+            &command,
+            self.pipelines,
+            self.directory,
+            &search_path,
+            is_provided,
+        )?;
         self.configure(process, &search_path)
     }
 

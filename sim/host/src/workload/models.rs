@@ -13,8 +13,8 @@ use super::history::{Judgement, QUOTED_MAX, Role, Tally};
 use super::output::{HISTORY, intern};
 use super::phases::CHECK;
 use super::progress::{Progress, Violation};
-use super::verdicts::{INTERACTED, SUCCEEDS};
 use crate::{Process, invariants};
+use steadfast_sim::__private::assertions::{INTERACTED, SUCCEEDS};
 
 impl Workload {
     /// Checks the transactions that the programs print with [`ListAppend`]. The [check](Self::check)

@@ -21,9 +21,9 @@ use super::progress::{Progress, Violation, incarnation};
 use super::readiness::{Startup, await_hosts};
 use super::rollout::{self, Upgrade};
 use super::selector::Selector;
-use super::verdicts::{ACKNOWLEDGED, OBSERVED, OVERLAPPED, UNIQUE, WRITTEN};
 use super::{census, models, repetition};
 use crate::{Process, invariants, platform};
+use steadfast_sim::__private::assertions::{ACKNOWLEDGED, OBSERVED, OVERLAPPED, UNIQUE, WRITTEN};
 
 /// The names of the programs that a workload has at most once.
 pub(super) const SCHEDULE: &str = "workload";

@@ -17,8 +17,8 @@ use super::partial_outage::Comparisons;
 use super::phases::{Schedule, until};
 use super::progress::{Progress, Violation};
 use super::undecided;
-use super::verdicts::RESUMED;
 use crate::{Process, invariants, platform};
+use steadfast_sim::__private::assertions::RESUMED;
 
 /// The pause between two rounds.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -14,8 +14,8 @@ use super::history::QUOTED_MAX;
 use super::phases::until;
 use super::progress::{Progress, Violation};
 use super::readiness::PROBE_TIME_MAX;
-use super::verdicts::SELECTS;
 use crate::{Process, invariants, platform};
+use steadfast_sim::__private::assertions::SELECTS;
 
 /// The pause after an attempt that has named no host.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);

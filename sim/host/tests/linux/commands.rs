@@ -81,7 +81,7 @@ fn installed_files_are_read_only_and_others_are_hidden() {
             .args([&shown])
             .visible(&shown)
             .copy(shown.join("file"), "/copy/file");
-        as_script(process).deny_real_io().run_programs();
+        as_script(process).run_programs();
         assert_eq!(fs::read_to_string(shown.join("file")).unwrap(), "intact");
         assert_eq!(fs::read_dir(&shown).unwrap().count(), 2);
     });

@@ -33,12 +33,12 @@ fn abort_ends_only_the_process() {
 }
 
 #[test]
-fn panic_on_any_thread_fails_the_run_unless_it_is_ignored() {
+fn panic_on_any_thread_fails_the_run_unless_its_site_is_allowed() {
     let on_thread = || drop(thread::spawn(|| panic!("lost")).join());
     let parts = ["panicked", "lost", "in server", "failures.rs:"];
     assert_fails(host(on_thread), &parts);
-    host(on_thread).ignore_lost_panics().run_programs();
-    let on_main = host::<()>(|| panic!("fatal")).ignore_lost_panics();
+    host(on_thread).allow_site("failures.rs").run_programs();
+    let on_main = host::<()>(|| panic!("fatal")).allow_site("failures.rs");
     assert_fails(on_main, &["fatal", "failures.rs:"]);
 }
 

@@ -103,6 +103,7 @@ fn of_test_file(process: Process) -> Process {
 /// Returns a test of one seed without shrinking.
 fn test() -> Test {
     steadfast_sim::test("hosts")
+        .no_faults()
         .seeds(0..1)
         .shrink(Duration::ZERO)
 }

@@ -8,10 +8,7 @@ use std::path::Path;
 use steadfast_sim::__private::isolation::relay;
 use steadfast_sim::Test;
 
-use super::{assert_contains, assert_fails, test, this_test_again};
-
-/// Selects the policy in a new execution of the test.
-const POLICY: &str = "STEADFAST_HOST_POLICY";
+use super::{assert_fails, test};
 
 fn save_state(path: &Path) {
     drop(fs::write(path, "state"));
@@ -31,14 +28,14 @@ fn denied_calls_fail_the_run_before_they_have_an_effect() {
     let checked = relay(|_| {
         let directory = tempfile::tempdir().unwrap();
         let parts = ["n1 used the real disk", "write", "save_state"];
-        assert_fails(saving(test().deny_real_io(), directory.path()), &parts);
+        assert_fails(saving(test(), directory.path()), &parts);
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
 
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let client = move || async move { drop(TcpStream::connect(address)) };
         let parts = ["the workload used the real network", "`connect`"];
-        assert_fails(test().deny_real_io().client("client", client), &parts);
+        assert_fails(test().client("client", client), &parts);
         listener.set_nonblocking(true).unwrap();
         assert_eq!(listener.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
     });
@@ -65,33 +62,36 @@ fn socket_of_a_library_is_reported_with_its_name_and_the_remedy() {
 #[test]
 fn backtraces_are_not_reported() {
     let server = || async { drop(std::backtrace::Backtrace::force_capture().to_string()) };
-    test().deny_real_io().host("server", server).run_programs();
+    test().host("server", server).run_programs();
 }
 
 #[test]
-fn passing_test_warns_once_unless_real_io_is_allowed() {
-    if let Ok(policy) = std::env::var(POLICY) {
-        let test = if policy == "allow" {
-            test().allow_real_io()
-        } else {
-            test()
-        };
-        let checked = relay(|_| {
-            let directory = tempfile::tempdir().unwrap();
-            saving(test.seeds(0..4), directory.path()).run_programs();
-            assert!(directory.path().join("state").exists());
-        });
-        return checked.unwrap();
-    }
-    let [warned, allowed] = ["default", "allow"].map(|policy| {
-        let mut command = this_test_again();
-        command.arg("--nocapture");
-        let output = command.env(POLICY, policy).output().unwrap();
-        assert!(output.status.success(), "{output:?}");
-        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+fn only_the_allowed_directory_can_be_used() {
+    let checked = relay(|_| {
+        let (allowed, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let allowing = || test().allow_real_io(allowed.path());
+        saving(allowing(), allowed.path()).run_programs();
+        assert!(allowed.path().join("state").exists());
+        assert_fails(saving(allowing(), other.path()), &["n1 used the real disk"]);
     });
-    let parts = ["warning: hosts: n1 used the real disk", "save_state"];
-    assert_contains(&warned, &parts);
-    assert_eq!(warned.matches("warning").count(), 1, "{warned}");
-    assert!(!allowed.contains("warning"), "{allowed}");
+    checked.unwrap();
+}
+
+#[test]
+fn only_the_allowed_address_can_be_used() {
+    let checked = relay(|_| {
+        let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let [allowed, other] = listeners
+            .each_ref()
+            .map(|listener| listener.local_addr().unwrap());
+        let connecting = |address| {
+            let client = move || async move { TcpStream::connect(address).map(drop) };
+            test()
+                .allow_real_io(allowed.to_string())
+                .client("client", client)
+        };
+        connecting(allowed).run_programs();
+        assert_fails(connecting(other), &["used the real network"]);
+    });
+    checked.unwrap();
 }

@@ -152,9 +152,8 @@ impl Ownership {
         if let Some(spawner) = actors.spawners.get_mut(&process) {
             *spawner = (reason.is_abnormal() || actor.is_some()).then(|| source.clone());
         }
-        if let (Some(actor), ExitReason::Panic(text)) = (&actor, reason) {
-            self.report(Problem::Panic, actor, source, text);
-        } else if matches!(reason, ExitReason::Panic(_) | ExitReason::Error(_))
+        // A panic has failed the run already, unless the test allows it.
+        if matches!(reason, ExitReason::Error(_))
             && let Some(site) = actor.or(path).filter(|_| is_unexplained)
         {
             let failures = actors

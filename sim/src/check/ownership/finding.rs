@@ -1,4 +1,4 @@
-//! Problems that need not fail a run, grouped by their site.
+//! The problems of a run, grouped by their site.
 
 use std::fmt;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use super::{Kind, Site};
 use crate::trace::annotation::Source;
 use crate::trace::render::OneLine;
 
-/// The number of panics or failures in one run from which a process counts as failing repeatedly.
+/// The number of failures in one run from which a process counts as failing repeatedly.
 pub(crate) const REPEATS_MIN: u64 = 3;
 
 /// The number of counts that a finding lists before the last one.
@@ -26,7 +26,6 @@ pub(super) const CUT_SHORT: &str =
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Problem {
     Undecodable,
-    Panic,
     Leak(Kind),
     OrphanedTask,
     OrphanedActor,
@@ -122,7 +121,6 @@ impl Finding {
             Problem::Undecodable => {
                 format!("no other node can decode a message or reply of the actor `{place}`")
             }
-            Problem::Panic => format!("the actor `{place}` panicked {times}"),
             Problem::Leak(kind) => {
                 let members = match kind {
                     Kind::Tasks => tasks,

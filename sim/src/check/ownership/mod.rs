@@ -37,12 +37,13 @@ use crate::trace::annotation::Source;
 pub(crate) use actors::actor_site;
 pub(crate) use counts::{Counts, Group, Kind};
 pub use counts::{Holding, LastUse, Member, Resource};
-pub(crate) use finding::{Finding, Problem, REPEATS_MIN};
+use finding::REPEATS_MIN;
+pub(crate) use finding::{Finding, Problem};
 pub(crate) use growth::{CensusRun, WAIT_MAX};
 pub(crate) use leaks::{INSPECTED_MAX, Survey};
 pub(crate) use log::LogLine;
 pub use log::Sink;
-pub(crate) use orphans::{LINGER, Operation, Suspicion, Wait};
+pub(crate) use orphans::{LINGER, Operation, Wait};
 pub(crate) use site::Site;
 pub(crate) use tasks::{ConnectionStatus, EndpointId, Link, Spawn, TaskEvent, Timers};
 

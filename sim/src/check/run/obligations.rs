@@ -42,7 +42,7 @@ const QUIET: Duration = Duration::from_secs(2);
 /// [`Limits::liveness`](crate::Limits::liveness).
 ///
 /// If the nodes keep recording obligations, the phase waits only for those of its first `liveness`
-/// period. Otherwise a test warns about one that is recorded too late to be checked. The closure of an
+/// period. Otherwise a test is inconclusive if one is recorded too late to be checked. The closure of an
 /// [`endless`](crate::Test::endless) test is dropped before the phase, so it must not be the one to
 /// fulfill an obligation.
 ///

@@ -26,12 +26,13 @@ use madsim::runtime::{Handle, Runtime};
 use madsim::time::TimeHandle;
 
 use self::director::Director;
-use super::panic::{Caught, Quiet, catch};
+use super::panic::{Caught, Quiet, catch, watch_panics};
 use super::runtime::calls::direct_calls_to;
 use super::runtime::ownership::census_run::{
     is_census, protected_host, records_max, without_census,
 };
 use super::runtime::ownership::{check_encodings, conclude_findings, observe_pass};
+use super::runtime::panics::on_panic;
 use super::runtime::{
     Alarm, Journal, Reseed, Shared, State, WorldSimulator, crash, install_log_subscriber,
 };
@@ -83,6 +84,7 @@ pub(crate) fn run_plan_reseeded(
         return (invalid_plan(&error), Moments::default());
     }
     let _quiet = Quiet::new();
+    watch_panics(on_panic);
     let slot = Slot::default();
     let simulated = catch(|| simulate(scenario, plan, capture, reseed, &slot));
     let shared = slot.take();
@@ -138,7 +140,6 @@ fn simulate(
         state.reseed = reseed;
         state.injector.protected = protected_host(plan);
         state.start_date = scenario.start_date();
-        state.panics.are_ignored = scenario.ignores_lost_panics();
         state.journal.ownership.counts.changes = state.annotator.as_ref().map(|_| Vec::new());
         let visible = Arc::new(without_census(plan.clone()));
         let mut shared = Shared::new(visible, time, state);

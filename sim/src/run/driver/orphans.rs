@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::census::STEP_MIN;
 use super::director::{Aborted, Director, INSPECTION_TIME};
 use crate::check::ownership::{LINGER, Ownership};
-use crate::run::runtime::ownership::{Observation, Policy, describe_waits, inspect, observe};
+use crate::run::runtime::ownership::{Policy, describe_waits, inspect};
 use crate::run::runtime::{State, heal_rest};
 
 /// The number of events within which an apparent orphan can turn out to be a long job.
@@ -15,22 +15,19 @@ const JOB_EVENTS: u64 = 20_000;
 const INSPECTED_MAX: usize = 1_000;
 
 impl Director<'_> {
-    /// Stops the run of a test. Unless it lingers, the test may examine its suspects in a replay.
+    /// Stops the run of a test.
     pub(super) async fn stop_test(&self, policy: &Policy) -> Result<(), Aborted> {
         self.shared.lock().journal.ownership.tasks.end_workload();
-        if !policy.lingers() {
-            for ((site, reason), count) in self.query(|checker, state| checker.suspicions(state)) {
-                observe(&self.shared, Observation::Suspects(site, reason, count));
-            }
+        if !policy.checks_tasks {
             return self.stop().await;
         }
-        self.linger(policy).await?;
+        self.linger().await?;
         self.stop().await?;
         self.shared.lock().journal.ownership.report_unread_errors();
         Ok(())
     }
 
-    async fn linger(&self, policy: &Policy) -> Result<(), Aborted> {
+    async fn linger(&self) -> Result<(), Aborted> {
         self.apply(heal_rest);
         // Leave half of the remaining records for the stop.
         let records = || self.shared.lock().journal.records();
@@ -51,8 +48,7 @@ impl Director<'_> {
         let inspected_at = self.shared.now();
         let orphans = self.query(|checker, state| checker.orphans(state, inspected_at, waited));
         // A run that can fail must be the same in every build, so no guess may prolong it.
-        let awaited =
-            (orphans.iter()).filter(|orphan| orphan.is_certain() || !policy.denies_findings());
+        let awaited = orphans.iter().filter(|orphan| orphan.is_certain());
         let may_finish =
             || self.query(|checker, _| awaited.clone().any(|one| checker.may_finish(one)));
         // Only a run that would report these waits longer, so all others keep their digests.

@@ -96,7 +96,7 @@ pub(super) fn handle_failure(
     if has_fault {
         // A long fault must not use up the restarts.
         program.restarts = 0;
-    } else if !is_expected {
+    } else if !is_expected && !state.injector.explains_error(now) {
         report_error(&mut state, node, &error);
     }
     begin_stop(&mut state, now, node);

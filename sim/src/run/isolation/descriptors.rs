@@ -24,7 +24,7 @@ use nix::libc::ino_t;
 use nix::sys::stat::fstat;
 use slab::Slab;
 
-use super::real_io::{unmonitored, warn_once};
+use super::real_io::{limit_reached, remark_once, unmonitored};
 use crate::record::Outcome;
 use crate::run::call_site::program_frames;
 use crate::run::runtime::SimRuntime;
@@ -162,7 +162,7 @@ fn replace(
         .is_blocking
         .store(!flags.contains(OFlag::O_NONBLOCK), Relaxed);
     if local.port() != 0 {
-        warn_once("from_std", || {
+        remark_once("from_std", || {
             format!(
                 "a socket had a port of the real machine before `from_std`, so the run depends on that machine; {REMEDY}"
             )
@@ -260,7 +260,7 @@ impl AsFd for OwnedSocket {
     /// On other platforms than Linux with glibc, every call on the result fails with `EBADF`.
     fn as_fd(&self) -> BorrowedFd<'_> {
         if !IS_SUPPORTED {
-            warn_once("descriptor", || UNSUPPORTED.to_owned());
+            limit_reached("descriptor", || UNSUPPORTED.to_owned());
             // SAFETY: no file ever has this descriptor.
             return unsafe { BorrowedFd::borrow_raw(FIRST) };
         }

@@ -18,7 +18,7 @@ use std::ptr::null_mut;
 use std::sync::atomic::{AtomicPtr, Ordering};
 
 use nix::errno::Errno;
-use nix::libc::{self, mode_t, sockaddr};
+use nix::libc::{self, mode_t};
 
 use super::real_io::{Access, permits};
 
@@ -168,17 +168,4 @@ pub(super) unsafe fn opened<'a>(path: Text, flags: c_int) -> Option<Access<'a>> 
         libc::O_RDONLY => Access::Read(path),
         _ => Access::Write(path),
     })
-}
-
-/// # Safety
-///
-/// `address` must be null or point to a socket address.
-pub(super) unsafe fn network<'a>(address: *const sockaddr) -> Option<Access<'a>> {
-    // SAFETY: every socket address starts with its family.
-    let family = unsafe { address.cast::<libc::sa_family_t>().as_ref() }?;
-    matches!(
-        c_int::from(*family),
-        libc::AF_INET | libc::AF_INET6 | libc::AF_UNIX
-    )
-    .then_some(Access::Network)
 }

@@ -191,9 +191,13 @@ define!(
 wrap!(
     gethostbyname(name: Text) -> Pointer,
     null_mut(),
-    Some(Network)
+    path_of(name).and_then(Path::to_str).map(Network)
 );
-wrap!(getifaddrs(found: Pointer) -> c_int, -1, Some(Network));
+wrap!(
+    getifaddrs(found: Pointer) -> c_int,
+    -1,
+    Some(Network("interfaces"))
+);
 
 wrap!(
     posix_spawnp(

@@ -13,7 +13,7 @@ use std::mem::transmute;
 use madsim::time::TimeHandle;
 use nix::libc;
 
-use super::real_io::{hint, unmonitored, warn_once};
+use super::real_io::{hint, limit_reached, unmonitored};
 use crate::run::call_site::{program_caller, program_frames};
 use crate::run::panic::{THREAD_ERROR, count_refused_thread};
 use crate::run::runtime::{SimRuntime, in_libc};
@@ -22,7 +22,7 @@ type Pointer = *mut c_void;
 type AttrInit = unsafe extern "C" fn(Pointer) -> c_int;
 type Create = unsafe extern "C" fn(Pointer, Pointer, Pointer, Pointer) -> c_int;
 
-const WARNING: &str = "spawning a thread failed, because the simulator does not support threads: use \
+const REFUSAL: &str = "spawning a thread failed, because the simulator does not support threads: use \
                        a task instead, or run the program on a process host (`steadfast-host`)";
 
 /// The number of refusals whose callers a replay resolves.
@@ -75,10 +75,10 @@ extern "C" fn sched_yield() -> c_int {
 
 fn report_refusal() {
     let backtrace = || Backtrace::force_capture().to_string();
-    warn_once("threads", || {
-        format!("{WARNING}\n{}", program_frames(&backtrace()))
+    limit_reached("threads", || {
+        format!("{REFUSAL}\n{}", program_frames(&backtrace()))
     });
-    // The warning has only the test's first caller, and another one's error may have failed the run.
+    // That remark has only the test's first caller, and another one's error may have failed the run.
     let is_replay = SimRuntime::current().is_some_and(|runtime| runtime.0.shared.is_annotated);
     if count_refused_thread() <= HINTS_MAX && is_replay {
         let caller = unmonitored(|| program_caller(&backtrace()));

@@ -1,6 +1,6 @@
-//! Reports code on simulated nodes that uses the real network or the real disk.
+//! Fails a run whose nodes use the real network or the real disk.
 //!
-//! [`libc_io`](super::libc_io) passes each such call to [`permits`]. A warning must not
+//! [`libc_io`](super::libc_io) passes each such call to [`permits`]. A remark must not
 //! change the trace, so it reaches the test through a file that all runs share.
 
 #![cfg_attr(
@@ -11,6 +11,7 @@
 use std::backtrace::Backtrace;
 use std::cell::Cell;
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -38,11 +39,11 @@ const SYSTEM_FILES: [&str; 6] = [
     "/usr/share/zoneinfo",
 ];
 
-/// The number of bytes after which no more warnings are kept.
-const WARNINGS_MAX: u64 = 64 * 1024;
+/// The number of bytes after which no more remarks are kept.
+const REMARKS_MAX: u64 = 64 * 1024;
 
-const REMEDY: &str =
-    "run the program on a process host (`steadfast-host`), or accept it with `.allow_real_io()`";
+/// The name by which a test allows Unix sockets, which have no path yet when they are created.
+pub(super) const UNIX_SOCKETS: &str = "unix";
 
 /// The crate that has a simulated form of the call.
 const TOKIO: &str = if cfg!(steadfast) {
@@ -57,47 +58,65 @@ thread_local! {
     static MONITOR: Cell<Option<Arc<Monitor>>> = const { Cell::new(None) };
 }
 
-/// The handling of real I/O by simulated nodes.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum RealIo {
-    Allow,
-    #[default]
-    Warn,
-    Deny,
-}
-
 /// A call that reaches the real machine.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Access<'a> {
     Read(&'a Path),
     Write(&'a Path),
-    Network,
+    /// A call with this address.
+    Address(SocketAddr),
+    /// The lookup of this name, or another use of the network that has no address.
+    Network(&'a str),
     /// The start of a program, which can use both.
     #[cfg(steadfast)]
     Program(&'a Path),
 }
 
-#[derive(Serialize, Deserialize)]
-struct Warning {
-    topic: String,
-    text: String,
+impl Access<'_> {
+    /// Returns the path, address or name by which a test can allow the call.
+    fn target(self) -> String {
+        match self {
+            Self::Read(path) | Self::Write(path) => path.display().to_string(),
+            Self::Address(address) => address.to_string(),
+            Self::Network(name) => name.to_owned(),
+            #[cfg(steadfast)]
+            Self::Program(path) => path.display().to_string(),
+        }
+    }
+
+    /// Returns `true` if `allowed` is its target, a directory that contains it, or its IP address.
+    fn is_covered_by(self, allowed: &str) -> bool {
+        let is_same_ip =
+            matches!(self, Self::Address(address) if allowed.parse() == Ok(address.ip()));
+        is_same_ip || Path::new(&self.target()).starts_with(allowed)
+    }
 }
 
-/// The policy and the warnings of one test, shared by the processes of its runs.
+/// Something that may explain a failure, but depends on the machine or on the build.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Remark {
+    pub(crate) topic: String,
+    pub(crate) text: String,
+    /// Whether a call has failed only because the simulator does not support it. The program has then
+    /// taken another path than in production.
+    pub(crate) is_limit: bool,
+}
+
+/// The allowed real I/O and the remarks of one test, shared by the processes of its runs.
 pub(crate) struct Monitor {
-    policy: RealIo,
+    allowed: Vec<String>,
     /// Like `installed`, it is `None` if no file could be created.
-    warnings: Option<SharedList<Warning>>,
+    remarks: Option<SharedList<Remark>>,
     /// The paths of the installed files that process hosts have read.
     installed: Option<SharedList<String>>,
     pub(crate) hints: Hints,
 }
 
 impl Monitor {
-    pub(crate) fn new(policy: RealIo) -> Arc<Self> {
+    pub(crate) fn new(allowed: Vec<String>) -> Arc<Self> {
         Arc::new(Self {
-            policy,
-            warnings: SharedList::new().ok(),
+            allowed,
+            remarks: SharedList::new().ok(),
             installed: SharedList::new().ok(),
             hints: Hints::new(),
         })
@@ -124,38 +143,47 @@ impl Monitor {
         MONITOR.set(Some(self.clone()));
     }
 
-    /// Returns the first warning on each topic.
-    pub(crate) fn warnings(&self) -> Vec<String> {
-        let mut warnings = read(self.warnings.as_ref());
-        // Parallel runs may warn at the same time.
-        warnings.sort_by(|one, other| one.topic.cmp(&other.topic));
-        warnings.dedup_by(|one, other| one.topic == other.topic);
-        warnings.into_iter().map(|warning| warning.text).collect()
+    /// Returns the first remark on each topic.
+    pub(crate) fn remarks(&self) -> Vec<Remark> {
+        let mut remarks = read(self.remarks.as_ref());
+        // Parallel runs may add one at the same time.
+        remarks.sort_by(|one, other| one.topic.cmp(&other.topic));
+        remarks.dedup_by(|one, other| one.topic == other.topic);
+        remarks
     }
 
-    /// Removes the warnings and hints of the runs so far, and returns them as lines of a report.
+    /// Removes the remarks and hints of the runs so far, and returns them as lines of a report.
     pub(crate) fn take_remarks(&self) -> Vec<String> {
-        let warnings = self.warnings();
-        if let Some(list) = &self.warnings {
-            // If this fails, a report also has the warnings of other runs.
+        let remarks = self.remarks();
+        if let Some(list) = &self.remarks {
+            // If this fails, a report also has the remarks of other runs.
             drop(list.truncate(0));
         }
-        let warnings = warnings.iter().map(|text| format!("warning: {text}"));
-        warnings.chain(self.hints.take()).collect()
+        let lines = remarks
+            .iter()
+            .map(|remark| format!("warning: {}", remark.text));
+        lines.chain(self.hints.take()).collect()
     }
 
-    fn warn_once(&self, topic: &str, text: impl FnOnce() -> String) {
-        if let Some(list) = &self.warnings
-            && list.size().is_ok_and(|size| size < WARNINGS_MAX)
+    fn remark_once(&self, topic: &str, is_limit: bool, text: impl FnOnce() -> String) {
+        if let Some(list) = &self.remarks
+            && list.size().is_ok_and(|size| size < REMARKS_MAX)
             && read(Some(list)).iter().all(|known| known.topic != topic)
         {
-            let warning = Warning {
+            let remark = Remark {
                 topic: topic.to_owned(),
                 text: text(),
+                is_limit,
             };
-            // A failed write only loses the warning.
-            drop(list.push(&warning));
+            // The run writes its findings to the same directory, and fails if it cannot.
+            drop(list.push(&remark));
         }
+    }
+
+    fn allows(&self, access: Access<'_>) -> bool {
+        self.allowed
+            .iter()
+            .any(|allowed| access.is_covered_by(allowed))
     }
 
     fn permits(&self, function: &str, access: Access<'_>) -> bool {
@@ -167,10 +195,11 @@ impl Monitor {
         let Some(workload) = shared.try_lock().map(|state| state.workload_host()) else {
             return true;
         };
-        let (resource, call) = match access {
-            Access::Network => ("network", format!("`{function}`")),
+        let resource = match access {
+            _ if self.allows(access) => return true,
+            Access::Address(_) | Access::Network(_) => "network",
             #[cfg(steadfast)]
-            Access::Program(path) => ("machine", format!("`{function}` of {path:?}")),
+            Access::Program(_) => "machine",
             // No fault affects the workload's disk. A client's libraries can still make the run
             // depend on the machine.
             Access::Read(_) | Access::Write(_)
@@ -184,43 +213,37 @@ impl Monitor {
                 if INTERFACES.iter().any(|folder| path.starts_with(folder)) && !is_data {
                     return true;
                 }
-                ("disk", format!("`{function}` of {path:?}"))
+                "disk"
             }
         };
-        let describe = || {
-            let caller = if node == workload {
-                "the workload".to_owned()
-            } else {
-                node.to_string()
-            };
-            let backtrace = Backtrace::force_capture().to_string();
-            // The frames of libraries would displace the program's.
-            let frames = if cfg!(steadfast) {
-                program_frames
-            } else {
-                call_site
-            };
-            let mut site = frames(&backtrace);
-            let crates = calling_crates(&backtrace);
-            if matches!(access, Access::Network) && !crates.is_empty() {
-                site += &format!(
-                    "\nthe call came through these crates: {}",
-                    crates.join(", ")
-                );
-            }
-            format!(
-                "{caller} used the real {resource}, which no fault affects: {call}\n{site}\nuse {TOKIO} for it, {REMEDY}"
-            )
+        let caller = if node == workload {
+            "the workload".to_owned()
+        } else {
+            node.to_string()
         };
-        if self.policy == RealIo::Deny {
-            let invariant = invariants::host::NO_REAL_IO;
-            violate(&runtime, invariant, describe());
-            return false;
+        let backtrace = Backtrace::force_capture().to_string();
+        // The frames of libraries would displace the program's.
+        let frames = if cfg!(steadfast) {
+            program_frames
+        } else {
+            call_site
+        };
+        let mut site = frames(&backtrace);
+        let crates = calling_crates(&backtrace);
+        if resource == "network" && !crates.is_empty() {
+            site += &format!(
+                "\nthe call came through these crates: {}",
+                crates.join(", ")
+            );
         }
-        // A library's search for its configuration must not hide the program's writes.
-        let is_write = cfg!(steadfast) && matches!(access, Access::Write(_));
-        self.warn_once(if is_write { "disk write" } else { resource }, describe);
-        true
+        let target = access.target();
+        let detail = format!(
+            "{caller} used the real {resource}, which no fault affects: `{function}` of {target:?}\n\
+             {site}\nuse {TOKIO} for it, run the program on a process host (`steadfast-host`), or \
+             accept it with `.allow_real_io({target:?})`"
+        );
+        violate(&runtime, invariants::host::NO_REAL_IO, detail);
+        false
     }
 }
 
@@ -251,21 +274,20 @@ fn with_monitor<T>(work: impl FnOnce(&Monitor) -> T) -> Option<T> {
 /// Reports a call of the C library's `function` if a node makes it. Returns whether the call
 /// may proceed.
 pub(super) fn permits(function: &str, access: Access<'_>) -> bool {
-    with_monitor(|monitor| monitor.policy == RealIo::Allow || monitor.permits(function, access))
-        .unwrap_or(true)
+    with_monitor(|monitor| monitor.permits(function, access)).unwrap_or(true)
 }
 
-pub(super) fn denies_real_io() -> bool {
-    with_monitor(|monitor| monitor.policy == RealIo::Deny) == Some(true)
+/// Returns `true` if a test is running that does not allow this access.
+pub(super) fn denies(access: Access<'_>) -> bool {
+    with_monitor(|monitor| !monitor.allows(access)) == Some(true)
 }
 
-/// Returns `true` on a node, unless the test allows real I/O. An error number cannot carry the call
-/// site or the remedy, so a warning has them.
+/// Returns `true` on a node, unless the test allows Unix sockets. An error number cannot carry the
+/// call site or the remedy, so a remark has them.
 pub(super) fn refuses_unix_socket() -> bool {
-    let is_refused = with_monitor(|monitor| monitor.policy != RealIo::Allow) == Some(true)
-        && SimRuntime::current().is_some();
+    let is_refused = denies(Access::Network(UNIX_SOCKETS)) && SimRuntime::current().is_some();
     if is_refused {
-        warn_once("unix socket", || {
+        limit_reached("unix socket", || {
             let site = program_frames(&Backtrace::force_capture().to_string());
             format!(
                 "Unix sockets are not supported on a simulated node\n{site}\nuse loopback TCP or \
@@ -276,10 +298,15 @@ pub(super) fn refuses_unix_socket() -> bool {
     is_refused
 }
 
-/// Adds a warning to the summary of the running test, unless one of its runs has already
-/// warned about `topic`.
-pub fn warn_once(topic: &str, text: impl FnOnce() -> String) {
-    with_monitor(|monitor| monitor.warn_once(topic, text));
+/// Adds a remark to the report of the running test, if that fails. Only the first on a `topic` counts.
+pub fn remark_once(topic: &str, text: impl FnOnce() -> String) {
+    with_monitor(|monitor| monitor.remark_once(topic, false, text));
+}
+
+/// Like [`remark_once`], for a call that has failed only because the simulator does not support it.
+/// Unless the test allows the site `topic`, it cannot pass.
+pub(super) fn limit_reached(topic: &str, text: impl FnOnce() -> String) {
+    with_monitor(|monitor| monitor.remark_once(topic, true, text));
 }
 
 /// Records a possible cause of a failure of the running test.
@@ -302,7 +329,7 @@ pub(crate) fn depend_on(paths: &BTreeSet<PathBuf>) {
             return;
         };
         for path in paths.difference(&monitor.installed_files()) {
-            // A failed write only loses a warning during a replay.
+            // A failed write only loses a note during a replay.
             drop(list.push(&path.display().to_string()));
         }
     });

@@ -47,6 +47,7 @@ pub(crate) fn dispatch_due<'a>(
             QueuedEvent::Restart(node) => {
                 restart(&mut state, now, node, commands);
             }
+            QueuedEvent::Panic => state.end_on_denied_panic(),
             QueuedEvent::PollPhases => {
                 state.progress.must_poll_phases = true;
                 for node in state.ids() {

@@ -39,6 +39,8 @@ pub(crate) enum QueuedEvent {
     PollPhases,
     /// The program of this node has exited.
     ProgramExit(NodeId),
+    /// A panic that the test does not allow ends the run.
+    Panic,
 }
 
 /// Converts the key of a [`Slab`] to a slot, whose 32 bits keep the entries of the queue small.

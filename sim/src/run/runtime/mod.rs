@@ -13,6 +13,7 @@
 //! | `event_waits` | the tasks of the workload that wait for an event |
 //! | `journal` | the recorded events, the checkers and the outcome |
 //! | `progress` | the state of the phases, and unobserved panics |
+//! | `panics` | the failure of a test at any panic |
 //! | `releases` | the release of each node in an upgrade, and the evidence about it |
 //! | `faults` | the effects of episodes on nodes |
 //! | `node` | incarnations, their programs, and restarts |
@@ -38,6 +39,7 @@ mod journal;
 pub(crate) mod network;
 mod node;
 pub(crate) mod ownership;
+pub(crate) mod panics;
 mod processes;
 mod progress;
 #[cfg(feature = "library")]

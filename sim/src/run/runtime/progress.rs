@@ -39,19 +39,32 @@ pub(crate) struct TaskPanic {
     pub(crate) is_seen: Box<dyn Fn() -> bool + Send>,
 }
 
-/// The panics of tasks that were still unobserved when last checked.
+/// The panics that may yet fail the run.
 #[derive(Default)]
 pub(crate) struct Panics {
-    /// Whether the run continues after unobserved panics.
+    /// Whether the run continues after all panics that end no program, as a census run does.
     pub(crate) are_ignored: bool,
+    /// Whether the test allows the site of the latest panic.
+    pub(crate) is_latest_allowed: bool,
+    /// The failure for the first panic that the test does not allow.
+    pub(crate) denied: Option<Outcome>,
+    /// The panics of tasks that were still unobserved when last checked.
     unseen: Vec<TaskPanic>,
 }
 
 impl Panics {
     const MAX: usize = 1_000;
 
-    /// Adds a panic, and returns whether there are now too many to keep.
+    /// Returns `true` if the panic that has just started does not fail the run.
+    pub(crate) const fn tolerates_latest(&self) -> bool {
+        self.are_ignored || self.is_latest_allowed
+    }
+
+    /// Adds the latest panic, and returns whether there are now too many to keep.
     pub(super) fn add(&mut self, panic: TaskPanic) -> bool {
+        if self.tolerates_latest() {
+            return false;
+        }
         self.unseen.retain(|earlier| !(earlier.is_seen)());
         self.unseen.push(panic);
         self.unseen.len() > Self::MAX
@@ -63,6 +76,6 @@ impl Panics {
         let lost = self.unseen.drain(..).find(is_lost)?;
         let (task, name, place) = (lost.task, lost.name, lost.place);
         let whose = format!("task {task} ({name}) from {place}, which was never joined");
-        (!self.are_ignored).then(|| unseen_panic(&lost.text, &whose))
+        Some(unseen_panic(&lost.text, &whose))
     }
 }

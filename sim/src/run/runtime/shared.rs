@@ -60,7 +60,7 @@ impl Shared {
         }
     }
 
-    /// Returns `true` if the run belongs to a test that has called `check_tasks`.
+    /// Returns `true` if the run belongs to a test that checks its tasks.
     pub(crate) fn checks_tasks(&self) -> bool {
         self.policy
             .as_ref()

@@ -354,9 +354,17 @@ impl State {
         }
     }
 
+    /// Ends the run if it has had a panic that its test does not allow.
+    pub(super) fn end_on_denied_panic(&mut self) {
+        if let Some(outcome) = self.panics.denied.take() {
+            self.end(outcome);
+        }
+    }
+
     /// Concludes the run. Later calls have no effect.
     pub(crate) fn conclude(&mut self, now: u64) {
         if self.progress.concluded.is_none() {
+            self.end_on_denied_panic();
             self.end_on_unseen_panic();
             self.progress.concluded = Some(now);
             self.sockets.is_concluded = true;

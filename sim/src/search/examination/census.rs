@@ -13,11 +13,11 @@ use crate::run::runtime::ownership::census_run::{
     protected_host, with_census, with_protection, without_restarts,
 };
 use crate::run::runtime::ownership::{Observation, is_orphan};
+use crate::search::verdict::Doubt;
 use crate::sweep::{PlannedRun, Source, Watchdog};
 use crate::trace::render::OneLine;
 
-/// The number of seeds that are examined with their faults under `check_tasks`, without and with
-/// processes. By default, it is one.
+/// The number of seeds that are examined with their faults, without and with processes.
 const CHECKED_SEEDS_MAX: usize = 8;
 const CHECKED_PROCESS_SEEDS_MAX: usize = 3;
 
@@ -140,16 +140,20 @@ impl Examiner<'_> {
                     return Ok(result);
                 }
                 Census::Failed(planned) => {
-                    result.leak = Some(*planned);
+                    result.failure = Some(*planned);
                     return Ok(result);
                 }
             }
         }
-        if self.policy.denies_findings() {
-            result.is_inconclusive = gaps.contains_key(&false);
-            result.warnings.extend(gaps.into_values());
-        } else {
-            result.notes.extend(gaps.into_values());
+        for (is_expected, reason) in gaps {
+            // On a node, the rules also see each task of the original work. A process has only counts.
+            if self.policy.has_processes && !is_expected {
+                let remedy =
+                    "let the clients run again, with new values from $STEADFAST_INCARNATION";
+                result.doubts.push(Doubt::new(reason, remedy));
+            } else {
+                result.notes.push(reason);
+            }
         }
         Ok(result)
     }
@@ -238,11 +242,7 @@ impl Examiner<'_> {
         }
         seeds.sort();
         seeds.dedup_by_key(|(count, _)| *count);
-        seeds.truncate(if self.policy.checks_tasks {
-            CHECKED_SEEDS_MAX
-        } else {
-            1
-        });
+        seeds.truncate(CHECKED_SEEDS_MAX);
         Ok(seeds.into_iter().map(|(_, seed)| seed).collect())
     }
 
@@ -266,9 +266,9 @@ impl Examiner<'_> {
                 }
                 Observation::DiskError(host) => at_disk_errors.push((seed, host)),
                 Observation::Finding(_)
-                | Observation::UnreadError(_)
                 | Observation::LiveTasks(_)
-                | Observation::Suspects(..)
+                | Observation::WorkloadEnded(_)
+                | Observation::NodeUsed(_)
                 | Observation::CountsReset(_)
                 | Observation::Obligations { .. }
                 | Observation::CensusPassed(_)
@@ -291,11 +291,7 @@ impl Examiner<'_> {
         let further = faulty.extract_if(.., |(_, (group, _))| !sites.insert(group.site.clone()));
         let further = Vec::from_iter(further);
         faulty.extend(further);
-        faulty.truncate(if self.policy.checks_tasks {
-            CHECKED_PROCESS_SEEDS_MAX
-        } else {
-            1
-        });
+        faulty.truncate(CHECKED_PROCESS_SEEDS_MAX);
         let mut seeds = Vec::from_iter(faulty.iter().map(|(seed, (group, _))| (*seed, group.host)));
         // The crash after a failed disk leaves no excess.
         let at_disk_error = at_disk_errors

@@ -1,31 +1,35 @@
 //! The further runs that examine a test whose seeds have passed.
 //!
-//! `census` finds its leaks, and `findings` confirms its orphans and swallowed errors.
+//! `repetition` checks that a seed repeats, `census` finds the leaks, and `findings` collects what the
+//! runs could not decide.
 
 mod census;
 mod findings;
+mod repetition;
 
 use std::collections::BTreeMap;
 
 use crate::plan::Plan;
 use crate::run::Scenario;
 use crate::run::isolation::Separation;
-use crate::run::runtime::ownership::{Observation, Policy, Problem};
+use crate::run::runtime::ownership::{Observation, Policy};
+use crate::search::verdict::Doubt;
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
+use crate::trace::Digest;
 
 pub use census::{PROCESS_GAPS, for_census};
-pub(crate) use findings::{first_findings, warnings};
+use findings::add_findings;
+pub(crate) use findings::first_findings;
+pub(crate) use repetition::DETERMINISM;
 
 /// The result of an examination.
 #[derive(Debug, Default)]
 pub struct Examination {
-    /// The census run that has failed because of a leak.
-    pub leak: Option<PlannedRun>,
-    /// Whether the test checks its tasks, but its leaks could not all be decided.
-    pub is_inconclusive: bool,
-    /// The findings, and the requested checks that could not run.
-    pub warnings: Vec<String>,
-    /// Everything else that was not checked.
+    /// A further run that has failed, because of a leak or because its seed does not repeat.
+    pub failure: Option<PlannedRun>,
+    /// The checks that could not run or could not decide.
+    pub doubts: Vec<Doubt>,
+    /// The findings that a correct program can cause, and the limits of the checks.
     pub notes: Vec<String>,
 }
 
@@ -40,28 +44,33 @@ pub(crate) struct Examiner<'a> {
 }
 
 impl Examiner<'_> {
-    /// Examines the test. `first` is its first seed, and `kept` are further plans for census runs.
-    pub(crate) fn examine(&self, first: u64, kept: Vec<Plan>) -> Result<Examination, String> {
+    /// Examines the test. `first` is its first seed, with the digest that a repetition must have, if
+    /// any. `kept` are further plans for census runs.
+    pub(crate) fn examine(
+        &self,
+        (first, digest): (u64, Option<Digest>),
+        kept: Vec<Plan>,
+    ) -> Result<Examination, String> {
         let mut result = Examination::default();
         // On a thread, further runs would repeat the test's side effects in its own process.
         if self.watchdog.separation == Separation::Process {
-            if self.policy.skips_census {
-                result
-                    .notes
-                    .push("not checked: leaks, because of `.no_census()`".to_owned());
+            if let Some(digest) = digest {
+                result.failure = self.repeat(first, digest)?;
+            }
+            if result.failure.is_some() {
+                return Ok(result);
+            }
+            if !self.policy.checks_tasks {
+                let note = "not checked: leaks, orphans and swallowed errors";
+                result.notes.push(note.to_owned());
+            } else if self.policy.skips_census {
+                let note = "not checked: leaks, because of `.no_census()`";
+                result.notes.push(note.to_owned());
             } else {
                 result = self.find_leaks(first, kept)?;
             }
-            if result.leak.is_none() {
-                result.warnings.extend(self.confirm_suspects()?);
-                result.notes.extend(self.confirm_errors()?);
-            }
         }
-        let findings = first_findings(self.policy, |_| true)?;
-        let is_undecided =
-            (findings.iter()).any(|entry| entry.1.problem == Problem::UnexaminedGrowth);
-        result.is_inconclusive |= self.policy.denies_findings() && is_undecided;
-        result.warnings.extend(warnings(self.policy)?);
+        add_findings(self.policy, &mut result)?;
         self.describe_obligations(&mut result)?;
         Ok(result)
     }
@@ -83,15 +92,15 @@ impl Examiner<'_> {
                 format!("obligations of all runs: {recorded} recorded, {cancelled} cancelled");
             result.notes.push(note);
         } else if !by_seed.is_empty() {
-            let warning = "no obligation was checked: `owe` is never called, or only with a node or \
-                process that has already ended";
-            result.warnings.push(warning.to_owned());
+            let remedy = "call `owe` in the workload, with a node or process that has not ended";
+            (result.doubts).push(Doubt::new("no obligation was checked", remedy));
         }
-        result.warnings.extend(first_late.map(|(seed, what)| {
-            format!(
+        result.doubts.extend(first_late.map(|(seed, what)| {
+            let reason = format!(
                 "seed {seed}: this obligation was recorded while the run ended, and was not \
-                 checked: {what}\n  let the test wait until its requests have arrived"
-            )
+                 checked: {what}"
+            );
+            Doubt::new(reason, "let the test wait until its requests have arrived")
         }));
         Ok(())
     }
@@ -105,25 +114,26 @@ impl Examiner<'_> {
     }
 }
 
-/// Examines a test file after its sweep. Without the `first` seed of a sweep that has passed, it
-/// makes no further run. `resumed` are seeds whose results a journal has supplied.
+/// Examines a test file after its sweep. Without the `first` seed of a sweep that has passed, and
+/// its digest if it must repeat, it makes no further run. `resumed` are seeds whose results a journal has supplied.
 ///
 /// # Errors
 ///
 /// Fails if a run cannot start, the observations cannot be read, or `is_interrupted` returns `true`.
 pub fn examine(
     scenario: &dyn Scenario,
-    first: Option<u64>,
+    first: Option<(u64, Option<Digest>)>,
     resumed: &[u64],
     watchdog: Watchdog,
     is_interrupted: &dyn Fn() -> bool,
 ) -> Result<Examination, String> {
-    let policy = &scenario.policy().unwrap_or_default();
+    let Some(policy) = &scenario.policy() else {
+        return Ok(Examination::default());
+    };
     let Some(first) = first else {
-        return Ok(Examination {
-            warnings: warnings(policy)?,
-            ..Examination::default()
-        });
+        let mut result = Examination::default();
+        add_findings(policy, &mut result)?;
+        return Ok(result);
     };
     let examiner = Examiner {
         scenario,
@@ -142,9 +152,7 @@ pub fn examine(
 /// Returns whether leaks, orphans and swallowed errors fail the runs of a scenario.
 #[must_use]
 pub fn checks_tasks(scenario: &dyn Scenario) -> bool {
-    scenario
-        .policy()
-        .is_some_and(|policy| policy.denies_findings())
+    scenario.policy().is_some_and(|policy| policy.checks_tasks)
 }
 
 /// Returns the observations in the order of their arrival.
@@ -153,5 +161,5 @@ fn observations(policy: &Policy) -> Result<Vec<(u64, Observation)>, String> {
         return Ok(Vec::new());
     };
     list.read()
-        .map_err(|error| format!("cannot read the warnings: {error}"))
+        .map_err(|error| format!("cannot read the findings: {error}"))
 }

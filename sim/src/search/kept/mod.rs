@@ -17,6 +17,7 @@ pub(crate) use self::generated::{plan_of_seed, plans_of};
 use self::neighbourhood::{DELAYS, Neighbour, Neighbourhood};
 use super::capsule::{FailureRate, StoredRun, preconditions, signature};
 use super::comparison::repeat_failure;
+use super::verdict::Doubt;
 use super::work::Budget;
 use crate::plan::{Operation, Plan};
 use crate::record::{Outcome, PlannedRun, RunReport, StallBound};
@@ -30,7 +31,7 @@ const BUDGET: Budget = Budget {
     runs_min: 50,
 };
 
-/// The maximum number of missing events that a warning lists.
+/// The maximum number of missing events that a doubt lists.
 const LISTED_MAX: usize = 3;
 
 /// The result of a replay. For `steadfast-cli`; not public API.
@@ -44,7 +45,7 @@ pub enum Replayed {
         /// states if the replay is not exact.
         note: Option<String>,
         /// The reasons why the bug may remain.
-        warnings: Vec<String>,
+        doubts: Vec<Doubt>,
     },
     /// A run failed.
     Failed {
@@ -67,7 +68,6 @@ pub fn replay_stored(
     stored: &StoredRun,
     watchdog: Watchdog,
 ) -> Result<Replayed, IsolationError> {
-    check_as_recorded(scenario, stored);
     let mut plan = stored.plan.clone();
     let (mut first, mut held) = run_reaching(scenario, &plan, watchdog)?;
     if extend(scenario, &mut plan, &first.run.report.outcome) {
@@ -101,7 +101,7 @@ pub fn replay_stored(
         return Ok(Replayed::Passed {
             reports,
             note: stored.earlier_simulator(),
-            warnings: Vec::new(),
+            doubts: Vec::new(),
         });
     };
     let origin = stored.origin.as_ref();
@@ -128,14 +128,6 @@ pub fn replay_stored(
     match search.find_failure()? {
         Some((planned, variant)) => failed(planned, Some(variant)),
         None => Ok(search.into_pass(&name)),
-    }
-}
-
-/// Makes the following runs fail on orphans, swallowed errors and repeated panics if the stored one
-/// has, even without `check_tasks`.
-pub fn check_as_recorded(scenario: &dyn Scenario, stored: &StoredRun) {
-    if let Some(policy) = scenario.policy() {
-        policy.set_kept(stored.failure().map(|capsule| &*capsule.outcome));
     }
 }
 
@@ -235,7 +227,7 @@ impl Search<'_> {
         Ok(None)
     }
 
-    /// Runs a plan that the test itself may never generate, so that another failure is only a warning.
+    /// Runs a plan that the test itself may never generate, so that another failure is only a doubt.
     fn fails_alike(
         &mut self,
         (plan, name): Neighbour,
@@ -306,18 +298,22 @@ impl Search<'_> {
         if let Some(remark) = self.stored.earlier_simulator() {
             note += &format!("; {remark}");
         }
-        let warnings = doubts
-            .iter()
-            .map(|doubt| format!("the kept failure of {name} passed, but {doubt}"));
+        let doubt = |reason| {
+            let reason = format!("the kept failure of {name} passed, but {reason}");
+            Doubt::new(
+                reason,
+                "to replay only its plan, keep only the capsule's `plan`",
+            )
+        };
         Replayed::Passed {
-            warnings: warnings.collect(),
+            doubts: doubts.iter().map(doubt).collect(),
             note: Some(note),
             reports: self.reports,
         }
     }
 }
 
-/// Returns a warning if so many `passed` neighbours would be no surprise with the bug.
+/// Returns a doubt if so many `passed` neighbours would be no surprise with the bug.
 fn weak_evidence(rate: FailureRate, passed: u32) -> Option<String> {
     let FailureRate { failed, runs } = rate;
     let reason = if rate.is_refuted_by(passed) {

@@ -43,8 +43,7 @@
 //! ```
 //!
 //! Each case runs on its own thread in the test process, without a watchdog. Statics therefore
-//! keep their values. The runs write no files, are not examined for leaks, and are examined for
-//! orphans only with [`check_tasks`](crate::Test::check_tasks).
+//! keep their values. The runs write no files, and are not examined for leaks.
 
 mod episodes;
 mod operations;

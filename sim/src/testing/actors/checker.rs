@@ -1,13 +1,13 @@
 //! Checks the history of an actor's clients, in the order of its handlers first.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use steadfast::__private::audit::{ActorFact, Evidence, UpgradeEvidence};
 use steadfast::Label;
 
 use super::handling_order::{Handled, HandlingOrder};
-use super::losses::{KEEPS_CHANGES, Losses, REMEDY};
+use super::losses::{Losses, REMEDY};
 use super::model::{ActorModel, Call};
 use crate::check::framework::checker_metadata;
 use crate::check::linearizability::{
@@ -15,8 +15,8 @@ use crate::check::linearizability::{
     overall_verdict, report,
 };
 use crate::check::{Checker, Findings};
-use crate::history::{Operation, Outcome};
-use crate::run::os::record_assertion;
+use crate::history::Operation;
+use crate::record::Syntax;
 use crate::testing::clients::HISTORY;
 use crate::trace::Record;
 
@@ -41,10 +41,12 @@ pub(super) struct ActorChecker {
     handled: BTreeMap<Label, Handled>,
     handled_count: usize,
     losses: Losses,
+    /// Whether the test accepts the loss of a change that no reply reveals.
+    may_lose_changes: bool,
 }
 
 impl ActorChecker {
-    pub(super) fn new(actor_type: &'static str, model: ActorModel) -> Self {
+    pub(super) fn new(actor_type: &'static str, model: ActorModel, may_lose_changes: bool) -> Self {
         Self {
             actor_type,
             model,
@@ -52,6 +54,7 @@ impl ActorChecker {
             handled: BTreeMap::new(),
             handled_count: 0,
             losses: Losses::default(),
+            may_lose_changes,
         }
     }
 }
@@ -102,14 +105,8 @@ impl Checker for ActorChecker {
             return;
         };
         let mut last_caveat = String::new();
-        let mut replies = BTreeSet::new();
         let actors = objects(&self.model, history).into_iter();
         let verdict = overall_verdict(actors.map(|(key, operations)| {
-            for operation in &operations {
-                if let Outcome::Ok(reply) = &operation.outcome {
-                    replies.insert(reply.clone());
-                }
-            }
             let handled = self.handled.get(&key);
             let (verdict, caveat) =
                 check_actor(&self.model, key, &operations, handled, BRIEF_STEPS);
@@ -120,15 +117,12 @@ impl Checker for ActorChecker {
             verdict
         }));
         match &self.losses.first {
-            Some((key, time)) if verdict == Verdict::Linearizable => {
-                // An actor that saves the changes which its replies show may have chosen to lose others.
-                if self.losses.has_checkpoints && replies.len() > 1 {
-                    return record_assertion(KEEPS_CHANGES, false);
-                }
+            Some((key, time)) if verdict == Verdict::Linearizable && !self.may_lose_changes => {
                 let (name, time) = (self.actor_type, Duration::from_nanos(*time));
                 let detail = format!(
                     "the actor {name}/{key} restarted at +{time:?} with a state from before an \
-                     acknowledged change\n{REMEDY}"
+                     acknowledged change\n{REMEDY}\n{}",
+                    Syntax::Rust.allow_site(name)
                 );
                 findings.violated(KEEPS_STATE, detail);
             }

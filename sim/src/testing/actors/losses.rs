@@ -9,18 +9,9 @@ use steadfast::__private::audit::Acknowledged;
 use steadfast::Label;
 use steadfast::process::ProcessId;
 
-/// The reachability assertion that is evaluated, and fails, at a loss that may be intended.
-pub(in crate::testing) const KEEPS_CHANGES: &str = "steadfast.actor.keeps_changes";
-
 pub(super) const REMEDY: &str = "deserialize every field that is serialized, or mark the fields that may \
     be lost with `#[serde(skip)]`; with `Durability::MayLoseChanges`, also call \
     `context.checkpoint()` after each change that must survive";
-
-pub(in crate::testing) fn loss_warning() -> String {
-    format!(
-        "an actor restarted without an acknowledged change, which no reply revealed\n  {REMEDY}"
-    )
-}
 
 /// The hash of a state's data in any order, and that with the order.
 type Digests = (u64, u128);
@@ -60,8 +51,6 @@ impl States {
 pub(super) struct Losses {
     /// The instances of each actor, in the order of their starts.
     instances: BTreeMap<Label, Vec<(ProcessId, States)>>,
-    /// Whether any call has changed a state and saved it before the reply.
-    pub(super) has_checkpoints: bool,
     /// The key and the time of the first restart that has lost a change.
     pub(super) first: Option<(Label, u64)>,
 }
@@ -100,7 +89,6 @@ impl Losses {
         }
         if let Some(call) = call {
             states.acknowledged = Some((states.digests.len(), call));
-            self.has_checkpoints |= call != Acknowledged::Unsaved;
         }
         states.digests.push(digests);
     }
@@ -122,7 +110,6 @@ impl Losses {
         let index = (from..states.digests.len()).find(|index| states.digests[*index] == digests);
         if let Some(index) = index.filter(|index| Some(*index) >= states.initial) {
             states.acknowledged = Some((index, call));
-            self.has_checkpoints = true;
         }
     }
 }

@@ -17,7 +17,6 @@ use steadfast::runtime::NodeId;
 use steadfast::{System, SystemError};
 
 use self::checker::ActorChecker;
-pub(super) use self::losses::{KEEPS_CHANGES, loss_warning};
 use self::model::ActorModel;
 use self::requests::OPERATION;
 pub(super) use self::requests::{Asks, Calls, Requests};
@@ -28,7 +27,10 @@ use super::upgrade::{Probe, set_probe};
 const CALL_LIMIT: Duration = Duration::from_secs(15);
 
 /// Returns clients that call actors of type `A`, each through the system of its own node.
-pub(super) fn clients<A: ClusterActor>(requests: Arc<dyn Requests<A>>) -> Clients<Client> {
+pub(super) fn clients<A: ClusterActor>(
+    requests: Arc<dyn Requests<A>>,
+    may_lose_changes: bool,
+) -> Clients<Client> {
     let model = ActorModel::new(requests.clone());
     let probe = probe(requests.clone());
     let clients = Clients::new(model.clone(), move |client: Client| {
@@ -38,7 +40,8 @@ pub(super) fn clients<A: ClusterActor>(requests: Arc<dyn Requests<A>>) -> Client
             Ok(client)
         }
     });
-    let clients = clients.checked_by(move || ActorChecker::new(A::NAME, model.clone()));
+    let clients =
+        clients.checked_by(move || ActorChecker::new(A::NAME, model.clone(), may_lose_changes));
     // The call times out first, because its error may prove that it had no effect.
     let clients = clients.timeout(CALL_LIMIT + Duration::from_secs(1));
     clients.operation(OPERATION, move |client, call| {

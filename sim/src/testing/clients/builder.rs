@@ -71,10 +71,10 @@ pub(super) type ValidateCall =
 /// cannot mistake a late response for the response to its next operation. See
 /// [`reuse_connections`](Self::reuse_connections).
 ///
-/// # Warnings
+/// # Failed operations
 ///
-/// The test warns if an operation fails although no fault had an effect in the last 20 s. The
-/// first 3 s of a run are exempt, until the client's first success. The test also warns if an
+/// The test fails if an operation does although no fault had an effect in the last 20 s. The
+/// first 3 s of a run are exempt, until the client's first success. The test is inconclusive if an
 /// operation is called at least ten times and never succeeds. If that is expected, pass the
 /// operation's name to [`Test::allow_site`](crate::Test::allow_site).
 ///

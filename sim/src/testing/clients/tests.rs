@@ -83,14 +83,17 @@ fn every_model_accepts_its_generated_operations() {
             }
             Ok(same)
         });
-    test("register").seeds(0..5).run_clients(register);
+    test("register")
+        .no_faults()
+        .seeds(0..5)
+        .run_clients(register);
     let connect =
         |client: super::Client| async move { Ok(client.world().shared_state::<Mutex<i64>>()) };
     let counter = Clients::new(Counter, connect).operation("add", |sum, call| async move {
         *sum.lock().unwrap() += call.number();
         Ok(*sum.lock().unwrap())
     });
-    test("counter").seeds(0..5).run_clients(counter);
+    test("counter").no_faults().seeds(0..5).run_clients(counter);
     let lock = Clients::new(Lock, |client| async move {
         let holder = client.world().shared_state::<Mutex<Option<String>>>();
         Ok((client.name().to_owned(), holder))
@@ -113,7 +116,7 @@ fn every_model_accepts_its_generated_operations() {
         }
         Ok(ours)
     });
-    test("lock").seeds(0..5).run_clients(lock);
+    test("lock").no_faults().seeds(0..5).run_clients(lock);
 }
 
 #[test]
@@ -131,13 +134,21 @@ fn errors_and_timeouts_are_indeterminate_except_not_done() {
             _ => Ok(()),
         }
     });
-    test("unsure").seeds(0..5).run_clients(indeterminate);
+    test("unsure")
+        .no_faults()
+        .seeds(0..5)
+        .run_clients(indeterminate);
     // A rejected write that was applied anyway is a violation.
     let misreporting = readers().operation("put", |map, call| async move {
         put(map, call).await?;
         Err::<(), TestError>(NotDone::new("refused").into())
     });
-    let text = failure(|| test("liar").seeds(0..5).run_clients(misreporting));
+    let text = failure(|| {
+        test("liar")
+            .no_faults()
+            .seeds(0..5)
+            .run_clients(misreporting)
+    });
     assert_contains(&text, &["clients: linearizable"]);
 }
 
@@ -192,7 +203,7 @@ fn client_does_not_read_the_late_response_to_an_operation_that_timed_out() {
         .operations(60)
         .timeout(Duration::from_millis(10))
     };
-    let test = || test("late").seeds(0..2).shrink(Duration::ZERO);
+    let test = || test("late").no_faults().seeds(0..2).shrink(Duration::ZERO);
     test().run_clients(clients());
     let text = failure(|| test().run_clients(clients().reuse_connections()));
     assert_contains(&text, &["clients: linearizable"]);
@@ -203,7 +214,7 @@ fn unknown_operation_is_rejected_immediately() {
     let text = failure(|| drop(map_clients().operation("gte", get)));
     let expected = r#"unknown operation "gte": expected get, put, append, delete or cas"#;
     assert_contains(&text, &[expected]);
-    let text = failure(|| test("idle").run_clients(map_clients()));
+    let text = failure(|| test("idle").no_faults().run_clients(map_clients()));
     assert_contains(&text, &["have no operations"]);
 }
 
@@ -217,7 +228,12 @@ fn stored_plan_with_an_operation_that_the_clients_lack_fails() {
         value: 0,
     });
     let stored = serde_json::to_string(&plan).unwrap();
-    let text = failure(|| test("lacking").replay(&stored).run_clients(readers()));
+    let text = failure(|| {
+        test("lacking")
+            .no_faults()
+            .replay(&stored)
+            .run_clients(readers())
+    });
     assert_contains(&text, &[r#"unknown action "put k1""#]);
 }
 

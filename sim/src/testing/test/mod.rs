@@ -2,6 +2,7 @@
 
 mod run;
 
+use std::ffi::OsStr;
 use std::fmt;
 use std::ops::Range;
 use std::panic::Location;
@@ -24,14 +25,13 @@ use super::recommended::Recommendation;
 use super::scheduled::ScheduledFault;
 use super::services::{Boot, Services};
 use super::specification::Settings;
-use super::summary::warn;
 #[cfg(feature = "library")]
 use super::systems::{Configure, start};
 use super::ways::RunOptions;
 use crate::check::Checker;
 use crate::fault::{Episode, Fault, Swarm};
 use crate::plan::Plan;
-use crate::run::isolation::{RealIo, test_name};
+use crate::run::isolation::test_name;
 use crate::run::runtime::ownership::Policy;
 use crate::run::runtime::{FileSystem, Processes};
 use crate::run::{ScenarioBuilder, TestError, World};
@@ -55,10 +55,19 @@ type ClientsFn = dyn FnOnce(u32) -> ClientWorkload;
 /// | Any other program | `process_host` of `steadfast-host` | a `Workload` of that crate |
 ///
 /// Calls of `swarm`, `checker`, `replay` and the scheduled faults accumulate. A second `faults`,
-/// `plan`, `clients`, `checkers`, `settle` or service replaces the first, with a warning.
+/// `plan`, `clients`, `checkers`, `settle` or service panics, because the first would have no effect.
 ///
 /// [Snapshots](Self::snapshot) and [traces](Self::trace) make the same checks as `run`. A method that
-/// cannot honour an option, as `run` cannot honour [`shows`](Self::shows), prints a warning.
+/// cannot honour an option, as `run` cannot honour [`shows`](Self::shows), prints a note.
+///
+/// # Verdicts
+///
+/// A test has passed, has failed, or is inconclusive. It panics unless it has passed.
+///
+/// - It *fails* if an assertion or a checker does, at any panic, at a lost error, an orphan or a
+///   leak, at real I/O, if a planned stop loses work, and if its first seed does not repeat.
+/// - It is *inconclusive* if its faults never met its workload, an operation of its clients or a
+///   reachability assertion never succeeded, or a check could not run. The message says what to change.
 ///
 /// # Examples
 ///
@@ -97,12 +106,13 @@ pub struct Test {
     ends_early: bool,
     clients: Option<Box<ClientsFn>>,
     options: RunOptions,
-    real_io: RealIo,
+    /// The real paths and addresses that the nodes may use.
+    real_io: Vec<String>,
     file_system: FileSystem,
 }
 
-/// Creates a simulated test with 3 nodes, seeds 0 to 99, no faults and the standard
-/// checkers. Prefer [`this_test`], unless the test needs another name than its function.
+/// Creates a simulated test with 3 nodes, seeds 0 to 99, the [recommended
+/// faults](Test::recommended_faults) and the standard checkers. Prefer [`this_test`], unless the test needs another name than its function.
 ///
 /// ```no_run
 /// # fn in_a_test() {
@@ -112,6 +122,7 @@ pub struct Test {
 /// steadfast_sim::test("all_nodes_come_up")
 ///     .nodes(3)
 ///     .seeds(0..100)
+///     .no_faults()
 ///     .run(|world| async move {
 ///         world.sleep(Duration::from_secs(1)).await;
 ///         assert!(world.is_up(NodeId(3)), "n3 is down");
@@ -139,8 +150,9 @@ pub struct Test {
 /// cases, but a call may then return the result of another case with the same plan. Use an array
 /// or a `BTreeMap` if you compare each case's result or snapshot, or check determinism.
 ///
-/// The runs also use threads, with a warning, if the second execution does not make the same call:
-/// for example, if it comes from a spawned thread, or a case with another plan fails first.
+/// The runs also use threads if the second execution does not make the same call: for example, if
+/// it comes from a spawned thread, or a case with another plan fails first. No leak is counted then,
+/// so the test is inconclusive unless it has [`no_census`](Test::no_census).
 #[track_caller]
 pub fn test(name: &'static str) -> Test {
     Test {
@@ -155,7 +167,7 @@ pub fn test(name: &'static str) -> Test {
         ends_early: false,
         clients: None,
         options: RunOptions::default(),
-        real_io: RealIo::default(),
+        real_io: Vec::new(),
         file_system: FileSystem::default(),
     }
 }
@@ -178,19 +190,19 @@ impl Test {
         self
     }
 
-    /// Warns if a setting replaces an earlier one.
+    /// Panics if a setting would replace an earlier one.
     fn set_once(&mut self, setting: &'static str) {
-        if self.given.contains(&setting) {
-            warn(&format!(
-                "{} sets {setting} twice, so the first has no effect: combine them in one call",
-                self.name
-            ));
-        }
+        assert!(
+            !self.given.contains(&setting),
+            "{} sets {setting} twice, so the first would have no effect: combine them in one call",
+            self.name
+        );
         self.given.push(setting);
     }
 
-    /// Sets the duration of the test in simulated time. Defaults to 10 seconds, unless the
-    /// [recommended faults](Self::recommended_faults) or a [swarm](Swarm::lengths) need more. The closure
+    /// Sets the duration of the test in simulated time. Defaults to 60 seconds with the
+    /// [recommended faults](Self::recommended_faults), and otherwise to 10, unless a
+    /// [swarm](Swarm::lengths) needs more. The closure
     /// of [`run`](Self::run) must complete within it. Faults continue for the whole
     /// duration, even if the closure completes early; see [`end_early`](Self::end_early).
     pub fn duration(mut self, duration: Duration) -> Self {
@@ -220,8 +232,7 @@ impl Test {
     }
 
     /// Sets the function that generates the fault episodes for a seed. All randomness
-    /// should derive from the seed, for example through a [`Key`](crate::Key). A second call replaces the
-    /// function, with a warning.
+    /// should derive from the seed, for example through a [`Key`](crate::Key).
     ///
     /// Shrinking keeps the episodes that all seeds have, and as many others as every seed has. To
     /// find them, it calls the function for other seeds, in a separate process. Prefer
@@ -247,8 +258,8 @@ impl Test {
     ///     .crash("n2", secs(3)..secs(4));
     /// ```
     ///
-    /// The test warns if no fault of this kind had an effect, for example because there was no
-    /// leader. Running it panics if the name is unknown, or if `time` ends before it starts.
+    /// The test is inconclusive if no fault of this kind had an effect, for example because there
+    /// was no leader. Running it panics if the name is unknown, or if `time` ends before it starts.
     pub fn inject(mut self, fault: Fault, name: &'static str, time: Range<Duration>) -> Self {
         self.settings
             .scheduled
@@ -294,7 +305,7 @@ impl Test {
     }
 
     /// Adds clients that perform random operations during the test, and checks their
-    /// history. See [`Clients`]. A second call replaces them, with a warning. Prefer
+    /// history. See [`Clients`]. Prefer
     /// [`run_clients`](Self::run_clients), unless the test also has a body.
     pub fn clients<S: Send + Sync + 'static>(mut self, clients: Clients<S>) -> Self {
         self.set_once("`Clients`");
@@ -321,9 +332,8 @@ impl Test {
     /// Replies are compared by their `Debug` text.
     ///
     /// Replies may not reveal a loss, so the test also compares the state with which an actor restarts.
-    /// If that predates an acknowledged change, the test fails, provided that the actor has saved no
-    /// change before replying or that all its replies are equal. Otherwise the lost data may be a
-    /// statistic, and the test warns. Fields that serde skips are not compared.
+    /// If that predates an acknowledged change, the test fails, unless it [allows](Self::allow_site) the
+    /// actor's `NAME`. Fields that serde skips are not compared.
     ///
     /// The check first tries the order in which the actor has handled the calls. If that contradicts a
     /// reply, the test fails unless a search of 200,000 steps finds another order. If the search
@@ -382,20 +392,22 @@ impl Test {
     #[cfg(feature = "library")]
     fn run_requests<A: ClusterActor>(mut self, requests: Arc<dyn actors::Requests<A>>) {
         if !matches!(self.services.boot, Boot::System) {
-            // Even a single node needs a store that survives its crash.
-            let nodes = self.settings.node_count(0);
-            self = self.system(move |builder| builder.nodes(1..=nodes).actors::<A>());
+            self = self.system(SystemBuilder::actors::<A>);
         }
-        self.policy.denies_panics = true;
         self.policy.audits_states = true;
-        if self.settings.recommendation == Recommendation::None {
-            self.settings.recommendation = Recommendation::Default;
+        self.settings.checks_actor = true;
+        // Without faults at unforeseen moments, the history would show little.
+        if self.settings.recommendation == Recommendation::Default
+            && !self.settings.chooses_faults()
+        {
+            self.settings.recommendation = Recommendation::Requested;
         }
-        self.run_clients(actors::clients(requests));
+        let may_lose_changes = self.policy.allows_name(A::NAME);
+        self.run_clients(actors::clients(requests, may_lose_changes));
     }
 
     /// Sets a function that modifies each seed's plan after it has been generated, for
-    /// example its limits, delays or operations. A second call replaces the function, with a warning.
+    /// example its limits, delays or operations.
     pub fn plan(mut self, change: impl Fn(&mut Plan) + Send + Sync + 'static) -> Self {
         self.set_once("`plan`");
         self.settings.change = Some(Box::new(change));
@@ -419,6 +431,7 @@ impl Test {
     /// }
     ///
     /// steadfast_sim::test("server")
+    ///     .no_faults()
     ///     .seeds(0..3)
     ///     .boot(|node| async { Ok(app(node).await?) })
     ///     .run(|world| async move {
@@ -461,6 +474,7 @@ impl Test {
     /// }
     ///
     /// steadfast_sim::test("jobs")
+    ///     .no_faults()
     ///     .seeds(0..3)
     ///     .system(service)
     ///     .run(|world| async move {
@@ -489,7 +503,9 @@ impl Test {
         self,
         service: impl Fn(SystemBuilder) -> SystemBuilder + Send + Sync + 'static,
     ) -> Self {
-        self.system_per_node(move |_node, builder| service(builder))
+        let mut test = self.system_per_node(move |_node, builder| service(builder));
+        test.services.has_roles = false;
+        test
     }
 
     /// Like [`system`](Self::system), but also passes the ID of the node that starts, so that
@@ -506,6 +522,7 @@ impl Test {
         let boot = move |node, _plan| start(node, service.clone());
         self.scenario = self.scenario.boot(boot);
         self.services.boot = Boot::System;
+        self.services.has_roles = true;
         self
     }
 
@@ -530,8 +547,7 @@ impl Test {
     }
 
     /// Sets the liveness check: a future that must complete after a quorum of nodes is
-    /// healed, within `limits.liveness` of the [plan](Self::plan). A second call replaces the
-    /// check, with a warning.
+    /// healed, within `limits.liveness` of the [plan](Self::plan).
     pub fn settle<F>(mut self, settle: impl Fn(World) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static,
@@ -540,14 +556,6 @@ impl Test {
         self.scenario = self
             .scenario
             .settle(move |world| as_workload(settle(world)));
-        self
-    }
-
-    /// Allows the test to pass despite a task panic that is never observed because the
-    /// task's handle was dropped or is never awaited. In production, such a panic is only
-    /// logged.
-    pub fn ignore_lost_panics(mut self) -> Self {
-        self.scenario = self.scenario.ignores_lost_panics(true);
         self
     }
 
@@ -571,23 +579,21 @@ impl Test {
         self
     }
 
-    /// Fails the run if a node uses the real network or disk, for example through
-    /// `std::fs`, `std::net` or a library that opens its own sockets. The call fails with
-    /// `EPERM` before it has any effect. By default, the test passes with a warning.
+    /// Lets the nodes use a part of the real machine, for example to read their certificates.
+    ///
+    /// `target` is a file, a directory with everything in it, an IP address with or without a port, a
+    /// host name to look up, or `unix` for Unix sockets. A path is compared as the program spells it.
+    ///
+    /// Any other use of the real disk or network, for example through `std::fs`, `std::net` or a library
+    /// that opens its own sockets, fails the run, because no fault would affect it. The call fails with
+    /// `EPERM` before it has any effect.
     ///
     /// Such calls are detected on Linux with glibc, if they go through the C library. Raw system
     /// calls, C's `fopen` and descriptors that were opened before the run are not detected. The
     /// check ignores `/dev`, `/proc` and `/sys`, reads of system libraries and time zones, and the
     /// files of the test body and the clients.
-    pub const fn deny_real_io(mut self) -> Self {
-        self.real_io = RealIo::Deny;
-        self
-    }
-
-    /// Turns off the warning about nodes that use the real network or disk, for example to read
-    /// their certificates. See [`deny_real_io`](Self::deny_real_io).
-    pub const fn allow_real_io(mut self) -> Self {
-        self.real_io = RealIo::Allow;
+    pub fn allow_real_io(mut self, target: impl AsRef<OsStr>) -> Self {
+        self.real_io.push(target.as_ref().display().to_string());
         self
     }
 
@@ -609,7 +615,8 @@ impl Test {
         self
     }
 
-    /// Checks determinism: first runs each seed in two processes and fails if the traces
+    /// Checks the determinism of all seeds, where the default repeats only the first. It runs each in two
+    /// processes with different addresses and environments, and fails if the traces
     /// differ. A difference means that the code depends on something that the seed does not
     /// control, so its failures may not be reproducible. The report shows the first event
     /// that differs. Except in a property test, the check also compares the socket payloads that
@@ -638,7 +645,7 @@ impl Test {
     /// ```
     ///
     /// If the plan of a failure passes, its original plan and nearby runs follow: with other task
-    /// schedules, random decisions and fault times. The test warns if they cannot show that the bug is
+    /// schedules, random decisions and fault times. The test is inconclusive if they cannot show that the bug is
     /// fixed. The text of a [`Plan`] runs alone.
     ///
     /// With a top-level key such as `"reaches": ["a retry is deduplicated"]` in the text, the test also

@@ -2,20 +2,22 @@
 
 use std::sync::Arc;
 
+use steadfast_base::runtime::NodeId;
+
 use super::Test;
 use crate::record::Syntax;
 use crate::run::isolation::Monitor;
 use crate::run::runtime::ownership::Policy;
 use crate::run::runtime::{FileSystem, SimRuntime};
 use crate::run::{BoxFuture, Scenario, ScenarioBuilder, SharedList, TestError, World};
-use crate::testing::failovers::{Failovers, as_workload};
+use crate::testing::failovers::{self, Failovers, as_workload};
 use crate::testing::programs::{Programs, both};
+use crate::testing::recommended::{Recommendation, Replicas};
+use crate::testing::rehearsal::{Rehearsal, timed};
 use crate::testing::runs::Prepared;
 use crate::testing::services::{Boot, Services};
 use crate::testing::snapshot::EventLog;
 use crate::testing::specification::Settings;
-#[cfg(feature = "library")]
-use crate::testing::summary::warn;
 use crate::testing::test_id::TestId;
 use crate::testing::ways::{Digests, Drive, Purpose, RunOptions, TestFile, Verdict, Way, boxed};
 use crate::trace::Digest;
@@ -31,8 +33,8 @@ impl Test {
     /// # Panics
     ///
     /// Panics if a seed fails, with a report of at most 40 lines whose last line is the
-    /// command that reruns the seed. Also panics if the seed range is empty or a process
-    /// cannot be spawned.
+    /// command that reruns the seed. Also panics if the test is [inconclusive](Test#verdicts), the seed
+    /// range is empty or a process cannot be spawned.
     #[track_caller]
     pub fn run<F>(self, drive: impl Fn(World) -> F + Send + Sync + 'static)
     where
@@ -91,6 +93,7 @@ impl Test {
     #[track_caller]
     pub(in crate::testing) fn execute<W: Way>(self, way: W, drive: Box<Drive>) -> W::Output {
         let (test, options) = self.prepare(W::PURPOSE, drive);
+        test.rehearse(options.watchdog.unwrap_or_default());
         way.run(test, options)
     }
 
@@ -130,11 +133,17 @@ impl Test {
         }
         scenario = scenario
             .ends_with_drive(ends_early)
-            .drive(move |world| as_workload(drive(world)));
+            .drive(move |world| as_workload(timed(world.clone(), drive(world))));
         let monitor = Monitor::new(real_io);
         scenario = purpose.adapt(scenario, &mut policy, &monitor);
         settings.is_snapshot = purpose == Purpose::Snapshot;
         services.is_snapshot = settings.is_snapshot;
+        settings.ends_early = ends_early;
+        if !policy.allows_name(failovers::SITE) {
+            settings.replicas = replicas(&programs, &services, settings.cluster.unwrap_or(nodes));
+        }
+        recommend(&mut settings, &programs, &services);
+        let (recommendation, rehearsal) = (settings.recommendation, settings.rehearsal.clone());
         policy.observations = SharedList::new().ok();
         policy.has_processes = services.has_processes;
         let policy = Arc::new(policy);
@@ -153,6 +162,8 @@ impl Test {
             monitor,
             policy,
             scheduled,
+            recommendation,
+            rehearsal,
         };
         (test, options)
     }
@@ -168,12 +179,7 @@ impl Purpose {
     ) -> ScenarioBuilder {
         match self {
             Self::Verdict => scenario.checker(Failovers::default),
-            Self::Digests => scenario,
-            Self::Snapshot => {
-                // A census takes several times as long as the snapshot, so it runs only on request.
-                policy.skips_census |= !policy.checks_tasks;
-                scenario
-            }
+            Self::Digests | Self::Snapshot => scenario,
             Self::TestFile => {
                 policy.syntax = Syntax::TestFile;
                 // The output of a process is always read.
@@ -183,6 +189,42 @@ impl Purpose {
             }
         }
     }
+}
+
+/// Decides whether a test has the recommended faults, and whether they need a rehearsal.
+fn recommend(settings: &mut Settings, programs: &Programs, services: &Services) {
+    settings.settle_recommendation();
+    // Clients are exempt from faults, so there is nothing to inject them into.
+    let has_only_clients = matches!(services.boot, Boot::Nothing)
+        && programs.nodes() == 0
+        && programs.clients().is_some();
+    if has_only_clients && settings.recommendation == Recommendation::Default {
+        settings.recommendation = Recommendation::None;
+    }
+    // A workload that controls the faults starts them together with its clients.
+    if settings.recommendation == Recommendation::None || services.controls_faults {
+        settings.rehearsal.get_or_init(Rehearsal::default);
+    }
+}
+
+/// Returns the groups of nodes that can lose a minority. The first `cluster` nodes may run a system.
+fn replicas(programs: &Programs, services: &Services, cluster: u32) -> Vec<Replicas> {
+    let mut groups = Vec::new();
+    if matches!(services.boot, Boot::System) && !services.has_roles {
+        groups.push(Replicas {
+            nodes: (1..=cluster).map(NodeId).collect(),
+            is_system: true,
+        });
+    }
+    // All process hosts run the same future, whatever their programs.
+    if !services.has_processes {
+        groups.extend(programs.alike_hosts().map(|nodes| Replicas {
+            nodes,
+            is_system: false,
+        }));
+    }
+    groups.retain(|group| group.nodes.len() >= 3);
+    groups
 }
 
 /// Returns a workload that runs the test's client programs beside `drive`.
@@ -207,13 +249,6 @@ fn with_plans(
 ) -> ScenarioBuilder {
     #[cfg(feature = "library")]
     let scenario = settings.upgrade.check_in(scenario);
-    #[cfg(feature = "library")]
-    if settings.drops_upgrade_faults() {
-        warn(&format!(
-            "{name} schedules a fault, so `rolling_upgrade` adds no random ones: add a `.swarm(…)`, \
-             or `.faults(|_| Vec::new())` if that is intended"
-        ));
-    }
     let specification = Arc::new(settings.resolve(name, hosts.to_vec(), services.has_processes));
     let (planner, actions) = (specification.clone(), specification.clone());
     let syntax = policy.syntax;

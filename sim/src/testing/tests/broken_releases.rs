@@ -72,8 +72,7 @@ impl<const RELEASE: u8> ClusterActor for Account<RELEASE> {
 /// Returns a test without faults. With one node, seed 0 upgrades it at 10 s, and seed 1 also rolls
 /// it back at 25 s.
 fn test(nodes: u32, seed: u64) -> Test {
-    let test = quick().nodes(nodes).seeds(seed..seed + 1);
-    test.faults(|_| Vec::new())
+    quick().nodes(nodes).seeds(seed..seed + 1)
 }
 
 fn upgrade<Old: ClusterActor, New: ClusterActor>(nodes: u32, seed: u64) -> Test {

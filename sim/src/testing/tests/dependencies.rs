@@ -31,7 +31,7 @@ impl ClusterActor for Account {
 }
 
 fn with_database() -> Test {
-    let test = this_test().seeds(0..2).shrink(Duration::ZERO);
+    let test = this_test().no_faults().seeds(0..2).shrink(Duration::ZERO);
     test.host("database", pending::<()>)
 }
 
@@ -80,7 +80,7 @@ fn liveness_check_heals_a_quorum_of_the_system_and_every_host() {
 #[test]
 fn upgrade_replaces_only_the_nodes_of_the_system() {
     let test = with_database().rolling_upgrade(service, service);
-    let test = test.without_rollback().faults(|_| Vec::new());
+    let test = test.without_rollback();
     test.run(async |world| {
         let account = world.system(NodeId(1)).await.actor::<Account>("a")?;
         account.call(1).await?;
@@ -93,7 +93,7 @@ fn upgrade_replaces_only_the_nodes_of_the_system() {
 
 #[test]
 fn clients_of_an_actor_connect_only_to_the_nodes_of_the_system() {
-    let test = with_database().seeds(0..1).faults(|_| Vec::new());
+    let test = with_database().seeds(0..1);
     let test = test.settle(async |world| {
         let operations = &world.plan().operations;
         let last = operations.iter().map(|operation| operation.node).max();

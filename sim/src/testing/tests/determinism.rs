@@ -28,7 +28,7 @@ fn divergence(observe: fn() -> String) -> Option<String> {
         Ok(())
     };
     failure_if_any(|| {
-        let test = test("twice").nodes(1).seeds(0..2).jobs(1);
+        let test = test("twice").no_faults().nodes(1).seeds(0..2).jobs(1);
         let test = test.shrink(Duration::ZERO).duration(SECOND / 100);
         test.boot(boot).check_determinism().run_programs();
     })

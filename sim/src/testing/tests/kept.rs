@@ -45,7 +45,7 @@ pub(super) fn capsule_of(report: &str) -> String {
 }
 
 fn one_run() -> Test {
-    test("kept").nodes(1).seeds(0..1)
+    test("kept").no_faults().nodes(1).seeds(0..1)
 }
 
 /// Returns a test whose first seed crashes n1 at these times. They are not premises.
@@ -119,7 +119,7 @@ fn kept_failure_warns_only_if_its_events_no_longer_occur() {
 #[test]
 fn failure_of_a_format_1_capsule_is_not_exact_and_is_written_in_the_current_format() {
     let capsule = in_format_1(&shrunk_capsule());
-    let test = test("kept").seeds(0..1).replay(&capsule);
+    let test = test("kept").no_faults().seeds(0..1).replay(&capsule);
     let text = test.failure(|_| async { Err("the bug remains".into()) });
     assert_contains(&text, &["the bug remains", "not an exact replay"]);
     let rewritten: Value = serde_json::from_str(&capsule_of(&text)).unwrap();
@@ -250,7 +250,7 @@ fn stored_run_must_reach_its_assertions() {
 
 #[test]
 fn kept_failure_follows_a_changed_schedule_and_warns_about_it() {
-    let one_node = || test("kept").nodes(1);
+    let one_node = || test("kept").no_faults().nodes(1);
     let scheduled = |at| one_node().crash("n1", millis(at)..millis(at + 5));
     let unshrunk = scheduled(10).shrink(Duration::ZERO);
     let capsule = capsule_of(&unshrunk.failure(|world| loses_its_value(world, millis(5))));

@@ -40,7 +40,11 @@ pub(super) const SECOND: Duration = Duration::from_secs(1);
 
 /// Returns a test of one node and one seed, without shrinking.
 fn quick() -> Test {
-    this_test().nodes(1).seeds(0..1).shrink(Duration::ZERO)
+    this_test()
+        .no_faults()
+        .nodes(1)
+        .seeds(0..1)
+        .shrink(Duration::ZERO)
 }
 
 pub(super) fn crash(node: u32, time: Range<Duration>) -> Episode {
@@ -126,13 +130,16 @@ fn output_of(name: &str) -> String {
 
 #[test]
 fn failure_names_its_seed_and_the_command() {
-    let text = test("fails").seeds(0..20).failure(|world| async move {
-        world.note("the story so far");
-        if world.plan().seed == 13 {
-            Err("thirteen")?;
-        }
-        Ok(())
-    });
+    let text = test("fails")
+        .no_faults()
+        .seeds(0..20)
+        .failure(|world| async move {
+            world.note("the story so far");
+            if world.plan().seed == 13 {
+                Err("thirteen")?;
+            }
+            Ok(())
+        });
     assert_starts_with(&text, "fails seed 13: violated");
     assert_contains(&text, &["thirteen", "the story so far"]);
     assert!(text.lines().count() <= LINES_MAX);
@@ -144,10 +151,13 @@ fn failure_names_its_seed_and_the_command() {
 
 #[test]
 fn panic_in_the_test_body_fails_the_test() {
-    let text = test("panics").seeds(4..5).failure(|world| async move {
-        assert!(!world.is_up(NodeId(1)), "n1 is up");
-        Ok(())
-    });
+    let text = test("panics")
+        .no_faults()
+        .seeds(4..5)
+        .failure(|world| async move {
+            assert!(!world.is_up(NodeId(1)), "n1 is up");
+            Ok(())
+        });
     assert_starts_with(&text, "panics seed 4: panicked\n  n1 is up\n  at ");
 }
 
@@ -160,7 +170,10 @@ fn failure_is_announced_once_on_the_uncaptured_stderr() {
 
 #[test]
 fn report_of_diverging_runs_keeps_both_failures() {
-    let test = test("diverges").seeds(0..1).shrink(Duration::ZERO);
+    let test = test("diverges")
+        .no_faults()
+        .seeds(0..1)
+        .shrink(Duration::ZERO);
     let text = test.failure(|world| async move {
         world.note(format!("process {}", process::id()));
         assert!(!world.is_up(NodeId(1)), "n1 is up");
@@ -176,7 +189,7 @@ fn report_of_diverging_runs_keeps_both_failures() {
 #[test]
 fn trace_is_compared_with_its_snapshot() {
     let one_process = || {
-        test("kept").nodes(1).boot(|node| async move {
+        test("kept").no_faults().nodes(1).boot(|node| async move {
             let spec = ProcessSpec::new("root");
             node.start(spec, |_| async {})?;
             Ok(())
@@ -207,12 +220,15 @@ fn trace_includes_boot_faults_and_settling() {
 
 #[test]
 fn unfinished_test_body_fails_and_names_the_limit() {
-    let late = test("late").seeds(0..3).failure(|world| async move {
-        world.sleep(20 * SECOND).await;
-        Err("this must fail")?
-    });
+    let late = test("late")
+        .no_faults()
+        .seeds(0..3)
+        .failure(|world| async move {
+            world.sleep(20 * SECOND).await;
+            Err("this must fail")?
+        });
     let hangs = failure(|| {
-        let log = test("hangs").duration(SECOND);
+        let log = test("hangs").no_faults().duration(SECOND);
         drop(log.trace(0, |_| std::future::pending()));
     });
     let limits = [("late seed 0", "10s", late), ("hangs seed 0", "1s", hangs)];
@@ -235,7 +251,7 @@ fn fixed_stored_run_gets_the_full_duration() {
     let mut plan = Plan::new("repaired", 0, 3);
     plan.limits.safety = Duration::from_millis(100);
     let stored = serde_json::to_string(&plan).unwrap();
-    let repaired = || test("repaired").seeds(0..1).replay(&stored);
+    let repaired = || test("repaired").no_faults().seeds(0..1).replay(&stored);
     let ends_after = |time| repaired().run(move |world| idle(world, time));
     ends_after(SECOND);
     let too_late = failure(|| ends_after(20 * SECOND));
@@ -252,18 +268,19 @@ fn error_at_the_time_limit_fails_the_test() {
         world.sleep(world.plan().limits.safety).await;
         Err("claimed at the end")?
     };
-    let short = |name| test(name).duration(SECOND);
+    let short = |name| test(name).no_faults().duration(SECOND);
     let parts = ["claimed at the end"];
     assert_fails(&parts, || short("at_the_end").run(at_the_end));
     assert_fails(&parts, || short("in_its_own_time").run(in_its_own_time));
     test("slept_through")
+        .no_faults()
         .seeds(0..3)
         .run(|world| idle(world, 10 * SECOND));
 }
 
 #[test]
 fn endless_test_body_may_outlast_the_run() {
-    let busy = test("busy").seeds(0..3).endless();
+    let busy = test("busy").no_faults().seeds(0..3).endless();
     busy.run(|world| async move {
         loop {
             world.sleep(SECOND / 10).await;
@@ -273,7 +290,7 @@ fn endless_test_body_may_outlast_the_run() {
 
 #[test]
 fn nodes_that_do_not_settle_fail_and_name_the_limit() {
-    let torn = test("torn").duration(SECOND);
+    let torn = test("torn").no_faults().duration(SECOND);
     let text = failure(|| torn.settle(|_| std::future::pending()).run_programs());
     let parts = ["had not converged", "after 30s", "plan.limits.liveness"];
     assert_contains(&text, &parts);
@@ -372,7 +389,11 @@ fn run_with_panic(site: PanicSite) -> Option<String> {
         Ok(())
     };
     failure_if_any(|| {
-        let test = test("beside").nodes(1).seeds(0..2).duration(SECOND);
+        let test = test("beside")
+            .no_faults()
+            .nodes(1)
+            .seeds(0..2)
+            .duration(SECOND);
         test.boot(boot).run_programs();
     })
 }
@@ -419,7 +440,11 @@ fn property_is_shrunk_to_its_smallest_case() {
         ..Config::default()
     };
     let property = |numbers: Vec<u32>| {
-        let test = test("property").nodes(1).seeds(0..1).duration(SECOND);
+        let test = test("property")
+            .no_faults()
+            .nodes(1)
+            .seeds(0..1)
+            .duration(SECOND);
         test.run(move |_| {
             // Only the closure knows the case; the plan is always the same.
             let fits = numbers.iter().all(|number| *number < 500);
@@ -441,6 +466,7 @@ fn test_whose_plan_depends_on_the_process_runs_in_its_own() {
     let own = process::id();
     for _ in 0..3 {
         test("drawn")
+            .no_faults()
             .seeds(0..3)
             .plan(move |plan| plan.limits.records_max += u64::from(own))
             .run(move |_| async move {
@@ -516,7 +542,7 @@ fn failed_start_fails_a_test_without_faults() {
         });
         system.child(child.acknowledged(SECOND))
     };
-    let test = test("bad_start").seeds(0..1).system(fails);
+    let test = test("bad_start").no_faults().seeds(0..1).system(fails);
     let text = test.failure(|world| idle(world, SECOND));
     assert_contains(&text, &["the application did not start"]);
 }

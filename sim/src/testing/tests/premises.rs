@@ -44,7 +44,9 @@ fn shrinking_keeps_nodes_duration_and_scheduled_faults() {
             let other = (seed == 0).then(|| super::crash(1, SECOND..SECOND * 2));
             other.into_iter().chain([crash(seed)]).collect()
         }),
-        test("planned").plan(move |plan| plan.episodes.push(crash(0))),
+        test("planned")
+            .no_faults()
+            .plan(move |plan| plan.episodes.push(crash(0))),
     ] {
         let plan = shrunk(test);
         assert_eq!(plan.episodes, [crash(0)]);
@@ -94,7 +96,7 @@ fn defaults_have_clock_faults_only_if_the_build_supports_them() {
 #[test]
 fn fault_point_does_not_shift_the_decisions_of_another() {
     let decisions = |with_other: bool| {
-        let test = test("points").nodes(1);
+        let test = test("points").no_faults().nodes(1);
         let test = test.inject(Fault::FaultPoints, "n1", Duration::ZERO..SECOND * 5);
         let test = test.boot(move |node| async move {
             let runtime = node.runtime();
@@ -120,6 +122,7 @@ fn fault_point_does_not_shift_the_decisions_of_another() {
 fn digest_ignores_source_locations() {
     let digests = |text: &'static str| {
         test("digest")
+            .no_faults()
             .seeds(0..1)
             .digests(move |world| note(world, text))
     };

@@ -190,7 +190,7 @@ fn message_that_no_other_node_can_decode_fails() {
     let requests: [fn(u64) -> Request; 2] =
         [|number| Request::Attach(number.into()), Request::Note];
     for request in requests {
-        let test = quick().nodes(2).duration(2 * SECOND).faults(|_| Vec::new());
+        let test = quick().nodes(2).duration(2 * SECOND).no_faults();
         let parts = ["no other node can decode"];
         assert_fails(&parts, || test.run_actor::<Till>(request));
     }
@@ -200,7 +200,7 @@ fn message_that_no_other_node_can_decode_fails() {
 fn report_about_an_actor_shows_its_calls() {
     let test = quick()
         .duration(30 * SECOND)
-        .faults(|_| Vec::new())
+        .no_faults()
         .crash("n1", 2 * SECOND..3 * SECOND);
     let parts = [
         "handles \"Add\"",
@@ -278,9 +278,14 @@ fn test_on_another_thread_passes() {
         clippy::disallowed_methods,
         reason = "this thread is outside the simulation"
     )]
-    std::thread::spawn(|| crate::test("elsewhere").seeds(0..1).run_programs())
-        .join()
-        .unwrap();
+    std::thread::spawn(|| {
+        crate::test("elsewhere")
+            .no_faults()
+            .seeds(0..1)
+            .run_programs()
+    })
+    .join()
+    .unwrap();
     quick().run_programs();
 }
 
@@ -293,7 +298,11 @@ fn test_that_is_not_isolated_gets_a_warning() {
 #[test]
 fn doubtful_tests_pass() {
     for (name, seconds) in [("short", 8), ("long", 25)] {
-        let test = crate::test(name).nodes(1).seeds(0..1).duration(30 * SECOND);
+        let test = crate::test(name)
+            .no_faults()
+            .nodes(1)
+            .seeds(0..1)
+            .duration(30 * SECOND);
         let test = test.system(|system| system.raft().actors::<Till>());
         test.crash("n1", 2 * SECOND..3 * SECOND)
             .run(move |world| async move {

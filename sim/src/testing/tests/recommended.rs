@@ -34,10 +34,13 @@ fn clerks(name: &'static str, ttl: Duration, is_fenced: bool) -> Test {
         #[expect(unreachable_code, reason = "it determines the type of errors")]
         ActorResult::Ok(())
     };
-    let test = test(name).shrink(Duration::ZERO).system(move |system| {
-        let system = system.configure(|config| config.session_ttl = ttl);
-        system.store().worker("clerk", clerk)
-    });
+    let test = test(name)
+        .no_faults()
+        .shrink(Duration::ZERO)
+        .system(move |system| {
+            let system = system.configure(|config| config.session_ttl = ttl);
+            system.store().worker("clerk", clerk)
+        });
     test.settle(async |world| match &world.incidents()[..] {
         all if all.iter().any(|incident| incident.what.contains("stale")) => Err("unfenced".into()),
         _ => Ok(()),
@@ -175,6 +178,7 @@ impl<const SAVED: u64, const OPEN: bool> ClusterActor for Log<SAVED, OPEN> {
 
 fn run_log<A: ClusterActor<Message = u64, Reply = usize>>(name: &'static str) {
     let test = test(name)
+        .no_faults()
         .nodes(1)
         .seeds(0..1)
         .shrink(Duration::ZERO)
@@ -190,10 +194,14 @@ fn run_log<A: ClusterActor<Message = u64, Reply = usize>>(name: &'static str) {
 #[test]
 fn reading_the_ttl_leaves_the_statics_of_the_runs_unchanged() {
     static STARTS: AtomicU64 = AtomicU64::new(0);
-    let test = test("statics").nodes(1).seeds(0..1).system(|system| {
-        STARTS.fetch_add(1, Ordering::Relaxed);
-        system
-    });
+    let test = test("statics")
+        .no_faults()
+        .nodes(1)
+        .seeds(0..1)
+        .system(|system| {
+            STARTS.fetch_add(1, Ordering::Relaxed);
+            system
+        });
     test.recommended_faults().end_early().run(async |world| {
         world.system(crate::NodeId(1)).await;
         assert_eq!(STARTS.load(Ordering::Relaxed), 1);

@@ -15,7 +15,11 @@ use crate::testing::{Test, test};
 /// A test of two seconds in which n1 is down from 500 ms until `end`.
 fn with_crash_until(end: Duration) -> Test {
     let crash = crash(1, SECOND / 2..end);
-    let test = test("recovery").nodes(1).seeds(0..1).duration(2 * SECOND);
+    let test = test("recovery")
+        .no_faults()
+        .nodes(1)
+        .seeds(0..1)
+        .duration(2 * SECOND);
     test.shrink(Duration::ZERO)
         .faults(move |_| vec![crash.clone()])
 }
@@ -92,6 +96,11 @@ fn node_whose_disk_is_wiped_while_it_is_down_may_restart_without_its_vote() {
 
 #[test]
 fn allowed_failure_of_an_unknown_host_is_rejected() {
-    let text = failure(|| test("typo").allow_failure("sever").run_programs());
+    let text = failure(|| {
+        test("typo")
+            .no_faults()
+            .allow_failure("sever")
+            .run_programs()
+    });
     assert_contains(&text, &["names no host or node"]);
 }

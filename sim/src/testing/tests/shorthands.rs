@@ -46,7 +46,7 @@ fn named_faults_become_episodes_of_their_nodes() {
 
 #[test]
 fn fault_with_an_unknown_name_or_a_reversed_time_is_rejected() {
-    let server = || this_test().host("server", pending::<()>);
+    let server = || this_test().no_faults().host("server", pending::<()>);
     let text = failure(|| server().crash("n2", TIME).run_programs());
     let expected = r#"the crash of "n2" names no host or node: use one of the hosts ["server"]"#;
     assert_contains(&text, &[expected]);
@@ -57,17 +57,25 @@ fn fault_with_an_unknown_name_or_a_reversed_time_is_rejected() {
 
 #[test]
 fn test_is_named_after_its_function() {
-    let text = failure(|| this_test().seeds(0..1).run(|_| async { Err("no".into()) }));
+    let text = failure(|| {
+        this_test()
+            .no_faults()
+            .seeds(0..1)
+            .run(|_| async { Err("no".into()) })
+    });
     assert_starts_with(&text, "test_is_named_after_its_function seed 0");
 }
 
 #[test]
 fn test_ends_with_its_body_only_on_request() {
     for ends_early in [false, true] {
-        let test = this_test().seeds(0..1).settle(move |world| async move {
-            assert_eq!(world.time() < 2 * SECOND, ends_early);
-            Ok(())
-        });
+        let test = this_test()
+            .no_faults()
+            .seeds(0..1)
+            .settle(move |world| async move {
+                assert_eq!(world.time() < 2 * SECOND, ends_early);
+                Ok(())
+            });
         let test = if ends_early { test.end_early() } else { test };
         test.run(|world| idle(world, SECOND));
     }

@@ -48,7 +48,7 @@ impl<const VERSION: u32> ClusterActor for Counter<VERSION> {
 type Release = fn(SystemBuilder) -> SystemBuilder;
 
 fn upgrade_between(old: Release, new: Release) -> Test {
-    quick().rolling_upgrade(old, new).faults(|_| Vec::new())
+    quick().rolling_upgrade(old, new)
 }
 
 fn upgrade() -> Test {

@@ -20,7 +20,6 @@ use steadfast_base::__private::Mutex;
 
 pub(super) use self::actors::Probe;
 use super::Test;
-use super::recommended::add_upgrade_faults;
 use crate::fault::{Episode, Fault, Target};
 use crate::plan::{Key, Operation, Plan};
 use crate::run::runtime::ownership::Site;
@@ -104,13 +103,10 @@ impl Upgrade {
         }
     }
 
-    /// Adds the deployments to a plan, and the default faults unless the test has its own.
-    pub(super) fn add_to(self, plan: &mut Plan, nodes: u32, has_faults: bool) {
+    /// Adds the deployments to a plan.
+    pub(super) fn add_to(self, plan: &mut Plan, nodes: u32) {
         if !self.is_requested {
             return;
-        }
-        if !has_faults && plan.episodes.is_empty() && !self.is_calm(plan.seed) {
-            add_upgrade_faults(plan);
         }
         let steps = self.steps(plan.seed, nodes);
         // The middle of the run, so that the workload also meets the states before and after.
@@ -191,9 +187,8 @@ impl Test {
     /// does not end early with its clients.
     ///
     /// Unless the test sets them, it gets a duration of 60 s and random mixes of the
-    /// [recommended](Self::recommended_faults) kinds of fault, or none in a quarter of the seeds. Pass
-    /// `|_| Vec::new()` to [`faults`](Self::faults) for none. In a test without `run_actor`, a
-    /// scheduled fault also turns them off, with a warning. If the two releases have different
+    /// [recommended](Self::recommended_faults) kinds of fault, or none in a quarter of the seeds.
+    /// [`no_faults`](Self::no_faults) turns them off, and so does any fault that the test names. If the two releases have different
     /// types for its actor, `run_actor` needs at least two nodes.
     ///
     /// # Failed requests
@@ -224,7 +219,8 @@ impl Test {
     /// - It fails if calls fail only under the new release, and so often that the probability of a
     ///   coincidence is below one in a million. That takes 20 calls if both releases handle
     ///   equally many messages.
-    /// - It warns if they fail less often, or if the old release fails calls for other reasons.
+    /// - It also fails if they fail less often, or if the old release fails calls for other reasons.
+    ///   The report then only says that the operation has failed with no fault to explain it.
     ///
     /// A handler that fails only late in the test, as at an exhausted quota, looks like a broken
     /// release. Return such an error in the reply, or allow the type.
@@ -271,7 +267,7 @@ impl Test {
     ///         |old| old.store().names("jobs"),
     ///         |new| new.store().names("jobs").names("reports"),
     ///     )
-    ///     .faults(|_| Vec::new())
+    ///     .no_faults()
     ///     .run(|world| async move {
     ///         assert!(!world.is_upgraded(NodeId(1)));
     ///
@@ -290,9 +286,6 @@ impl Test {
         new: impl Fn(SystemBuilder) -> SystemBuilder + Send + Sync + 'static,
     ) -> Self {
         self = self.system_per_node(move |node, builder| {
-            // Even a single node needs a store that survives its restart.
-            let nodes = SimRuntime::current().map(|runtime| runtime.0.shared.cluster_size());
-            let builder = builder.nodes(1..=nodes.unwrap_or(1));
             let release = record_start(node);
             if release == Release::New {
                 return new(builder);

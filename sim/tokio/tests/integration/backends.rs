@@ -42,6 +42,7 @@ where
             .store(true, Ordering::Relaxed);
     };
     steadfast_sim::test(name)
+        .no_faults()
         .seeds(0..5)
         .jobs(1)
         .shrink(Duration::ZERO)

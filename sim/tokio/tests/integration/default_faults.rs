@@ -16,7 +16,11 @@ use crate::ownership::SECOND;
 use crate::streams::kind;
 
 fn quick(name: &'static str) -> Test {
-    test(name).seeds(0..20).jobs(1).duration(60 * SECOND)
+    test(name)
+        .no_faults()
+        .seeds(0..20)
+        .jobs(1)
+        .duration(60 * SECOND)
 }
 
 async fn echo() -> io::Result<()> {

@@ -139,7 +139,14 @@ fn payloads_of_clients_and_within_a_host_are_compared() {
         (within_host, "n2 sent 12 bytes to n2:1"),
     ];
     for (add_sender, expected) in cases {
-        let test = || add_sender(test("payloads").seeds(0..1).host("server", listen));
+        let test = || {
+            add_sender(
+                test("payloads")
+                    .no_faults()
+                    .seeds(0..1)
+                    .host("server", listen),
+            )
+        };
         let report = report(test().check_determinism());
         assert_contains(&report, &["not deterministic"]);
         assert_eq!(report.matches(expected).count(), 2, "{report}");

@@ -58,7 +58,7 @@ async fn add(value: u8) -> Option<u8> {
 }
 
 fn with_client<F: Future<Output = ()> + 'static>(client: fn() -> F) -> Test {
-    let test = this_test().seeds(0..5).no_census();
+    let test = this_test().no_faults().seeds(0..5).no_census();
     test.host("server", server).client("client", client)
 }
 
@@ -149,7 +149,7 @@ fn planned_faults_and_those_of_calls_end_separately() {
 
 #[test]
 fn calls_apply_in_boot_functions_and_after_the_healing() {
-    let test = this_test().seeds(0..5).nodes(2).boot(|_node| {
+    let test = this_test().no_faults().seeds(0..5).nodes(2).boot(|_node| {
         fault::crash("n2");
         fault::crash("n1");
         async { Ok(()) }
@@ -185,7 +185,11 @@ fn census_repeats_calls_and_heals_their_faults() {
             tokio::spawn(pending::<()>());
         }
     }
-    let test = this_test().seeds(0..1).check_tasks().host("server", server);
+    let test = this_test()
+        .no_faults()
+        .seeds(0..1)
+        .check_tasks()
+        .host("server", server);
     let test = test.host("leaky", leaky).client("client", client);
     assert_fails(test, &["leak:"]);
 }
@@ -262,7 +266,11 @@ fn ineffective_call_excuses_no_error() {
 
 #[test]
 fn client_may_rely_on_a_restart() {
-    let test = this_test().seeds(0..1).check_tasks().host("server", server);
+    let test = this_test()
+        .no_faults()
+        .seeds(0..1)
+        .check_tasks()
+        .host("server", server);
     let client = || async {
         fault::restart("server");
         assert_eq!(add(1).await, Some(1));
@@ -315,7 +323,7 @@ fn recovery_outlasts_a_partition_that_starts_during_it() {
         sleep(Duration::from_millis(1)).await;
         fault::restart("host");
     };
-    let test = this_test().seeds(0..1).no_census().end_early();
+    let test = this_test().no_faults().seeds(0..1).no_census().end_early();
     let test = test.host("host", host).client("client", client);
     assert_fails(test, &["stayed down"]);
 }

@@ -21,6 +21,7 @@ const CRASH: Fault = Fault::Crash { wipe_disk: false };
 
 fn quick(name: &'static str) -> Test {
     test(name)
+        .no_faults()
         .seeds(steadfast::__private::seeds_or(0..12))
         .jobs(1)
         .shrink(Duration::ZERO)

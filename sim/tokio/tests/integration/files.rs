@@ -84,6 +84,7 @@ fn programs_use_files_of_the_operating_system() {
 #[test]
 fn programs_use_files_of_a_simulated_node() {
     test("programs_use_files_of_a_simulated_node")
+        .no_faults()
         .nodes(1)
         .seeds(0..2)
         .run(|_| use_files(PathBuf::from("/")));
@@ -119,6 +120,7 @@ where
         }
     };
     test("restarted")
+        .no_faults()
         .host("program", host)
         .client("observer", || async {
             sleep(MILLISECOND * 200).await;

@@ -21,6 +21,7 @@ const SERVER: Target = Target::Node(NodeId(1));
 
 fn quick(name: &'static str) -> Test {
     test(name)
+        .no_faults()
         .seeds(0..3)
         .jobs(1)
         .shrink(Duration::ZERO)
@@ -254,7 +255,7 @@ fn lost_panic_fails_the_test_with_its_location() {
     };
     let test = quick("lost").host("server", program);
     assert_fails(test, &["unobserved", THIS_FILE]);
-    let ignores = quick("lost").host("server", program).ignore_lost_panics();
+    let ignores = quick("lost").host("server", program).allow_site("hosts.rs");
     ignores.run_programs();
 }
 

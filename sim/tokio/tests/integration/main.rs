@@ -16,6 +16,7 @@ extern crate tokio as real_tokio;
 mod backends;
 mod datagrams;
 mod default_faults;
+mod defaults;
 mod determinism;
 mod expected;
 mod fault_calls;

@@ -18,7 +18,7 @@ use crate::ownership::SECOND;
 use crate::streams::kind;
 
 fn test() -> Test {
-    this_test().seeds(0..2).no_census().deny_real_io()
+    this_test().no_faults().seeds(0..2).no_census()
 }
 
 /// Runs a case of `linux.rs` on `n1`.
@@ -73,7 +73,10 @@ fn real_listener_is_replaced_and_leaves_no_descriptor_of_the_machine() {
         assert_eq!(kind(stream.peek(&mut [0])), Some(ErrorKind::Unsupported));
         io::Result::Ok(())
     };
-    let test = test().allow_real_io().client("client", client);
+    let test = test()
+        .allow_real_io("127.0.0.1")
+        .allow_site("blocking socket")
+        .client("client", client);
     test.run_programs();
 }
 

@@ -69,7 +69,7 @@ async fn use_local_sets() {
 
 #[test]
 fn spawn_local_and_block_in_place_panic_as_on_a_multi_thread_runtime() {
-    let test = test("local_sets").seeds(0..2).jobs(1);
+    let test = test("local_sets").no_faults().seeds(0..2).jobs(1);
     test.client("client", use_local_sets).run_programs();
     Runtime::new().unwrap().block_on(use_local_sets());
 }
@@ -216,7 +216,10 @@ fn clock_reads_of_a_logger_do_not_affect_a_spin() {
         assert_eq!(spins[1], spins[2]);
         assert!(spins[0].0 < 20_000, "the first spin took {spins:?}");
     };
-    let test = test("logger").seeds(0..1).watchdog(MILLISECOND * 5_000);
+    let test = test("logger")
+        .no_faults()
+        .seeds(0..1)
+        .watchdog(MILLISECOND * 5_000);
     test.client("client", client).run_programs();
 }
 

@@ -22,7 +22,11 @@ pub(crate) const SECOND: Duration = Duration::from_secs(1);
 pub(crate) fn host<F: Future + 'static>(
     main: impl Fn() -> F + Send + Sync + Copy + 'static,
 ) -> Test {
-    let test = this_test().seeds(0..2).jobs(1).shrink(Duration::ZERO);
+    let test = this_test()
+        .no_faults()
+        .seeds(0..2)
+        .jobs(1)
+        .shrink(Duration::ZERO);
     test.host("server", move || async move {
         let _kept = main().await;
         pending::<()>().await;

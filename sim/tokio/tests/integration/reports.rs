@@ -34,7 +34,7 @@ async fn shop() -> io::Result<()> {
 }
 
 fn quick() -> Test {
-    this_test().seeds(0..1).shrink(Duration::ZERO)
+    this_test().no_faults().seeds(0..1).shrink(Duration::ZERO)
 }
 
 /// Returns the path in the line of a report that has this label.

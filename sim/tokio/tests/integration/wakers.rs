@@ -35,7 +35,7 @@ async fn poll_with_owner(future: Pin<&mut impl Future>) -> io::Result<TcpStream>
 }
 
 fn test() -> Test {
-    this_test().seeds(0..1).watchdog(10 * SECOND)
+    this_test().no_faults().seeds(0..1).watchdog(10 * SECOND)
 }
 
 #[test]

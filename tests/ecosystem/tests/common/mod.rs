@@ -15,9 +15,7 @@ pub fn test(seeds: u64) -> Test {
     let test = steadfast_sim::this_test()
         .seeds(0..seeds)
         .duration(Duration::from_secs(300))
-        .swarm(faults.extended(1.0, &[FaultKind::Reset]))
-        .check_tasks()
-        .deny_real_io();
+        .swarm(faults.extended(1.0, &[FaultKind::Reset]));
     match std::env::var_os("ECOSYSTEM_DETERMINISM") {
         Some(_) => test.check_determinism(),
         None => test,

@@ -159,7 +159,7 @@ fn children_are_started_once_given_up_revived_and_removed() {
 
 #[test]
 fn child_that_another_caller_has_just_revived_is_not_given_up() {
-    let test = test("concurrent_revival").nodes(1).seeds(0..10);
+    let test = test("concurrent_revival").no_faults().nodes(1).seeds(0..10);
     test.system(supervising).run(async |world| {
         let cluster = connected_cluster(&world).await?;
         let child = cluster.address("counters", "a");

@@ -240,7 +240,11 @@ fn node_without_messaging_is_reported_as_unreachable() {
         assert_eq!(rejection(error), Rejection::Unreachable(NodeId(2)));
         Ok(())
     };
-    let test = test("without_messaging").nodes(2).seeds(0..1).boot(boot);
+    let test = test("without_messaging")
+        .no_faults()
+        .nodes(2)
+        .seeds(0..1)
+        .boot(boot);
     test.run(async |world| {
         world.sleep(LIMIT + SECOND).await;
         Ok(())

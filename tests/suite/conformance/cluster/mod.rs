@@ -54,7 +54,7 @@ async fn handle(request: Request, count: &mut usize) -> Result<(), ExitReason> {
 }
 
 fn three_nodes(name: &'static str, system: fn(SystemBuilder) -> SystemBuilder) -> Test {
-    let test = test(name).nodes(3).seeds(seeds(0..3));
+    let test = test(name).no_faults().nodes(3).seeds(seeds(0..3));
     test.duration(SECOND * 60).system(system)
 }
 

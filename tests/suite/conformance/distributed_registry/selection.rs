@@ -109,7 +109,7 @@ fn node_with_the_default_backend_shares_the_names_of_a_running_replicated_cluste
         cluster(3).rolling_upgrade(with_store, |builder| with_default_backend(builder.store()));
     // The plan of this seed upgrades every node, and rolls none back.
     let test = test.seeds(0..1);
-    test.faults(|_| Vec::new()).run(|world| async move {
+    test.no_faults().run(|world| async move {
         let is_upgraded = || (1..=3).all(|node| world.is_upgraded(NodeId(node)));
         assert!(world.until(SECOND * 150, is_upgraded).await);
         let all = registries(&world).await;
@@ -156,7 +156,7 @@ fn this_incarnation() -> u64 {
 
 #[test]
 fn node_that_lists_only_itself_shares_its_names_with_nodes_that_join() {
-    let test = cluster(3).faults(|_| Vec::new());
+    let test = cluster(3).no_faults();
     test.run(|world| async move {
         let mut systems = Vec::new();
         for id in 1..=3 {

@@ -19,7 +19,9 @@ pub(super) const SCOPE: &str = "s";
 pub(super) const GROUPS: &str = "g";
 
 pub(super) fn cluster(nodes: u32) -> Test {
-    let test = steadfast_sim::this_test().seeds(steadfast_tests::seeds(0..2));
+    let test = steadfast_sim::this_test()
+        .no_faults()
+        .seeds(steadfast_tests::seeds(0..2));
     test.shrink(Duration::ZERO)
         .nodes(nodes)
         .duration(SECOND * 200)

@@ -38,6 +38,7 @@ fn slow_election(nodes: u32) -> Test {
 fn tuned(nodes: u32, row: [u32; 2]) -> Test {
     let [timeout, ttl] = row.map(|millis| millis * MILLISECOND);
     steadfast_sim::test("whole_cluster")
+        .no_faults()
         .nodes(nodes)
         .shrink(Duration::ZERO)
         .duration(2 * RESTART_AT)

@@ -319,7 +319,7 @@ impl<'a> SeedSweep<'a> {
         failure.map_or_else(|| self.flush(), Err)
     }
 
-    /// Prints the findings of a test file's runs. If all have passed, also counts its leaks.
+    /// Prints the findings of a test file's runs. If all have passed, also repeats one and counts the leaks.
     fn examine(
         &mut self,
         file: &dyn Scenario,
@@ -330,7 +330,7 @@ impl<'a> SeedSweep<'a> {
         let first = self.results.planned().after(None).next();
         let seed = first
             .filter(|_| has_passed && !self.arguments.no_census)
-            .map(|run| run.seed);
+            .map(|run| (run.seed, self.results.first_digest()));
         let resumed = (self.results.planned().after(None)).take(resumed.min(test::SEEDS) as usize);
         let resumed = Vec::from_iter(resumed.map(|run| run.seed));
         let (watchdog, since) = (self.arguments.watchdog.build(), Stopwatch::start());
@@ -342,7 +342,7 @@ impl<'a> SeedSweep<'a> {
         let examined = examined.map_err(|error| {
             CommandError::internal("cannot count the leaks", &io::Error::other(error))
         })?;
-        if let Some(planned) = examined.leak {
+        if let Some(planned) = examined.failure {
             let is_from_seed = false;
             let failed = (self.failures).record(&planned, is_from_seed, &self.results.groups);
             let result = SeedResult {
@@ -354,8 +354,8 @@ impl<'a> SeedSweep<'a> {
         }
         let mut batch = self.builder.take_batch(since.elapsed());
         let mut findings = Findings {
-            is_undecided: examined.is_inconclusive,
-            warnings: examined.warnings,
+            is_undecided: false,
+            doubts: examined.doubts,
             notes: examined.notes,
         };
         if self.results.groups.len() == 0 && (seed.is_none() || is_interrupted()) {

@@ -1,8 +1,7 @@
 //! `steadfast test`: a sweep of a test file.
 
 use clap::Arg;
-use steadfast_host::__private::{OVERLAPPED, describe_untested};
-use steadfast_sim::__private::checks_tasks;
+use steadfast_sim::__private::{Doubt, Evidence, checks_tasks, doubts};
 use steadfast_sim::Scenario;
 
 use super::arguments::RunArguments;
@@ -10,19 +9,13 @@ use super::seeds::run_seeds;
 use crate::catalogue::Catalogue;
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
-use crate::output::{Output, warn};
+use crate::output::{Output, note};
 use crate::sweep::EMPTY_SHARD;
 use crate::sweep::results::{Findings, Totals, effects_by_kind};
 use crate::test_file::{is_optional, is_test_file};
 
 /// The default for test files, whose runs take seconds.
 pub(super) const SEEDS: u64 = 20;
-
-const UNDECIDED_LEAKS: (&str, &str) = (
-    "`check_tasks` could not determine whether the hosts leak",
-    "resume the sweep if it was interrupted; otherwise see the warnings, and let the clients run \
-     again with new values from $STEADFAST_INCARNATION, or allow the site",
-);
 
 /// The arguments of `run` that apply only to scenarios.
 const UNSUPPORTED: [&str; 4] = ["compare", "quick", "searches", "specimens"];
@@ -76,19 +69,44 @@ pub(super) fn run(
     run_seeds(arguments, catalogue, output)
 }
 
-/// Returns the reason why a sweep has no verdict although no run found a bug, if there is one. Warns
-/// about faults that had no effect, or none on the clients.
+/// Returns the reasons why a sweep has no verdict although no run found a bug, if there are any.
 pub(crate) fn inconclusive(totals: &mut Totals) -> Option<CommandError> {
-    let (message, hint) = if totals.groups.len() == 0 {
-        untested(totals).or(totals.findings.is_undecided.then_some(UNDECIDED_LEAKS))?
-    } else if (totals.groups.iter()).all(|group| group.inconclusive().is_some()) {
-        totals.groups.iter().next()?.inconclusive()?.describe()
+    let doubt = |(reason, remedy)| Doubt::new(reason, remedy);
+    let all = if totals.sum().runs == 0 {
+        vec![doubt(EMPTY_SHARD)]
+    } else if totals.groups.len() == 0 {
+        note_unused_kinds(totals);
+        doubts(evidence(totals))
     } else {
-        return None;
+        // A single real failure decides the sweep.
+        let undecided = totals.groups.iter().map(|group| group.inconclusive());
+        let undecided: Vec<_> = undecided.collect::<Option<_>>()?;
+        vec![doubt(undecided.first()?.describe())]
     };
-    let mut error = CommandError::usage(message, hint);
+    let (last, earlier) = all.split_last()?;
+    for Doubt { reason, remedy } in earlier {
+        CommandError::usage(reason, remedy).print();
+    }
+    let mut error = CommandError::usage(&last.reason, &last.remedy);
     error.code = ExitCode::Unknown;
+    totals.findings.doubts = all;
     Some(error)
+}
+
+fn evidence(totals: &Totals) -> Evidence {
+    let mut unchecked = totals.findings.doubts.clone();
+    if totals.findings.is_undecided {
+        let reason = "the leaks were not counted, because the sweep has ended early";
+        unchecked.push(Doubt::new(reason, "resume the sweep, or run it again"));
+    }
+    let faults = || totals.faults.values();
+    Evidence {
+        is_test_file: true,
+        planned_faults: faults().map(|figures| figures.planned).sum(),
+        effective_faults: faults().map(|figures| figures.effective).sum(),
+        never_held: totals.never_held(),
+        unchecked,
+    }
 }
 
 /// Returns the findings of a sweep whose census has not run.
@@ -100,40 +118,26 @@ pub(super) fn unexamined(file: &dyn Scenario, arguments: &RunArguments) -> Findi
     };
     Findings {
         is_undecided: checks_tasks(file) && !arguments.no_census,
-        warnings: Vec::new(),
-        notes: vec![format!("not checked: leaks and orphans, because {reason}")],
+        doubts: Vec::new(),
+        notes: vec![format!(
+            "not checked: leaks and determinism, because {reason}"
+        )],
     }
 }
 
-/// Returns a message and a hint if the runs, which have all passed, have tested nothing.
-fn untested(totals: &mut Totals) -> Option<(&'static str, &'static str)> {
-    if totals.sum().runs == 0 {
-        return Some(EMPTY_SHARD);
-    }
-    let mut report = |text: &str| {
-        warn(text);
-        totals.findings.warnings.push(text.to_owned());
-    };
+/// Mentions each kind of fault that has had no effect.
+fn note_unused_kinds(totals: &mut Totals) {
     let effects = effects_by_kind(&totals.faults);
-    let unused = effects.iter().filter(|(_, count)| **count == 0);
     // Where crashes find no unsynced data, a torn write has nothing to change.
     let has_crashed = effects.get("crash").is_some_and(|count| *count > 0);
     let is_expected = |kind: &str| {
         kind == "torn_tail" && has_crashed || is_optional(kind, |kind| effects.contains_key(kind))
     };
-    for (kind, _) in unused.clone().filter(|(kind, _)| !is_expected(kind)) {
-        report(&format!("no `{kind}` fault had an effect"));
+    for (kind, count) in &effects {
+        if *count == 0 && !is_expected(kind) {
+            let text = format!("no `{kind}` fault had an effect");
+            note(&text);
+            totals.findings.notes.push(text);
+        }
     }
-    if totals.assertions.get(OVERLAPPED) == Some(&false) {
-        report(
-            "the clients always ended before a fault had an effect: pace them to last for `duration`",
-        );
-    }
-    if let Some(reason) = describe_untested(&totals.never_held()) {
-        return Some(reason);
-    }
-    (!effects.is_empty() && unused.count() == effects.len()).then_some((
-        "no fault had an effect in any run",
-        "run more seeds, or choose `kinds` and times at which the hosts are busy",
-    ))
 }

@@ -20,7 +20,6 @@ use steadfast_sim::{NodeId, Test};
 use self::kinds::{KINDS, Kind, Random};
 use self::random::RandomFaults;
 use self::schedule::ScheduledEpisode;
-pub(crate) use self::schedule::is_advisory;
 use self::targets::{LateHost, Targets};
 use super::format::{FaultsTable, TestFile};
 use super::names::Names;

@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use steadfast_sim::__private::assertions::OF_SCHEDULE;
 use steadfast_sim::fault::{Episode, Target};
 use toml::Spanned;
 
@@ -13,16 +14,6 @@ use crate::test_file::format::{
     ENTRIES_MAX, FaultsTable, NameList, Scheduled, TestFile, Text, WorkloadTable,
 };
 use crate::test_file::source::{Mistake, RAISE_DURATION};
-
-/// The part of its name that marks the assertion of a [`ScheduledEpisode`]. Journals store
-/// assertions only by name.
-const OF_SCHEDULE: &str = " of `schedule` ";
-
-/// Returns whether a reachability assertion is only a note in the summary: that of a
-/// [`ScheduledEpisode`], or that of the recovery from the faults.
-pub(crate) fn is_advisory(assertion: &str) -> bool {
-    assertion.contains(OF_SCHEDULE) || assertion == steadfast_host::__private::RESUMED
-}
 
 pub(super) struct ScheduledEpisode {
     /// The reachability assertion that it has an effect.

@@ -52,6 +52,7 @@ mod linux {
 
     fn simulated() -> Result<(), TestError> {
         steadfast_sim::test("round_trips")
+            .no_faults()
             .seeds(0..1)
             .duration(Duration::from_secs(3_600))
             .process_host(

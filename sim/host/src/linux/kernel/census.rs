@@ -122,7 +122,7 @@ pub(super) fn on_error(kernel: &Kernel, error: Errno) {
         let count = kernel.descriptors.borrow().usage().count() + kernel.threads.borrow().len();
         let previous = kernel.record.at_disk_error.replace(Some(count));
         if previous.is_none_or(|earlier| earlier < count) {
-            on_disk_error(&kernel.runtime, previous.is_some());
+            on_disk_error(&kernel.runtime);
         }
     }
 }

@@ -17,7 +17,9 @@ use std::task::Poll;
 
 use nix::unistd::Pid;
 use steadfast_base::runtime::{Entropy as _, EntropyStream};
-use steadfast_sim::__private::host::{asked_to_end, record_external_kill, unmonitored, warn_once};
+use steadfast_sim::__private::host::{
+    asked_to_end, record_external_kill, remark_once, unmonitored,
+};
 use steadfast_sim::SimRuntime;
 
 use super::console::Console;
@@ -313,7 +315,7 @@ pub(crate) async fn run(name: &'static str, process: Arc<Process>) -> Result<(),
     if !process.is_from_test_file
         && let Some(warning) = tracer::randomization_warning()
     {
-        warn_once("addresses", || warning);
+        remark_once("addresses", || warning);
     }
     let started = unmonitored(|| start(&runtime, name, process));
     let (running, thread) = started.map_err(|error| {

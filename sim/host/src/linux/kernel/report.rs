@@ -8,8 +8,8 @@ use std::time::Duration;
 use nix::libc;
 use nix::sys::signal::Signal;
 use steadfast_sim::__private::host::{
-    call_site, fail_with_panic, ignores_lost_panics, record_external_kill, seed, unmonitored,
-    warn_once,
+    call_site, fail_with_panic, record_external_kill, remark_once, seed, tolerates_panic,
+    unmonitored,
 };
 
 use super::call::{Call, Failure, Outcome};
@@ -78,14 +78,17 @@ pub(super) fn panicked(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
         let location = memory.text(location, location_len)?;
         kernel.panic_place.replace(Some(location));
     }
-    if ends_main == 0 && ignores_lost_panics(&kernel.runtime) {
+    let place = kernel.panic_place.take();
+    if ends_main == 0 && tolerates_panic(&kernel.runtime, place.as_deref()) {
+        // The same panic may go on to end `main`.
+        kernel.panic_place.replace(place);
         kernel.note(&format!("panicked: {text}"));
         return Ok(0);
     }
     leave_core_file(call);
     kernel.program.console.flush(kernel);
     let text = format!("{text}\nin {}", kernel.program.name);
-    fail_with_panic(&kernel.runtime, text, kernel.panic_place.take().as_deref());
+    fail_with_panic(&kernel.runtime, text, place.as_deref());
     kernel.end(Exit::KILLED);
     Err(Failure::Ended)
 }
@@ -116,7 +119,7 @@ pub(super) fn leave_core_file(call: Call<'_>) {
     let executable = std::fs::read_link(format!("/proc/{}/exe", thread.tracee.process()));
     let executable = executable.unwrap_or_default();
     // The trace must not depend on the environment, so this is a warning.
-    warn_once(&name, || match written {
+    remark_once(&name, || match written {
         Ok(()) => format!(
             "wrote a core file: gdb {} {}",
             executable.display(),

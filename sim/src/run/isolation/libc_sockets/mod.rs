@@ -23,8 +23,8 @@ use nix::libc::{self, sockaddr, socklen_t};
 use socket2::SockAddr;
 
 use super::descriptors::{self, add_twin, with_twin};
-use super::libc_io::{define, is_denied, network, next};
-use super::real_io::{refuses_unix_socket, warn_once};
+use super::libc_io::{define, is_denied, next};
+use super::real_io::{Access, UNIX_SOCKETS, limit_reached, refuses_unix_socket};
 use crate::run::call_site::program_frames;
 use crate::run::runtime::SimRuntime;
 use crate::sockets::socket::{Protocol, Socket};
@@ -64,7 +64,7 @@ fn refuse_to_block(socket: &Socket, flags: c_int) -> io::Result<()> {
 }
 
 fn would_block() -> Errno {
-    warn_once("blocking socket", || {
+    limit_reached("blocking socket", || {
         let site = program_frames(&Backtrace::force_capture().to_string());
         format!(
             "a call on a simulated socket failed, because it would block all nodes:\n{site}\nuse tokio's sockets, or run the program on a process host (`steadfast-host`)"
@@ -115,6 +115,19 @@ unsafe fn write_address(address: SocketAddr, buffer: *mut sockaddr, len: *mut so
             .copy_from(address.as_ptr().cast(), copied);
         *len = address.len();
     }
+}
+
+/// Returns the access of a call with this address to a real socket.
+unsafe fn network(address: *const sockaddr, len: socklen_t) -> Option<Access<'static>> {
+    // SAFETY: every socket address starts with its family.
+    let family = unsafe { address.cast::<libc::sa_family_t>().as_ref() }?;
+    if c_int::from(*family) == libc::AF_UNIX {
+        return Some(Access::Network(UNIX_SOCKETS));
+    }
+    // SAFETY: the address has `len` bytes.
+    unsafe { read_address(address, len) }
+        .ok()
+        .map(Access::Address)
 }
 
 /// Returns the node on which the caller runs, and whether it simulates the sockets of `std`.
@@ -243,7 +256,7 @@ define!(
     bind(fd: c_int, to: *const sockaddr, len: socklen_t) -> c_int,
     -1,
     |real| {
-        if fd < descriptors::FIRST && is_denied("bind", network(to)) {
+        if fd < descriptors::FIRST && is_denied("bind", network(to, len)) {
             return -1;
         }
         let address = read_address(to, len);
@@ -258,7 +271,7 @@ define!(
     connect(fd: c_int, to: *const sockaddr, len: socklen_t) -> c_int,
     -1,
     |real| {
-        if fd < descriptors::FIRST && is_denied("connect", network(to)) {
+        if fd < descriptors::FIRST && is_denied("connect", network(to, len)) {
             return -1;
         }
         with_twin(fd, |twin| twin.has_connected = true);

@@ -7,9 +7,9 @@ use std::sync::atomic::AtomicPtr;
 
 use nix::libc::{self, addrinfo};
 
-use super::{is_denied, next, simulated_node};
+use super::{next, simulated_node};
 use crate::run::isolation::libc_io::Text;
-use crate::run::isolation::real_io::{Access, denies_real_io};
+use crate::run::isolation::real_io::{Access, denies};
 use crate::sockets::lookup;
 
 /// The signature of `getaddrinfo`.
@@ -25,7 +25,7 @@ fn simulated_addresses(name: &CStr, flags: c_int) -> Option<Vec<IpAddr>> {
         return Some(name.parse().into_iter().collect());
     }
     // A real socket may need the name of a real host.
-    let is_isolated = simulates_std || denies_real_io();
+    let is_isolated = simulates_std || denies(Access::Network(&name));
     lookup(&runtime, &name)
         .ok()
         .or_else(|| is_isolated.then(Vec::new))
@@ -53,9 +53,6 @@ unsafe extern "C" fn getaddrinfo(
         }
         let mut numeric = hints.as_ref().copied().unwrap_or(std::mem::zeroed());
         let Some(addresses) = simulated_addresses(CStr::from_ptr(name), numeric.ai_flags) else {
-            if is_denied("getaddrinfo", Some(Access::Network)) {
-                return libc::EAI_SYSTEM;
-            }
             return real(name, port, hints, found);
         };
         // The original applies the hints, and allocates entries that its `freeaddrinfo` accepts. The

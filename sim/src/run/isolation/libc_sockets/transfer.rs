@@ -258,7 +258,7 @@ define!(
     -1,
     |real| {
         // A datagram needs neither `bind` nor `connect`, which report other real sockets.
-        if fd < descriptors::FIRST && is_denied("sendto", network(to)) {
+        if fd < descriptors::FIRST && is_denied("sendto", network(to, to_len)) {
             return -1;
         }
         serve(fd, real, |socket| {
@@ -273,7 +273,7 @@ define!(
     |real| {
         let to = message
             .as_ref()
-            .and_then(|message| network(message.msg_name.cast()));
+            .and_then(|message| network(message.msg_name.cast(), message.msg_namelen));
         if fd < descriptors::FIRST && is_denied("sendmsg", to) {
             return -1;
         }

@@ -310,7 +310,7 @@ fn begin(
     Ok(())
 }
 
-/// Warns if the host is down with an error, which the recovery check misses after a restart.
+/// Reports a host that is down with an error, which the recovery check misses after a restart.
 fn report_hidden_error(state: &mut State, host: NodeId) {
     let program = &state.node(host).program;
     if program.has_failed

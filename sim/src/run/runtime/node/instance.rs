@@ -20,6 +20,7 @@ use crate::run::panic::unseen_panic;
 use crate::run::runtime::annotate::library::{annotate_actor_type, annotate_detail};
 use crate::run::runtime::annotate::{annotate_caller, annotate_for_snapshot};
 use crate::run::runtime::faults::fault_point;
+use crate::run::runtime::ownership::Policy;
 use crate::run::runtime::ownership::on_evidence;
 use crate::run::runtime::task::current;
 use crate::run::runtime::{Shared, SimFiles};
@@ -282,8 +283,12 @@ impl Observer for SimRuntime {
 
     fn sometimes(&self, name: &'static str, condition: bool) {
         if self.0.is_alive() {
-            record_assertion(name, condition);
             let shared = &self.0.shared;
+            // An assertion that the test allows need not hold in any run.
+            let is_allowed = |policy: &Arc<Policy>| policy.allowed.contains(&name);
+            if condition || !shared.policy.as_ref().is_some_and(is_allowed) {
+                record_assertion(name, condition);
+            }
             if condition {
                 let now = shared.now();
                 shared

@@ -34,7 +34,8 @@ pub(super) use callers::Callers;
 pub use census::Census;
 pub use policy::Policy;
 pub(crate) use policy::{
-    Observation, checked_invariant, conclude_findings, is_orphan, observe, observe_pass,
+    Consequence, Observation, conclude_findings, is_orphan, observe, observe_in_rehearsal,
+    observe_pass,
 };
 pub use tracked::{TaskOwner, TimeoutStart, Tracked, on_pending_timer, on_timer, timed_out, track};
 pub(crate) use tracked::{current_task, track_program};

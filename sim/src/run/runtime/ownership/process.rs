@@ -245,7 +245,7 @@ impl ProcessTasks {
             }
             let others = self.alive.saturating_sub(self.running.len());
             self.libraries.resize(others.min(TASKS_MAX), now);
-            let lingers = (instance.shared.policy.as_ref()).is_some_and(|policy| policy.lingers());
+            let lingers = instance.shared.checks_tasks();
             i64::from(lingers || state.journal.ownership.census_run.is_some())
         })
     }
@@ -261,7 +261,7 @@ impl ProcessTasks {
                 self.on_error(state, now, number, message);
             } else if matches!(end, TaskChange::Panicked(_)) {
                 self.panics.pop();
-                if state.panics.are_ignored {
+                if state.panics.tolerates_latest() {
                     *end = TaskChange::Dropped;
                 }
             }

@@ -213,7 +213,7 @@ impl Running {
     fn poll_catching(&mut self, waker: &Waker, poll: &mut dyn FnMut(&Waker)) {
         if let Err(payload) = catch_unwind(AssertUnwindSafe(|| self.poll(waker, poll))) {
             let counts =
-                |node| with_state(node, |state, _| state.panics.are_ignored) == Some(false);
+                |node| with_state(node, |state, _| state.panics.tolerates_latest()) == Some(false);
             if self.instance.as_deref().is_none_or(counts) {
                 self.end = TaskChange::Panicked(payload_text(&*payload));
             }

@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 #[track_caller]
 fn test() -> Test {
-    this_test().seeds(0..2).deny_real_io()
+    this_test().no_faults().seeds(0..2)
 }
 
 async fn server() -> io::Result<()> {
