@@ -22,6 +22,8 @@ mod join_sets;
 mod linux;
 #[path = "integration/selects.rs"]
 mod selects;
+#[path = "integration/socket_states.rs"]
+mod socket_states;
 #[path = "integration/streams.rs"]
 mod streams;
 #[path = "integration/sync.rs"]

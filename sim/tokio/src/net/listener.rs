@@ -18,8 +18,8 @@ use super::stream::TcpStream;
 pub struct TcpListener(pub(super) Backend<tokio::net::TcpListener>);
 
 impl TcpListener {
-    /// Maximum number of pending connections. Same value as in tokio.
-    const BACKLOG: u32 = 1024;
+    /// The backlog that tokio passes to `listen`, through mio.
+    const BACKLOG: u32 = 128;
 
     /// Creates a listener on the first address that can be bound.
     ///

@@ -70,7 +70,7 @@ impl TcpSocket {
         }
     }
 
-    /// Starts listening, with at most `backlog` pending connections.
+    /// Starts listening, with a queue for `backlog` connections. Linux admits one more.
     ///
     /// # Errors
     ///

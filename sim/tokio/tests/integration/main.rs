@@ -14,6 +14,7 @@ extern crate steadfast_tokio as tokio;
 extern crate tokio as real_tokio;
 
 mod backends;
+mod backlog;
 mod datagrams;
 mod default_faults;
 mod defaults;
@@ -34,6 +35,7 @@ mod ownership;
 mod release_build;
 mod reports;
 mod selects;
+mod socket_states;
 mod streams;
 mod sync;
 mod tasks;

@@ -282,8 +282,8 @@ define!(
 );
 
 define!(listen(fd: c_int, backlog: c_int) -> c_int, -1, |real| {
-    // The default of `somaxconn`, which a negative number also selects.
-    let backlog = (backlog as u32).min(4_096);
+    // A negative number selects the maximum.
+    let backlog = backlog as u32;
     with_twin(fd, |twin| twin.backlog = Some(backlog));
     serve(fd, real, |socket| socket.listen(backlog).map(|()| 0))
 });

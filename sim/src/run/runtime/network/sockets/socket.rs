@@ -22,6 +22,9 @@ use crate::run::runtime::network::stack::options::{Interface, Options, SocketOpt
 use crate::run::runtime::network::stack::readiness::Readiness;
 use crate::run::runtime::task::poll_host;
 
+/// The default of `somaxconn`.
+const BACKLOG_MAX: u32 = 4_096;
+
 /// The protocol of a socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(missing_docs, reason = "standard names")]
@@ -120,7 +123,7 @@ impl Socket {
         Ok(())
     }
 
-    /// Starts listening, unless the socket already is.
+    /// Starts listening, unless the socket already is. Linux queues one connection more than `backlog`.
     pub fn listen(&self, backlog: u32) -> io::Result<()> {
         match (self.protocol, self.role.get()) {
             (Protocol::Udp, _) => return Err(Errno::EOPNOTSUPP.into()),
@@ -131,7 +134,8 @@ impl Socket {
         let address = self.local_addr()?;
         // The listener takes over the reserved port.
         self.settings.lock().reservation = None;
-        let listener = TcpListener::bind_with(&self.runtime, address, backlog, self.options())?;
+        let capacity = backlog.min(BACKLOG_MAX) + 1;
+        let listener = TcpListener::bind_with(&self.runtime, address, capacity, self.options())?;
         self.assume(Role::Listener(listener))
     }
 
@@ -158,7 +162,11 @@ impl Socket {
             return self.datagrams()?.connect(to);
         }
         if self.role.get().is_some() {
-            let repeated = self.peer_addr().map_or(Errno::EALREADY, |_| Errno::EISCONN);
+            let is_open = |stream: &TcpStream| stream.with_endpoint(|end| end.connection.is_open());
+            let repeated = match self.stream().and_then(is_open) {
+                Ok(true) => Errno::EISCONN,
+                Ok(false) | Err(_) => Errno::EALREADY,
+            };
             return Err(self.take_error()?.unwrap_or(repeated.into()));
         }
         self.check_family(to)?;
@@ -341,10 +349,11 @@ impl Socket {
         if let Some(Role::Datagrams(socket)) = self.role.get() {
             return socket.peer_addr();
         }
-        let peer = self
-            .stream()?
-            .with_endpoint(|end| end.connection.is_open().then_some(end.remote))?;
-        peer.ok_or_else(|| Errno::ENOTCONN.into())
+        let stream = self.stream()?;
+        if !stream.with_endpoint(|end| end.connection.is_open())? {
+            return Err(Errno::ENOTCONN.into());
+        }
+        stream.peer_addr()
     }
 
     /// Returns and clears `SO_ERROR`.

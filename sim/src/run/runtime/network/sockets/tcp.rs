@@ -497,7 +497,7 @@ impl TcpStream {
     ///
     /// Returns an error if the stream is no longer connected.
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
-        let remote = self.with_endpoint(|end| (!end.connection.is_broken()).then_some(end.remote));
+        let remote = self.with_endpoint(|end| (!end.connection.is_closed()).then_some(end.remote));
         remote?.ok_or_else(|| Errno::ENOTCONN.into())
     }
 }

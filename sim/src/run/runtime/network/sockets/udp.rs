@@ -109,11 +109,11 @@ impl UdpSocket {
         Poll::Ready(Ok((len, received.from)))
     }
 
-    /// Polls for read readiness.
+    /// Polls for a datagram. As with `epoll`, a pending error does not make the socket readable.
     pub(crate) fn poll_readable(&self, context: &mut Context<'_>) -> Poll<()> {
         ready!(poll_host(&self.runtime));
         let is_readable = self.with(|socket, wakers| {
-            let is_readable = socket.readiness().readable || socket.error.is_some();
+            let is_readable = socket.readiness().readable;
             if !is_readable {
                 socket.readers.add(context.waker(), wakers);
             }

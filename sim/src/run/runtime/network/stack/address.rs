@@ -22,6 +22,23 @@ pub const fn address(node: NodeId) -> IpAddr {
     IpAddr::V4(Ipv4Addr::new(10, high, middle, low))
 }
 
+/// Returns the primary loopback address, in the family and form of `address`.
+pub(super) const fn localhost_for(address: IpAddr) -> IpAddr {
+    match (address, address.to_canonical()) {
+        (IpAddr::V4(_), _) => IpAddr::V4(Ipv4Addr::LOCALHOST),
+        (IpAddr::V6(_), IpAddr::V4(_)) => IpAddr::V6(Ipv4Addr::LOCALHOST.to_ipv6_mapped()),
+        (IpAddr::V6(_), IpAddr::V6(_)) => IpAddr::V6(Ipv6Addr::LOCALHOST),
+    }
+}
+
+/// Returns the address that a packet for `to` is sent to. A wildcard means the loopback address.
+pub(super) const fn destination(mut to: SocketAddr) -> SocketAddr {
+    if to.ip().to_canonical().is_unspecified() {
+        to.set_ip(localhost_for(to.ip()));
+    }
+    to
+}
+
 impl Sockets {
     const fn workload_host(&self) -> NodeId {
         NodeId(self.hosts.len() as u32)

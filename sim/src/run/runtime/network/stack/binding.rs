@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use steadfast_base::runtime::NodeId;
 
+use super::address::destination;
 use super::options::{Options, SocketOption};
 use crate::plan::Key;
 
@@ -76,12 +77,7 @@ pub(super) fn bound_at<T>(
     bindings: &BTreeMap<Binding, T>,
     to: SocketAddr,
 ) -> impl Iterator<Item = Binding> {
-    let address = match to.ip().to_canonical() {
-        // As a destination, a wildcard means the loopback address.
-        ANY_V4 => Ipv4Addr::LOCALHOST.into(),
-        ANY_V6 => Ipv6Addr::LOCALHOST.into(),
-        address @ (IpAddr::V4(_) | IpAddr::V6(_)) => address,
-    };
+    let address = destination(to).ip().to_canonical();
     on_port(bindings, to.port()).filter(move |bound| bound.covers(address))
 }
 

@@ -288,6 +288,17 @@ impl Connection {
         self.status == Status::Broken
     }
 
+    /// Returns whether the connection was aborted, or has ended in both directions.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.is_broken() || self.is_acknowledged_to_the_end() && self.has_ended()
+    }
+
+    /// Returns whether the segment would complete the handshake of a listener's endpoint.
+    pub(super) fn is_accepted_by(&self, segment: &Segment) -> bool {
+        self.status == Status::Accepting
+            && matches!(segment.kind, SegmentKind::Data | SegmentKind::Probe)
+    }
+
     /// Returns whether the program has closed the socket.
     pub(crate) const fn is_released(&self) -> bool {
         !matches!(self.hold, Hold::Held)
@@ -471,13 +482,13 @@ impl Connection {
     /// Returns whether the endpoint can be discarded.
     pub(crate) fn is_finished(&self, now: u64) -> bool {
         // Only the endpoint that has closed first must wait for late segments, as in `TIME_WAIT`.
-        let has_closed = self.is_acknowledged_to_the_end() && self.has_ended();
         self.is_released()
             && match self.status {
                 Status::Broken => !self.owes_reset,
                 Status::Connecting | Status::Accepting => false,
                 Status::Open => {
-                    has_closed && self.ended_second || self.forget_at().is_some_and(|at| at <= now)
+                    self.is_closed() && self.ended_second
+                        || self.forget_at().is_some_and(|at| at <= now)
                 }
             }
     }

@@ -13,6 +13,7 @@ use nix::errno::Errno;
 use steadfast_base::label::Label;
 use steadfast_base::runtime::NodeId;
 
+use super::address::{destination, localhost_for};
 use super::binding::{Binding, bound_at, reported};
 use super::connection::{Buffers, Close, Connection, Segment, SegmentKind};
 use super::event::{ConnectionEvent, SocketEvent};
@@ -68,7 +69,6 @@ impl Kernel<'_> {
         let listener = Listener {
             buffers: self.sockets.buffers(&options),
             backlog: backlog.max(1) as usize,
-            opening: 0,
             ready: VecDeque::new(),
             arrivals: 0,
             waiting: Waiters::default(),
@@ -171,6 +171,7 @@ impl Kernel<'_> {
         options: &Options,
         (task, program): (Label, Option<Label>),
     ) -> io::Result<EndpointId> {
+        let to = destination(to);
         let sockets = &self.sockets;
         let listens = |node| bound_at(&sockets.of(node).listeners, to).next().is_some();
         let peer_host = self.sockets.host_at(host, to, listens)?;
@@ -180,7 +181,7 @@ impl Kernel<'_> {
                 self.sockets.check_route(host, from.ip(), to.ip())?;
                 from.ip()
             }
-            _ if to.ip().to_canonical().is_loopback() || to.ip().is_unspecified() => to.ip(),
+            _ if to.ip().to_canonical().is_loopback() => localhost_for(to.ip()),
             _ => self.sockets.address_for(host, to.ip()),
         };
         let number = self.sockets.next_number();
@@ -322,6 +323,14 @@ impl Kernel<'_> {
         if segment.kind == SegmentKind::SynAck {
             end.peer = Some(packet.from);
         }
+        if end.connection.is_accepted_by(segment)
+            && let Some(bound) = end.listener
+            && let Some(listener) = self.sockets.of(to).listeners.get(&bound)
+            && listener.is_full()
+        {
+            // Drop the acknowledgement, as Linux does. The SYN-ACK is retransmitted.
+            return;
+        }
         self.change(id, |connection, now| connection.receive(now, segment));
     }
 
@@ -361,18 +370,15 @@ impl Kernel<'_> {
             return;
         };
         let host = end.host;
-        let opens = end.connection.is_open();
-        if !opens {
+        if !end.connection.is_open() {
             end.connection.release(self.now, Close::Reset);
+            return;
         }
         let listeners = &mut self.sockets.host(host).listeners;
         if let Some(listener) = listeners.get_mut(&bound) {
-            listener.opening = listener.opening.saturating_sub(1);
-            if opens {
-                listener.ready.push_back(id);
-                listener.arrivals += 1;
-                listener.waiting.wake(self.wakers);
-            }
+            listener.ready.push_back(id);
+            listener.arrivals += 1;
+            listener.waiting.wake(self.wakers);
         }
     }
 
@@ -400,11 +406,10 @@ impl Kernel<'_> {
         let Some(listener) = listeners.get_mut(&bound) else {
             return;
         };
-        if listener.opening + listener.ready.len() >= listener.backlog {
+        if listener.is_full() {
             // Drop the SYN, as Linux does. The client retransmits it.
             return;
         }
-        listener.opening += 1;
         let buffers = listener.buffers;
         let variation = self.variation((host, local.port()), (from, remote.port()));
         let addresses = (reported(bound, local), reported(bound, remote));

@@ -61,14 +61,19 @@ pub(crate) struct HostSockets {
 pub(crate) struct Listener {
     /// The buffers of its connections.
     pub(super) buffers: Buffers,
+    /// The capacity of `ready`. Handshakes in progress do not count, as with SYN cookies.
     pub(super) backlog: usize,
-    /// The number of handshakes in progress.
-    pub(super) opening: usize,
     /// Established connections waiting to be accepted.
     pub(super) ready: VecDeque<EndpointId>,
     /// The number of connections that have been established.
     pub(super) arrivals: u64,
     pub(crate) waiting: Waiters,
+}
+
+impl Listener {
+    pub(super) fn is_full(&self) -> bool {
+        self.ready.len() >= self.backlog
+    }
 }
 
 /// An entry in the event queue.

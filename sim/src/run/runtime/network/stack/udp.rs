@@ -8,6 +8,7 @@ use std::task::Waker;
 use nix::errno::Errno;
 use steadfast_base::runtime::NodeId;
 
+use super::address::{destination, localhost_for};
 use super::binding::{Binding, bound_at, reported};
 use super::kernel::{Kernel, crashed};
 use super::options::{Interface, Options, SocketOption};
@@ -149,8 +150,9 @@ impl Sockets {
         bound: Binding,
         to: SocketAddr,
     ) -> io::Result<()> {
+        let to = destination(to);
         let route = self.route(host, bound, to)?;
-        let source = self.source(host, route, to.ip());
+        let source = self.source(host, bound, route, to.ip());
         let socket = self.udp(host, bound)?;
         socket.peer = Some((route, to));
         if socket.local.ip().is_unspecified() {
@@ -185,11 +187,14 @@ impl Sockets {
     }
 
     /// Returns the source address of a datagram.
-    fn source(&self, host: NodeId, route: Route, to: IpAddr) -> IpAddr {
-        let is_loopback = to.to_canonical().is_loopback();
+    fn source(&self, host: NodeId, bound: Binding, route: Route, to: IpAddr) -> IpAddr {
+        // A node could not reply to the workload at a loopback address.
+        let is_local = [Route::Host(host), Route::Group(Interface::Loopback)].contains(&route);
+        if is_local && !bound.ip.is_unspecified() && !is_group(bound.ip) {
+            return bound.ip;
+        }
         match route {
-            // A node could not reply to the workload at a loopback address.
-            Route::Host(peer) if peer == host && is_loopback => to,
+            Route::Host(_) if is_local && to.to_canonical().is_loopback() => localhost_for(to),
             Route::Group(Interface::Loopback) if to.is_ipv4() => Ipv4Addr::LOCALHOST.into(),
             Route::Host(_) | Route::Group(_) => self.address_for(host, to),
         }
@@ -236,7 +241,7 @@ impl Kernel<'_> {
         if let Some(error) = socket.error.take() {
             return Err(error.into());
         }
-        let (route, to) = match to {
+        let (route, to) = match to.map(destination) {
             Some(to) => (self.sockets.route(host, bound, to)?, to),
             None => socket.peer.ok_or(Errno::EDESTADDRREQ)?,
         };
@@ -246,7 +251,8 @@ impl Kernel<'_> {
         if bytes.len() > LEN_MAX {
             return Err(Errno::EMSGSIZE.into());
         }
-        let from = SocketAddr::new(self.sockets.source(host, route, to.ip()), bound.port);
+        let source = self.sockets.source(host, bound, route, to.ip());
+        let from = SocketAddr::new(source, bound.port);
         let packet = |group_on| {
             SocketPacket::Udp(Datagram {
                 from,
