@@ -10,6 +10,8 @@
     reason = "these are programs under test, written as people write them"
 )]
 
+#[path = "integration/budget.rs"]
+mod budget;
 #[path = "integration/datagrams.rs"]
 mod datagrams;
 #[path = "integration/expected.rs"]

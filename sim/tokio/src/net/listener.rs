@@ -10,8 +10,8 @@ use steadfast_sim::SimRuntime;
 
 use super::Backend::{self, Simulated, System};
 use super::address::{ToSocketAddrs, resolve};
-use super::first_of;
 use super::stream::TcpStream;
+use super::{first_of, with_budget};
 
 /// A TCP socket that listens for connections; see [`tokio::net::TcpListener`].
 #[derive(Debug)]
@@ -73,7 +73,7 @@ impl TcpListener {
             }
             Simulated(listener) => {
                 listener.expect_nonblocking();
-                let accepted = ready!(listener.poll_accept(cx));
+                let accepted = ready!(with_budget(cx, |cx| listener.poll_accept(cx)));
                 accepted.map(|(stream, peer)| (TcpStream(Simulated(stream.into())), peer))
             }
         })

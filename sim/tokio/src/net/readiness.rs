@@ -10,9 +10,10 @@ use std::io;
 use std::task::{Context, Poll};
 
 use tokio::io::{Interest, Ready};
+use tokio::task::coop;
 
 use super::Backend::{Simulated, System};
-use super::{TcpStream, UdpSocket, at_once};
+use super::{TcpStream, UdpSocket, at_once, with_budget};
 
 fn would_block<T>(result: &io::Result<T>) -> bool {
     matches!(result, Err(error) if error.kind() == io::ErrorKind::WouldBlock)
@@ -43,7 +44,7 @@ macro_rules! readiness {
             pub fn $poll_readable(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
                 match &self.0 {
                     System(socket) => socket.$poll_readable(cx),
-                    Simulated(socket) => socket.poll_readable(cx),
+                    Simulated(socket) => with_budget(cx, |cx| socket.poll_readable(cx)),
                 }
             }
 
@@ -51,7 +52,7 @@ macro_rules! readiness {
             pub fn $poll_writable(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
                 match &self.0 {
                     System(socket) => socket.$poll_writable(cx),
-                    Simulated(socket) => socket.poll_writable(cx),
+                    Simulated(socket) => with_budget(cx, |cx| socket.poll_writable(cx)),
                 }
             }
 
@@ -84,7 +85,7 @@ macro_rules! readiness {
                     return socket.async_io(interest, f).await;
                 }
                 loop {
-                    self.ready(interest).await?;
+                    coop::cooperative(self.ready(interest)).await?;
                     let result = self.try_io(interest, &mut f);
                     if !would_block(&result) {
                         return result;

@@ -10,11 +10,12 @@ use bytes::BufMut;
 use steadfast_sim::__private::{OwnedSocket, Protocol, Socket};
 use steadfast_sim::SimRuntime;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::task::coop;
 
 use super::Backend::{self, Simulated, System};
 use super::address::{ToSocketAddrs, resolve};
 use super::split::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, WriteHalf};
-use super::{at_once, no_address};
+use super::{at_once, no_address, with_budget};
 
 /// A TCP connection; see [`tokio::net::TcpStream`].
 #[derive(Debug)]
@@ -50,7 +51,7 @@ impl TcpStream {
     pub(super) async fn connect_simulated(socket: OwnedSocket, to: SocketAddr) -> io::Result<Self> {
         socket.expect_nonblocking();
         socket.connect(to)?;
-        poll_fn(|context| socket.poll_connected(context)).await?;
+        coop::cooperative(poll_fn(|context| socket.poll_connected(context))).await?;
         Ok(Self(Simulated(socket)))
     }
 
@@ -167,7 +168,7 @@ impl TcpStream {
     pub fn try_write_vectored(&self, bufs: &[IoSlice<'_>]) -> io::Result<usize> {
         match &self.0 {
             System(stream) => stream.try_write_vectored(bufs),
-            Simulated(..) => at_once(|context| self.poll_write_shared(context, bufs)),
+            Simulated(socket) => at_once(|context| poll_write_simulated(socket, context, bufs)),
         }
     }
 
@@ -196,9 +197,9 @@ impl TcpStream {
     ) -> Poll<io::Result<usize>> {
         match &self.0 {
             System(stream) => stream.poll_peek(cx, buf),
-            Simulated(socket) => {
+            Simulated(socket) => with_budget(cx, |cx| {
                 nonblocking(socket)?.poll_peek(cx, buf.remaining(), |part| buf.put_slice(part))
-            }
+            }),
         }
     }
 
@@ -224,7 +225,7 @@ impl TcpStream {
             System(stream) => stream,
             Simulated(socket) => {
                 socket.expect_nonblocking();
-                return socket.poll_read(cx, buf).map_ok(drop);
+                return with_budget(cx, |cx| socket.poll_read(cx, buf)).map_ok(drop);
             }
         };
         loop {
@@ -248,13 +249,7 @@ impl TcpStream {
         let stream = match &self.0 {
             System(stream) => stream,
             Simulated(socket) => {
-                return match bufs {
-                    [buf] => nonblocking(socket)?.poll_write(cx, &[&**buf]),
-                    bufs => {
-                        let parts: Vec<&[u8]> = bufs.iter().map(|buf| &**buf).collect();
-                        nonblocking(socket)?.poll_write(cx, &parts)
-                    }
-                };
+                return with_budget(cx, |cx| poll_write_simulated(socket, cx, bufs));
             }
         };
         loop {
@@ -283,6 +278,19 @@ impl TcpStream {
             Simulated(socket) => socket.stream()?.shutdown(),
         }
     }
+}
+
+fn poll_write_simulated(
+    socket: &OwnedSocket,
+    context: &mut Context<'_>,
+    bufs: &[IoSlice<'_>],
+) -> Poll<io::Result<usize>> {
+    let stream = nonblocking(socket)?;
+    if let [buf] = bufs {
+        return stream.poll_write(context, &[&**buf]);
+    }
+    let parts: Vec<&[u8]> = bufs.iter().map(|buf| &**buf).collect();
+    stream.poll_write(context, &parts)
 }
 
 fn nonblocking(socket: &OwnedSocket) -> io::Result<&steadfast_sim::sockets::TcpStream> {

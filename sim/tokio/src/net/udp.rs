@@ -12,7 +12,7 @@ use tokio::io::ReadBuf;
 
 use super::Backend::{self, Simulated, System};
 use super::address::{ToSocketAddrs, resolve};
-use super::{at_once, first_of};
+use super::{at_once, first_of, with_budget};
 
 /// A UDP socket; see [`tokio::net::UdpSocket`].
 #[derive(Debug)]
@@ -88,7 +88,7 @@ impl UdpSocket {
     pub fn poll_send(&self, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         match &self.0 {
             System(socket) => socket.poll_send(cx, buf),
-            Simulated(socket) => socket.poll_send(buf, None),
+            Simulated(socket) => with_budget(cx, |_| socket.poll_send(buf, None)),
         }
     }
 
@@ -118,7 +118,7 @@ impl UdpSocket {
         };
         match &self.0 {
             System(socket) => socket.send_to(buf, *address).await,
-            Simulated(socket) => socket.datagrams()?.send(buf, Some(*address)),
+            Simulated(_) => poll_fn(|context| self.poll_send_to(context, buf, *address)).await,
         }
     }
 
@@ -135,7 +135,7 @@ impl UdpSocket {
     ) -> Poll<io::Result<usize>> {
         match &self.0 {
             System(socket) => socket.poll_send_to(cx, buf, target),
-            Simulated(socket) => socket.poll_send(buf, Some(target)),
+            Simulated(socket) => with_budget(cx, |_| socket.poll_send(buf, Some(target))),
         }
     }
 
@@ -177,7 +177,9 @@ impl UdpSocket {
     pub async fn recv_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         match &self.0 {
             System(socket) => socket.recv_from(buf).await,
-            Simulated(socket) => poll_fn(|context| append(socket, context, &mut *buf, false)).await,
+            Simulated(socket) => {
+                poll_fn(|context| receive(socket, context, &mut *buf, false)).await
+            }
         }
     }
 
@@ -202,7 +204,7 @@ impl UdpSocket {
     ) -> Poll<io::Result<SocketAddr>> {
         match &self.0 {
             System(socket) => socket.poll_recv_from(cx, buf),
-            Simulated(socket) => append(socket, cx, buf, false).map_ok(|(_, from)| from),
+            Simulated(socket) => receive(socket, cx, buf, false).map_ok(|(_, from)| from),
         }
     }
 
@@ -237,7 +239,9 @@ impl UdpSocket {
     pub async fn recv_buf_from<B: BufMut>(&self, buf: &mut B) -> io::Result<(usize, SocketAddr)> {
         match &self.0 {
             System(socket) => socket.recv_buf_from(buf).await,
-            Simulated(socket) => poll_fn(|context| append(socket, context, &mut *buf, false)).await,
+            Simulated(socket) => {
+                poll_fn(|context| receive(socket, context, &mut *buf, false)).await
+            }
         }
     }
 
@@ -258,7 +262,7 @@ impl UdpSocket {
     pub async fn peek_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         match &self.0 {
             System(socket) => socket.peek_from(buf).await,
-            Simulated(socket) => poll_fn(|context| append(socket, context, &mut *buf, true)).await,
+            Simulated(socket) => poll_fn(|context| receive(socket, context, &mut *buf, true)).await,
         }
     }
 
@@ -298,7 +302,7 @@ impl UdpSocket {
     ) -> Poll<io::Result<SocketAddr>> {
         match &self.0 {
             System(socket) => socket.poll_peek_from(cx, buf),
-            Simulated(socket) => append(socket, cx, buf, true).map_ok(|(_, from)| from),
+            Simulated(socket) => receive(socket, cx, buf, true).map_ok(|(_, from)| from),
         }
     }
 
@@ -334,6 +338,16 @@ impl UdpSocket {
     pub fn try_peek_sender(&self) -> io::Result<SocketAddr> {
         self.try_peek_from(&mut [0]).map(|(_, from)| from)
     }
+}
+
+/// Like [`append`], within the task's cooperative budget.
+fn receive(
+    socket: &OwnedSocket,
+    context: &mut Context<'_>,
+    buf: impl BufMut,
+    keep: bool,
+) -> Poll<io::Result<(usize, SocketAddr)>> {
+    with_budget(context, |context| append(socket, context, buf, keep))
 }
 
 /// Receives a datagram into the buffer's next chunk. It stays queued if `keep` is set.

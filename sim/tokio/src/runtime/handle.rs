@@ -178,7 +178,8 @@ fn block_on_node<F: Future>(future: F) -> F::Output {
 
     let woken = Arc::new(Woken(AtomicBool::new(true)));
     let waker = Waker::from(woken.clone());
-    let mut future = pin!(future);
+    // The calling task's budget is not renewed between these polls.
+    let mut future = pin!(tokio::task::coop::unconstrained(future));
     while woken.0.swap(false, Ordering::Relaxed) {
         if let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
             return output;

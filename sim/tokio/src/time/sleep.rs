@@ -9,6 +9,7 @@ use pin_project_lite::pin_project;
 use steadfast_base::runtime::{Clock as _, Timestamp};
 use steadfast_sim::__private::tokio::{on_pending_timer, on_timer, own_waker};
 use steadfast_sim::SimRuntime;
+use tokio::task::coop;
 
 use super::Instant;
 
@@ -91,7 +92,12 @@ impl Future for Sleep {
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         match self.project().timer.project() {
-            TimerProjection::Simulated { timer } => timer.poll(context),
+            TimerProjection::Simulated { timer } => {
+                let budget = ready!(coop::poll_proceed(context));
+                ready!(timer.poll(context));
+                budget.made_progress();
+                Poll::Ready(())
+            }
             TimerProjection::Tokio { mut sleep } => {
                 let polled = sleep.as_mut().poll(context);
                 match polled {

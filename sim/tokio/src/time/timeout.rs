@@ -79,11 +79,16 @@ impl<T: Future> Future for Timeout<T> {
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
+        let had_budget = coop::has_budget_remaining();
         if let Poll::Ready(output) = this.future.poll(context) {
             return Poll::Ready(Ok(output));
         }
-        // The timeout must fire even if the future exhausts the task's cooperative budget.
-        ready!(pin!(coop::unconstrained(this.limit)).poll(context));
+        if had_budget && !coop::has_budget_remaining() {
+            // The timeout must fire even if the future exhausts the task's cooperative budget.
+            ready!(pin!(coop::unconstrained(this.limit)).poll(context));
+        } else {
+            ready!(this.limit.poll(context));
+        }
         timed_out(*this.start, type_name::<T>(), context.waker());
         Poll::Ready(Err(Elapsed(())))
     }

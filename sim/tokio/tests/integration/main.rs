@@ -15,6 +15,7 @@ extern crate tokio as real_tokio;
 
 mod backends;
 mod backlog;
+mod budget;
 mod datagrams;
 mod default_faults;
 mod defaults;
