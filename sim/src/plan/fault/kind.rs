@@ -208,6 +208,16 @@ pub enum Fault {
     /// A full store rejects each transaction that contains a put, as etcd does. A worker that
     /// panics on such an error is restarted, so the test needs an assertion or an obligation to fail.
     LowLimits,
+    /// Each TCP segment on the target's links is split at a random byte, and its tail arrives late.
+    /// This exposes code that expects a small message to arrive at once, such as a `read_exact` that
+    /// `select!` cancels. Datagrams and the messages of the Steadfast runtime are unaffected.
+    ///
+    /// The delay of each tail is log-uniform, from a ten-thousandth of `delay_max` up to it. Later
+    /// segments can overtake a tail, and a retransmission can replace it.
+    SplitSegments {
+        /// The maximum delay of a tail.
+        delay_max: Duration,
+    },
 }
 
 impl Fault {
@@ -252,6 +262,7 @@ impl Fault {
             Self::FailedSync => "failed_sync",
             Self::PortDelay { .. } => "port_delay",
             Self::LowLimits => "low_limits",
+            Self::SplitSegments { .. } => "split_segments",
         }
     }
 
@@ -281,6 +292,7 @@ impl Fault {
                 | Self::LinkBandwidth { .. }
                 | Self::Reset
                 | Self::PortDelay { .. }
+                | Self::SplitSegments { .. }
         )
     }
 
@@ -489,5 +501,11 @@ pub const FAULTS: &[(Fault, &str)] = &[
     (
         Fault::LowLimits,
         "the library's budgets and time limits shrink, so that it refuses requests",
+    ),
+    (
+        Fault::SplitSegments {
+            delay_max: Duration::ZERO,
+        },
+        "TCP segments are split at any byte, and their tails are delayed",
     ),
 ];

@@ -2,9 +2,9 @@
 
 /// The kinds that can affect any program, unlike store errors and fault points.
 #[rustfmt::skip]
-const KINDS: [&str; 26] = [
+const KINDS: [&str; 27] = [
     "crash", "crash_wiped", "kill", "stop", "pause", "slow",
-    "partition", "reset", "drop", "delay", "hold", "duplicate", "reorder",
+    "partition", "reset", "drop", "delay", "hold", "duplicate", "reorder", "split_segments",
     "link_bandwidth", "uplink_bandwidth", "clock_offset", "clock_drift",
     "torn_tail", "failed_write", "failed_sync", "corrupt",
     "disk_error", "disk_full", "disk_stall", "disk_delay", "disk_throughput",

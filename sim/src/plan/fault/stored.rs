@@ -91,6 +91,7 @@ stored_faults! {
         FailedSync,
         PortDelay { milliseconds: u64 },
         LowLimits,
+        SplitSegments { delay_max: Duration },
     }
 }
 
@@ -141,7 +142,8 @@ mod tests {
         let top_level = "drop delay_uniform duplicate reorder hold cut crash pause slow clock_offset \
                          clock_drift torn_tail disk_error disk_full";
         let nested = "flip_bit link_bandwidth uplink_bandwidth disk_throughput stop kill store_errors \
-                      fault_points reset failed_write failed_sync port_delay low_limits";
+                      fault_points reset failed_write failed_sync port_delay low_limits \
+                      split_segments";
         let bytes = |word: &str| {
             let (fault, _) = FAULTS
                 .iter()

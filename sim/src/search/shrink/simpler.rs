@@ -75,6 +75,10 @@ pub(super) fn faults(fault: &Fault, is_on_disk: bool) -> Vec<Fault> {
         Fault::ClockDrift { rate_ppm } => signed(rate_ppm)
             .map(|rate_ppm| Fault::ClockDrift { rate_ppm })
             .collect(),
+        Fault::SplitSegments { delay_max } => durations(delay_max)
+            .into_iter()
+            .map(|delay_max| Fault::SplitSegments { delay_max })
+            .collect(),
         Fault::Corrupt(_) => vec![Fault::Corrupt(Corruption::FlipBit)],
         _ => with_higher_rates(*fault),
     };

@@ -109,6 +109,9 @@ fn of_kind(kind: FaultKind) -> BoxedStrategy<Fault> {
         FaultKind::DiskThroughput => rate
             .prop_map(|bytes_per_second| Fault::DiskThroughput { bytes_per_second })
             .boxed(),
+        FaultKind::SplitSegments => time()
+            .prop_map(|delay_max| Fault::SplitSegments { delay_max })
+            .boxed(),
         _ => Just(kind.sample(Key::new(0, "strategy"), Duration::ZERO)).boxed(),
     }
 }

@@ -37,6 +37,7 @@ mod release_build;
 mod reports;
 mod selects;
 mod socket_states;
+mod split_segments;
 mod streams;
 mod sync;
 mod tasks;

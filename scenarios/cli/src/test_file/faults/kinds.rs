@@ -90,7 +90,7 @@ const BYTES_PER_SECOND: u64 = 100_000;
 
 /// All kinds, in the order in which an error lists them.
 #[rustfmt::skip]
-pub(super) const KINDS: [Kind; 26] = [
+pub(super) const KINDS: [Kind; 27] = [
     Kind::of("crash", FaultKind::Crash, CRASH),
     Kind::of("crash_wiped", FaultKind::CrashWiped, Fault::Crash { wipe_disk: true }),
     Kind::of("kill", FaultKind::Kill, Fault::Kill),
@@ -121,4 +121,6 @@ pub(super) const KINDS: [Kind; 26] = [
     Kind::of("reset", FaultKind::Reset, Fault::Reset),
     Kind::of("failed_write", FaultKind::FailedWrite, Fault::FailedWrite),
     Kind::of("failed_sync", FaultKind::FailedSync, Fault::FailedSync),
+    Kind::of("split_segments", FaultKind::SplitSegments,
+        Fault::SplitSegments { delay_max: WINDOW }),
 ];

@@ -72,6 +72,9 @@ fn parse(fault: Fault, text: &str) -> Result<Fault, Rejection> {
             probability: share()?,
         },
         Fault::Delay(_) => delay_up_to(time(text, DELAY_MAX).ok_or(Rejection::Expected(DELAY))?),
+        Fault::SplitSegments { .. } => Fault::SplitSegments {
+            delay_max: time(text, DELAY_MAX).ok_or(Rejection::Expected(DELAY))?,
+        },
         Fault::Slow { .. } => {
             let factor = number(text, "x", 1.01..=1_000.0).ok_or(Rejection::Expected(FACTOR))?;
             Fault::Slow { factor }

@@ -12,6 +12,11 @@ const RATE_MIN: f64 = 1e5;
 /// The ratio of the highest rate to the lowest.
 const RATE_SPAN: f64 = 1e3;
 
+/// The range of the longest delay of a segment's tail. It must outlast the timers of a program, so it
+/// does not depend on the latency.
+const TAIL_DELAY_LOW: Duration = Duration::from_millis(50);
+const TAIL_DELAY_HIGH: Duration = Duration::from_millis(500);
+
 /// A kind of fault, without its parameters.
 // The position of a variant is part of random keys, so a new one goes at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -71,6 +76,8 @@ pub enum FaultKind {
     FailedSync,
     /// [`Fault::LowLimits`].
     LowLimits,
+    /// [`Fault::SplitSegments`]. It is in no group.
+    SplitSegments,
 }
 
 impl FaultKind {
@@ -113,8 +120,8 @@ impl FaultKind {
         Self::DiskFull,
     ];
 
-    /// The kinds that are in none of the other groups. Later releases may add to them, which changes
-    /// the generated faults.
+    /// The remaining kinds, except for [`SplitSegments`](Self::SplitSegments). Later releases may add
+    /// to them, which changes the generated faults.
     pub const OTHERS: &'static [Self] = &[
         Self::Corrupt,
         Self::LinkBandwidth,
@@ -133,41 +140,28 @@ impl FaultKind {
     /// Returns whether the kind affects the links of its target, rather than its nodes.
     #[must_use]
     pub fn is_on_links(self) -> bool {
-        Self::MESSAGES.contains(&self) || matches!(self, Self::LinkBandwidth | Self::Reset)
+        Self::MESSAGES.contains(&self)
+            || matches!(
+                self,
+                Self::LinkBandwidth | Self::Reset | Self::SplitSegments
+            )
     }
 
     /// Samples the parameters of a fault. Most are log-uniform, so that mild and severe faults
     /// are both common. `delay_max` is the maximum fault-free delay of a message.
     pub(crate) fn sample(self, key: Key, delay_max: Duration) -> Fault {
-        let probability = |lower: f64, upper: f64| lower * (upper / lower).powf(key.unit());
-        // Samples a delay between one and `upper` times the maximum fault-free delay.
-        let scaled_delay = |upper: u32| log_uniform(key.with(1), delay_max, delay_max * upper);
         let rate = || (RATE_MIN * RATE_SPAN.powf(key.unit())) as u64;
         match self {
             Self::Drop => Fault::Drop {
-                probability: probability(0.005, 0.7),
+                probability: probability(key, 0.005, 0.7),
             },
-            Self::Delay => Fault::Delay(match key.with(2).below(3) {
-                0 => {
-                    let max = scaled_delay(100);
-                    let min = uniform(key.with(3), Duration::ZERO, max);
-                    Delay::Uniform { min, max }
-                }
-                1 => Delay::Exponential {
-                    mean: scaled_delay(50),
-                },
-                _ => Delay::Bimodal {
-                    fast: Duration::ZERO,
-                    slow: scaled_delay(500),
-                    slow_probability: probability(0.005, 0.3),
-                },
-            }),
+            Self::Delay => Fault::Delay(delay(key, delay_max)),
             Self::Duplicate => Fault::Duplicate {
-                probability: probability(0.01, 0.8),
+                probability: probability(key, 0.01, 0.8),
             },
             Self::Reorder => Fault::Reorder {
-                probability: probability(0.01, 0.8),
-                window: scaled_delay(50),
+                probability: probability(key, 0.01, 0.8),
+                window: scaled_delay(key, delay_max, 50),
             },
             Self::Hold => Fault::Hold,
             Self::Cut => Fault::Cut {
@@ -187,7 +181,7 @@ impl FaultKind {
             },
             Self::TornTail => Fault::TornTail,
             Self::DiskError => Fault::DiskError {
-                probability: probability(0.005, 0.5),
+                probability: probability(key, 0.005, 0.5),
             },
             Self::DiskFull => Fault::DiskFull,
             Self::Corrupt => Fault::Corrupt(*one_of(key, Corruption::ALL)),
@@ -208,6 +202,36 @@ impl FaultKind {
             Self::FailedWrite => Fault::FailedWrite,
             Self::FailedSync => Fault::FailedSync,
             Self::LowLimits => Fault::LowLimits,
+            Self::SplitSegments => Fault::SplitSegments {
+                delay_max: log_uniform(key, TAIL_DELAY_LOW, TAIL_DELAY_HIGH),
+            },
         }
     }
+}
+
+fn delay(key: Key, delay_max: Duration) -> Delay {
+    match key.with(2).below(3) {
+        0 => {
+            let max = scaled_delay(key, delay_max, 100);
+            let min = uniform(key.with(3), Duration::ZERO, max);
+            Delay::Uniform { min, max }
+        }
+        1 => Delay::Exponential {
+            mean: scaled_delay(key, delay_max, 50),
+        },
+        _ => Delay::Bimodal {
+            fast: Duration::ZERO,
+            slow: scaled_delay(key, delay_max, 500),
+            slow_probability: probability(key, 0.005, 0.3),
+        },
+    }
+}
+
+fn probability(key: Key, lower: f64, upper: f64) -> f64 {
+    lower * (upper / lower).powf(key.unit())
+}
+
+/// Samples a delay between one and `upper` times the maximum fault-free delay.
+fn scaled_delay(key: Key, delay_max: Duration, upper: u32) -> Duration {
+    log_uniform(key.with(1), delay_max, delay_max * upper)
 }

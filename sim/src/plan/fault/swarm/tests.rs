@@ -183,6 +183,7 @@ fn every_kind_can_be_in_the_mix_or_additional() {
         FaultKind::CLOCKS,
         FaultKind::DISKS,
         FaultKind::OTHERS,
+        &[FaultKind::SplitSegments],
     ];
     for kind in groups.concat() {
         for swarm in [Swarm::of(&[kind]), Swarm::of(&[]).extended(2.0, &[kind])] {

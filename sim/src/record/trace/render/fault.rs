@@ -88,6 +88,7 @@ pub(crate) fn describe_parameters(fault: &Fault) -> Option<String> {
         Fault::ClockDrift { rate_ppm } => Some(format!("{rate_ppm:+} ppm")),
         Fault::FailedWrite | Fault::FailedSync => Some("then a crash".to_owned()),
         Fault::PortDelay { milliseconds } => Some(format!("{milliseconds} ms")),
+        Fault::SplitSegments { delay_max } => Some(format!("tails up to {delay_max:?} late")),
         _ => fault.rate().map(|rate| format!("{rate} bytes/s")),
     }
 }

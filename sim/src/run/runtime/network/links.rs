@@ -157,6 +157,12 @@ impl Links {
         }
     }
 
+    /// Returns the id that the next message on a link will get.
+    pub(super) fn next_id(&mut self, from: NodeId, to: NodeId) -> MessageId {
+        let ordinal = self.link(from, to).ordinal + 1;
+        MessageId { from, to, ordinal }
+    }
+
     /// Returns the maximum delay of a duplicate after its original, in nanoseconds.
     pub(crate) fn copy_delay_max(&self) -> u64 {
         (self.delay_min + self.delay_span).max(1_000_000)

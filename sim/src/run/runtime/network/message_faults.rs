@@ -12,6 +12,9 @@ use crate::trace::{DropCause, MessageId};
 /// so that their replies can be lost.
 const RESET_PROBABILITY: f64 = 0.2;
 
+/// The ratio of the longest delay of a split segment's tail to the shortest.
+const TAIL_DELAY_SPAN: f64 = 1e4;
+
 /// The effect of faults on one message. Times are in nanoseconds, in addition to the
 /// fault-free delay.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -129,6 +132,39 @@ pub(super) fn resetting(seed: u64, message: MessageId, faults: &[LinkFault]) -> 
         fault.fault == Fault::Reset && key_of(seed, message, fault).chance(RESET_PROBABILITY)
     };
     faults.iter().find(resets).map(|fault| fault.episode)
+}
+
+/// The effect of [`Fault::SplitSegments`] on one segment.
+pub(super) struct Split {
+    pub(super) episode: u32,
+    /// The length of the head. Neither part is empty.
+    pub(super) head_len: usize,
+    /// The delay of the tail after the head, in nanoseconds.
+    pub(super) delay: u64,
+}
+
+/// Returns the split of a segment with `len` bytes, if a fault splits it.
+pub(super) fn splitting(
+    seed: u64,
+    message: MessageId,
+    len: usize,
+    faults: &[LinkFault],
+) -> Option<Split> {
+    if len < 2 {
+        return None;
+    }
+    faults.iter().find_map(|link_fault| {
+        let Fault::SplitSegments { delay_max } = link_fault.fault else {
+            return None;
+        };
+        let key = key_of(seed, message, link_fault);
+        let delay = nanoseconds(delay_max) as f64 / TAIL_DELAY_SPAN.powf(key.with(1).unit());
+        Some(Split {
+            episode: link_fault.episode,
+            head_len: 1 + key.below(len as u64 - 1) as usize,
+            delay: delay as u64,
+        })
+    })
 }
 
 fn key_of(seed: u64, message: MessageId, fault: &LinkFault) -> Key {

@@ -24,8 +24,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use self::bandwidth::throttle;
 use self::links::{InFlight, Packet};
-use self::message_faults::{MessageEffect, decide, resetting};
-use self::stack::packet::SocketPacket;
+use self::message_faults::{MessageEffect, decide, resetting, splitting};
+use self::stack::packet::{SocketPacket, TcpPacket};
 use super::event_queue::QueuedEvent;
 use super::node::NodeInstance;
 use super::ownership::current_task;
@@ -179,16 +179,59 @@ impl State {
         now: u64,
         from: NodeId,
         to: NodeId,
-        packet: Box<SocketPacket>,
+        mut packet: Box<SocketPacket>,
         not_before: u64,
     ) -> u64 {
-        /// The loopback latency, in nanoseconds.
-        const LOOPBACK_DELAY: u64 = 20_000;
         if packet.content().is_some() {
             self.journal.ownership.tasks.sent(current_task());
             self.injector.traffic.count(from, to);
             self.socket_step(now, from, to, "data to");
         }
+        let tail = self.split_segment(now, from, to, &mut packet);
+        let due = self.submit(now, from, to, packet, not_before);
+        if let Some((tail, delay)) = tail {
+            // Later segments do not wait for the tail, or the delays would add up.
+            self.submit(now, from, to, tail, due.saturating_add(delay));
+        }
+        due
+    }
+
+    /// Removes the tail of a segment if a fault splits it. Returns the tail and its delay.
+    fn split_segment(
+        &mut self,
+        now: u64,
+        from: NodeId,
+        to: NodeId,
+        packet: &mut SocketPacket,
+    ) -> Option<(Box<SocketPacket>, u64)> {
+        let SocketPacket::Tcp(head) = packet else {
+            return None;
+        };
+        if from == to {
+            return None;
+        }
+        let id = self.links.next_id(from, to);
+        let faults = self.links.faults(id, &self.injector);
+        let split = splitting(self.seed, id, head.segment.bytes.len(), faults)?;
+        self.mark_effective(now, split.episode);
+        let tail = TcpPacket {
+            segment: head.segment.split_off(split.head_len),
+            ..*head
+        };
+        Some((Box::new(SocketPacket::Tcp(tail)), split.delay))
+    }
+
+    /// Puts one packet on its link, and returns its fault-free arrival time.
+    fn submit(
+        &mut self,
+        now: u64,
+        from: NodeId,
+        to: NodeId,
+        packet: Box<SocketPacket>,
+        not_before: u64,
+    ) -> u64 {
+        /// The loopback latency, in nanoseconds.
+        const LOOPBACK_DELAY: u64 = 20_000;
         let copy_delay_max = self.links.copy_delay_max();
         let submission = self.links.next(from, to, &self.injector);
         let id = submission.id;

@@ -46,6 +46,8 @@ enum Shape {
     Rewind,
     /// Connections are reset.
     Reset,
+    /// TCP segments are split on all links. A random episode often misses a short exchange.
+    SplitSegments,
     /// The writes or the syncs of each server in turn fail until it crashes.
     FailedDisk,
     /// The same from a moment of any kind, to reach the errors of rare operations.
@@ -61,7 +63,7 @@ const CYCLE: u64 = 40;
 
 /// A seed of the cycle, its shape and the number of rounds. The first entry that a swarm permits
 /// applies. This is a table, so that the 20 default seeds of a test file have every kind of fault.
-const TURNS: [(u64, Shape, u32); 22] = [
+const TURNS: [(u64, Shape, u32); 23] = [
     (3, Shape::Split, 3),
     (5, Shape::Pause, 4),
     (6, Shape::PowerFailure, 3),
@@ -82,6 +84,7 @@ const TURNS: [(u64, Shape, u32); 22] = [
     (18, Shape::Pause, 5),
     (19, Shape::DiskErrors, 3),
     (19, Shape::AllDisks, 4),
+    (21, Shape::SplitSegments, 8),
     (28, Shape::Rewind, 10),
     (29, Shape::AimedFailedDisk, 6),
 ];
@@ -156,7 +159,7 @@ impl<'a> Shapes<'a> {
 
     fn targets_of(&self, shape: Shape) -> Vec<NodeId> {
         // A client can hold a lease.
-        let has_clients = matches!(shape, Shape::Pause | Shape::Reset);
+        let has_clients = matches!(shape, Shape::Pause | Shape::Reset | Shape::SplitSegments);
         let targets = self.targets.iter().copied();
         targets
             .filter(|node| {
@@ -184,6 +187,7 @@ impl<'a> Shapes<'a> {
                 Shape::Skew => is_cluster && self.has(ClockOffset),
                 Shape::Rewind => self.has_large_steps && self.permits(Shape::Skew),
                 Shape::Reset => self.has(Reset),
+                Shape::SplitSegments => self.has(FaultKind::SplitSegments),
                 Shape::FailedDisk | Shape::AimedFailedDisk => {
                     self.has(FailedWrite) || self.has(FailedSync)
                 }

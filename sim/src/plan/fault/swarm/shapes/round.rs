@@ -20,6 +20,10 @@ const STEP_MAX_MS: i64 = 86_400_000;
 
 const DISK_ERRORS: Fault = Fault::DiskError { probability: 0.5 };
 
+const SPLIT_SEGMENTS: Fault = Fault::SplitSegments {
+    delay_max: Duration::from_millis(500),
+};
+
 /// The share of a round that its fault lasts. The system recovers in the rest.
 const LONG: f64 = 0.75;
 
@@ -104,6 +108,7 @@ impl<'a> Round<'a> {
                 self.everywhere(Fault::ClockOffset { offset_ms }, 1.0)
             }
             Shape::Reset => self.everywhere(Fault::Reset, LONG),
+            Shape::SplitSegments => self.everywhere(SPLIT_SEGMENTS, 1.0),
             Shape::FailedDisk => self.failed_disks(None),
             Shape::AimedFailedDisk => self.failed_disks(Some(&Choice::Any)),
             Shape::DiskErrors => {

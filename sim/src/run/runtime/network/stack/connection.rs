@@ -49,6 +49,16 @@ impl Segment {
             echo: 0,
         }
     }
+
+    /// Removes the bytes from index `at` on, and returns them as the following segment.
+    pub(crate) fn split_off(&mut self, at: usize) -> Self {
+        Self {
+            offset: self.offset + at as u64,
+            bytes: self.bytes.split_off(at),
+            ends: std::mem::take(&mut self.ends),
+            ..*self
+        }
+    }
 }
 
 /// The type of a segment.
