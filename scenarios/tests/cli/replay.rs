@@ -131,15 +131,11 @@ fn capsule_of_each_earlier_format_finds_its_bug_but_is_no_exact_replay() {
         ("6771922a", 2),
         ("fe92937e", 3),
         ("38e21f36", 4),
+        ("698daaa1", 5),
     ] {
         let parts = ["not an exact replay", &format!("of format {format}.")];
         replay(commit).assert_stderr_has_all(&parts);
     }
-    let current = replay("698daaa1");
-    assert!(
-        !current.stderr.contains("not an exact replay"),
-        "{current:?}"
-    );
 }
 
 #[test]

@@ -17,7 +17,7 @@ use crate::trace::Digest;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(from = "CapsuleFile")]
 pub struct Capsule {
-    /// The format version, which is 5 in a new capsule.
+    /// The format version, which is 6 in a new capsule.
     pub format_version: u32,
     /// The executable that wrote the capsule.
     pub build: Build,
@@ -73,7 +73,7 @@ struct Envelope {
 impl Capsule {
     /// The format version that this build writes. It also reads all earlier ones, but cannot
     /// replay them exactly, because their simulators had other disks, sockets and clocks.
-    pub(crate) const FORMAT_VERSION: u32 = 5;
+    pub(crate) const FORMAT_VERSION: u32 = 6;
 
     /// The maximum number of capsules per scenario and seed in a directory.
     pub(crate) const SAME_NAME_MAX: usize = 100;
