@@ -216,14 +216,14 @@ impl Recommended {
     }
 
     fn mix(&self, plan: &Plan, number: u64, last_start: Duration) -> Vec<Episode> {
-        use FaultKind::{Kill, Reset, Stop, StoreErrors};
+        use FaultKind::{Kill, Reset, SplitSegments, Stop, StoreErrors};
         let scales: &[u32] = match self.ttl {
             _ if self.is_workload_spread => &[1],
             Some(_) => &SYSTEM_SCALES,
             None => &PROGRAM_SCALES,
         };
         let index = Key::new(plan.seed, "scale").below(scales.len() as u64);
-        let mut kinds = vec![Stop, Stop, Kill, Reset];
+        let mut kinds = vec![Stop, Stop, Kill, Reset, SplitSegments];
         kinds.extend(self.ttl.map(|_| StoreErrors));
         let scaled = plan.limits.safety / scales[index as usize];
         let swarm = swarm(scaled, &kinds).between(Duration::ZERO, last_start.min(scaled / 2));
@@ -341,7 +341,7 @@ impl Test {
     ///
     /// | Target | Faults |
     /// |---|---|
-    /// | Network | All message faults, partitions and connection resets |
+    /// | Network | All message faults, partitions, connection resets and split TCP segments |
     /// | Nodes | Crashes, kills, pauses, slowdowns, graceful stops and rolling restarts |
     /// | Disks | Stalls, delays and torn writes, but no errors and no loss of synced data |
     /// | Clocks (on Linux) | Steps of the wall clock of up to a minute, and a drift of up to 0.05% |

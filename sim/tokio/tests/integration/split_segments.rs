@@ -143,3 +143,9 @@ fn datagrams_and_loopback_streams_are_not_split() {
     let test = this_test().host("host", host).host("echo", echo);
     with_splits(test.client("client", client), SECOND).run_programs();
 }
+
+#[test]
+fn recommended_faults_expose_a_cancelled_read_of_a_small_frame() {
+    let test = cancelled_reads().recommended_faults();
+    assert_fails(test, &["the frame is misaligned", "split_segments"]);
+}
