@@ -58,6 +58,10 @@ pub(crate) enum Problem {
     UnexaminedGrowth,
     /// A program was down with an error when a call crashed or restarted its host.
     ErrorBeforeRestart,
+    /// The error of a dependency's future was never read. Its callers usually receive the error too.
+    DependencyError,
+    /// A peer has vanished from an accepted connection that has no timeout or keepalive.
+    VanishedPeer,
 }
 
 impl Problem {
@@ -150,6 +154,13 @@ impl Finding {
             Problem::SwallowedError | Problem::LoggedError => {
                 format!("swallowed error: {tasks} returned an error that was never read")
             }
+            Problem::DependencyError => {
+                format!("{tasks} ran the future of a dependency, whose error was never read")
+            }
+            Problem::VanishedPeer => format!(
+                "{place} keeps accepted connections whose peers have vanished; enable TCP \
+                 keepalive, or add an idle timeout"
+            ),
             Problem::PossiblyLoggedError => {
                 format!("cannot determine whether {tasks} logged an error that was never read")
             }

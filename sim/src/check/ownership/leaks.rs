@@ -10,8 +10,8 @@ use super::finding::{CUT_SHORT, duration_text};
 use super::growth::{Growth, Population, Repeated};
 use super::tasks::{Code, Spawner, Task};
 use super::{
-    CensusRun, EndpointId, Finding, Group, Holding, Kind, LastUse, Member, Operation, Ownership,
-    Problem, Surroundings, WAIT_MAX,
+    CensusRun, ConnectionStatus, EndpointId, Finding, Group, Holding, Kind, LastUse, Member,
+    Operation, Ownership, Problem, Surroundings, WAIT_MAX,
 };
 
 /// The time that separates two rounds of a host's own work. A pool may start its tasks one after
@@ -69,6 +69,11 @@ impl Ownership {
                 population: Population::default(),
             };
             let mut rises = rises.clone();
+            // Tasks that have lost their clients get a note of their own, and are not counted.
+            for task in (sample.tasks).extract_if(.., |task| has_lost_client(surroundings, task)) {
+                let level = rises.partition_point(|time| *time <= task.spawned_at);
+                rises.remove(level.saturating_sub(1));
+            }
             // Each repetition stands for new processes, which say nothing about the original clients.
             if sample.is_client {
                 rises.retain(|time| *time <= run.start());
@@ -324,6 +329,9 @@ impl Survey<'_> {
         });
         let growth = population.growth(self.run, self.now);
         let (problem, growth) = match growth.filter(|_| is_complete) {
+            Some(growth) if self.is_explained_by(sample, ConnectionStatus::has_lost_client) => {
+                (Problem::VanishedPeer, growth)
+            }
             Some(growth) if is_timed => (Problem::UnexaminedGrowth, growth),
             Some(growth) => (Problem::Leak(group.kind), growth),
             // The counts of the clients need no repetition.
@@ -382,19 +390,21 @@ impl Survey<'_> {
 
     /// Returns `true` if repeated faults have left connections that their keepalive probes will end.
     fn awaits_keepalive(&self, sample: &Sample<'_>) -> bool {
-        let expiring = self.surroundings.connections(sample.group.host).into_iter();
-        let expiring = expiring
-            .filter(|connection| connection.will_time_out)
-            .count();
-        let added = sample
-            .population
-            .rises
-            .iter()
-            .filter(|time| **time > self.run.start());
-        let is_explained = self.run.has_faults && expiring > 0 && 2 * expiring >= added.count();
-        is_explained
-            && sample.population.repeated == Repeated::Unknown
-            && self.waited() < KEEPALIVE_TIME
+        self.waited() < KEEPALIVE_TIME
+            && self.is_explained_by(sample, |connection| connection.will_time_out)
+    }
+
+    /// Returns `true` if repeated faults have left a selected connection for at least half of the
+    /// members that a process has added. The connections of such members are unknown.
+    fn is_explained_by(&self, sample: &Sample<'_>, selects: fn(ConnectionStatus) -> bool) -> bool {
+        if !self.run.has_faults || sample.population.repeated != Repeated::Unknown {
+            return false;
+        }
+        let connections = self.surroundings.connections(sample.group.host).into_iter();
+        let selected = connections.filter(|status| selects(*status)).count();
+        let rises = sample.population.rises.iter();
+        let added = rises.filter(|time| **time > self.run.start()).count();
+        selected > 0 && 2 * selected >= added
     }
 
     /// Describes the members of a group, and the connections that they hold open.
@@ -442,6 +452,12 @@ impl Survey<'_> {
         }
         text
     }
+}
+
+/// Returns `true` if a task serves an accepted connection whose peer has vanished.
+fn has_lost_client(surroundings: &dyn Surroundings, task: &Task) -> bool {
+    let mut links = task.purpose.origin.into_iter().chain(task.purpose.link);
+    links.any(|link| surroundings.connection(link.end).has_lost_client())
 }
 
 /// Returns one of the most frequent texts. Their numbers are ignored.

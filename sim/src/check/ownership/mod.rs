@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `tasks`, `actors` | the owner, connection and result of each task; the user's actors |
 //! | `log` | the rule for an error that its task has logged |
+//! | `authorship` | the rule for the error of a future that a dependency has written |
 //! | `joins` | the rule for the errors of tasks that are awaited together |
 //! | `counts` | the number of tasks, actors and operating-system resources of each site |
 //! | `growth` | the rules that distinguish a leak from a bounded number |
@@ -15,6 +16,7 @@
 //! | `finding`, `site` | the results, and the code that each is about |
 
 mod actors;
+mod authorship;
 mod counts;
 mod finding;
 mod growth;
@@ -35,6 +37,7 @@ use steadfast_base::runtime::NodeId;
 use crate::trace::annotation::Source;
 
 pub(crate) use actors::actor_site;
+pub(crate) use authorship::{Author, TypeName};
 pub(crate) use counts::{Counts, Group, Kind};
 pub use counts::{Holding, LastUse, Member, Resource};
 use finding::REPEATS_MIN;

@@ -73,7 +73,10 @@ impl Wait {
 pub(crate) enum Cause {
     Abandoned,
     Replaced,
+    /// The peer has vanished from a connection that the task's program has opened.
     PeerVanished,
+    /// The same, for a connection that the program has accepted.
+    ClientVanished,
     ConnectionEnded,
     SpawnerFailed,
     SpawnerTimedOut,
@@ -94,7 +97,9 @@ impl Cause {
         match self {
             Self::Abandoned => "its owner stopped waiting for it without aborting it",
             Self::Replaced => "its connection has ended, and a new task serves the next one",
-            Self::PeerVanished => "its peer has vanished, and it has no timeout or keepalive",
+            Self::PeerVanished | Self::ClientVanished => {
+                "its peer has vanished, and it has no timeout or keepalive"
+            }
             Self::ConnectionEnded => "the connection for which it was spawned has ended",
             Self::SpawnerFailed => "the task that spawned it has failed",
             Self::SpawnerTimedOut => "the operation that spawned it has timed out",
@@ -138,8 +143,12 @@ impl Suspect<'_> {
         let purpose = &task.purpose;
         // Without its connections, a detached task cannot be distinguished from a service.
         let is_detached = self.is_detached() && !task.spawn.is_in_process;
-        let connection = self.upstream.or(request);
-        let is_half_open = connection.is_some_and(|connection| connection.is_half_open);
+        let has_lost_server =
+            (self.upstream).is_some_and(|status| status.is_half_open && !status.is_accepted);
+        let mut connections = self.upstream.into_iter().chain(request);
+        let has_lost_client = connections.any(ConnectionStatus::has_lost_client);
+        // The program cannot know that a half-open connection has ended.
+        let has_ended = request.is_some_and(|status| !status.is_connected && !status.is_half_open);
         let is_forsaken = request.is_none() && purpose.spawner == Spawner::Failed;
         let is_late = !self.serves_request() && self.siblings.succeeded > 0;
         // The job of a request may still fail.
@@ -148,8 +157,9 @@ impl Suspect<'_> {
         let causes = [
             matches!(task.handle, Handle::Abandoned(_)).then_some(Cause::Abandoned),
             (purpose.is_replaced && purpose.origin.is_some()).then_some(Cause::Replaced),
-            is_half_open.then_some(Cause::PeerVanished),
-            request.and_then(|status| (!status.is_connected).then_some(Cause::ConnectionEnded)),
+            has_lost_server.then_some(Cause::PeerVanished),
+            has_lost_client.then_some(Cause::ClientVanished),
+            has_ended.then_some(Cause::ConnectionEnded),
             (is_detached && is_forsaken).then_some(Cause::SpawnerFailed),
             (is_detached && purpose.has_timed_out).then_some(Cause::SpawnerTimedOut),
             (is_detached && is_late || may_be_job).then_some(Cause::Straggler),
@@ -194,6 +204,7 @@ impl Suspect<'_> {
             _ if has_deadline || awaits(&[Shutdown]) => false,
             Cause::Replaced => true,
             Cause::PeerVanished => is_idle && awaits(&[Socket]) && !awaits(&[Queue, Unknown]),
+            Cause::ClientVanished => is_idle && awaits(&[Socket]),
             Cause::ConnectionEnded => {
                 let is_per_request = self.serves_request() || self.is_detached() && !is_singleton;
                 self.request.is_some_and(|status| status.is_held)
@@ -322,6 +333,7 @@ impl Ownership {
             let verdict = |operations| suspect.verdict(operations, is_idle(wait), may_end);
             let may_be_service = task.spawn.is_in_process && suspect.siblings.spawned == 1;
             let (problem, cause) = match verdict(&wait.observed) {
+                Some(cause @ Cause::ClientVanished) => (Problem::VanishedPeer, cause),
                 Some(cause) if !may_be_service => (Problem::OrphanedTask, cause),
                 Some(_) | None => (Problem::PossibleOrphan, verdict(&wait.guessed)?),
             };

@@ -70,8 +70,12 @@ impl Site {
 
     /// Returns the pattern to suggest for the site. A library's line changes with its version.
     pub(crate) fn pattern(&self) -> &str {
-        let file = self.file().filter(|_| self.kind == PlaceKind::Library);
+        let file = self.file().filter(|_| self.is_in_library());
         file.unwrap_or(&self.place)
+    }
+
+    pub(crate) fn is_in_library(&self) -> bool {
+        self.kind == PlaceKind::Library
     }
 
     fn file(&self) -> Option<&str> {

@@ -30,6 +30,8 @@ pub(crate) struct ConnectionStatus {
     pub(crate) is_held: bool,
     /// Whether both programs hold their sockets, and the connection works.
     pub(crate) is_connected: bool,
+    /// Whether a listener has accepted this end.
+    pub(crate) is_accepted: bool,
     /// Whether the other end has vanished without notice.
     pub(crate) is_half_open: bool,
     /// Whether a retransmission or a keepalive probe will detect that.
@@ -38,6 +40,14 @@ pub(crate) struct ConnectionStatus {
     pub(crate) awaits_reply: bool,
     /// Whether the program at the other end has.
     pub(crate) owes_reply: bool,
+}
+
+impl ConnectionStatus {
+    /// Returns `true` if the peer that has opened the connection has vanished. The standard forms of
+    /// most servers keep such a connection, so it gets only a note.
+    pub(super) const fn has_lost_client(self) -> bool {
+        self.is_accepted && self.is_half_open
+    }
 }
 
 /// A TCP connection that a task has used.
@@ -81,6 +91,8 @@ pub(crate) enum TaskEvent {
     TimedOut {
         since: u64,
     },
+    /// It is about to end with an error, and its future has the type of this name.
+    Failing(String),
     Ended(TaskChange),
     /// Its handle has entered a `JoinSet`.
     Collected,
@@ -160,6 +172,8 @@ pub(super) struct Task {
     pub(super) handle: Handle,
     /// Whether its handle was dropped after the error of a task that was awaited with it.
     is_secondary: bool,
+    /// Whether a dependency has written its future. This is determined only if it fails.
+    is_of_dependency: bool,
     pub(super) purpose: Purpose,
     /// The time of its start or of its last timer.
     timer_at: u64,
@@ -191,6 +205,7 @@ pub(super) struct Unread {
     problem: Problem,
     message: String,
     was_seen_finished: bool,
+    is_of_dependency: bool,
 }
 
 /// The tasks that one site has spawned on one incarnation.
@@ -256,6 +271,12 @@ impl Tasks {
     pub(crate) fn set_wait(&mut self, number: u64, wait: Wait) {
         if let Some(task) = self.running.get_mut(&number) {
             task.wait = Some(Box::new(wait));
+        }
+    }
+
+    pub(crate) fn attribute_to_dependency(&mut self, number: u64) {
+        if let Some(task) = self.running.get_mut(&number) {
+            task.is_of_dependency = true;
         }
     }
 
@@ -385,6 +406,7 @@ impl Ownership {
             spawned_by: spawner.unwrap_or(Code::Libraries),
             handle: Handle::Held,
             is_secondary: false,
+            is_of_dependency: false,
             purpose: Purpose {
                 origin,
                 ..Purpose::default()
@@ -422,6 +444,8 @@ impl Ownership {
                 tasks.joins.period += 1;
                 tasks.update_children(number, since, |child| child.has_timed_out = true);
             }
+            // The runtime resolves this event, because it knows the dependencies.
+            TaskEvent::Failing(_) => {}
             TaskEvent::Ended(end) => self.ended(now, number, end)?,
             TaskEvent::Collected => tasks.running.get_mut(&number)?.handle = Handle::Collected,
             TaskEvent::CollectedWith(member) => tasks.joins.add_beside(number, member),
@@ -485,6 +509,7 @@ impl Ownership {
             problem,
             message,
             was_seen_finished: false,
+            is_of_dependency: task.is_of_dependency,
         };
         if task.handle.dropped_at().is_some() {
             self.swallow(unread, task.handle);
@@ -564,7 +589,12 @@ impl Ownership {
         self.report(Problem::ExitError, &site, source, error);
     }
 
-    fn swallow(&mut self, unread: Unread, handle: Handle) {
+    fn swallow(&mut self, mut unread: Unread, handle: Handle) {
+        // An owner that has awaited a future wants its result, whichever crate has written it.
+        let was_wanted = matches!(handle, Handle::Abandoned(_));
+        if unread.is_of_dependency && !was_wanted && unread.problem != Problem::LoggedError {
+            unread.problem = Problem::DependencyError;
+        }
         let reason = match handle {
             Handle::Abandoned(_) => "its owner had stopped waiting for it",
             Handle::Detached(_) => "its handle or `JoinSet` was dropped",

@@ -137,27 +137,29 @@ fn host_may_exit_after_a_disk_failure_but_must_not_ignore_it() {
 
 #[test]
 fn default_swarm_freezes_and_crashes_a_peer_within_its_handshake() {
-    async fn greeter() -> io::Result<()> {
+    async fn greeter() {
+        loop {
+            if let Ok(Ok(mut stream)) = timeout(SECOND / 2, TcpStream::connect("visitor:80")).await
+            {
+                tokio::spawn(async move {
+                    if stream.write_all(b"?").await.is_ok() {
+                        // The bug: this has no timeout.
+                        drop(stream.read_u8().await);
+                    }
+                });
+            }
+            sleep(SECOND / 2).await;
+        }
+    }
+    async fn visitor() -> io::Result<()> {
         let listener = TcpListener::bind("0.0.0.0:80").await?;
         loop {
             let (mut stream, _) = listener.accept().await?;
-            tokio::spawn(async move {
-                if stream.write_all(b"?").await.is_ok() {
-                    // The bug: this has no timeout.
-                    drop(stream.read_u8().await);
-                }
-            });
-        }
-    }
-    async fn visitor() {
-        loop {
             let visit = async {
-                let mut stream = TcpStream::connect("greeter:80").await?;
                 stream.read_u8().await?;
                 stream.write_all(b"!").await
             };
             drop(timeout(SECOND / 2, visit).await);
-            sleep(SECOND / 2).await;
         }
     }
     let test = test("handshake")

@@ -40,6 +40,7 @@ mod socket_states;
 mod split_segments;
 mod streams;
 mod sync;
+mod task_notes;
 mod tasks;
 mod time;
 mod wakers;

@@ -473,21 +473,6 @@ fn tickers_idle_workers_and_long_timeouts_are_not_orphans() {
 }
 
 #[test]
-fn reader_of_a_vanished_peer_is_an_orphan() {
-    let read = async |mut stream: TcpStream| while stream.read_u8().await.is_ok() {};
-    let peer = async || {
-        let _stream = TcpStream::connect("server:80").await;
-        pending::<()>().await;
-    };
-    // Half of all crashes are power failures, which close no connection.
-    let test = server(read)
-        .seeds(0..10)
-        .host("peer", peer)
-        .crash("peer", SECOND / 2..SECOND);
-    assert_found(test, &["its peer has vanished", "data from peer:"]);
-}
-
-#[test]
 fn findings_do_not_fail_a_test_by_default() {
     let test = server(async |_stream| {
         tokio::spawn(tick());

@@ -6,6 +6,7 @@
 //! | `process` | the reports of those wrappers from an operating-system process |
 //! | `wait` | the operations that a task is waiting for |
 //! | `callers` | the program's code for which a library has spawned a task |
+//! | `dependencies` | the crates that are not the project's own |
 //! | `actors` | the evidence about actors |
 //! | `census`, `census_run` | the counts that a test can read; the plans that request a census run |
 //! | `policy` | a test's settings for findings, and their way to the test |
@@ -14,6 +15,7 @@ mod actors;
 mod callers;
 mod census;
 pub(crate) mod census_run;
+mod dependencies;
 mod policy;
 pub(crate) mod process;
 mod tracked;
@@ -113,6 +115,12 @@ fn on_task(state: &mut State, now: u64, number: u64, event: TaskEvent) {
         annotate_task(state, now, number, end);
     } else if matches!(event, TaskEvent::Abandoned) {
         annotate_task(state, now, number, &TaskChange::Abandoned);
+    } else if let TaskEvent::Failing(future) = &event {
+        let tasks = &mut state.journal.ownership.tasks;
+        let site = tasks.get(Some(number)).and_then(|task| task.site.as_ref());
+        if site.is_some_and(|site| dependencies::is_of_dependency(future, site)) {
+            tasks.attribute_to_dependency(number);
+        }
     }
     state.journal.ownership.on_task(now, number, event);
     let tasks = &state.journal.ownership.tasks;

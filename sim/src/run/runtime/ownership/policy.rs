@@ -138,7 +138,10 @@ impl Policy {
             | Problem::KilledChild
             | Problem::FailedThread => Fails(program::NO_SWALLOWED_ERROR),
             Problem::PossiblyLoggedError | Problem::UnexaminedGrowth => Inconclusive,
-            Problem::PossibleOrphan | Problem::UnexaminedTasks => Note,
+            Problem::PossibleOrphan
+            | Problem::UnexaminedTasks
+            | Problem::DependencyError
+            | Problem::VanishedPeer => Note,
             Problem::LoggedError => Consequence::None,
         }
     }

@@ -130,6 +130,8 @@ struct Running {
     last_used: Option<EndpointId>,
     end: TaskChange,
     inner_error: InnerError,
+    /// The name of the type of the program's future or closure.
+    code: &'static str,
     /// Whether a library has spawned the task, so that its callers are recorded.
     has_callers: bool,
 }
@@ -144,6 +146,7 @@ impl Running {
             last_used: None,
             end: TaskChange::Dropped,
             inner_error: |_| None,
+            code: "",
             has_callers: false,
         }
     }
@@ -275,6 +278,9 @@ impl Drop for Running {
         {
             instance.shared.callers.forget(self.number);
         }
+        if matches!(self.end, TaskChange::Failed(_)) {
+            send(instance, self.number, TaskEvent::Failing(self.code.into()));
+        }
         send(instance, self.number, TaskEvent::Ended(self.end.clone()));
     }
 }
@@ -394,6 +400,7 @@ pub fn track<Code, F>(
     let mut running = Running::spawned(runtime, type_name::<Code>());
     if let Some(running) = &mut running {
         running.inner_error = inner_error;
+        running.code = type_name::<Code>();
     }
     let owner = TaskOwner {
         instance: AssertUnwindSafe(runtime.map(|runtime| Arc::downgrade(&runtime.0))),

@@ -242,6 +242,7 @@ impl Sockets {
             peer.is_some_and(|peer| !peer.connection.is_released() && !peer.connection.is_broken());
         ConnectionStatus {
             is_held: true,
+            is_accepted: !end.owns_port,
             is_connected: has_peer && !end.connection.is_broken(),
             is_half_open: !has_peer && !end.connection.readiness().read_closed,
             will_time_out: !has_peer && end.connection.deadline().is_some(),
