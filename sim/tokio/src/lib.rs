@@ -13,7 +13,7 @@
 //!
 //! Keep using `tokio::spawn`, `tokio::net`, `tokio::time` and `tokio::fs`. In a test, pass the
 //! program's async main function to `Test::host` of `steadfast-sim`, whose front page has an
-//! example. `Test::check_tasks` then fails the test if a task is orphaned or its error is lost.
+//! example. The test fails if a task is orphaned or its error is lost.
 //!
 //! If the program uses threads or `std::fs`, run it with `steadfast-host`.
 //!
@@ -41,6 +41,8 @@ pub mod fs;
 #[cfg(madsim)]
 pub mod io;
 #[cfg(madsim)]
+mod macros;
+#[cfg(madsim)]
 pub mod net;
 #[cfg(madsim)]
 mod node;
@@ -60,7 +62,16 @@ mod unsafe_api;
 #[cfg(madsim)]
 pub use task::spawn;
 #[cfg(madsim)]
-pub use tokio::{join, main, pin, select, stream, sync, task_local, test, try_join};
+pub use tokio::{main, pin, stream, sync, task_local, test};
+
+/// The items that this crate's macros expand to.
+#[cfg(madsim)]
+#[doc(hidden)]
+pub mod __private {
+    pub use tokio::{join, select, try_join};
+
+    pub use crate::task::branch::{Join, JoinBranch, SelectBranch, Selected};
+}
 
 /// A proof of `Send` must not descend through the simulator, which slows down the user's build.
 ///

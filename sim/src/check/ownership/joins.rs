@@ -1,28 +1,31 @@
-//! The rule for tasks that are awaited together, as by `select!`, `try_join!` or a `JoinSet`.
+//! The rule for tasks that are awaited together, which form a *join*.
 //!
-//! Once the owner has read the error of one, the errors of the others are *secondary*, unless it
-//! awaits them again, reads another result or extends their set. It may drop those, whenever they
-//! occur: they usually follow from the first.
-//!
-//! Only polls are visible. The rule therefore omits a handle that a `select!` has never reached. It
-//! includes one that the owner polls for the first time just before it awaits the failing task.
+//! Once the owner has read an error of a join, the errors of its other tasks are *secondary*. The owner
+//! may drop those, whenever they occur, because they usually follow from the first. That ends when it
+//! resumes the join: it awaits one of those tasks again, replaces the failed one or extends their set.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use super::Group;
+use steadfast_base::runtime::NodeId;
+
+use super::Site;
+
+/// The code that awaits a handle.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Waiter {
+    Task(u64),
+    /// Code outside the tracked tasks of this host, such as the `main` of a process.
+    Untracked(NodeId),
+}
 
 /// Identifies the handles that are awaited together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Join {
-    /// Those that one task polls at one instant, in one [period](Joins::period).
-    Poll {
-        waiter: Option<u64>,
-        at: u64,
-        period: u64,
-        /// Whether they were polled before. An owner that turns from one task to another polls both at
-        /// one instant too.
-        is_repeated: bool,
-    },
+pub(super) enum Join {
+    /// Those within the `select!`, `join!` or `try_join!` at this line. All iterations of a loop are one
+    /// join, because a `select!` stops at the first ready branch and may not reach the others.
+    ///
+    /// Without a line, those that are pending outside these macros, as in a `try_join_all`.
+    Awaited(Waiter, Option<u32>),
     /// Those in a `JoinSet` with this task.
     Set(u64),
 }
@@ -30,53 +33,69 @@ enum Join {
 /// The joins of a handle.
 #[derive(Clone, Copy)]
 struct Membership {
-    latest: Join,
-    /// A `select!` stops at the first ready handle, so its last poll may not reach the others.
+    join: Join,
+    /// The join that it has left. A `JoinSet` or `FuturesUnordered` polls only the handle that is ready,
+    /// so the others are still there.
     previous: Join,
+    /// The number of all failures before its last poll.
+    failures_before: u64,
+}
+
+/// The last error that the owner of a join has read.
+struct Failure {
+    number: u64,
+    /// The site of the task that has returned the error, if a task has.
+    site: Option<Site>,
 }
 
 /// The handles that have been awaited and still exist, by the numbers of their tasks.
 #[derive(Default)]
 pub(super) struct Joins {
     handles: BTreeMap<u64, Membership>,
-    /// The joins whose last result was an error.
-    failed: BTreeSet<Join>,
-    /// The joins of the last error that each waiter has read, by the site of the failed task.
-    last_failures: BTreeMap<(Option<u64>, Group), [Join; 2]>,
-    /// The number of timeouts and errors read, each of which separates two joins.
-    pub(super) period: u64,
+    failed: BTreeMap<Join, Failure>,
+    failures: u64,
+    /// The time of the latest poll of a handle, and the handles that were polled then.
+    polled_at: u64,
+    polled: Vec<u64>,
 }
 
 impl Joins {
-    fn add(&mut self, number: u64, latest: Join) {
-        let previous = (self.handles.get(&number)).map_or(latest, |handle| handle.latest);
-        self.handles.insert(number, Membership { latest, previous });
-    }
-
-    /// Records that `waiter` polls the handle of a task.
-    pub(super) fn on_poll(&mut self, at: u64, number: u64, waiter: Option<u64>) {
-        let join = Join::Poll {
-            waiter,
-            at,
-            period: self.period,
-            is_repeated: self.handles.contains_key(&number),
-        };
+    /// Records a poll of the handle of a task, which was spawned at `site`.
+    pub(super) fn on_poll(&mut self, now: u64, number: u64, site: &Site, join: Join) {
+        if self.handles.contains_key(&number) {
+            self.resume(number);
+        } else if let Join::Awaited(waiter, _) = join {
+            // A new task from the site of a failed one replaces it.
+            let joins = Join::Awaited(waiter, None)..=Join::Awaited(waiter, Some(u32::MAX));
+            let is_replaced = |_: &Join, failure: &mut Failure| failure.site.as_ref() == Some(site);
+            self.failed.extract_if(joins, is_replaced).for_each(drop);
+        }
         self.add(number, join);
+        if std::mem::replace(&mut self.polled_at, now) != now {
+            self.polled.clear();
+        }
+        self.polled.push(number);
     }
 
-    /// Records the poll of a new task's handle. If it replaces a failed task of its site, the waiter
-    /// goes on awaiting the other handles that it holds, as in a `FuturesUnordered`.
-    pub(super) fn on_replacement(&mut self, waiter: Option<u64>, group: Group) {
-        let joins = self.last_failures.remove(&(waiter, group));
-        for join in joins.into_iter().flatten() {
-            self.failed.remove(&join);
+    /// Records that a timeout has elapsed. It has just polled its future, which it now gives up.
+    pub(super) fn on_timeout(&mut self, now: u64, waiter: Waiter) {
+        if self.polled_at != now {
+            return;
+        }
+        for number in &self.polled {
+            let join = self.handles.get(number).map(|handle| handle.join);
+            if join == Some(Join::Awaited(waiter, None)) {
+                self.handles.remove(number);
+            }
         }
     }
 
-    /// Records that the owner waits for another result from the `JoinSet` that contains `member`.
-    pub(super) fn on_set_poll(&mut self, member: u64) {
-        if let Some(handle) = self.handles.get(&member) {
-            self.failed.remove(&handle.latest);
+    /// Records that the owner waits for `member` again, or for the `JoinSet` that contains it.
+    pub(super) fn resume(&mut self, member: u64) {
+        if let Some(handle) = self.handles.get(&member)
+            && self.is_secondary(handle)
+        {
+            self.failed.remove(&handle.join);
         }
     }
 
@@ -85,32 +104,48 @@ impl Joins {
         if !self.handles.contains_key(&member) {
             self.add(member, Join::Set(member));
         }
-        let set = self.handles[&member].latest;
+        let set = self.handles[&member].join;
         self.failed.remove(&set);
         self.add(number, set);
     }
 
-    /// Records that the owner has read the result of a task, with its site if that was an error.
-    pub(super) fn on_read(&mut self, number: u64, failed: Option<&Group>) {
-        let Some(&Membership { latest, previous }) = self.handles.get(&number) else {
-            return;
-        };
-        if let Some(group) = failed {
-            if let Join::Poll { waiter, .. } = latest {
-                self.last_failures
-                    .insert((waiter, group.clone()), [previous, latest]);
-            }
-            self.failed.extend([previous, latest]);
-            self.period += 1;
-        } else {
-            self.failed.remove(&previous);
-            self.failed.remove(&latest);
+    /// Records that the owner has read the error of a task, which was spawned at `site`.
+    pub(super) fn on_error_read(&mut self, number: u64, site: &Site) {
+        if let Some(&Membership { join, previous, .. }) = self.handles.get(&number) {
+            self.fail(previous, Some(site));
+            self.fail(join, Some(site));
         }
+    }
+
+    /// Records that the owner has read an error of a join.
+    pub(super) fn fail(&mut self, join: Join, site: Option<&Site>) {
+        self.failures += 1;
+        let (number, site) = (self.failures, site.cloned());
+        self.failed.insert(join, Failure { number, site });
     }
 
     /// Removes a handle. Returns `true` if an error of its task is secondary.
     pub(super) fn remove(&mut self, number: u64) -> bool {
         let handle = self.handles.remove(&number);
-        handle.is_some_and(|handle| self.failed.contains(&handle.latest))
+        handle.is_some_and(|handle| self.is_secondary(&handle))
+    }
+
+    fn add(&mut self, number: u64, join: Join) {
+        let previous = match self.handles.get(&number) {
+            Some(handle) if handle.join == join => handle.previous,
+            Some(handle) => handle.join,
+            None => join,
+        };
+        let membership = Membership {
+            join,
+            previous,
+            failures_before: self.failures,
+        };
+        self.handles.insert(number, membership);
+    }
+
+    fn is_secondary(&self, handle: &Membership) -> bool {
+        let failure = self.failed.get(&handle.join);
+        failure.is_some_and(|failure| failure.number > handle.failures_before)
     }
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use steadfast_base::label::Label;
 use steadfast_base::runtime::NodeId;
 
-use super::joins::Joins;
+use super::joins::{Join, Joins, Waiter};
 use super::log::{Log, LogLine, Logged};
 use super::{Group, Kind, Ownership, Problem, Site, Wait};
 use crate::trace::annotation::{Source, TaskChange};
@@ -98,8 +98,19 @@ pub(crate) enum TaskEvent {
     Collected,
     /// That set also contains this task.
     CollectedWith(u64),
-    /// This task, or else untracked code, is about to poll its handle.
-    AwaitedBy(Option<u64>),
+    /// Its handle is about to be polled.
+    Awaited {
+        /// `None` for untracked code.
+        waiter: Option<u64>,
+        /// The line of the outermost `select!`, `join!` or `try_join!` around the poll.
+        line: Option<u32>,
+    },
+    /// `join!` or `try_join!` has received its result, and waits for other branches.
+    Held,
+    /// One of its own `try_join!`s returns an error, within the macro at this line.
+    JoinFailed {
+        line: u32,
+    },
     /// The program waits for the next result of its `JoinSet`.
     SetAwaited,
     /// The program has checked, without waiting, whether it has finished.
@@ -205,6 +216,8 @@ pub(super) struct Unread {
     problem: Problem,
     message: String,
     was_seen_finished: bool,
+    /// Whether `join!` or `try_join!` holds it.
+    is_held: bool,
     is_of_dependency: bool,
 }
 
@@ -355,6 +368,19 @@ impl Tasks {
         }
     }
 
+    fn awaited(&mut self, now: u64, number: u64, waiter: Option<u64>, line: Option<u32>) {
+        let running = self.running.get(&number);
+        let group = (running.and_then(|task| task.group(Kind::Tasks)))
+            .or_else(|| Some(self.unread.get(&number)?.group.clone()));
+        let Some(Group { host, site, .. }) = group else {
+            // It has finished without an error, so its join no longer matters.
+            return self.joins.resume(number);
+        };
+        let waiter = waiter.map_or(Waiter::Untracked(host), Waiter::Task);
+        let join = Join::Awaited(waiter, line);
+        self.joins.on_poll(now, number, &site, join);
+    }
+
     fn checked(&mut self, number: u64) -> Option<()> {
         let group = match self.unread.get_mut(&number) {
             Some(unread) => {
@@ -441,7 +467,7 @@ impl Ownership {
             TaskEvent::Polled(timers) => tasks.polled(now, number, timers)?,
             TaskEvent::Logged(line) => tasks.running.get_mut(&number)?.log.add(now, line),
             TaskEvent::TimedOut { since } => {
-                tasks.joins.period += 1;
+                tasks.joins.on_timeout(now, Waiter::Task(number));
                 tasks.update_children(number, since, |child| child.has_timed_out = true);
             }
             // The runtime resolves this event, because it knows the dependencies.
@@ -449,17 +475,13 @@ impl Ownership {
             TaskEvent::Ended(end) => self.ended(now, number, end)?,
             TaskEvent::Collected => tasks.running.get_mut(&number)?.handle = Handle::Collected,
             TaskEvent::CollectedWith(member) => tasks.joins.add_beside(number, member),
-            TaskEvent::AwaitedBy(waiter) => {
-                let new = tasks
-                    .running
-                    .get(&number)
-                    .filter(|task| task.spawned_at == now);
-                if let Some(group) = new.and_then(|task| task.group(Kind::Tasks)) {
-                    tasks.joins.on_replacement(waiter, group);
-                }
-                tasks.joins.on_poll(now, number, waiter);
+            TaskEvent::Awaited { waiter, line } => tasks.awaited(now, number, waiter, line),
+            TaskEvent::Held => tasks.unread.get_mut(&number)?.is_held = true,
+            TaskEvent::JoinFailed { line } => {
+                let join = Join::Awaited(Waiter::Task(number), Some(line));
+                tasks.joins.fail(join, None);
             }
-            TaskEvent::SetAwaited => tasks.joins.on_set_poll(number),
+            TaskEvent::SetAwaited => tasks.joins.resume(number),
             TaskEvent::Checked => tasks.checked(number)?,
             TaskEvent::Joined => self.released(now, number, None)?,
             TaskEvent::Detached => self.released(now, number, Some(Handle::Detached(now)))?,
@@ -509,6 +531,7 @@ impl Ownership {
             problem,
             message,
             was_seen_finished: false,
+            is_held: false,
             is_of_dependency: task.is_of_dependency,
         };
         if task.handle.dropped_at().is_some() {
@@ -526,10 +549,8 @@ impl Ownership {
             self.counts.change(now, group, |count| count - 1);
         }
         let unread = tasks.unread.remove(&number);
-        if dropped.is_none() {
-            tasks
-                .joins
-                .on_read(number, unread.as_ref().map(|unread| &unread.group));
+        if let (None, Some(unread)) = (dropped, &unread) {
+            tasks.joins.on_error_read(number, &unread.group.site);
         }
         let is_secondary = tasks.joins.remove(number);
         let Some(unread) = unread else {
@@ -591,11 +612,14 @@ impl Ownership {
 
     fn swallow(&mut self, mut unread: Unread, handle: Handle) {
         // An owner that has awaited a future wants its result, whichever crate has written it.
-        let was_wanted = matches!(handle, Handle::Abandoned(_));
+        let was_wanted = unread.is_held || matches!(handle, Handle::Abandoned(_));
         if unread.is_of_dependency && !was_wanted && unread.problem != Problem::LoggedError {
             unread.problem = Problem::DependencyError;
         }
         let reason = match handle {
+            Handle::Held if unread.is_held => {
+                "`join!` or `try_join!` still holds it, and waits for its other branches"
+            }
             Handle::Abandoned(_) => "its owner had stopped waiting for it",
             Handle::Detached(_) => "its handle or `JoinSet` was dropped",
             Handle::Held | Handle::Collected => "its handle or `JoinSet` was never joined",

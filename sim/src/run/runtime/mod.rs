@@ -84,7 +84,8 @@ pub mod tokio_support {
     pub use super::node::asked_to_end;
     pub use super::ownership::process::RuntimeTasks;
     pub use super::ownership::{
-        TaskOwner, TimeoutStart, Tracked, on_pending_timer, on_timer, own_waker, timed_out, track,
+        TaskOwner, TimeoutStart, Tracked, join_failed, on_pending_timer, on_timer, own_waker,
+        timed_out, track,
     };
     pub use super::task::{Interest, SimulatedFuture, panic_is_seen, poll_host, spawn};
     pub use crate::run::call_site::portable_path;

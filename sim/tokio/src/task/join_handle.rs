@@ -8,6 +8,8 @@ use std::task::{Context, Poll, ready};
 use steadfast_sim::__private::tokio::{Interest, TaskOwner, panic_is_seen};
 use tokio::task::{AbortHandle, Id, JoinError};
 
+use super::branch::{enclosing_macro, on_result};
+
 /// A handle for awaiting a task's result. Dropping it detaches the task.
 pub struct JoinHandle<T> {
     task: tokio::task::JoinHandle<T>,
@@ -64,9 +66,9 @@ impl<T> Future for JoinHandle<T> {
     type Output = Result<T, JoinError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        self.owner.polled();
+        self.owner.polled(enclosing_macro());
         let end = ready!(Pin::new(&mut self.task).poll(context));
-        self.owner.joined();
+        on_result::<Self::Output>(&mut self.owner);
         Poll::Ready(mark_observed(end))
     }
 }

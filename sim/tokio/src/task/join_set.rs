@@ -11,6 +11,7 @@ use steadfast_sim::SimRuntime;
 use tokio::task::{AbortHandle, Id, JoinError};
 
 use super::LocalSet;
+use super::branch::enclosing_macro;
 use super::join_handle::mark_observed;
 use super::local_context::check_spawn_local;
 use super::spawn::{track, track_blocking};
@@ -182,7 +183,8 @@ impl<T: 'static> JoinSet<T> {
         }
         let end = end?;
         let id = end.as_ref().map_or_else(JoinError::id, |(id, _)| *id);
-        if let Some(owner) = self.owners.remove(&id) {
+        if let Some(mut owner) = self.owners.remove(&id) {
+            owner.polled(enclosing_macro());
             owner.joined();
         }
         Some(mark_observed(end))

@@ -14,6 +14,7 @@
 //!   uses `current_thread`. As on such a runtime, `spawn_local` panics outside a `LocalSet`, and
 //!   `block_in_place` panics inside one.
 
+pub(crate) mod branch;
 mod join_handle;
 mod join_set;
 mod local_context;

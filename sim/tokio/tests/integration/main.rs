@@ -27,6 +27,7 @@ mod files;
 mod hosts;
 mod intervals;
 mod join_sets;
+mod joined_errors;
 mod leaks;
 mod linux;
 mod network;

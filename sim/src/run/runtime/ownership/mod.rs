@@ -39,7 +39,9 @@ pub(crate) use policy::{
     Consequence, Observation, conclude_findings, is_orphan, observe, observe_in_rehearsal,
     observe_pass,
 };
-pub use tracked::{TaskOwner, TimeoutStart, Tracked, on_pending_timer, on_timer, timed_out, track};
+pub use tracked::{
+    TaskOwner, TimeoutStart, Tracked, join_failed, on_pending_timer, on_timer, timed_out, track,
+};
 pub(crate) use tracked::{current_task, track_program};
 pub(super) use tracked::{is_repeated_use, on_warning};
 pub(super) use wait::Inspections;

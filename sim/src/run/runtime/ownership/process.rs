@@ -267,7 +267,7 @@ impl ProcessTasks {
             }
         } else if let TaskEvent::CollectedWith(member) = &mut event {
             *member = self.handles.get(member).copied().unwrap_or(number);
-        } else if let TaskEvent::AwaitedBy(waiter) = &mut event {
+        } else if let TaskEvent::Awaited { waiter, .. } = &mut event {
             *waiter = waiter.and_then(|task| self.running.get(&task).copied());
         } else if matches!(
             event,

@@ -348,10 +348,16 @@ impl TaskOwner {
         }
     }
 
-    /// Records that the running code is about to poll the handle.
-    pub fn polled(&mut self) {
+    /// Records that the running code is about to poll the handle, within the macro at `line`.
+    pub fn polled(&mut self, line: Option<u32>) {
         self.awaited();
-        self.send(TaskEvent::AwaitedBy(current_task()));
+        let waiter = current_task();
+        self.send(TaskEvent::Awaited { waiter, line });
+    }
+
+    /// Records that `join!` or `try_join!` has received the task's result, and keeps it for now.
+    pub fn held(&self) {
+        self.send(TaskEvent::Held);
     }
 
     /// Records that the program waits for the next result of the task's `JoinSet`.
@@ -386,6 +392,15 @@ impl Drop for TaskOwner {
         } else {
             TaskEvent::Detached
         });
+    }
+}
+
+/// Records that a `try_join!` of the running task returns an error, within the macro at `line`.
+pub fn join_failed(line: u32) {
+    if let Some(number) = current_task() {
+        let runtime = SimRuntime::current();
+        let instance = runtime.as_ref().map(|runtime| &*runtime.0);
+        send(instance, number, TaskEvent::JoinFailed { line });
     }
 }
 
