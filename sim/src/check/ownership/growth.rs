@@ -195,6 +195,8 @@ impl Population {
         let (times, rounds_min) = match self.repeated {
             Repeated::Unknown if self.is_near_limit(run) => (&self.spawns, 1),
             Repeated::Unknown if has_failed => (&self.unowned, INCREASES_MIN),
+            // The run without faults examines the original work.
+            Repeated::Requests { .. } | Repeated::Spawner if run.has_faults => return None,
             Repeated::Requests { .. } if is_refuted => return None,
             Repeated::Unknown | Repeated::Requests { .. } => (&self.unowned, UNDECIDED_ROUNDS),
             Repeated::Spawner if has_failed => (&self.spawns, INCREASES_MIN),

@@ -69,8 +69,7 @@ impl Ownership {
                 population: Population::default(),
             };
             let mut rises = rises.clone();
-            // Tasks that have lost their clients get a note of their own, and are not counted.
-            for task in (sample.tasks).extract_if(.., |task| has_lost_client(surroundings, task)) {
+            for task in (sample.tasks).extract_if(.., |task| is_excused(surroundings, task)) {
                 let level = rises.partition_point(|time| *time <= task.spawned_at);
                 rises.remove(level.saturating_sub(1));
             }
@@ -134,11 +133,12 @@ impl Ownership {
             Some(holding) => (holding.members.iter().map(|member| member.created_at)).collect(),
             None => population.spawns.clone(),
         };
-        if run.has_faults && group.kind != Kind::Tasks {
+        // Repeated faults show the growth of a host. Only the clients' own work is not counted again.
+        if run.has_faults && !(sample.is_client && group.kind == Kind::Tasks) {
             population.unowned.clear();
         }
-        if sample.is_client || run.has_faults {
-            // A level count shows no bound: a client has dropped its pools, and the faults have ended.
+        if sample.is_client {
+            // A level count shows no bound, because the client has dropped its pools.
             population.spawner_ran_at = 0;
         } else if run.failure.is_some() {
             // A client that has failed may have reached the host, but not the spawner.
@@ -349,7 +349,7 @@ impl Survey<'_> {
         } else if problem == Problem::UnexaminedGrowth {
             detail += "; later work did not use them: they leak if a limit was reached, or if the \
                        host ignores repeated requests";
-        } else if self.run.has_faults && population.repeated == Repeated::Unknown {
+        } else if self.run.has_faults && !sample.is_client {
             detail += "; each run had the faults of this seed";
         }
         let first = sample.tasks.first().map(|task| task.spawn.source.clone());
@@ -454,10 +454,14 @@ impl Survey<'_> {
     }
 }
 
-/// Returns `true` if a task serves an accepted connection whose peer has vanished.
-fn has_lost_client(surroundings: &dyn Surroundings, task: &Task) -> bool {
+/// Returns `true` if a task is not counted, because its peer has vanished: TCP will time out, or the
+/// connection is an accepted one, which gets a note.
+fn is_excused(surroundings: &dyn Surroundings, task: &Task) -> bool {
     let mut links = task.purpose.origin.into_iter().chain(task.purpose.link);
-    links.any(|link| surroundings.connection(link.end).has_lost_client())
+    links.any(|link| {
+        let status = surroundings.connection(link.end);
+        status.will_time_out || status.has_lost_client()
+    })
 }
 
 /// Returns one of the most frequent texts. Their numbers are ignored.

@@ -71,23 +71,27 @@ impl Director<'_> {
     pub(super) fn publish_counts(&self) {
         self.take_inventory();
         let settled = (self.shared.now()).saturating_sub(nanoseconds(SETTLING_TIME / 2));
-        let observation = self.query(|ownership, _| {
+        let observations = self.query(|ownership, _| {
             let has_programs = !ownership.tasks.numbers().is_empty();
-            if self.has_processes() && has_programs {
-                let counts = ownership.counts.until(settled);
-                return Some(Observation::Held {
-                    has_faults: !self.shared.plan.episodes.is_empty(),
-                    counts: counts
-                        .map(|(group, count)| (group.clone(), count))
-                        .collect(),
-                });
-            }
-            let count = ownership.counts.until(u64::MAX).map(|(_, n)| n).sum();
+            let live = ownership.counts.until(u64::MAX).map(|(_, n)| n).sum();
             // A program may spawn its first task later.
-            let may_leak = count > 0 || has_programs;
-            (may_leak && ownership.census_run.is_none()).then_some(Observation::LiveTasks(count))
+            if live == 0 && !has_programs {
+                return Vec::new();
+            }
+            let counts = ownership.counts.until(settled);
+            let mut observations = vec![Observation::Held {
+                has_faults: self.has_faults(),
+                counts: counts
+                    .map(|(group, count)| (group.clone(), count))
+                    .collect(),
+            }];
+            // A census of processes is expensive, so only their faults select further seeds.
+            if ownership.census_run.is_none() && !(self.has_processes() && has_programs) {
+                observations.push(Observation::LiveTasks(live));
+            }
+            observations
         });
-        if let Some(observation) = observation {
+        for observation in observations {
             observe(&self.shared, observation);
         }
     }
@@ -143,7 +147,7 @@ impl Director<'_> {
         let counts = self.survey(|survey| survey.counts());
         let baseline = self.repeat_late(long).await?;
         let is_open = self.survey(|survey| !survey.has_leak() && !survey.is_near_limit());
-        if is_open && !counts.is_empty() && !self.repeats_faults() {
+        if is_open && !counts.is_empty() && !self.has_faults() {
             self.update(|run| run.pauses.push(baseline));
             self.repeat_after_pauses(counts, short).await?;
             self.wait_while(|events| events < long && self.survey(|survey| survey.has_leak()))
@@ -297,13 +301,8 @@ impl Director<'_> {
             })
         })?;
         let deadline = self.after(self.workload_limit());
-        if self.repeats_faults() {
-            self.apply(|state, now, _| {
-                state.injector.reset(&self.shared.plan);
-                arm_episodes(state, now, now);
-            });
-            self.sleep(self.shared.plan.limits.safety).await?;
-            self.apply(heal_all);
+        if self.has_faults() {
+            self.repeat_faults().await?;
         }
         self.wait_until(deadline, |state| state.progress.workload.is_some())
             .await?;
@@ -331,6 +330,21 @@ impl Director<'_> {
             });
         wakers.into_iter().for_each(Waker::wake);
         self.sleep_and_count(SETTLING_TIME / 2).await
+    }
+
+    /// Runs the plan's faults again, because a leak on an error path grows only if its error recurs.
+    async fn repeat_faults(&self) -> Result<(), Aborted> {
+        self.apply(|state, now, _| {
+            state.injector.reset(&self.shared.plan);
+            arm_episodes(state, now, now);
+        });
+        // On nodes, the faults end with the clients, as they have in the test's own run.
+        let ends_with_clients = self.scenario.ends_with_drive() && !self.has_processes();
+        let has_ended = |state: &mut State| ends_with_clients && state.progress.workload.is_some();
+        self.wait_until(self.after(self.shared.plan.limits.safety), has_ended)
+            .await?;
+        self.apply(heal_all);
+        Ok(())
     }
 
     /// Lets up to 48 hours pass while `condition` holds for the number of events since then.
@@ -379,10 +393,8 @@ impl Director<'_> {
         (self.shared.policy.as_ref()).is_some_and(|policy| policy.has_processes)
     }
 
-    /// Returns `true` if each repetition also repeats the faults. The resources of a process reveal a
-    /// leak only by their growth, so a leak that needs a fault must recur.
-    fn repeats_faults(&self) -> bool {
-        self.has_processes() && !self.shared.plan.episodes.is_empty()
+    fn has_faults(&self) -> bool {
+        !self.shared.plan.episodes.is_empty()
     }
 
     /// Waits, and then counts the resources of the processes.

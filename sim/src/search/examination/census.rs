@@ -120,10 +120,13 @@ impl Examiner<'_> {
         let first = self.take_census(&calm);
         let excess = self.seeds_with_excess()?.into_iter();
         let excess = excess.map(|(seed, host)| without_restarts(plan(seed), host));
-        let plans = busiest.into_iter().map(plan).chain(excess).chain(kept);
+        // Other seeds may have other work. Those with faults count only if these have raised a count.
+        let without_faults =
+            (busiest.into_iter().map(plan)).filter(|plan| plan.episodes.is_empty());
+        let plans = without_faults.chain(excess).chain(kept);
         let others = plans
             .filter(|other| *other != calm)
-            .map(|plan| self.take_census(&plan));
+            .map(|plan| self.take_further_census(&plan));
         let mut gaps = BTreeMap::new();
         for census in [first].into_iter().chain(others) {
             match census? {
@@ -169,6 +172,16 @@ impl Examiner<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// Like [`take_census`](Self::take_census), after the run without faults.
+    fn take_further_census(&self, plan: &Plan) -> Result<Census, String> {
+        let mut census = self.take_census(plan)?;
+        if let Census::Incomplete { is_expected, .. } = &mut census {
+            // Repeated faults may exhaust the retries of correct clients, or the restarts of a host.
+            *is_expected |= !plan.episodes.is_empty() && !self.policy.has_processes;
+        }
+        Ok(census)
     }
 
     /// Makes the census run of a plan, and one that protects each host that its calls crash.
@@ -232,6 +245,14 @@ impl Examiner<'_> {
         }))
     }
 
+    const fn seeds_max(&self) -> usize {
+        match (self.policy.checks_tasks, self.policy.has_processes) {
+            (true, false) => CHECKED_SEEDS_MAX,
+            (true, true) => CHECKED_PROCESS_SEEDS_MAX,
+            (false, _) => 1,
+        }
+    }
+
     /// Returns the seeds that ended with the most live tasks, one for each number.
     fn busiest_seeds(&self) -> Result<Vec<u64>, String> {
         let mut seeds = Vec::new();
@@ -242,11 +263,11 @@ impl Examiner<'_> {
         }
         seeds.sort();
         seeds.dedup_by_key(|(count, _)| *count);
-        seeds.truncate(CHECKED_SEEDS_MAX);
+        seeds.truncate(self.seeds_max());
         Ok(seeds.into_iter().map(|(_, seed)| seed).collect())
     }
 
-    /// Returns the seeds in which faults have raised a count of a process the most, each with its host.
+    /// Returns the seeds in which faults have raised a count the most, each with its host.
     fn seeds_with_excess(&self) -> Result<Vec<(u64, NodeId)>, String> {
         let mut calm = BTreeMap::new();
         let (mut faulty, mut at_disk_errors) = (Vec::new(), Vec::new());
@@ -291,7 +312,7 @@ impl Examiner<'_> {
         let further = faulty.extract_if(.., |(_, (group, _))| !sites.insert(group.site.clone()));
         let further = Vec::from_iter(further);
         faulty.extend(further);
-        faulty.truncate(CHECKED_PROCESS_SEEDS_MAX);
+        faulty.truncate(self.seeds_max());
         let mut seeds = Vec::from_iter(faulty.iter().map(|(seed, (group, _))| (*seed, group.host)));
         // The crash after a failed disk leaves no excess.
         let at_disk_error = at_disk_errors

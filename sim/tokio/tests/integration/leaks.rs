@@ -258,7 +258,7 @@ fn task_for_each_lost_connection_leaks() {
     let test = test.host("app", move || async move {
         let () = reconnect().await;
     });
-    let parts = ["on app:", "1, 2, 3 after each round", "limit of events"];
+    let parts = ["on app:", "the faults of this seed", "limit of events"];
     assert_found(test, &parts);
 }
 

@@ -20,6 +20,7 @@ mod datagrams;
 mod default_faults;
 mod defaults;
 mod determinism;
+mod error_paths;
 mod expected;
 mod fault_calls;
 mod faults;
