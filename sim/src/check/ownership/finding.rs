@@ -36,8 +36,6 @@ pub(crate) enum Problem {
     KilledChild,
     /// The runtime of a process has printed the uncaught exception or panic of a thread.
     FailedThread,
-    /// Only a backtrace or a guess suggests that a task is an orphan.
-    PossibleOrphan,
     /// A task has logged the error that was never read. This only clears its site, and is not shown.
     LoggedError,
     /// Its task has written a line that may or may not be about that error.
@@ -67,13 +65,6 @@ pub(crate) enum Problem {
 impl Problem {
     pub(crate) const fn is_leak(self) -> bool {
         matches!(self, Self::Leak(_))
-    }
-
-    pub(crate) const fn is_orphan(self) -> bool {
-        matches!(
-            self,
-            Self::OrphanedTask | Self::OrphanedActor | Self::PossibleOrphan
-        )
     }
 }
 
@@ -149,7 +140,6 @@ impl Finding {
             Problem::ExitError => format!("`{place}` returned an error after the final signal"),
             Problem::SwallowedPanic => format!("swallowed error: {tasks} panicked"),
             Problem::OrphanedTask => format!("orphan: {tasks} never finished"),
-            Problem::PossibleOrphan => format!("possible orphan: {tasks} did not finish"),
             Problem::OrphanedActor => format!("orphan: {actors} never stopped"),
             Problem::SwallowedError | Problem::LoggedError => {
                 format!("swallowed error: {tasks} returned an error that was never read")

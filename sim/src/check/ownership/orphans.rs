@@ -44,7 +44,7 @@ pub(crate) enum Operation {
 pub(crate) struct Wait {
     /// The operations as the simulator sees them, in every build. Only these can fail a run.
     pub(crate) observed: Vec<Operation>,
-    /// The same, refined by backtraces. These lead only to warnings.
+    /// The same, refined by backtraces. These only describe a task.
     pub(crate) guessed: Vec<Operation>,
     pub(crate) description: String,
     /// The time at which the task last ran.
@@ -72,10 +72,10 @@ impl Wait {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Cause {
     Abandoned,
-    Replaced,
     /// The peer has vanished from a connection that the task's program has opened.
     PeerVanished,
-    /// The same, for a connection that the program has accepted.
+    Replaced,
+    /// The peer has vanished from a connection that the program has accepted.
     ClientVanished,
     ConnectionEnded,
     SpawnerFailed,
@@ -156,8 +156,8 @@ impl Suspect<'_> {
             task.spawn.is_in_process && self.is_detached() && self.siblings.spawned > 1;
         let causes = [
             matches!(task.handle, Handle::Abandoned(_)).then_some(Cause::Abandoned),
-            (purpose.is_replaced && purpose.origin.is_some()).then_some(Cause::Replaced),
             has_lost_server.then_some(Cause::PeerVanished),
+            (purpose.is_replaced && purpose.origin.is_some()).then_some(Cause::Replaced),
             has_lost_client.then_some(Cause::ClientVanished),
             has_ended.then_some(Cause::ConnectionEnded),
             (is_detached && is_forsaken).then_some(Cause::SpawnerFailed),
@@ -175,17 +175,17 @@ impl Suspect<'_> {
         is_idle: bool,
         has_deadline: bool,
     ) -> Option<Cause> {
-        use Operation::{Handoff, Listen, Queue, Shutdown, Socket, Unknown};
+        use Operation::{Listen, Shutdown, Socket, Unknown};
         let awaits = |any: &[Operation]| operations.iter().any(|operation| any.contains(operation));
         let is_singleton = self.siblings.spawned == 1;
         let awaits_reply = self.upstream.is_some_and(|status| status.awaits_reply);
-        let is_owed = |op: &Operation| *op == Handoff || *op == Socket && awaits_reply;
+        let is_owed = |op: &Operation| *op == Socket && awaits_reply;
         let is_stuck = is_idle && operations.iter().all(is_owed);
         // Its siblings were stopped, but the error path of its own spawner skipped that.
         let was_forgotten =
             self.task.purpose.spawner == Spawner::Failed && self.siblings.succeeded > 0;
         // An idle worker, or the driver of a pooled connection.
-        let is_worker = awaits(&[Queue, Unknown]) && !was_forgotten
+        let is_worker = awaits(&[Unknown]) && !was_forgotten
             || awaits(&[Socket]) && self.upstream.is_some_and(|status| status.is_connected);
         // It awaits `pending()`, has never used a connection, and nothing shows that it was meant to be
         // stopped. If each request leaves such a task, the census finds that.
@@ -196,14 +196,16 @@ impl Suspect<'_> {
             && !self.request.is_some_and(|status| status.is_held);
         self.causes().find(|cause| match cause {
             _ if awaits(&[Listen]) => false,
+            // Without its connections, the only task of a site cannot be distinguished from a service.
+            _ if self.task.spawn.is_in_process && is_singleton => false,
             Cause::ConnectionEnded | Cause::Straggler if is_parked => false,
             // A task that is owed a reply may also watch for the shutdown.
-            Cause::Abandoned if awaits(&[Shutdown]) => !is_singleton && awaits(&[Handoff, Unknown]),
+            Cause::Abandoned if awaits(&[Shutdown]) => !is_singleton && awaits(&[Unknown]),
             // A program may wait briefly for an early failure of a service, and then detach it.
             Cause::Abandoned => !(is_singleton && self.task.purpose.is_sending),
             _ if has_deadline || awaits(&[Shutdown]) => false,
             Cause::Replaced => true,
-            Cause::PeerVanished => is_idle && awaits(&[Socket]) && !awaits(&[Queue, Unknown]),
+            Cause::PeerVanished => is_idle && awaits(&[Socket]) && !awaits(&[Unknown]),
             Cause::ClientVanished => is_idle && awaits(&[Socket]),
             Cause::ConnectionEnded => {
                 let is_per_request = self.serves_request() || self.is_detached() && !is_singleton;
@@ -229,16 +231,9 @@ impl Suspect<'_> {
 /// A task that is an orphan unless it finishes.
 pub(crate) struct Orphan {
     number: u64,
-    problem: Problem,
     cause: Cause,
     /// Whether it may be a long job, or within a timeout of its own.
     may_finish: bool,
-}
-
-impl Orphan {
-    pub(crate) fn is_certain(&self) -> bool {
-        self.problem == Problem::OrphanedTask
-    }
 }
 
 impl Ownership {
@@ -330,19 +325,14 @@ impl Ownership {
             let origin = task.purpose.origin;
             let may_end =
                 has_deadline(task) || origin.is_some_and(|link| timed.contains(&link.end));
-            let verdict = |operations| suspect.verdict(operations, is_idle(wait), may_end);
-            let may_be_service = task.spawn.is_in_process && suspect.siblings.spawned == 1;
-            let (problem, cause) = match verdict(&wait.observed) {
-                Some(cause @ Cause::ClientVanished) => (Problem::VanishedPeer, cause),
-                Some(cause) if !may_be_service => (Problem::OrphanedTask, cause),
-                Some(_) | None => (Problem::PossibleOrphan, verdict(&wait.guessed)?),
-            };
+            let cause = suspect.verdict(&wait.observed, is_idle(wait), may_end)?;
             // The unknown operation may be a timeout of the real tokio.
             let may_time_out = is_idle(wait) && wait.observed.contains(&Operation::Unknown);
-            let may_finish = may_end || may_time_out || cause.fits_a_job();
+            // A note is not worth a longer wait.
+            let may_finish =
+                cause != Cause::ClientVanished && (may_end || may_time_out || cause.fits_a_job());
             Some(Orphan {
                 number,
-                problem,
                 cause,
                 may_finish,
             })
@@ -370,10 +360,15 @@ impl Ownership {
                     duration_text(waited),
                     wait.description
                 );
-                if orphan.is_certain() && orphan.may_finish && waited < WAIT_MAX {
+                if orphan.may_finish && waited < WAIT_MAX {
                     detail += CUT_SHORT;
                 }
-                self.report(orphan.problem, &site, task.spawn.source.clone(), &detail);
+                let problem = if orphan.cause == Cause::ClientVanished {
+                    Problem::VanishedPeer
+                } else {
+                    Problem::OrphanedTask
+                };
+                self.report(problem, &site, task.spawn.source.clone(), &detail);
             }
         }
         for (source, site) in self.actors.orphans() {

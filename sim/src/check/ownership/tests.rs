@@ -104,12 +104,12 @@ fn late_log_withdraws_only_the_error_of_its_task() {
 }
 
 #[test]
-fn backtrace_can_only_add_a_warning() {
+fn backtrace_changes_no_verdict() {
     use Operation::{Handoff, Queue, Timer};
     let cases = [
         (TaskEvent::Abandoned, Queue, Some(Problem::OrphanedTask)),
         (TaskEvent::Abandoned, Timer, Some(Problem::OrphanedTask)),
-        (TaskEvent::Detached, Handoff, Some(Problem::PossibleOrphan)),
+        (TaskEvent::Detached, Handoff, None),
         (TaskEvent::Detached, Queue, None),
     ];
     for (event, guess, expected) in cases {

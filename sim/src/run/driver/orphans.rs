@@ -47,10 +47,8 @@ impl Director<'_> {
         self.sleep(INSPECTION_TIME).await?;
         let inspected_at = self.shared.now();
         let orphans = self.query(|checker, state| checker.orphans(state, inspected_at, waited));
-        // A run that can fail must be the same in every build, so no guess may prolong it.
-        let awaited = orphans.iter().filter(|orphan| orphan.is_certain());
         let may_finish =
-            || self.query(|checker, _| awaited.clone().any(|one| checker.may_finish(one)));
+            || self.query(|checker, _| orphans.iter().any(|one| checker.may_finish(one)));
         // Only a run that would report these waits longer, so all others keep their digests.
         if may_finish() {
             self.wait_while(|events| {

@@ -246,10 +246,10 @@ impl Examiner<'_> {
     }
 
     const fn seeds_max(&self) -> usize {
-        match (self.policy.checks_tasks, self.policy.has_processes) {
-            (true, false) => CHECKED_SEEDS_MAX,
-            (true, true) => CHECKED_PROCESS_SEEDS_MAX,
-            (false, _) => 1,
+        if self.policy.has_processes {
+            CHECKED_PROCESS_SEEDS_MAX
+        } else {
+            CHECKED_SEEDS_MAX
         }
     }
 

@@ -138,10 +138,7 @@ impl Policy {
             | Problem::KilledChild
             | Problem::FailedThread => Fails(program::NO_SWALLOWED_ERROR),
             Problem::PossiblyLoggedError | Problem::UnexaminedGrowth => Inconclusive,
-            Problem::PossibleOrphan
-            | Problem::UnexaminedTasks
-            | Problem::DependencyError
-            | Problem::VanishedPeer => Note,
+            Problem::UnexaminedTasks | Problem::DependencyError | Problem::VanishedPeer => Note,
             Problem::LoggedError => Consequence::None,
         }
     }

@@ -331,11 +331,6 @@ pub struct TaskOwner {
 }
 
 impl TaskOwner {
-    /// Records that the handle was polled before the task had finished.
-    pub const fn awaited(&mut self) {
-        self.was_awaited = true;
-    }
-
     /// Records that the task is about to be spawned in a `JoinSet`.
     pub fn collected(&self) {
         self.send(TaskEvent::Collected);
@@ -350,7 +345,7 @@ impl TaskOwner {
 
     /// Records that the running code is about to poll the handle, within the macro at `line`.
     pub fn polled(&mut self, line: Option<u32>) {
-        self.awaited();
+        self.was_awaited = true;
         let waiter = current_task();
         self.send(TaskEvent::Awaited { waiter, line });
     }
