@@ -45,30 +45,79 @@
 //! A checker that wraps another must pass on its own [`Findings`], or [attach](Findings::attach)
 //! the fact again.
 //!
+//! # Lost errors
+//!
+//! This section and the next two have the corner cases of the three rules in `docs/orphans.md`.
+//!
+//! An error is lost if its handle or `JoinSet` is dropped or never joined, or if `main` joins the
+//! task only after the final signal, and then fails. Errors of common types are also found inside
+//! an `Option` or the result of `timeout`. These errors are not lost:
+//!
+//! - **Logged.** The text of its root cause is in one of the task's last 16 `tracing` events at
+//!   `WARN` or `ERROR`. In such an event just before the return, any part of the chain of causes
+//!   suffices, and no text is needed if the simulator cannot read the error's message.
+//! - **Secondary.** The owner has read another error of the same join, and has not resumed that
+//!   join. A join consists of the handles in one `JoinSet`, in one `select!`, `join!` or `try_join!`
+//!   with the macros inside it, or in the other combinators of one task. The results that are
+//!   dropped at the instant at which an error is read are secondary too.
+//! - **Not yet due.** It is among the last results of a `JoinSet` that the program empties
+//!   periodically, or it occurs during the final shutdown.
+//! - **Not wanted.** It is an actor's reply to a call that has timed out.
+//!
+//! `join!` and `try_join!` hold a result if the output of a branch contains it unchanged. A branch
+//! that unwraps the result has read it.
+//!
+//! A future belongs to a dependency if the nearest `Cargo.lock` lists the crate of its type with a
+//! source. The wrappers of the standard library, tokio, `futures` and `tracing` are ignored, and a
+//! wrapper around the program's own `async` block belongs to the program. A trait object belongs
+//! to the crate that spawns it.
+//!
+//! On a node, `eprintln!` does not count as logging. In a process, printed lines take the place of
+//! events, except those marked `INFO`, `DEBUG` or `TRACE`. Lines in a file must be marked `WARN` or
+//! `ERROR`. Each line of a separate logging thread can match one error within a second of it.
+//!
+//! A child process may die of `SIGHUP`, `SIGINT`, `SIGQUIT`, `SIGTERM`, `SIGPIPE` from a pipe, or an
+//! abort after a disk error. An uncaught exception on the main thread, after a disk error, or in a
+//! program with the simulated tokio counts only if the process keeps running.
+//!
+//! # Orphans
+//!
+//! A task has 150 simulated seconds after the faults and the clients to end, and longer if it may
+//! be a long job. Listeners are never orphans.
+//!
+//! - A task whose handle was awaited and then dropped is an orphan, unless it is the only task of
+//!   its site, and still sends data or waits for the termination signal.
+//! - A task whose connection has ended, whose spawner has failed, or that is detached and waits for
+//!   a reply is an orphan, unless it is within a timeout or is an idle worker. This needs its
+//!   connections, which are known only on simulated nodes.
+//!
 //! # Census runs
 //!
-//! To find leaks, a test repeats the seed that ended with the most live tasks, or up to 8 seeds
-//! under `check_tasks`. The first census run has no faults, and the others have those of their
-//! seed. Each proceeds as follows:
+//! The first census run of a test has no faults. Further runs repeat the faults together with the
+//! clients, for the seeds whose faults raised a count the most: up to 8, or 3 with process hosts,
+//! which add a seed with disk errors. They omit the faults that would restart the examined host,
+//! because a restart resets its counts. Each run proceeds as follows:
 //!
 //! 1. It repeats the clients and the test's body up to 4 times, and waits for up to 48 simulated
-//!    hours, in case the tasks end by a timeout.
+//!    hours, in case the tasks end by a timeout. In a busy program, the wait ends earlier.
 //! 2. If some remain, it repeats them while the count grows, up to 256 times in all, and waits again.
 //!    The number of those that remain must have grown at least two thirds as much in the second half
 //!    as in the first. A count that slows down more is taken to be approaching a bound.
-//! 3. If it has found no leak, it alternates the clients with pauses, because a pool may leak when
-//!    it evicts idle members.
+//! 3. If it has found no leak and has no faults, it alternates the clients with pauses, because a
+//!    pool may leak when it evicts idle members.
 //!
 //! A server may ignore repeated requests. On a simulated node, the check therefore also considers
 //! the original work. Tasks whose handles were dropped leak if they have accumulated over three
 //! rounds of work, serve no connection or peer of their own, and are never used again.
 //!
-//! With process hosts, further runs repeat faults together with the clients. They omit the faults
-//! that would restart the examined host, because a restart resets its counts. These seeds are used:
+//! Finished tasks that remain in a `JoinSet` are counted. Tasks that wait for a vanished peer are not,
+//! if their connection was accepted or will time out. Storage engines keep their files open, so the
+//! only descriptor of an existing file is not counted if the program maps it or reads it at an offset.
 //!
-//! - The seed whose faults raised a count the most, or up to 3 such seeds under `check_tasks`.
-//! - One seed with disk errors, if a count rose between two of its errors. Under `check_tasks`,
-//!   such a seed is used even without a rise.
+//! A client's tasks and connections end with each repetition, and of the faults from calls, only those
+//! of the clients and the body are repeated. A leak that reaches a limit of the program, such as that
+//! of a database's connections, cannot be determined. With process hosts, leaks within the clients are
+//! not found.
 
 // Each domain has a directory with its checkers and their tests. All of them build on
 // `framework`, and `standard` lists the checkers that every scenario uses.
