@@ -85,6 +85,12 @@ impl Frame<'_> {
         !is_dependency && !self.is_in(STANDARD) && !self.is_in(LIBRARIES)
     }
 
+    /// Returns `true` if neither a place nor a module path shows its crate, as in some optimized code.
+    fn is_anonymous(&self) -> bool {
+        let name = self.function.split('<').next().unwrap_or_default();
+        self.place.is_empty() && !name.is_empty() && !name.contains("::")
+    }
+
     fn describe(&self) -> String {
         match self.place {
             "" => self.function.to_owned(),
@@ -154,7 +160,7 @@ pub(crate) fn library_call(backtrace: &str) -> (String, Option<String>) {
         .unwrap_or(backtrace.len());
     let mut paths = String::new();
     for frame in frames(&backtrace[..end]) {
-        if frame.is_in_program() {
+        if frame.is_in_program() && !frame.is_anonymous() {
             let caller = match frame.place.trim_start_matches("./").rsplit_once(':') {
                 Some((line, _column)) => format!("at {}", portable_path(line)),
                 None => format!("in `{}`", frame.function.trim_end_matches("::{{closure}}")),

@@ -47,6 +47,8 @@ pub(crate) struct Wait {
     /// The same, refined by backtraces. These only describe a task.
     pub(crate) guessed: Vec<Operation>,
     pub(crate) description: String,
+    /// Whether it reads from a connection whose other end has vanished.
+    pub(crate) is_half_open: bool,
     /// The time at which the task last ran.
     pub(crate) since: u64,
 }
@@ -63,6 +65,7 @@ impl Wait {
             observed: vec![operation],
             guessed: vec![operation],
             description,
+            is_half_open: false,
             since,
         }
     }

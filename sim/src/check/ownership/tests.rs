@@ -120,6 +120,7 @@ fn backtrace_changes_no_verdict() {
             observed: vec![Operation::Unknown],
             guessed: vec![guess],
             description: String::new(),
+            is_half_open: false,
             since: 0,
         };
         checker.tasks.set_wait(number, wait);

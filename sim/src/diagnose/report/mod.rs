@@ -31,7 +31,7 @@
 //! - The first 80 bytes of each TCP write. The full trace and the viewer have 1 KiB of text.
 //! - A request that got no response and was written again on another connection, if the receiver
 //!   has read both.
-//! - A tokio timeout, and a tokio task that fails or that waits in a stalled run.
+//! - A tokio timeout, and a tokio task that fails or that is still waiting at the failure.
 //! - A cluster actor's starts, messages, saves and replies, and a failed request to any actor.
 //! - In a test, each read and transaction of your code on the memory or Raft store, when it ends.
 //! - The transactions of the library, and the store calls of a scenario, on an object that the
@@ -40,6 +40,7 @@
 //!
 //! The report has room for only a few events, and selects these first:
 //!
+//! - Tasks that are blocked at the failure.
 //! - Effective faults near the failure, and the calls that a disk fault has failed.
 //! - Repeated requests, and losses in files that the program then read.
 //! - Warnings, including printed lines with a word such as `error` or `warning`.

@@ -19,6 +19,10 @@ pub(super) enum Class {
     Subject,
     /// An error that a host printed just before it exited and stayed down.
     Fatal,
+    /// A task that was blocked at the end of the run.
+    Blocked,
+    /// Any other task that was still waiting.
+    Idle,
     /// The start or end of an injected fault, or a node's crash, pause or restart.
     Fault,
     /// A change of leader, or a line that may announce one.
@@ -72,6 +76,8 @@ impl Class {
         let (first, halved_at) = match self {
             Self::Subject => (1_000, 8),
             Self::Fatal => (980, 4),
+            Self::Blocked => (950, 4),
+            Self::Idle => (560, 2),
             Self::Fault => (950, 6),
             Self::Leader => (910, 4),
             Self::Retry => (920, 6),

@@ -21,6 +21,7 @@ use super::losses::{Effect, rank_losses};
 use super::order::{Candidate, Class, Lane, kind, line_kind, order};
 use super::output::{mentions_leader, severity};
 use super::retries::{Retry, retries};
+use super::waits::rank_waits;
 use super::{Entry, Timeline, line};
 use crate::diagnose::explain::{self, Explanation, explain_named};
 use crate::record::Outcome;
@@ -219,6 +220,11 @@ fn select(
             ordered.truncate(UNRELATED_MAX);
         }
         classes.entry(class).or_default().extend(ordered);
+    }
+    if focus.task.is_none() {
+        for (class, wait) in rank_waits(&timeline.entries, outcome) {
+            classes.entry(class).or_default().push(wait);
+        }
     }
     let mut selected = take_turns(classes, max);
     for candidate in &mut selected {
@@ -446,6 +452,7 @@ impl Focus {
                     TaskChange::Returned
                     | TaskChange::Dropped
                     | TaskChange::Waiting(_)
+                    | TaskChange::Blocked(_)
                     | TaskChange::Reported => {}
                 }
             } else if let Entry::Record(record) = entry
@@ -469,7 +476,6 @@ impl Focus {
             | ProgramEvent::Started => return None,
             _ if is_subject => Class::Subject,
             ProgramEvent::Truncated(_) => Class::Subject,
-            ProgramEvent::Task(TaskChange::Waiting(_)) if self.task.is_none() => Class::Subject,
             ProgramEvent::Log(log) => match log.level {
                 Level::Error | Level::Warn => Class::Warning,
                 Level::Info if mentions_leader(&log.fields.to_string()) => Class::Leader,

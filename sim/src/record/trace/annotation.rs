@@ -282,6 +282,8 @@ pub(crate) enum TaskChange {
     Abandoned,
     /// It is still waiting at the end of the run.
     Waiting(String),
+    /// The same, for a wait that is unlikely to be that of an idle task.
+    Blocked(String),
     /// It is the first task of the finding that fails the run.
     Reported,
 }
@@ -508,7 +510,9 @@ impl fmt::Display for TaskChange {
             Self::Panicked(text) => write!(f, "panics: {}", OneLine(text)),
             Self::Dropped => f.write_str("is aborted or panics"),
             Self::Abandoned => f.write_str("keeps running, although its owner has stopped waiting"),
-            Self::Waiting(wait) => write!(f, "is still waiting for {}", OneLine(wait)),
+            Self::Waiting(wait) | Self::Blocked(wait) => {
+                write!(f, "is still waiting for {}", OneLine(wait))
+            }
             Self::Reported => f.write_str("is reported"),
         }
     }

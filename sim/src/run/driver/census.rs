@@ -14,7 +14,8 @@ use std::time::Duration;
 
 use futures_util::future::poll_fn;
 
-use super::director::{Aborted, Director, INSPECTION_TIME};
+use super::director::{Aborted, Director};
+use super::inspection::INSPECTION_TIME;
 use crate::check::ownership::{CensusRun, Group, INSPECTED_MAX, Survey, WAIT_MAX};
 use crate::record::Outcome;
 use crate::run::panic::{catch, catch_poll};

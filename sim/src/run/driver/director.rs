@@ -18,7 +18,7 @@ use crate::record::{Origin, StallBound};
 use crate::run::invariants;
 use crate::run::panic::catch;
 use crate::run::runtime::calls::is_crashed_by_call;
-use crate::run::runtime::ownership::{Observation, describe_waits, inspect, observe};
+use crate::run::runtime::ownership::{Observation, observe};
 use crate::run::runtime::{
     NodeCommand, NodeInstance, Processes, QueuedEvent, RECOVERY_MAX, Shared, SimRuntime, State,
     Wakeups, arm_episodes, begin_stop, crash, describe_outage, dispatch_due, end_detached, failed,
@@ -38,12 +38,6 @@ const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// The maximum simulated time of a workload that controls the faults, and so bounds its own steps.
 const CONTROLLED_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
-
-/// The simulated time in which woken tasks determine what they are waiting for.
-pub(super) const INSPECTION_TIME: Duration = Duration::from_millis(10);
-
-/// The maximum number of tasks per site whose waits are determined in a stalled run.
-const STALLED_MAX: usize = 100;
 
 /// The interval at which the director checks the recovering programs, in simulated time.
 const RECOVERY_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -105,7 +99,11 @@ impl<'a> Director<'a> {
     /// Runs to completion. Mostly this pumps the event queue; the phases are polled only
     /// when the `must_poll_phases` flag is set.
     pub(super) async fn run(&self) {
-        let mut phases = pin!(self.phases());
+        let mut phases = pin!(async {
+            // The journal holds the outcome, also of an aborted run.
+            self.phases().await.unwrap_or(());
+            self.inspect_failure().await;
+        });
         let mut wakeups = Wakeups::default();
         let mut commands = Vec::new();
         std::future::poll_fn(|context| {
@@ -170,31 +168,6 @@ impl<'a> Director<'a> {
         Ok(())
     }
 
-    /// In the replay of a stalled run, records what its tasks are waiting for.
-    async fn inspect_stall(&self) {
-        let now = self.shared.now();
-        if self.shared.lock().annotator.is_none() {
-            return;
-        }
-        self.shared.lock().conclude(now);
-        let tasks = self.query(|checker, _| checker.tasks.numbers());
-        inspect(&self.shared, tasks, STALLED_MAX);
-        let deadline = self.after(INSPECTION_TIME).as_nanos();
-        self.shared
-            .lock()
-            .event_queue
-            .push(now, deadline, QueuedEvent::PollPhases);
-        std::future::poll_fn(|_| {
-            if self.shared.now() < deadline {
-                Poll::Pending
-            } else {
-                Poll::Ready(())
-            }
-        })
-        .await;
-        describe_waits(&mut self.shared.lock(), now);
-    }
-
     /// Stops the systems that have given up.
     fn check_systems(&self) {
         let ids = self.shared.lock().ids();
@@ -245,13 +218,13 @@ impl<'a> Director<'a> {
                 .await?;
         }
         let result = if must_end && self.shared.lock().progress.workload.is_none() {
-            let stalled = self.stall(StallBound::Safety);
-            self.inspect_stall().await;
-            stalled
+            self.stall(StallBound::Safety)
         } else {
             self.take_workload_result(Origin::Workload, invariants::workload::SUCCEEDS)
                 .map(drop)
         };
+        // Aborting the workload also ends its clients.
+        self.inspect_failure().await;
         workload.abort();
         result
     }
@@ -698,7 +671,8 @@ async fn stop_node(
     if !instance.has_crashed_itself() {
         state.record(now, Some(instance.node), event);
     }
-    if had_detached {
+    let awaits_inspection = state.annotator.is_some() && state.journal.is_closed();
+    if had_detached && !awaits_inspection {
         // Detached tasks are dropped later, and have no effect until then.
         instance.die();
     }

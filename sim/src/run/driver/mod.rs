@@ -1,13 +1,15 @@
 //! Runs a plan inside madsim and builds its report.
 //!
-//! `director` steps through the phases of the run, `census` and `orphans` extend it, `hosted` polls
-//! the scenario's futures, `systems` ends the nodes' systems, `observer` reports the state of
-//! a run to another process, and `hang` is that process's watch for the timeout.
+//! `director` steps through the phases of the run, `census` and `orphans` extend it, and
+//! `inspection` finds the waiting tasks after a failure. `hosted` polls the scenario's futures,
+//! `systems` ends the nodes' systems, `observer` reports the state of a run to another process, and
+//! `hang` is that process's watch for the timeout.
 
 mod census;
 mod director;
 mod hang;
 mod hosted;
+mod inspection;
 mod observer;
 mod orphans;
 mod systems;

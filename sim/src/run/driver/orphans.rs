@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use super::census::STEP_MIN;
-use super::director::{Aborted, Director, INSPECTION_TIME};
+use super::director::{Aborted, Director};
+use super::inspection::INSPECTION_TIME;
 use crate::check::ownership::{LINGER, Ownership};
 use crate::run::runtime::ownership::{Policy, describe_waits, inspect};
 use crate::run::runtime::{State, heal_rest};

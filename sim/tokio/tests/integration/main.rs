@@ -45,6 +45,7 @@ mod sync;
 mod task_notes;
 mod tasks;
 mod time;
+mod waits;
 mod wakers;
 
 /// Turns each function into a test that must observe the same on both backends.

@@ -46,7 +46,7 @@ pub(crate) use tracked::{current_task, track_program};
 pub(super) use tracked::{is_repeated_use, on_warning};
 pub(super) use wait::Inspections;
 pub use wait::own_waker;
-pub(crate) use wait::{describe_waits, inspect};
+pub(crate) use wait::{describe_waits, inspect, is_running};
 
 impl Surroundings for State {
     fn source(&self, host: NodeId) -> Source {
@@ -123,6 +123,8 @@ fn on_task(state: &mut State, now: u64, number: u64, event: TaskEvent) {
         if site.is_some_and(|site| dependencies::is_of_dependency(future, site)) {
             tasks.attribute_to_dependency(number);
         }
+    } else if matches!(event, TaskEvent::Awaited { .. }) {
+        wait::on_await(number);
     }
     state.journal.ownership.on_task(now, number, event);
     let tasks = &state.journal.ownership.tasks;

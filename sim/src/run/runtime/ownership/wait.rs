@@ -8,6 +8,7 @@
 #![expect(unsafe_code, reason = "only a raw waker can observe that it is cloned")]
 
 use std::backtrace::Backtrace;
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
@@ -15,13 +16,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{RawWaker, RawWakerVTable, Wake, Waker};
 
 use steadfast_base::__private::Mutex;
+use steadfast_base::runtime::NodeId;
 
-use crate::check::ownership::{Operation, Wait};
+use crate::check::ownership::{EndpointId, Operation, Wait};
 use crate::run::call_site::library_call;
 use crate::run::runtime::annotate::annotate_as;
 use crate::run::runtime::task::{WakerId, io_waits};
 use crate::run::runtime::{Shared, State};
-use crate::trace::annotation::{ProgramEvent, TaskChange};
+use crate::trace::annotation::ProgramEvent;
 
 /// The maximum number of backtraces of one poll.
 const BACKTRACES_MAX: usize = 8;
@@ -55,8 +57,15 @@ const PRIMITIVES: [(&[&str], Operation, &str); 9] = [
     ),
     (&["sync/notify"], Operation::Signal, "a notification"),
     (&["sync/mpsc"], Operation::Queue, "a message on a channel"),
-    (&["runtime/task/"], Operation::Signal, "another task"),
+    (&["runtime/task/"], Operation::Signal, ANOTHER_TASK),
 ];
+
+const ANOTHER_TASK: &str = "another task";
+
+thread_local! {
+    /// During an inspected poll, the tasks whose handles it has polled.
+    static AWAITED: RefCell<Option<Vec<u64>>> = const { RefCell::new(None) };
+}
 
 /// The maximum number of tasks of a host that are checked for being threads.
 const THREADS_CHECKED_MAX: usize = 3;
@@ -107,12 +116,53 @@ pub(crate) fn inspect(shared: &Shared, mut numbers: Vec<u64>, per_site_max: usiz
     }
 }
 
-/// Annotates the waits of the inspected tasks.
+/// Returns `true` if a host is up, and its program has not been stopped.
+pub(crate) fn is_running(state: &State, host: NodeId) -> bool {
+    let instance = state.node(host).instance.as_ref();
+    instance.is_some_and(|instance| instance.is_alive())
+}
+
+/// Annotates the waits of the inspected tasks, the most relevant first.
 pub(crate) fn describe_waits(state: &mut State, now: u64) {
-    for (source, wait) in state.journal.ownership.waits() {
-        let event = ProgramEvent::Task(TaskChange::Waiting(wait));
-        annotate_as(state, now, source, event);
+    let is_stopping = |host| state.node(host).program.is_stopping;
+    for (source, wait) in state.journal.ownership.waits(is_stopping) {
+        if source.node.is_none_or(|host| is_running(state, host)) {
+            annotate_as(state, now, source, ProgramEvent::Task(wait));
+        }
     }
+}
+
+/// Notes that the running code polls the handle of a task.
+pub(super) fn on_await(number: u64) {
+    AWAITED.with_borrow_mut(|awaited| awaited.iter_mut().for_each(|tasks| tasks.push(number)));
+}
+
+/// Describes the first of these tasks that is still running.
+fn describe_awaited(state: &State, numbers: &[u64]) -> Option<String> {
+    let tasks = &state.journal.ownership.tasks;
+    let site = |number: &u64| tasks.get(Some(*number))?.site.as_ref();
+    Some(format!(
+        "the task from {}",
+        numbers.iter().find_map(site)?.place
+    ))
+}
+
+/// Returns `true` if a task reads from a connection whose other end no longer exists.
+fn reads_half_open(state: &State, is_task: &dyn Fn(&Waker) -> bool) -> bool {
+    let sockets = &state.sockets;
+    let mut read = sockets
+        .ends
+        .iter()
+        .filter(|(_, end)| end.readers.any(is_task));
+    read.any(|(slot, end)| {
+        let id = EndpointId {
+            slot: slot as u32,
+            number: end.number,
+        };
+        // A peer that has closed its socket still exists, and its FIN is on the way.
+        let peer = end.peer.and_then(|peer| sockets.get(peer));
+        sockets.status(id).is_half_open && peer.is_none_or(|peer| peer.connection.is_broken())
+    })
 }
 
 /// A pending operation other than I/O.
@@ -202,9 +252,11 @@ pub(super) fn poll_and_inspect(
         forward: Arc::new(Forward(waker.clone())).into(),
         clones: Mutex::default(),
     };
+    AWAITED.set(Some(Vec::new()));
     // SAFETY: the probe is `Sync`. The waker is only borrowed for this call, and its clones do not
     // refer to the probe.
     poll(&unsafe { Waker::new((&raw const probe).cast(), &PROBE) });
+    let awaited = AWAITED.take().unwrap_or_default();
     let id = WakerId::new(&probe.forward);
     let now = shared.now();
     // The lock also exempts the reading of debug information from the check for real I/O.
@@ -243,7 +295,9 @@ pub(super) fn poll_and_inspect(
     let mut descriptions = io;
     for primitive in primitives {
         operations.push(primitive.operation);
-        descriptions.push(primitive.description.to_owned());
+        let is_join = primitive.description == ANOTHER_TASK;
+        let task = describe_awaited(&state, &awaited).filter(|_| is_join);
+        descriptions.push(task.unwrap_or_else(|| primitive.description.to_owned()));
     }
     if descriptions.is_empty() {
         descriptions.push("a future that never completes".to_owned());
@@ -254,6 +308,7 @@ pub(super) fn poll_and_inspect(
         observed,
         guessed: operations,
         description,
+        is_half_open: reads_half_open(&state, &is_own),
         since,
     }
 }

@@ -1,0 +1,40 @@
+//! Ranks the tasks that were still waiting at the end of a run.
+
+use super::Entry;
+use super::order::{Candidate, Class};
+use crate::record::Outcome;
+use crate::trace::annotation::{ProgramEvent, TaskChange};
+
+/// The number of lines for tasks that may only be idle, unless the run has stalled.
+const IDLE_MAX: usize = 3;
+
+/// Returns the waits with their classes. The simulator has annotated the most relevant ones first.
+pub(super) fn rank_waits(entries: &[Entry<'_>], outcome: &Outcome) -> Vec<(Class, Candidate)> {
+    let waits = entries.iter().enumerate().filter_map(|(position, entry)| {
+        let Entry::Annotation(annotation) = entry else {
+            return None;
+        };
+        let class = if let ProgramEvent::Task(TaskChange::Blocked(_)) = annotation.event {
+            Class::Blocked
+        } else if let ProgramEvent::Task(TaskChange::Waiting(_)) = annotation.event {
+            Class::Idle
+        } else {
+            return None;
+        };
+        Some((annotation.time, class, Candidate::single(position)))
+    });
+    let waits = Vec::from_iter(waits);
+    // The search for orphans may have listed the same tasks earlier.
+    let last_time = waits.last().map(|(time, ..)| *time);
+    let latest = waits
+        .into_iter()
+        .filter(|(time, ..)| Some(*time) == last_time);
+    if matches!(outcome, Outcome::Stalled { .. }) {
+        return latest.map(|(.., wait)| (Class::Subject, wait)).collect();
+    }
+    let (mut blocked, idle): (Vec<_>, Vec<_>) = latest
+        .map(|(_, class, wait)| (class, wait))
+        .partition(|(class, _)| *class == Class::Blocked);
+    blocked.extend(idle.into_iter().take(IDLE_MAX));
+    blocked
+}
