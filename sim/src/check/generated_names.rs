@@ -45,6 +45,7 @@ pub(super) const HIGHER_LAYERS: &[Names] = &[
         ("no error is swallowed", "no error is swallowed"),
         ("nothing fails without a fault", "nothing fails without a fault"),
         ("every message can be decoded", "every message can be decoded"),
+        ("every state of an actor can be decoded", "every state of an actor can be decoded"),
     ]]),
     Names::new("signals", "signals", &[&[
         ("a_signal_has_a_cause", "each signal matches its cause and is delivered once"),

@@ -45,5 +45,6 @@ pub(super) mod program {
         pub(crate) NO_SWALLOWED_ERROR = "no error is swallowed";
         pub(crate) NO_UNEXPLAINED_ERROR = "nothing fails without a fault";
         pub(crate) DECODABLE = "every message can be decoded";
+        pub(crate) DECODABLE_STATE = "every state of an actor can be decoded";
     }
 }

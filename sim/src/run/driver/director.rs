@@ -358,10 +358,20 @@ impl<'a> Director<'a> {
         Err(Aborted)
     }
 
-    /// Ends the run as stalled, unless the error of a program explains the stall.
+    /// Ends the run as stalled, unless a program's error or an actor's state explains the stall.
     fn stall(&self, bound: StallBound) -> Result<(), Aborted> {
         self.check_programs()?;
-        self.shared.lock().stall(bound);
+        let now = self.shared.now();
+        let mut state = self.shared.lock();
+        // Scenarios store such states on purpose.
+        let is_in_test = state.journal.ownership.is_in_test();
+        match state.journal.unreadable.explain_stall() {
+            Some(detail) if is_in_test => {
+                let invariant = invariants::program::DECODABLE_STATE;
+                (state.journal).violate(now, Origin::Program.key(), invariant, detail);
+            }
+            Some(_) | None => state.stall(bound),
+        }
         Err(Aborted)
     }
 

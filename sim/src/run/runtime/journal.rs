@@ -5,6 +5,7 @@ use steadfast_base::runtime::NodeId;
 
 #[cfg(feature = "library")]
 use super::releases::ReleaseLog;
+use super::unreadable::UnreadableStates;
 use crate::check::framework::DiskChange;
 use crate::check::ownership::Ownership;
 use crate::check::{Checker, Findings, Ledger};
@@ -31,6 +32,7 @@ pub(crate) struct Journal {
     pub(crate) ownership: Ownership,
     pub(crate) incidents: Incidents,
     pub(crate) ledger: Ledger,
+    pub(crate) unreadable: UnreadableStates,
     #[cfg(feature = "library")]
     pub(crate) releases: ReleaseLog,
     recorded_outcome: Option<Outcome>,
@@ -59,6 +61,7 @@ impl Journal {
             ownership: Ownership::default(),
             incidents: Incidents::default(),
             ledger: Ledger::new(),
+            unreadable: UnreadableStates::default(),
             #[cfg(feature = "library")]
             releases: ReleaseLog::default(),
             recorded_outcome: None,
@@ -106,8 +109,9 @@ impl Journal {
     pub(crate) fn audit(&mut self, time: u64, evidence: &Evidence) {
         if !self.is_closed() {
             self.findings.requests.audit(time, evidence);
-            #[cfg(feature = "library")]
             if let Evidence::Upgrade(evidence) = evidence {
+                self.unreadable.audit(time, evidence);
+                #[cfg(feature = "library")]
                 self.releases.audit(time, evidence);
             }
             for checker in &mut self.checkers {

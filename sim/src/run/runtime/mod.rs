@@ -15,6 +15,7 @@
 //! | `progress` | the state of the phases, and unobserved panics |
 //! | `panics` | the failure of a test at any panic |
 //! | `releases` | the release of each node in an upgrade, and the evidence about it |
+//! | `unreadable` | the actors whose stored states cannot be decoded |
 //! | `faults` | the effects of episodes on nodes |
 //! | `node` | incarnations, their programs, and restarts |
 //! | `processes` | the process tree of an incarnation, with or without the feature `library` |
@@ -47,6 +48,7 @@ mod releases;
 mod shared;
 mod state;
 mod task;
+mod unreadable;
 
 pub(crate) use annotate::{Verbosity, annotate_node, collect_annotations, install_log_subscriber};
 pub(crate) use clock::check_std_clocks;
