@@ -85,3 +85,25 @@ fn stall_on_an_undecodable_state_is_reported_as_that() {
     assert!(report.contains("migrate_state"), "{report}");
     assert!(!report.contains(".duration("), "{report}");
 }
+
+#[test]
+fn unsaved_reply_of_the_named_actor_is_shown_with_its_message() {
+    let test = one_seed().duration(90 * SECOND);
+    let test = test.crash("n1", 20 * SECOND..21 * SECOND);
+    let report = report(|| {
+        test.system(SystemBuilder::actors::<Build<1>>)
+            .run(|world| async move {
+                for step in 0..160 {
+                    let build = world.system(NodeId(1)).await.actor::<Build<1>>("b1")?;
+                    drop(build.call(step).await);
+                    world.sleep(SECOND / 4).await;
+                }
+                Err("build/b1 has lost a step".into())
+            });
+    });
+    let mut lines = report
+        .lines()
+        .skip_while(|line| !line.contains("handles 30"));
+    let reply = lines.nth(1).unwrap_or_default();
+    assert!(reply.contains("with unsaved changes"), "{report}");
+}

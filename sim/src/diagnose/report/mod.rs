@@ -58,8 +58,9 @@
 //! in `wallet 7`.
 //!
 //! For these objects, the report prefers changes of the holder or host, the calls of a former holder,
-//! failed calls, messages that were handled again after a failure, calls with a number from the
-//! message, and the faults that hit their nodes. The calls and writes next to those follow. It adds
+//! failed calls, messages that were handled again after a failure, an actor's first reply with changes
+//! that it has not saved afterwards, calls with a number from the message, and the faults that hit
+//! their nodes. The calls and writes next to those follow. It adds
 //! the events that mention the objects, and the locks and elections that were taken from a holder.
 //! Calls on other objects get at most three lines. If the message names no object, the last actor and
 //! the last key that were called take its place.

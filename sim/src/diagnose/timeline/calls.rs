@@ -288,7 +288,7 @@ fn changes(calls: &[Call<'_>]) -> BTreeMap<usize, Change> {
                 let occurrences = messages.entry((object, call.text)).or_default();
                 occurrences.push((call.position, last_failure));
             }
-            Action::Release | Action::Other => {}
+            Action::Release | Action::ReplyUnsaved | Action::Save | Action::Other => {}
         }
     }
     for occurrences in messages.values() {

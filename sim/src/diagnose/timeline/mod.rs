@@ -13,6 +13,7 @@ mod selection;
 mod spelling;
 #[cfg(test)]
 mod tests;
+mod unsaved;
 mod waits;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

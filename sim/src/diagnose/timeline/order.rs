@@ -37,6 +37,8 @@ pub(super) enum Class {
     UnreadLoss,
     /// A call that a disk fault has failed.
     DiskFailure,
+    /// A reply of a named actor with changes that it has not saved afterwards, or its message.
+    Unsaved,
     /// A change of a named or related object.
     Change,
     /// A failed call on such an object.
@@ -85,6 +87,7 @@ impl Class {
             Self::Loss => (940, 6),
             Self::UnreadLoss => (600, 2),
             Self::DiskFailure => (940, 4),
+            Self::Unsaved => (950, 6),
             Self::Change => (945, 10),
             Self::Failure => (890, 4),
             Self::Named => (860, 20),

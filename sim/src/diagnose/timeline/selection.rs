@@ -21,6 +21,7 @@ use super::losses::{Effect, rank_losses};
 use super::order::{Candidate, Class, Lane, kind, line_kind, order};
 use super::output::{mentions_leader, severity};
 use super::retries::{Retry, retries};
+use super::unsaved::unsaved_replies;
 use super::waits::rank_waits;
 use super::{Entry, Timeline, line};
 use crate::diagnose::explain::{self, Explanation, explain_named};
@@ -204,6 +205,8 @@ fn select(
     focus.anchors.extend(&turns);
     classes.insert(Class::Retry, retried);
     classes.insert(Class::Fatal, fatal);
+    let unsaved = unsaved_replies(&timeline.entries[..focus.end], &calls);
+    classes.insert(Class::Unsaved, unsaved);
     for (class, members) in members {
         // The library's writes have few lines, which belong next to the changes.
         let is_near_turns = class == Class::Write && !turns.is_empty();

@@ -173,6 +173,10 @@ pub(crate) enum Action {
     Lose,
     /// It handles a message, which the event shows.
     Handle,
+    /// It replies while its state has unsaved changes.
+    ReplyUnsaved,
+    /// It stores or deletes its state.
+    Save,
     /// A call on it fails.
     Fail,
     Other,

@@ -33,9 +33,9 @@ pub(crate) fn annotate_detail(state: &mut State, now: u64, node: NodeId, detail:
                 name: short_name(actor),
                 key: key.clone(),
                 caller: state.polled_task(node),
-                action: parts
-                    .first()
-                    .map_or(Action::Other, |(part, _)| action(*part)),
+                action: (parts.iter().map(|(part, _)| action(*part)))
+                    .find(|action| *action != Action::Other)
+                    .unwrap_or(Action::Other),
                 step: Vec::from_iter(phrases).join(" "),
             }
         }
@@ -136,6 +136,8 @@ const fn action(part: StepPart) -> Action {
         P::StartsNew | P::StartsFromHandover | P::StartsFromCheckpoint => Action::Acquire,
         P::StopsWithTimers => Action::Lose,
         P::Handles => Action::Handle,
+        P::Unsaved => Action::ReplyUnsaved,
+        P::Saved | P::Deleted => Action::Save,
         P::RequestFailed | P::SaveFailed => Action::Fail,
         _ => Action::Other,
     }
