@@ -49,6 +49,8 @@ pub(crate) struct Wait {
     pub(crate) description: String,
     /// Whether it reads from a connection whose other end has vanished.
     pub(crate) is_half_open: bool,
+    /// The state of a future that it has left in a queue, and no longer polls.
+    pub(crate) unpolled: Option<String>,
     /// The time at which the task last ran.
     pub(crate) since: u64,
 }
@@ -66,6 +68,7 @@ impl Wait {
             guessed: vec![operation],
             description,
             is_half_open: false,
+            unpolled: None,
             since,
         }
     }

@@ -121,6 +121,7 @@ fn backtrace_changes_no_verdict() {
             guessed: vec![guess],
             description: String::new(),
             is_half_open: false,
+            unpolled: None,
             since: 0,
         };
         checker.tasks.set_wait(number, wait);

@@ -11,6 +11,8 @@ use crate::trace::annotation::{Source, TaskChange};
 /// The kinds of waits, starting with the most likely cause of a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
+    /// A future that holds a place in a queue, and is no longer polled.
+    Unpolled,
     /// A read from a vanished peer.
     HalfOpen,
     /// A wait without a timer for a lock, a reply or room in a channel, or on a host that must exit.
@@ -49,9 +51,11 @@ impl Ownership {
             let rank = Rank::of(wait, is_stopping(spawn.host));
             // Programs have no site, and each has its own name.
             let site = spawn.site.as_ref().ok_or(*number);
-            let key = (rank, spawn.host, site, &wait.description);
-            let group = groups.entry(key).or_default();
-            group.push((wait.since, &spawn.source));
+            let unpolled = wait.unpolled.as_ref().map(|state| (Rank::Unpolled, state));
+            for (rank, description) in unpolled.into_iter().chain([(rank, &wait.description)]) {
+                let group = groups.entry((rank, spawn.host, site, description));
+                group.or_default().push((wait.since, &spawn.source));
+            }
         }
         let mut waits = Vec::new();
         for ((rank, .., description), mut tasks) in groups {
@@ -62,6 +66,7 @@ impl Ownership {
                 count => format!("{description} (one of {count})"),
             };
             let change = match rank {
+                Rank::Unpolled => TaskChange::Unpolled(text),
                 Rank::HalfOpen => TaskChange::Blocked(format!("a vanished peer: {text}")),
                 Rank::Blocked => TaskChange::Blocked(text),
                 Rank::Idle | Rank::Timed => TaskChange::Waiting(text),

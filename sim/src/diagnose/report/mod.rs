@@ -41,6 +41,7 @@
 //! The report has room for only a few events, and selects these first:
 //!
 //! - Tasks that are blocked at the failure.
+//! - Futures that were dropped after they had read from a stream that the program then read again.
 //! - Effective faults near the failure, and the calls that a disk fault has failed.
 //! - Repeated requests, and losses in files that the program then read.
 //! - Warnings, including printed lines with a word such as `error` or `warning`.

@@ -2,6 +2,7 @@
 
 mod application;
 mod calls;
+mod dropped;
 mod exits;
 mod faults;
 mod losses;

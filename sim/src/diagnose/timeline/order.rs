@@ -29,6 +29,8 @@ pub(super) enum Class {
     Leader,
     /// A write of a [`Retry`](super::retries::Retry).
     Retry,
+    /// A dropped read of a stream that the program has read again.
+    DroppedRead,
     /// A logged warning or error, a timeout, or a failed connection or task.
     Warning,
     /// Data that a crash has lost.
@@ -83,6 +85,7 @@ impl Class {
             Self::Fault => (950, 6),
             Self::Leader => (910, 4),
             Self::Retry => (920, 6),
+            Self::DroppedRead => (930, 2),
             Self::Warning => (900, 5),
             Self::Loss => (940, 6),
             Self::UnreadLoss => (600, 2),

@@ -15,6 +15,7 @@ use steadfast_base::types::Severity;
 
 use super::application::{Step, user_message};
 use super::calls::Calls;
+use super::dropped::resumed_streams;
 use super::exits::fatal_errors;
 use super::faults::rank_faults;
 use super::losses::{Effect, rank_losses};
@@ -405,6 +406,7 @@ impl Focus {
         taken: &BTreeSet<usize>,
     ) -> Members<'a> {
         let polls = polls(&timeline.entries[..self.end]);
+        let dropped_reads = resumed_streams(&timeline.entries[..self.end]);
         let mut steps = steps.iter().peekable();
         let mut members = Members::new();
         let mut add = |(class, lane), position, kind| {
@@ -420,6 +422,11 @@ impl Focus {
             } else if let Entry::Annotation(annotation) = *entry
                 && let Some(class) = self
                     .classify(annotation, calls)
+                    .or_else(|| {
+                        dropped_reads
+                            .contains(&position)
+                            .then_some(Class::DroppedRead)
+                    })
                     .map(|class| (class, 0))
                     .or(call)
                 && (position < self.end || class.0 == Class::Subject)
@@ -456,6 +463,7 @@ impl Focus {
                     | TaskChange::Dropped
                     | TaskChange::Waiting(_)
                     | TaskChange::Blocked(_)
+                    | TaskChange::Unpolled(_)
                     | TaskChange::Reported => {}
                 }
             } else if let Entry::Record(record) = entry
@@ -472,6 +480,7 @@ impl Focus {
         Some(match &annotation.event {
             ProgramEvent::Task(TaskChange::Reported)
             | ProgramEvent::Read { .. }
+            | ProgramEvent::DroppedRead { .. }
             | ProgramEvent::Crashed(_)
             | ProgramEvent::Count { .. }
             | ProgramEvent::Snapshot(_)

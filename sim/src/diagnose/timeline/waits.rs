@@ -14,7 +14,9 @@ pub(super) fn rank_waits(entries: &[Entry<'_>], outcome: &Outcome) -> Vec<(Class
         let Entry::Annotation(annotation) = entry else {
             return None;
         };
-        let class = if let ProgramEvent::Task(TaskChange::Blocked(_)) = annotation.event {
+        let class = if let ProgramEvent::Task(TaskChange::Blocked(_) | TaskChange::Unpolled(_)) =
+            annotation.event
+        {
             Class::Blocked
         } else if let ProgramEvent::Task(TaskChange::Waiting(_)) = annotation.event {
             Class::Idle

@@ -78,6 +78,12 @@ pub(crate) enum ProgramEvent {
         site: Label,
         wait: String,
     },
+    /// A `select!` or a timeout has dropped a pending future that had consumed data of a stream.
+    DroppedRead {
+        /// Its name and site.
+        construct: String,
+        read: SocketRead,
+    },
     Task(TaskChange),
     Actor {
         /// The name of its Rust type.
@@ -130,6 +136,14 @@ pub(crate) enum ProgramEvent {
     },
     /// Collected only for snapshots.
     Snapshot(SnapshotEvent),
+}
+
+/// The bytes that a future has read from a TCP endpoint.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct SocketRead {
+    pub(crate) endpoint: u64,
+    pub(crate) peer: String,
+    pub(crate) len: u64,
 }
 
 /// A fact that a snapshot needs, and that the trace lacks.
@@ -288,6 +302,8 @@ pub(crate) enum TaskChange {
     Waiting(String),
     /// The same, for a wait that is unlikely to be that of an idle task.
     Blocked(String),
+    /// It has a future in a queue, and no longer polls it.
+    Unpolled(String),
     /// It is the first task of the finding that fails the run.
     Reported,
 }
@@ -413,6 +429,13 @@ impl Annotation {
                 let wait = OneLine(wait);
                 write!(f, "timeout at {site} elapsed while waiting for {wait}")
             }
+            ProgramEvent::DroppedRead { construct, read } => {
+                let (construct, peer, len) = (OneLine(construct), style.name(&read.peer), read.len);
+                write!(
+                    f,
+                    "{construct} drops a future that has read {len} bytes from {peer}"
+                )
+            }
             ProgramEvent::Task(change) => match &self.source.task {
                 Some((number, site)) => {
                     write!(f, "task {number} from {} {change}", style.name(site))
@@ -517,6 +540,7 @@ impl fmt::Display for TaskChange {
             Self::Waiting(wait) | Self::Blocked(wait) => {
                 write!(f, "is still waiting for {}", OneLine(wait))
             }
+            Self::Unpolled(state) => write!(f, "has a future that {}", OneLine(state)),
             Self::Reported => f.write_str("is reported"),
         }
     }

@@ -86,8 +86,8 @@ pub mod tokio_support {
     pub use super::node::asked_to_end;
     pub use super::ownership::process::RuntimeTasks;
     pub use super::ownership::{
-        TaskOwner, TimeoutStart, Tracked, join_failed, on_pending_timer, on_timer, own_waker,
-        timed_out, track,
+        Branch, TaskOwner, TimeoutStart, Tracked, join_failed, on_pending_timer, on_timer,
+        own_waker, timed_out, track,
     };
     pub use super::task::{Interest, SimulatedFuture, panic_is_seen, poll_host, spawn};
     pub use crate::run::call_site::portable_path;

@@ -5,12 +5,13 @@ use std::error::Error;
 use std::fmt;
 use std::future::{Future, IntoFuture};
 use std::io;
+use std::panic::Location;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use pin_project_lite::pin_project;
-use steadfast_sim::__private::tokio::{TimeoutStart, timed_out};
+use steadfast_sim::__private::tokio::{Branch, TimeoutStart, timed_out};
 use tokio::task::coop;
 
 use super::{Instant, Sleep, sleep, sleep_until};
@@ -41,6 +42,7 @@ fn limited<F: IntoFuture>(future: F, limit: Sleep) -> Timeout<F::IntoFuture> {
         future: future.into_future(),
         limit,
         start: TimeoutStart::here(),
+        branch: Branch::new::<F>("timeout", Location::caller()),
     }
 }
 
@@ -54,6 +56,7 @@ pin_project! {
         #[pin]
         limit: Sleep,
         start: TimeoutStart,
+        branch: Branch,
     }
 }
 
@@ -80,7 +83,8 @@ impl<T: Future> Future for Timeout<T> {
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
         let had_budget = coop::has_budget_remaining();
-        if let Poll::Ready(output) = this.future.poll(context) {
+        let polled = (this.branch).poll(context, |context| this.future.poll(context));
+        if let Poll::Ready(output) = polled {
             return Poll::Ready(Ok(output));
         }
         if had_budget && !coop::has_budget_remaining() {
@@ -90,6 +94,7 @@ impl<T: Future> Future for Timeout<T> {
             ready!(this.limit.poll(context));
         }
         timed_out(*this.start, type_name::<T>(), context.waker());
+        this.branch.cancel();
         Poll::Ready(Err(Elapsed(())))
     }
 }

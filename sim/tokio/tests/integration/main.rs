@@ -16,6 +16,7 @@ extern crate tokio as real_tokio;
 mod backends;
 mod backlog;
 mod budget;
+mod cancellations;
 mod datagrams;
 mod default_faults;
 mod defaults;

@@ -172,6 +172,7 @@ const fn program_domain(event: &ProgramEvent) -> &'static str {
         ProgramEvent::Connection { .. }
         | ProgramEvent::Wrote { .. }
         | ProgramEvent::Datagram { .. }
+        | ProgramEvent::DroppedRead { .. }
         | ProgramEvent::Read { .. } => "tcp",
         ProgramEvent::TimedOut { .. } => "timeout",
         ProgramEvent::Task(_) | ProgramEvent::Count { .. } | ProgramEvent::Snapshot(_) => "task",

@@ -15,9 +15,10 @@ use tracing::dispatcher::{DefaultGuard, set_default};
 use tracing::subscriber::NoSubscriber;
 
 use self::subscriber::LogSubscriber;
+use super::ownership::{follow_branches, on_read};
 use super::{SimRuntime, State};
 use crate::run::os::SharedList;
-use crate::trace::annotation::{Annotation, ProgramEvent, Source};
+use crate::trace::annotation::{Annotation, ProgramEvent, SocketRead, Source};
 
 pub(super) use behavior::{annotate_caller, annotate_for_snapshot};
 
@@ -147,6 +148,7 @@ pub(crate) fn collect_annotations<T>(
         annotator.scope = Scope::Behavior;
     }
     NEXT.set(Some(annotator));
+    follow_branches(verbosity);
     let _second = second_dispatcher();
     if verbosity != Verbosity::Off {
         SUBSCRIBER.set(Some(Dispatch::new(LogSubscriber::new(verbosity))));
@@ -196,6 +198,20 @@ pub(super) fn annotate_as(state: &mut State, time: u64, source: Source, event: P
         && !matches!(event, ProgramEvent::Task(_) | ProgramEvent::Count { .. })
     {
         return;
+    }
+    if let ProgramEvent::Read {
+        endpoint,
+        ref peer,
+        len,
+        ..
+    } = event
+    {
+        let peer = peer.clone();
+        on_read(SocketRead {
+            endpoint,
+            peer,
+            len,
+        });
     }
     let index = state.journal.records();
     if let Some(annotator) = &mut state.annotator {

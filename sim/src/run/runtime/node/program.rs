@@ -15,7 +15,7 @@ use crate::record::Origin;
 use crate::run::invariants;
 use crate::run::panic::catch_poll;
 use crate::run::runtime::network::stack::kernel::Exit;
-use crate::run::runtime::ownership::{on_host_error, source, track_program};
+use crate::run::runtime::ownership::{on_host_error, source, task_waker, track_program};
 use crate::run::runtime::state::DeadIncarnation;
 use crate::run::runtime::task::{Interest, spawn, wake_on};
 use crate::run::runtime::{QueuedEvent, State, nanoseconds};
@@ -163,7 +163,7 @@ pub fn asked_to_end(runtime: &SimRuntime) -> impl Future<Output = ()> + Send + u
         let Signal::Pending(waiters) = &mut state.node_mut(instance.node).program.signal else {
             return Poll::Ready(());
         };
-        let waker = context.waker();
+        let waker = task_waker(context.waker());
         if !waiters.iter().any(|known| known.will_wake(waker)) {
             waiters.push(waker.clone());
         }

@@ -5,6 +5,7 @@
 //! | `tracked` | the wrappers around a tokio task and its handle |
 //! | `process` | the reports of those wrappers from an operating-system process |
 //! | `wait` | the operations that a task is waiting for |
+//! | `branch`, `place` | the futures that `select!` or a timeout drops; those that it leaves in a queue |
 //! | `callers` | the program's code for which a library has spawned a task |
 //! | `dependencies` | the crates that are not the project's own |
 //! | `actors` | the evidence about actors |
@@ -12,10 +13,12 @@
 //! | `policy` | a test's settings for findings, and their way to the test |
 
 mod actors;
+mod branch;
 mod callers;
 mod census;
 pub(crate) mod census_run;
 mod dependencies;
+mod place;
 mod policy;
 pub(crate) mod process;
 mod tracked;
@@ -32,8 +35,11 @@ use crate::trace::annotation::{ProgramEvent, Source, TaskChange};
 pub(crate) use crate::check::ownership::{Problem, Site};
 pub(crate) use actors::check_encodings;
 pub(super) use actors::{on_event, on_evidence};
+pub use branch::Branch;
+pub(super) use branch::{follow_branches, on_read};
 pub(super) use callers::Callers;
 pub use census::Census;
+pub(crate) use place::task_waker;
 pub use policy::Policy;
 pub(crate) use policy::{
     Consequence, Observation, conclude_findings, is_orphan, observe, observe_in_rehearsal,

@@ -18,6 +18,8 @@ use std::task::{RawWaker, RawWakerVTable, Wake, Waker};
 use steadfast_base::__private::Mutex;
 use steadfast_base::runtime::NodeId;
 
+use super::current_task;
+use super::place::{Places, task_waker};
 use crate::check::ownership::{EndpointId, Operation, Wait};
 use crate::run::call_site::library_call;
 use crate::run::runtime::annotate::annotate_as;
@@ -31,6 +33,9 @@ const BACKTRACES_MAX: usize = 8;
 /// The time, in nanoseconds, beyond which a timer stands for a wait without end.
 pub(super) const TIMER_MAX: u64 = 366 * 86_400 * 1_000_000_000;
 
+/// The path of the queue behind tokio's locks, semaphores and bounded channels.
+const SEMAPHORE: &str = "sync/batch_semaphore";
+
 /// Parts of the paths of tokio's primitives. The first row whose parts all occur applies.
 const PRIMITIVES: [(&[&str], Operation, &str); 9] = [
     (
@@ -39,15 +44,11 @@ const PRIMITIVES: [(&[&str], Operation, &str); 9] = [
         Primitive::TIMER.description,
     ),
     (
-        &["sync/batch_semaphore", "sync/mpsc"],
+        &[SEMAPHORE, "sync/mpsc"],
         Operation::Handoff,
         "room in a channel",
     ),
-    (
-        &["sync/batch_semaphore"],
-        Operation::Handoff,
-        "a lock or a permit",
-    ),
+    (&[SEMAPHORE], Operation::Handoff, "a lock or a permit"),
     (&["sync/oneshot"], Operation::Handoff, "a oneshot channel"),
     (&["sync/watch"], Operation::Signal, "a watch channel"),
     (
@@ -77,6 +78,7 @@ pub(crate) struct Inspections {
     /// The tasks whose next poll is inspected. Ordinary polls only read `has_begun`.
     due: Mutex<BTreeSet<u64>>,
     has_begun: AtomicBool,
+    pub(super) places: Places,
 }
 
 impl Inspections {
@@ -91,6 +93,7 @@ pub(crate) fn inspect(shared: &Shared, mut numbers: Vec<u64>, per_site_max: usiz
         wakers,
         due,
         has_begun,
+        ..
     } = &shared.inspections;
     has_begun.store(true, Ordering::Relaxed);
     let mut counts = BTreeMap::<_, usize>::new();
@@ -229,11 +232,16 @@ unsafe fn wake_probe(data: *const ()) {
     probe.forward.wake_by_ref();
 }
 
+/// Returns `true` for the waker of an inspected poll.
+pub(super) fn is_probe(waker: &Waker) -> bool {
+    std::ptr::eq(waker.vtable(), &raw const PROBE)
+}
+
 /// Clones a waker for the simulator's own use, so that the clone does not count as an operation.
 #[must_use]
 pub fn own_waker(waker: &Waker) -> Waker {
-    if !std::ptr::eq(waker.vtable(), &raw const PROBE) {
-        return waker.clone();
+    if !is_probe(waker) {
+        return task_waker(waker).clone();
     }
     // SAFETY: only the waker of a probe has this table, and its probe outlives it.
     let probe = unsafe { &*waker.data().cast::<Probe<'_>>() };
@@ -309,8 +317,17 @@ pub(super) fn poll_and_inspect(
         guessed: operations,
         description,
         is_half_open: reads_half_open(&state, &is_own),
+        unpolled: current_task().and_then(|task| shared.inspections.places.describe(task, since)),
         since,
     }
+}
+
+/// Describes the primitive that has cloned a waker, if it serves its waiters in order.
+pub(super) fn queue_of(backtrace: &Backtrace) -> Option<&'static str> {
+    let (paths, _) = library_call(&backtrace.to_string());
+    paths
+        .contains(SEMAPHORE)
+        .then(|| primitive(&paths).description)
 }
 
 fn primitive(paths: &str) -> Primitive {

@@ -9,6 +9,7 @@ use super::{LiveTask, describe};
 use crate::record::{Outcome, TaskLine};
 use crate::run::runtime::State;
 use crate::run::runtime::network::sockets::socket_waits;
+use crate::run::runtime::ownership::task_waker;
 use crate::trace::conventions::is_tokio_task;
 
 /// The maximum number of waits listed per task.
@@ -25,7 +26,7 @@ pub(crate) struct WakerId(usize);
 
 impl WakerId {
     pub(crate) fn new(waker: &Waker) -> Self {
-        Self(waker.data().addr())
+        Self(task_waker(waker).data().addr())
     }
 }
 

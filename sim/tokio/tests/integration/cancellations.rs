@@ -1,0 +1,122 @@
+//! The report of a failure shows the futures that a timeout or `select!` has stopped polling.
+
+use std::pin::pin;
+
+use steadfast_sim::TestError;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Mutex;
+use tokio::time::{sleep, timeout};
+
+use crate::hosts::{assert_contains, assert_omits, report};
+use crate::ownership::SECOND;
+use crate::waits::{fail_later, one_seed};
+
+const DROPPED: &str = "drops a future that has read 3 bytes from client";
+const UNPOLLED: &str = "stopped polling";
+
+/// Returns the report of a server whose first request arrives in two parts, two seconds apart.
+fn report_of_slow_request<F>(
+    serve: impl Fn(TcpStream) -> F + Copy + Send + Sync + 'static,
+) -> String
+where
+    F: Future<Output = Result<(), TestError>> + 'static,
+{
+    let server = move || async move {
+        let listener = TcpListener::bind("0.0.0.0:80").await?;
+        serve(listener.accept().await?.0).await
+    };
+    let client = async || {
+        let mut stream = TcpStream::connect("server:80").await?;
+        stream.write_all(&[1; 3]).await?;
+        sleep(2 * SECOND).await;
+        drop(stream.write_all(&[2; 13]).await);
+        fail_later().await
+    };
+    report(one_seed().host("server", server).client("client", client))
+}
+
+#[test]
+fn partial_read_that_a_timeout_drops_is_shown() {
+    let line = line!() + 2;
+    let report = report_of_slow_request(async |mut stream: TcpStream| {
+        while timeout(SECOND, stream.read_u64()).await.is_err() {}
+        Ok(())
+    });
+    let event = format!("timeout at {}:{line} {DROPPED}", file!());
+    assert_contains(&report, &[&event]);
+    assert_eq!(report.matches("drops a future").count(), 1, "{report}");
+}
+
+#[test]
+fn partial_read_is_not_shown_if_it_is_resumed_or_its_stream_is_closed() {
+    let resumed = report_of_slow_request(async |mut stream: TcpStream| {
+        let mut read = pin!(stream.read_u64());
+        while timeout(SECOND, &mut read).await.is_err() {}
+        Ok(())
+    });
+    let closed = report_of_slow_request(async |mut stream: TcpStream| {
+        timeout(SECOND, stream.read_u64()).await.unwrap_err();
+        Ok(())
+    });
+    for report in [resumed, closed] {
+        assert_omits(&report, &["drops a future", "differs from the run"]);
+    }
+}
+
+/// Returns the report of a program whose mutex another task holds for `held` seconds.
+fn report_of_contention<F>(
+    held: u32,
+    contend: impl Fn(&'static Mutex<()>) -> F + Copy + Send + Sync + 'static,
+) -> String
+where
+    F: Future<Output = ()> + 'static,
+{
+    let app = move || async move {
+        let mutex: &Mutex<()> = Box::leak(Box::default());
+        let guard = mutex.lock().await;
+        tokio::spawn(async move {
+            sleep(held * SECOND).await;
+            drop(guard);
+        });
+        contend(mutex).await;
+    };
+    report(one_seed().host("app", app).client("client", fail_later))
+}
+
+#[test]
+fn queued_future_that_is_no_longer_polled_is_shown() {
+    let contend = async |mutex: &'static Mutex<()>| {
+        let mut first = pin!(mutex.lock());
+        timeout(SECOND, &mut first).await.unwrap_err();
+        drop(mutex.lock().await);
+    };
+    for (held, state) in [(2, "was granted a lock"), (60, "is queued for a lock")] {
+        let report = report_of_contention(held, contend);
+        assert_contains(&report, &[UNPOLLED, state]);
+        assert_omits(&report, &["differs from the run"]);
+    }
+}
+
+#[test]
+fn queued_future_is_not_shown_if_it_is_polled_again_or_dropped() {
+    for held in [2, 60] {
+        let polled = report_of_contention(held, async |mutex: &'static Mutex<()>| {
+            let mut first = pin!(mutex.lock());
+            timeout(SECOND, &mut first).await.unwrap_err();
+            let _guard = first.await;
+            drop(mutex.lock().await);
+        });
+        let dropped = report_of_contention(held, async |mutex: &'static Mutex<()>| {
+            let mut first = Box::pin(mutex.lock());
+            timeout(SECOND, &mut first).await.unwrap_err();
+            drop(first);
+            let _guard = mutex.lock().await;
+            drop(mutex.lock().await);
+        });
+        for report in [polled, dropped] {
+            assert_contains(&report, &["is still waiting for a lock"]);
+            assert_omits(&report, &[UNPOLLED]);
+        }
+    }
+}
