@@ -53,6 +53,7 @@ macro_rules! __select_branch {
         $crate::__private::Selected {
             future: $future,
             line: ::core::line!(),
+            location: ::core::panic::Location::caller(),
         }
     };
 }

@@ -2,12 +2,13 @@
 
 use std::any::type_name;
 use std::cell::{Cell, RefCell};
+use std::panic::Location;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use pin_project_lite::pin_project;
 use steadfast_base::__private::Mutex;
-use steadfast_sim::__private::tokio::{TaskOwner, join_failed};
+use steadfast_sim::__private::tokio::{Branch, TaskOwner, join_failed};
 
 thread_local! {
     static SCOPE: Cell<Scope> = const { Cell::new(Scope { line: None, held_type: None }) };
@@ -82,6 +83,8 @@ pub struct Selected<F> {
     pub future: F,
     /// The line of the macro.
     pub line: u32,
+    /// The site of the macro, for reports.
+    pub location: &'static Location<'static>,
 }
 
 impl<F: IntoFuture> IntoFuture for Selected<F> {
@@ -92,6 +95,7 @@ impl<F: IntoFuture> IntoFuture for Selected<F> {
         SelectBranch {
             future: self.future.into_future(),
             line: self.line,
+            observer: CancelOnDrop(Branch::new::<F>("`select!`", self.location)),
         }
     }
 }
@@ -102,6 +106,16 @@ pin_project! {
         #[pin]
         future: F,
         line: u32,
+        observer: CancelOnDrop,
+    }
+}
+
+/// A guard for the end of a `select!`. A destructor of the generic branch would extend its borrows.
+struct CancelOnDrop(Branch);
+
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        self.0.cancel();
     }
 }
 
@@ -111,7 +125,7 @@ impl<F: Future> Future for SelectBranch<F> {
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
         let this = self.project();
         let _entered = Entered::new(*this.line, None);
-        this.future.poll(context)
+        (this.observer.0).poll(context, |context| this.future.poll(context))
     }
 }
 

@@ -5,7 +5,7 @@ use std::pin::pin;
 use steadfast_sim::TestError;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, mpsc};
 use tokio::time::{sleep, timeout};
 
 use crate::hosts::{assert_contains, assert_omits, report};
@@ -119,4 +119,40 @@ fn queued_future_is_not_shown_if_it_is_polled_again_or_dropped() {
             assert_omits(&report, &[UNPOLLED]);
         }
     }
+}
+
+#[test]
+fn partial_read_that_select_drops_is_shown() {
+    let line = line!() + 3;
+    let report = report_of_slow_request(async |mut stream: TcpStream| {
+        loop {
+            tokio::select! {
+                request = stream.read_u64() => return Ok(request.map(drop)?),
+                () = sleep(SECOND) => {}
+            }
+        }
+    });
+    let event = format!("`select!` at {}:{line} {DROPPED}", file!());
+    assert_contains(&report, &[&event]);
+}
+
+#[test]
+fn send_that_select_leaves_in_the_queue_of_a_channel_is_shown() {
+    let app = async || {
+        let (sender, mut receiver) = mpsc::channel(1);
+        tokio::spawn(async move {
+            sleep(2 * SECOND).await;
+            while receiver.recv().await.is_some() {}
+        });
+        sender.send(0).await?;
+        let mut first = pin!(sender.send(1));
+        tokio::select! {
+            sent = &mut first => sent?,
+            () = sleep(SECOND) => {}
+        }
+        sender.send(2).await
+    };
+    let report = report(one_seed().host("app", app).client("client", fail_later));
+    let event = "app has a future that was granted room in a channel after `select!` at";
+    assert_contains(&report, &[event]);
 }
