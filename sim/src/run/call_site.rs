@@ -151,8 +151,10 @@ fn frames(backtrace: &str) -> Vec<Frame<'_>> {
 /// Splits the backtrace of a task at the program's innermost frame. Returns the paths of the library
 /// code within it, with `/` as the separator, and that frame as `at FILE:LINE` or `in FUNCTION`.
 pub(crate) fn library_call(backtrace: &str) -> (String, Option<String>) {
-    // The frames outside the task's wrapper belong to the executor.
-    let wrapper = ["ownership::tracked", "ownership/tracked.rs"].map(|name| backtrace.find(name));
+    // The frames outside the task's wrapper belong to the executor. `Tracked` cannot mark it, because
+    // that type also occurs in the generic arguments of a join handle.
+    let wrapper =
+        ["ownership::tracked::Running", "ownership/tracked.rs"].map(|name| backtrace.find(name));
     let end = wrapper
         .into_iter()
         .flatten()

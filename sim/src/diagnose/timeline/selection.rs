@@ -23,7 +23,7 @@ use super::order::{Candidate, Class, Lane, kind, line_kind, order};
 use super::output::{mentions_leader, severity};
 use super::retries::{Retry, retries};
 use super::unsaved::unsaved_replies;
-use super::waits::rank_waits;
+use super::waits::{is_wait, rank_waits, without_directories};
 use super::{Entry, Timeline, line};
 use crate::diagnose::explain::{self, Explanation, explain_named};
 use crate::record::Outcome;
@@ -132,7 +132,11 @@ pub(crate) fn relevant_lines(
                 let text = format!("{repeats}{annotation}{}", timeline.remark(position));
                 let follows_omitted = omitted.remove(&kind(annotation));
                 let gap = if follows_omitted { "…" } else { "" };
-                lines.push(format!("{gap:>6} {}", line(annotation, &text)));
+                let mut line = format!("{gap:>6} {}", line(annotation, &text));
+                if line.len() > REMARKED_MAX && is_wait(&annotation.event) {
+                    line = without_directories(&line);
+                }
+                lines.push(line);
             }
         }
     }

@@ -40,3 +40,21 @@ pub(super) fn rank_waits(entries: &[Entry<'_>], outcome: &Outcome) -> Vec<(Class
     blocked.extend(idle.into_iter().take(IDLE_MAX));
     blocked
 }
+
+/// Returns `true` for an event that describes a waiting task.
+pub(super) const fn is_wait(event: &ProgramEvent) -> bool {
+    use TaskChange::{Blocked, Unpolled, Waiting};
+    matches!(
+        event,
+        ProgramEvent::Task(Waiting(_) | Blocked(_) | Unpolled(_))
+    )
+}
+
+/// Shortens the source locations in a line. A report truncates long lines, and a wait ends with its `await`.
+pub(super) fn without_directories(line: &str) -> String {
+    let words = line.split(' ').map(|word| match word.rsplit_once('/') {
+        Some((_, file)) if file.contains(".rs:") => file,
+        Some(_) | None => word,
+    });
+    Vec::from_iter(words).join(" ")
+}

@@ -89,13 +89,20 @@ fn hung_shutdown_names_the_awaited_task_and_its_wait() {
     };
     let test = one_seed().host("app", app);
     let report = report(test.client("client", || sleep(SECOND)));
-    let site = format!("{}:{line}", file!());
+    let site = format!("waits.rs:{line}");
     let parts = [
         "not gracefully",
-        &format!("app is still waiting for the task from {site}"),
+        "app is still waiting for the task from",
         &format!("{site} is still waiting for a message on a channel"),
     ];
     assert_contains(&report, &parts);
+    let main = report.lines().find(|line| line.contains("the task from"));
+    // Without debug information, the `await` has only the name of its function.
+    let places = [format!("{site} at "), format!("{site} in `")];
+    assert!(
+        places.iter().any(|place| main.unwrap().contains(place)),
+        "{report}"
+    );
     assert_omits(&report, &["differs from the run", "try_read_output"]);
 }
 
