@@ -156,3 +156,17 @@ fn send_that_select_leaves_in_the_queue_of_a_channel_is_shown() {
     let event = "app has a future that was granted room in a channel after `select!` at";
     assert_contains(&report, &[event]);
 }
+
+#[test]
+fn partial_read_that_is_dropped_after_its_select_is_shown() {
+    let report = report_of_slow_request(async |mut stream: TcpStream| {
+        loop {
+            let mut read = pin!(stream.read_u64());
+            tokio::select! {
+                request = &mut read => return Ok(request.map(drop)?),
+                () = sleep(SECOND) => {}
+            }
+        }
+    });
+    assert_contains(&report, &["the code after `select!` at", DROPPED]);
+}

@@ -2,7 +2,8 @@
 //!
 //! - If the construct owns the future, it drops it. The bytes that the future has read from a socket are
 //!   then lost, unless it has stored them elsewhere.
-//! - If the construct has borrowed the future, that keeps its [place](super::place) in a queue.
+//! - If the construct has borrowed the future, that keeps its [place](super::place) in a queue. Its
+//!   later drop is invisible, except that the next read of its socket may then have another size.
 //!
 //! This happens only in the replay of a failure.
 
@@ -12,12 +13,14 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, Location};
 use std::task::{Context, Poll, Waker};
 
+use steadfast_base::runtime::NodeId;
+
 use super::current_task;
 use super::place::Witness;
 use super::tracked::with_state;
 use super::wait::is_probe;
-use crate::run::runtime::SimRuntime;
 use crate::run::runtime::annotate::{Verbosity, annotate};
+use crate::run::runtime::{SimRuntime, State};
 use crate::trace::annotation::{ProgramEvent, SocketRead};
 
 /// The number of borrowed futures of one site that get a witness, each at the cost of a backtrace.
@@ -30,8 +33,19 @@ thread_local! {
     /// The data that the innermost branch has read in its current poll.
     static READ: Cell<Option<SocketRead>> = const { Cell::new(None) };
 
+    /// The pending read of each TCP endpoint, by the endpoint's number.
+    static PENDING: RefCell<BTreeMap<u64, PendingRead>> = const { RefCell::new(BTreeMap::new()) };
+
     static WITNESSES: RefCell<BTreeMap<&'static Location<'static>, u32>> =
         const { RefCell::new(BTreeMap::new()) };
+}
+
+/// A read of a socket that has found no data.
+struct PendingRead {
+    /// The size of its buffer.
+    max: usize,
+    /// The event for its future's drop, if that has consumed data and its branch has ended.
+    on_drop: Option<ProgramEvent>,
 }
 
 /// Makes the branches on this thread follow their futures.
@@ -42,6 +56,27 @@ pub(crate) fn follow_branches(verbosity: Verbosity) {
 /// Notes that the running code has consumed data of a socket.
 pub(crate) fn on_read(read: SocketRead) {
     READ.set(merged(READ.take(), Some(read)));
+}
+
+/// Notes an attempt to read at most `max` bytes from an endpoint. A future that is resumed repeats its
+/// pending read, so another size shows that it was dropped.
+pub(crate) fn on_read_attempt(
+    state: &mut State,
+    now: u64,
+    host: NodeId,
+    endpoint: u64,
+    max: usize,
+    is_pending: bool,
+) {
+    let mut earlier = PENDING.with_borrow_mut(|reads| reads.remove(&endpoint));
+    let abandoned = earlier.take_if(|read| read.max != max);
+    if let Some(event) = abandoned.and_then(|read| read.on_drop) {
+        annotate(state, now, host, || event);
+    }
+    if is_pending {
+        let read = earlier.unwrap_or(PendingRead { max, on_drop: None });
+        PENDING.with_borrow_mut(|reads| reads.insert(endpoint, read));
+    }
 }
 
 /// Adds up two reads. Of several sockets, only the last is kept.
@@ -154,20 +189,27 @@ impl Followed {
         let Some(runtime) = SimRuntime::current() else {
             return;
         };
-        let read = self.read.filter(|_| !self.is_borrowed);
         let place = self.witness.and_then(Witness::leave);
-        if read.is_none() && place.is_none() {
+        if self.read.is_none() && place.is_none() {
             return;
         }
         with_state(&runtime.0, |state, now| {
             let site = state.locations.label(self.location);
             let construct = format!("{} at {site}", self.construct);
             if let Some((task, place)) = current_task().zip(place) {
-                (runtime.0.shared.inspections.places).add(task, construct, place);
-            } else if let Some(read) = read {
-                let event = ProgramEvent::DroppedRead { construct, read };
-                annotate(state, now, runtime.0.node, || event);
+                (runtime.0.shared.inspections.places).add(task, construct.clone(), place);
             }
+            let Some(read) = self.read else { return };
+            if !self.is_borrowed {
+                let event = ProgramEvent::DroppedRead { construct, read };
+                return annotate(state, now, runtime.0.node, || event);
+            }
+            PENDING.with_borrow_mut(|reads| {
+                if let Some(pending) = reads.get_mut(&read.endpoint) {
+                    let construct = format!("the code after {construct}");
+                    pending.on_drop = Some(ProgramEvent::DroppedRead { construct, read });
+                }
+            });
         });
     }
 }

@@ -36,6 +36,7 @@ pub(crate) use crate::check::ownership::{Problem, Site};
 pub(crate) use actors::check_encodings;
 pub(super) use actors::{on_event, on_evidence};
 pub use branch::Branch;
+pub(crate) use branch::on_read_attempt;
 pub(super) use branch::{follow_branches, on_read};
 pub(super) use callers::Callers;
 pub use census::Census;

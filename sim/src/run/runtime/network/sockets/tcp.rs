@@ -18,7 +18,7 @@ use crate::run::runtime::network::stack::options::{Options, SocketOption};
 use crate::run::runtime::network::stack::packet::EndpointId;
 use crate::run::runtime::network::stack::readiness::Readiness;
 use crate::run::runtime::network::stack::tables::Endpoint;
-use crate::run::runtime::ownership::current_task;
+use crate::run::runtime::ownership::{current_task, on_read_attempt};
 use crate::run::runtime::task::poll_host;
 
 /// The local address of a TCP socket that was bound before it listens or connects. Other
@@ -316,6 +316,10 @@ impl TcpStream {
                 state.with_kernel(now, wakers, |kernel| kernel.flush(self.end));
             }
             on_use(state, now, self.end);
+            if state.annotator.is_some() && mode == ReadMode::Consume {
+                let host = self.runtime.node();
+                on_read_attempt(state, now, host, self.end.number, max, read.is_none());
+            }
             if len > 0 && mode == ReadMode::Consume {
                 on_read(state, now, self.end, len);
             }
