@@ -425,17 +425,10 @@ impl Annotation {
                 write!(f, "reads {len} bytes from {}", style.name(peer))
             }
             ProgramEvent::TimedOut { site, wait } => {
-                let site = style.name(site);
-                let wait = OneLine(wait);
+                let (site, wait) = (style.name(site), OneLine(wait));
                 write!(f, "timeout at {site} elapsed while waiting for {wait}")
             }
-            ProgramEvent::DroppedRead { construct, read } => {
-                let (construct, peer, len) = (OneLine(construct), style.name(&read.peer), read.len);
-                write!(
-                    f,
-                    "{construct} drops a future that has read {len} bytes from {peer}"
-                )
-            }
+            ProgramEvent::DroppedRead { construct, read } => read.write_drop(f, construct, style),
             ProgramEvent::Task(change) => match &self.source.task {
                 Some((number, site)) => {
                     write!(f, "task {number} from {} {change}", style.name(site))
@@ -476,6 +469,21 @@ impl Annotation {
             | ProgramEvent::ActorType { .. }
             | ProgramEvent::Snapshot(_) => Ok(()),
         }
+    }
+}
+
+impl SocketRead {
+    fn write_drop(
+        &self,
+        f: &mut fmt::Formatter<'_>,
+        construct: &str,
+        style: Style<'_>,
+    ) -> fmt::Result {
+        let (construct, peer, len) = (OneLine(construct), style.name(&self.peer), self.len);
+        write!(
+            f,
+            "{construct} drops a future that has read {len} bytes from {peer}"
+        )
     }
 }
 

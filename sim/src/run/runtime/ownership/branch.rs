@@ -109,7 +109,7 @@ impl Branch {
     #[must_use]
     pub fn new<F>(construct: &'static str, location: &'static Location<'static>) -> Self {
         let follow = |verbosity| Followed::new(construct, location, type_name::<F>(), verbosity);
-        Self(REPLAY.get().map(follow).map(AssertUnwindSafe))
+        Self(REPLAY.get().map(follow).map(Box::new).map(AssertUnwindSafe))
     }
 
     /// Polls the future through `poll`.
@@ -151,7 +151,7 @@ impl Followed {
         location: &'static Location<'static>,
         future: &str,
         verbosity: Verbosity,
-    ) -> Box<Self> {
+    ) -> Self {
         let pointer = future.strip_prefix("core::pin::Pin<").unwrap_or(future);
         let is_borrowed = pointer.starts_with("&mut ");
         let is_within_limit = || {
@@ -161,7 +161,7 @@ impl Followed {
                 *count <= WITNESSES_MAX
             })
         };
-        Box::new(Self {
+        Self {
             construct,
             location,
             is_borrowed,
@@ -169,7 +169,7 @@ impl Followed {
             needs_witness: is_borrowed && verbosity == Verbosity::All && is_within_limit(),
             read: None,
             witness: None,
-        })
+        }
     }
 
     /// Returns the waker to poll the future with, unless that is the one of the `task`.
