@@ -15,7 +15,7 @@ const LAST_CHANGE: u32 = 30;
 
 fn one_seed() -> Test {
     let test = this_test().nodes(1).seeds(0..1).shrink(Duration::ZERO);
-    test.faults(|_| Vec::new())
+    test.no_faults()
 }
 
 fn report(run: impl FnOnce()) -> String {

@@ -531,9 +531,7 @@ fn upgrade<New: Data>(old: Behavior, new: Behavior) {
             builder.actors_with(renewers)
         }
     }
-    let test = short("reminder_upgrade", 30)
-        .seeds(0..1)
-        .faults(|_| Vec::new());
+    let test = short("reminder_upgrade", 30).seeds(0..1).no_faults();
     test.rolling_upgrade(release::<u8>(old), release::<New>(new))
         .run(async |world| {
             while world.time() < SECOND * 29 {

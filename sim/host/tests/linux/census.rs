@@ -15,7 +15,7 @@ use super::{Checked, SECOND, assert_fails, test};
 
 /// Returns a test whose client makes three requests to `app`.
 fn with_client() -> Test {
-    test().check_tasks().client("client", async || {
+    test().client("client", async || {
         for _ in 0..3 {
             sleep(SECOND).await;
             TcpStream::connect("app:80").await?.read_u8().await?;
@@ -122,7 +122,7 @@ fn lost_errors_and_panics_of_tasks_are_found() {
     assert_fails(with_app("error"), &parts);
     assert_fails(with_app("panic"), &[") panicked", "on app: broken"]);
     let exiting = Process::new(app).env("MODE", "printed");
-    let test = test().check_tasks().client("client", async || {
+    let test = test().client("client", async || {
         sleep(SECOND).await;
         TcpStream::connect("app:80").await?;
         sleep(SECOND).await;

@@ -141,7 +141,6 @@ impl ClusterActor for Mailroom {
 fn send<const N: usize>(requests: fn() -> [Request; N]) {
     quick()
         .system(|system| system)
-        .check_tasks()
         .run(move |world| async move {
             let till = world.system(NodeId(1)).await.spawn(Till::default).await?;
             for request in requests() {
@@ -171,7 +170,7 @@ fn helper_of_a_failed_instance_is_an_orphan_if_it_keeps_its_own_address() {
 fn helper_for_each_request_leaks() {
     assert_fails(&["actors", "leak: 1, 2, 3"], || {
         let test = quick().system(SystemBuilder::actors::<Till>);
-        test.check_tasks().run(async |world| {
+        test.run(async |world| {
             let till = world.system(NodeId(1)).await.actor::<Till>("a")?;
             till.call(Request::SpawnHelper).await??;
             Ok(())

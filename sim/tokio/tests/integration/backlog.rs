@@ -36,7 +36,7 @@ async fn burst() -> io::Result<Vec<u64>> {
 }
 
 fn run(accept_delay: u32, check: fn(&[u64])) {
-    let test = this_test().seeds(0..3).no_census().faults(|_| Vec::new());
+    let test = this_test().seeds(0..3).no_census().no_faults();
     test.duration(60 * SECOND)
         .host("server", move || server(accept_delay))
         .client("client", move || async move {

@@ -166,10 +166,6 @@ fn default_swarm_freezes_and_crashes_a_peer_within_its_handshake() {
         .host("greeter", greeter)
         .host("visitor", visitor);
     let swarm = Swarm::of(FaultKind::MESSAGES).and(FaultKind::NODES);
-    let test = test
-        .swarm(swarm)
-        .check_tasks()
-        .no_census()
-        .shrink(Duration::ZERO);
+    let test = test.swarm(swarm).no_census().shrink(Duration::ZERO);
     assert_fails(test, &["orphan", "its peer has vanished"]);
 }

@@ -185,11 +185,7 @@ fn census_repeats_calls_and_heals_their_faults() {
             tokio::spawn(pending::<()>());
         }
     }
-    let test = this_test()
-        .no_faults()
-        .seeds(0..1)
-        .check_tasks()
-        .host("server", server);
+    let test = this_test().no_faults().seeds(0..1).host("server", server);
     let test = test.host("leaky", leaky).client("client", client);
     assert_fails(test, &["leak:"]);
 }
@@ -266,11 +262,7 @@ fn ineffective_call_excuses_no_error() {
 
 #[test]
 fn client_may_rely_on_a_restart() {
-    let test = this_test()
-        .no_faults()
-        .seeds(0..1)
-        .check_tasks()
-        .host("server", server);
+    let test = this_test().no_faults().seeds(0..1).host("server", server);
     let client = || async {
         fault::restart("server");
         assert_eq!(add(1).await, Some(1));

@@ -58,7 +58,7 @@ fn error_that_a_macro_returns_or_a_branch_handles_is_read() {
     };
     let test = host(pending::<()>).host("returned", returned);
     let test = test.host("handled", handled).host("displaced", displaced);
-    test.check_tasks().run_programs();
+    test.run_programs();
 }
 
 /// Polls each handle until one is ready, as the combinators of `futures-util` do.
@@ -104,7 +104,7 @@ fn errors_after_another_error_of_the_same_join_are_not_reported() {
     let test = host(in_loop).host("future", beside_other_future);
     let test = test.host("set", beside_set).host("nested", nested);
     let test = test.host("combinator", in_combinator);
-    test.check_tasks().run_programs();
+    test.run_programs();
 }
 
 #[test]

@@ -74,7 +74,7 @@ fn idle_task_for_each_request_leaks() {
 
 #[test]
 fn leak_fails_a_trace_that_checks_its_tasks() {
-    let test = server(async |_| drop(tokio::spawn(pending::<()>()))).check_tasks();
+    let test = server(async |_| drop(tokio::spawn(pending::<()>())));
     let report = failure(AssertUnwindSafe(|| drop(test.seeds(0..1).event_log(0))));
     assert_contains(&report, &["leak: 2, 4"]);
 }
@@ -93,7 +93,7 @@ fn rounds_of_a_program_leak_unless_it_keeps_the_handles() {
     assert_found(in_client, &["5 tasks", "on client:"]);
 
     let held = host(|| five_rounds(|| tokio::spawn(tick())));
-    held.check_tasks().run_programs();
+    held.run_programs();
 }
 
 #[test]
@@ -108,25 +108,25 @@ fn growth_over_time_leaks_unless_the_tasks_end() {
     let endless = host(move || every_minute(SECOND * u32::MAX));
     assert_found(endless, &["at intervals of"]);
     let test = host(move || every_minute(3_600 * SECOND));
-    test.check_tasks().run_programs();
+    test.run_programs();
 }
 
 #[test]
 fn one_worker_for_each_key_is_bounded() {
     let fixed = workers().client("client", || send_keys(0..5));
-    fixed.check_tasks().run_programs();
+    fixed.run_programs();
 
     // A run has a process of its own.
     static REQUESTS: AtomicU32 = AtomicU32::new(0);
     let next_key = |_| (REQUESTS.fetch_add(1, Ordering::Relaxed) % 60) as u8;
     let slowly_filled = workers().client("client", move || send_keys((0..5).map(next_key)));
-    slowly_filled.check_tasks().run_programs();
+    slowly_filled.run_programs();
 
     let from_a_host = workers().host("peer", async || {
         send_keys((0..4).chain(0..4)).await?;
         pending::<io::Result<()>>().await
     });
-    from_a_host.check_tasks().run_programs();
+    from_a_host.run_programs();
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn tasks_that_start_one_by_one_are_bounded_if_later_work_reaches_them() {
         Ok(())
     });
     let pool = pool.client("client", || send_keys(0..5));
-    pool.check_tasks().run_programs();
+    pool.run_programs();
 
     let feed = server(async |mut stream| {
         while stream.write_u8(1).await.is_ok() {
@@ -158,7 +158,7 @@ fn tasks_that_start_one_by_one_are_bounded_if_later_work_reaches_them() {
     }
     let subscribers = async || drop(five_rounds(|| drop(tokio::spawn(subscribe()))).await);
     let test = feed.client("subscribers", subscribers);
-    test.check_tasks().run_programs();
+    test.run_programs();
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn long_jobs_and_background_tasks_of_clients_are_bounded() {
     }
     let test = server(async |_stream| drop(tokio::spawn(job())));
     let test = test.client("other", async || drop(tokio::spawn(tick())));
-    test.check_tasks().run_programs();
+    test.run_programs();
 }
 
 #[test]
@@ -226,7 +226,7 @@ fn leak_is_reported_instead_of_the_orphan_that_a_fault_leaves() {
     };
     let test = server(forward).seeds(0..10).host("upstream", upstream);
     let test = test.crash("upstream", SECOND / 2..SECOND * 3 / 4);
-    let report = report(test.check_tasks());
+    let report = report(test);
     assert_contains(&report, &["leak: 2, 4"]);
     assert!(!report.contains("keepalive"), "{report}");
 }
@@ -266,7 +266,7 @@ fn task_for_each_lost_connection_leaks() {
 fn repetition_of_a_body_starts_at_time_zero() {
     let test = server_only(async |_stream| drop(tokio::spawn(pending::<()>())));
     let report = failure(AssertUnwindSafe(|| {
-        test.check_tasks().run(async |world| {
+        test.run(async |world| {
             assert!(world.plan().operations.is_empty());
             while world.time() < SECOND / 2 {
                 TcpStream::connect("server:80").await?;
@@ -286,7 +286,7 @@ fn connections_of_a_client_end_with_its_repetition() {
         std::mem::forget(TcpStream::connect("server:80").await?);
         io::Result::Ok(())
     });
-    test.check_tasks().run_programs();
+    test.run_programs();
 }
 
 /// Returns a client that sends `keys` if it runs for the first time. Otherwise it sends `again`, and
@@ -308,7 +308,7 @@ fn unrepeatable(keys: u8, again: u8) -> impl Fn() -> BoxFuture<'static, io::Resu
 fn tasks_that_only_failed_repetitions_leave_are_no_leak() {
     let test = server_only(async |_stream| drop(tokio::spawn(pending::<()>())));
     let test = test.client("client", unrepeatable(0, 1));
-    test.check_tasks().run_programs();
+    test.run_programs();
 }
 
 #[test]
@@ -322,7 +322,7 @@ fn growth_that_cannot_be_repeated_passes() {
         }
     });
     let test = test.client("client", unrepeatable(5, 1));
-    test.check_tasks().run_programs();
+    test.run_programs();
 }
 
 #[test]
@@ -371,7 +371,7 @@ fn task_of_each_evicted_member_of_a_pool_leaks() {
         pool.client("client", || send_keys(0..2))
     };
     assert_found(test(false), &["leak: 1, 2, 3", "after each pause"]);
-    test(true).check_tasks().run_programs();
+    test(true).run_programs();
 }
 
 /// Returns a test whose server spawns two tasks for each request, at one site. Those whose numbers
@@ -399,7 +399,7 @@ fn shared_site(lifetime: u32, is_permanent: fn(u32) -> bool) -> Test {
 fn pool_beside_tasks_that_end_is_bounded() {
     let fills_slowly = |task| task < 100 && task % 5 == 0;
     for pool in [|task| task < 10, fills_slowly] {
-        shared_site(3_600, pool).check_tasks().run_programs();
+        shared_site(3_600, pool).run_programs();
     }
 }
 
@@ -418,7 +418,7 @@ fn parked_tasks_of_requests_are_found_unless_they_are_bounded_and_hold_no_connec
             });
         })
     };
-    test(8, false).check_tasks().run_programs();
+    test(8, false).run_programs();
     assert_found(test(1, true), &["orphan: 1 task"]);
     assert_found(test(u32::MAX, false), &["leak: 2, 4"]);
     let forgets_one = server(async |_stream| {

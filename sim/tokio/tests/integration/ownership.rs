@@ -62,7 +62,7 @@ pub(crate) fn server<F: Future<Output: Send> + Send + 'static>(
 
 #[track_caller]
 pub(crate) fn assert_found(test: Test, parts: &[&str]) {
-    let report = report(test.check_tasks());
+    let report = report(test);
     // Where a line wraps depends on the length of the test's name.
     assert_contains(&report.replace("\n    ", " "), parts);
 }
@@ -182,7 +182,6 @@ fn error_that_is_read_late_or_after_another_is_not_reported() {
     host(first_of_two)
         .host("pool", two_at_a_time)
         .host("other", at_shutdown)
-        .check_tasks()
         .run_programs();
 }
 
@@ -224,7 +223,7 @@ fn errors_of_tasks_that_were_awaited_with_a_failed_one_are_not_reported() {
     };
     let test = host(dropped_at_once).host("later", dropped_later);
     let test = test.host("within", spawned_within);
-    test.host("set", in_set).check_tasks().run_programs();
+    test.host("set", in_set).run_programs();
 }
 
 #[test]
@@ -302,7 +301,7 @@ fn independent_error_beside_one_that_is_read_is_swallowed() {
 #[test]
 fn error_that_its_task_has_logged_is_not_swallowed() {
     let test = host(async || drop(tokio::spawn(refuse_and_log())));
-    test.check_tasks().run_programs();
+    test.run_programs();
 }
 
 #[test]
@@ -314,7 +313,7 @@ fn error_that_main_returns_after_the_signal_is_swallowed_if_it_occurred_before()
     };
     let test = || host(pending::<()>).host("app", late);
     assert_found(test(), &["ownership::refuse", "`main` returned: refused"]);
-    test().allow_failure("app").check_tasks().run_programs();
+    test().allow_failure("app").run_programs();
 }
 
 #[test]
@@ -353,12 +352,12 @@ fn abandoned_task_is_an_orphan_unless_it_finishes() {
     assert_found(with_signal, &["orphan: 2 tasks"]);
 
     let slow = host(async || timeout(SECOND, tokio::spawn(sleep(150 * SECOND))).await);
-    slow.check_tasks().run_programs();
+    slow.run_programs();
 
     let write = || timeout(600 * SECOND, pending::<()>());
     let shielded =
         host(move || timeout(SECOND, tokio::spawn(async move { write().await.is_ok() })));
-    shielded.check_tasks().run_programs();
+    shielded.run_programs();
 }
 
 #[test]
@@ -387,7 +386,7 @@ fn subscription_that_a_request_starts_is_an_orphan_unless_the_server_owns_it() {
         })
     };
     assert_found(test(false), &["orphan: 1 task", "the connection for which"]);
-    test(true).check_tasks().run_programs();
+    test(true).run_programs();
 }
 
 #[test]
@@ -416,7 +415,7 @@ fn service_that_is_detached_after_a_check_of_its_start_is_not_an_orphan() {
         }
     };
     let test = host(move || timeout(SECOND, tokio::spawn(gossip())));
-    test.check_tasks().run_programs();
+    test.run_programs();
 }
 
 #[test]
@@ -463,13 +462,13 @@ fn tickers_idle_workers_and_long_timeouts_are_not_orphans() {
         start.await.unwrap();
         pending::<()>().await;
     };
-    test.host("other", background).check_tasks().run_programs();
+    test.host("other", background).run_programs();
 
     let with_timeout = server(async |mut stream| {
         stream.read_u8().await.unwrap();
         sleep(3_600 * SECOND).await;
     });
-    with_timeout.check_tasks().run_programs();
+    with_timeout.run_programs();
 }
 
 #[test]

@@ -46,7 +46,7 @@ fn lost_error_fails_unless_its_future_belongs_to_a_dependency() {
     let wrapped = host(async || drop(tokio::spawn(Box::pin(Driver).instrument(Span::none()))));
     for test in [bare, wrapped] {
         if std::env::var_os(IS_DEPENDENCY).is_some() {
-            test.check_tasks().run_programs();
+            test.run_programs();
         } else {
             assert_found(test, &["swallowed error", "reset"]);
         }
@@ -97,7 +97,7 @@ fn tasks_of_an_accepted_connection_whose_peer_has_vanished_pass() {
         pending::<()>().await;
     };
     let test = with_crash(server(serve).host("peer", peer));
-    test.check_tasks().run_programs();
+    test.run_programs();
 }
 
 #[test]

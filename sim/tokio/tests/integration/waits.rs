@@ -15,7 +15,7 @@ use crate::ownership::SECOND;
 
 pub(crate) fn one_seed() -> Test {
     let test = this_test().seeds(0..1).shrink(Duration::ZERO);
-    test.faults(|_| Vec::new())
+    test.no_faults()
 }
 
 pub(crate) async fn fail_later() -> Result<(), TestError> {

@@ -12,7 +12,6 @@ fn with_follower() -> Test {
         .seeds(0..20)
         .host("follower", follower)
         .swarm(Swarm::of(&[FaultKind::Crash, FaultKind::Cut]))
-        .check_tasks()
 }
 
 /// Returns the report for the plain leader, with one of its two bugs allowed.

@@ -107,5 +107,5 @@ fn library_leaks() {
         tokio::net::TcpStream::connect("server:80").await
     };
     let test = test().host("server", server).client("client", client);
-    test.check_tasks().run_programs();
+    test.run_programs();
 }
