@@ -57,7 +57,7 @@ where
 pub fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
     if SimRuntime::current().is_some() {
         check_block_in_place();
-        work()
+        without_budget(work)
     } else {
         tokio::task::block_in_place(work)
     }
@@ -131,5 +131,15 @@ where
     F: FnOnce() -> T + 'static,
     T: 'static,
 {
-    spawn_as::<F, _>(node, async move { work() })
+    spawn_as::<F, _>(node, async move { without_budget(work) })
+}
+
+/// Runs blocking code outside the cooperative budget of its task, as tokio does. Nothing could renew
+/// that budget, so an executor within `work` would spin.
+fn without_budget<T>(work: impl FnOnce() -> T) -> T {
+    let working = pin!(tokio::task::coop::unconstrained(async move { work() }));
+    match working.poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(output) => output,
+        Poll::Pending => unreachable!("the future awaits nothing"),
+    }
 }
