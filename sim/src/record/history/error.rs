@@ -55,6 +55,12 @@ pub enum EventError {
          `iconv -f WINDOWS-1252 -t UTF-8`"
     )]
     NotText,
+    /// The line has a character that stands for invalid text.
+    #[error(
+        "the line has the replacement character U+FFFD, so different values may look equal: use the \
+         original file, in UTF-8, or escape the character as `\\ufffd`"
+    )]
+    Replaced,
     /// The line is not valid in the file's format.
     #[error("{0}")]
     Syntax(String),

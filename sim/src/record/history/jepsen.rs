@@ -11,6 +11,9 @@ const LEVELS: [&str; 5] = ["INFO", "WARN", "ERROR", "DEBUG", "TRACE"];
 /// The name of the logger that records operations.
 const LOGGER: &str = "jepsen.util";
 
+/// The forms in which syslog, JSON and `cat -A` write the tabs between the fields of an event.
+const ESCAPED_TABS: [&str; 3] = ["#011", "\\t", "^I"];
+
 /// Returns whether the line comes from any logger.
 pub(super) fn is_log(line: &str) -> bool {
     logged(line).is_some()
@@ -132,7 +135,7 @@ fn skip(line: &str, text: &str) -> Result<Line, SyntaxError> {
         "UTF-8 follows UTF-16: save the whole log in one encoding"
     } else if contains_event(text) {
         "this event would be skipped: give it a line of its own, from the logger jepsen.util, \
-         without color codes or a byte-order mark"
+         without color codes, escaped tabs or a byte-order mark"
     } else {
         return Ok(Line::Skipped);
     };
@@ -146,6 +149,7 @@ fn contains_event(text: &str) -> bool {
     let first = parts.next();
     let after_codes = parts.filter_map(|part| Some(part.split_once(char::is_alphabetic)?.1));
     let plain: String = first.into_iter().chain(after_codes).collect();
+    let plain = (ESCAPED_TABS.iter()).fold(plain, |plain, tab| plain.replace(tab, " "));
     let words: Vec<&str> = plain.split_whitespace().collect();
     words.array_windows().any(|[process, kind, op]| {
         process.ends_with(|last: char| last.is_ascii_digit())

@@ -161,6 +161,10 @@ impl<'a> Scanner<'a> {
     fn chunk(&self) -> Result<Chunk<'_>, HistoryError> {
         let (line, column) = self.begin;
         match std::str::from_utf8(&self.text) {
+            Ok(text) if text.contains(char::REPLACEMENT_CHARACTER) => Err(HistoryError::Line {
+                line,
+                reason: EventError::Replaced,
+            }),
             Ok(text) => Ok(Chunk {
                 text: text.trim_end(),
                 line,

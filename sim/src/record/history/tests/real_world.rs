@@ -128,6 +128,8 @@ fn event_in_a_damaged_log_line_is_not_skipped() {
         (event.replace("INFO", "\x1b[34mINFO\x1b[0m"), skipped),
         (event.replace(":ok", "\x1b[01;31m\x1b[K:ok\x1b[m"), skipped),
         (event.replace("util", "other"), skipped),
+        (event.replace(" :", "#011:"), skipped),
+        (event.replace(" :", "\\t:"), skipped),
         (format!(":nemesis :info :start nil{event}"), skipped),
         (format!("1 :info :read nil{event}"), skipped),
         (format!("INFO jepsen.util - Waiting{event}"), skipped),
@@ -139,6 +141,16 @@ fn event_in_a_damaged_log_line_is_not_skipped() {
         let is_named = error.starts_with("line 2: ") && error.contains(cause);
         assert!(is_named, "{damaged:?}: {error}");
     }
+}
+
+#[test]
+fn value_whose_characters_were_lost_in_a_conversion_is_rejected() {
+    let text = "0 :invoke :read nil\n0 :ok :read \"\u{fffd}\"\n";
+    let error = error_of(text);
+    assert!(
+        error.starts_with("line 2: ") && error.contains("U+FFFD"),
+        "{error}"
+    );
 }
 
 #[test]
