@@ -144,7 +144,7 @@ fn invalid_stored_run_is_rejected_with_the_reason() {
 }
 
 #[test]
-fn test_without_effective_faults_or_successful_operations_warns() {
+fn test_without_effective_faults_or_successful_operations_is_inconclusive() {
     let run = |effective| {
         let mut report = RunReport::lost(Outcome::Passed);
         report.messages = 7;

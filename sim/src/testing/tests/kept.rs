@@ -1,4 +1,4 @@
-//! Kept failures still find their bugs after the program changes, or warn that they cannot.
+//! Kept failures still find their bugs after the program changes, or say that they cannot.
 
 use std::fs;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::Value;
 use steadfast::runtime::{Clock as _, NodeId, Observer as _};
 
-use super::{after, assert_contains, crash, failure, note, output_of};
+use super::{after, assert_contains, assert_fails, crash, failure, note, output_of};
 use crate::Simulated as _;
 use crate::fault::{Episode, Start, Target, Trigger};
 use crate::run::host_support::record_external_kill;
@@ -64,11 +64,11 @@ fn replayed(scenario: &dyn Scenario, text: &str) -> Replayed {
     replay_stored(scenario, &StoredRun::parse(text).unwrap(), watchdog).unwrap()
 }
 
-fn warnings(scenario: &dyn Scenario, text: &str) -> String {
-    let Replayed::Passed { warnings, .. } = replayed(scenario, text) else {
+fn doubts(scenario: &dyn Scenario, text: &str) -> String {
+    let Replayed::Passed { doubts, .. } = replayed(scenario, text) else {
         panic!("the replay has failed");
     };
-    warnings.concat()
+    doubts.into_iter().map(String::from).collect()
 }
 
 /// Converts a capsule to format 1, which has no origin.
@@ -109,10 +109,10 @@ fn kept_failure_finds_its_bug_after_the_timing_changes() {
 }
 
 #[test]
-fn kept_failure_warns_only_if_its_events_no_longer_occur() {
+fn kept_failure_is_in_doubt_only_if_its_events_no_longer_occur() {
     let capsule = shrunk_capsule();
-    assert_eq!(warnings(&*fixed_scenario(), &capsule), "");
-    let text = warnings(&*scenario(millis(2_000)), &capsule);
+    assert_eq!(doubts(&*fixed_scenario(), &capsule), "");
+    let text = doubts(&*scenario(millis(2_000)), &capsule);
     assert_contains(&text, &["note `the value is stored` before crash"]);
 }
 
@@ -153,11 +153,11 @@ fn with_booking(test: Test, warm_up: u64) -> Test {
 }
 
 #[test]
-fn scheduled_fault_that_misses_its_event_is_a_warning() {
+fn scheduled_fault_that_misses_its_event_is_a_doubt() {
     let booking =
         |warm_up| with_booking(crashing(&[]).crash("n1", millis(301)..millis(310)), warm_up);
     let capsule = capsule_of(&failure(|| booking(300).run_programs()));
-    let text = warnings(&*booking(250).into_program_scenario(), &capsule);
+    let text = doubts(&*booking(250).into_program_scenario(), &capsule);
     assert_contains(&text, &["a scheduled fault may now miss the bug"]);
 }
 
@@ -177,8 +177,8 @@ fn triggered_fault_is_tried_at_other_occurrences() {
     };
     let text = failure(|| check(&[1, 3]));
     assert_contains(&text, &["another occurrence"]);
-    // No seed crashes at the second occurrence, so that failure is only a warning.
-    check(&[1]);
+    // No seed crashes at the second occurrence, so that failure is only a doubt.
+    assert_fails(&["inconclusive"], || check(&[1]));
 }
 
 #[test]
@@ -190,8 +190,10 @@ fn kept_fault_follows_its_event() {
         assert_contains(&text, &["a fault moved to", "debited`"]);
         assert!(!text.contains("shrunk"), "{text}");
     }
-    // The test never crashes a node this late, so that failure is only a warning.
-    booking(crashing(&[]).replay(&capsule), 4_000);
+    // The test never crashes a node this late, so that failure is only a doubt.
+    assert_fails(&["inconclusive"], || {
+        booking(crashing(&[]).replay(&capsule), 4_000)
+    });
 }
 
 #[test]
@@ -226,9 +228,9 @@ fn kept_race_is_found_with_other_decisions_or_is_reported_as_too_rare() {
     assert_contains(&text, &["but a nearby run"]);
 
     let fixed = racy(1, 1).into_program_scenario();
-    assert_eq!(warnings(&*fixed, &frequent), "");
+    assert_eq!(doubts(&*fixed, &frequent), "");
     let rare = capsule_of(&failure(|| racy(1_000, 0).run_programs()));
-    assert!(warnings(&*fixed, &rare).contains(": 0 of 100 nearby runs"));
+    assert!(doubts(&*fixed, &rare).contains(": 0 of 100 nearby runs"));
 }
 
 #[test]
@@ -249,7 +251,7 @@ fn stored_run_must_reach_its_assertions() {
 }
 
 #[test]
-fn kept_failure_follows_a_changed_schedule_and_warns_about_it() {
+fn kept_failure_follows_a_changed_schedule_and_says_so() {
     let one_node = || test("kept").no_faults().nodes(1);
     let scheduled = |at| one_node().crash("n1", millis(at)..millis(at + 5));
     let unshrunk = scheduled(10).shrink(Duration::ZERO);
@@ -257,7 +259,7 @@ fn kept_failure_follows_a_changed_schedule_and_warns_about_it() {
     let moved = scheduled(3_010).replay(&capsule);
     let text = moved.failure(|world| loses_its_value(world, millis(3_000)));
     assert_contains(&text, &["but the plan of its seed fails"]);
-    let text = warnings(&*scheduled(3_010).into_program_scenario(), &capsule);
+    let text = doubts(&*scheduled(3_010).into_program_scenario(), &capsule);
     assert_contains(&text, &["other scheduled faults", "without shrinking"]);
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use steadfast::process::{Context, ProcessSpec};
 use steadfast::runtime::NodeId;
 
-use super::{SECOND, assert_contains, failure_if_any, output_of, quick};
+use super::{SECOND, assert_contains, failure_if_any, quick};
 use crate::Simulated as _;
 use crate::check::Obligation;
 use crate::fault::{Episode, Fault, Target};
@@ -109,7 +109,7 @@ fn obligation_that_follows_a_fulfilled_one_is_checked() {
 }
 
 #[test]
-fn obligation_of_the_final_stop_does_not_fail_a_test() {
+fn obligation_of_the_final_stop_makes_the_test_inconclusive() {
     let worker = async |context: Context| {
         context.trap_exit(true);
         context.exit_requested().await;
@@ -118,14 +118,6 @@ fn obligation_of_the_final_stop_does_not_fail_a_test() {
     let test = quick().nodes(1).boot(move |node| async move {
         Ok(node.start(ProcessSpec::new("worker"), worker).map(drop)?)
     });
-    test.run(async |_| Ok(()));
-}
-
-#[test]
-fn obligation_that_is_too_late_to_be_checked_gets_a_warning() {
-    let output = output_of("obligation_of_the_final_stop_does_not_fail_a_test");
-    assert_contains(
-        &output,
-        &["was not checked: the last flush", "1 recorded, 0 cancelled"],
-    );
+    let text = test.failure(async |_| Ok(()));
+    assert_contains(&text, &["inconclusive", "was not checked: the last flush"]);
 }

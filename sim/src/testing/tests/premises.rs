@@ -5,7 +5,7 @@ use std::time::Duration;
 use steadfast::runtime::{NodeId, Observer as _};
 
 use super::kept::capsule_of;
-use super::{SECOND, assert_contains, crash, failure, note, output_of};
+use super::{SECOND, assert_contains, crash, failure, note};
 use crate::fault::{Episode, Fault, FaultKind, Swarm};
 use crate::plan::{Plan, Topology};
 use crate::search::capsule::StoredRun;
@@ -163,14 +163,9 @@ fn function_that_exits_for_other_seeds_does_not_end_the_test() {
 }
 
 #[test]
-fn fault_beyond_the_duration_does_not_fail_the_test() {
+fn second_fault_beyond_the_duration_makes_the_test_inconclusive() {
     let test = test("late").seeds(0..1).crash("n1", SECOND..SECOND * 2);
-    test.crash("n2", SECOND * 90..SECOND * 91).run_programs();
-}
-
-#[test]
-fn second_fault_beyond_the_duration_gets_a_warning() {
-    let text = output_of("fault_beyond_the_duration_does_not_fail_the_test");
-    assert_contains(&text, &["crash at 90s never started"]);
-    assert_eq!(text.matches("warning").count(), 1, "{text}");
+    let text = failure(|| test.crash("n2", SECOND * 90..SECOND * 91).run_programs());
+    assert_contains(&text, &["inconclusive", "crash at 90s never started"]);
+    assert_eq!(text.lines().count(), 3, "{text}");
 }

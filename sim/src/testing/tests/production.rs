@@ -9,7 +9,7 @@ use steadfast::runtime::NodeId;
 use steadfast::supervision::{ChildSpec, ShutdownPolicy};
 use steadfast::{Context, SystemBuilder};
 
-use super::{SECOND, assert_contains, assert_fails, output_of, quick, stderr_of};
+use super::{SECOND, Test, assert_contains, assert_fails, failure, quick};
 use crate::check::linearizability::Register;
 use crate::testing::Clients;
 
@@ -139,15 +139,17 @@ impl ClusterActor for Mailroom {
 }
 
 fn send<const N: usize>(requests: fn() -> [Request; N]) {
-    quick()
-        .system(|system| system)
-        .run(move |world| async move {
-            let till = world.system(NodeId(1)).await.spawn(Till::default).await?;
-            for request in requests() {
-                till.send(request).await?;
-            }
-            Ok(())
-        });
+    send_in(quick().allow_site("production.rs"), requests);
+}
+
+fn send_in<const N: usize>(test: Test, requests: fn() -> [Request; N]) {
+    test.system(|system| system).run(move |world| async move {
+        let till = world.system(NodeId(1)).await.spawn(Till::default).await?;
+        for request in requests() {
+            till.send(request).await?;
+        }
+        Ok(())
+    });
 }
 
 #[test]
@@ -179,9 +181,9 @@ fn helper_for_each_request_leaks() {
 }
 
 #[test]
-fn actor_that_keeps_panicking_fails() {
-    let panics = || [Request::Panic, Request::Panic, Request::Panic];
-    assert_fails(&["panicked 3 times", "the till is broken"], || send(panics));
+fn first_panic_of_an_actor_fails() {
+    let parts = ["panicked", "the till is broken"];
+    assert_fails(&parts, || send_in(quick(), || [Request::Panic]));
 }
 
 #[test]
@@ -210,54 +212,47 @@ fn report_about_an_actor_shows_its_calls() {
 }
 
 #[test]
-fn failed_operations_do_not_fail_a_test() {
+fn failed_operation_needs_a_fault_and_must_succeed_at_some_time() {
     let clients = || {
         Clients::new(Register, async |_client| Ok(()))
             .operations(40)
             .operation("write", async |_, _| Ok(()))
             .operation("read", |_, _| pending::<Result<(), _>>())
     };
-    quick().run_clients(clients());
+    let unexplained = ["the operation `read` failed"];
+    assert_fails(&unexplained, || quick().run_clients(clients()));
     // The node has nothing to run, so the pause has no effect.
     let time = Duration::ZERO..SECOND;
-    quick().pause("n1", time.clone()).run_clients(clients());
-    quick().crash("n1", time).run_clients(clients());
+    let paused = quick().pause("n1", time.clone());
+    assert_fails(&unexplained, || paused.run_clients(clients()));
+    let crashed = || quick().crash("n1", time.clone());
+    let parts = ["inconclusive", "calls of its operation `read` failed"];
+    assert_fails(&parts, || crashed().run_clients(clients()));
+    crashed().allow_site("read").run_clients(clients());
 }
 
 #[test]
-fn operation_that_fails_without_a_fault_or_always_gets_a_warning() {
-    let text = output_of("failed_operations_do_not_fail_a_test");
-    let count = |part| text.matches(part).count();
-    assert_eq!(count("the operation `read` failed"), 2, "{text}");
-    assert_eq!(count("calls of its operation `read` failed"), 3, "{text}");
-    assert_eq!(count("1 run passed"), 3, "{text}");
-}
-
-#[test]
-fn restarted_worker_and_large_message_do_not_fail_a_test() {
+fn worker_that_keeps_failing_without_a_fault_fails() {
     let flaky = async |context: Context| {
         context.sleep(2 * SECOND).await;
         Err::<(), _>("the importer is broken")
     };
-    quick()
-        .system(move |system| system.worker("importer", flaky).actors::<Mailroom>())
-        .run(|world| async move {
-            let system = world.system(NodeId(1)).await;
-            let mailroom = system.actor::<Mailroom>("main")?;
-            mailroom.call(vec![0; 2 << 20]).await?;
-            Ok(())
-        });
+    let test = || quick().system(move |system| system.worker("importer", flaky));
+    let parts = ["importer` keeps failing", "the importer is broken"];
+    assert_fails(&parts, || test().run_programs());
+    test().allow_site("importer").run_programs();
 }
 
 #[test]
-fn restarted_worker_and_large_message_get_warnings() {
-    let text = output_of("restarted_worker_and_large_message_do_not_fail_a_test");
-    let parts = [
-        "importer` keeps failing",
-        "the importer is broken",
-        "but the limit is",
-    ];
-    assert_contains(&text, &parts);
+fn message_that_is_too_large_for_another_node_fails() {
+    let test = quick().system(SystemBuilder::actors::<Mailroom>);
+    let text = test.failure(|world| async move {
+        let system = world.system(NodeId(1)).await;
+        let mailroom = system.actor::<Mailroom>("main")?;
+        mailroom.call(vec![0; 2 << 20]).await?;
+        Ok(())
+    });
+    assert_contains(&text, &["but the limit is"]);
 }
 
 #[test]
@@ -272,59 +267,54 @@ fn report_names_the_actor_that_did_not_reply() {
 }
 
 #[test]
-fn test_on_another_thread_passes() {
+fn test_on_another_thread_is_inconclusive_unless_it_needs_no_census() {
+    let elsewhere = || {
+        let test = || crate::test("elsewhere").no_faults().seeds(0..1);
+        test().no_census().run_programs();
+        failure(|| test().run_programs())
+    };
     #[expect(
         clippy::disallowed_methods,
         reason = "this thread is outside the simulation"
     )]
-    std::thread::spawn(|| {
-        crate::test("elsewhere")
-            .no_faults()
-            .seeds(0..1)
-            .run_programs()
-    })
-    .join()
-    .unwrap();
+    let text = std::thread::spawn(elsewhere).join().unwrap();
+    assert_contains(&text, &["inconclusive", "runs on threads"]);
     quick().run_programs();
 }
 
-#[test]
-fn test_that_is_not_isolated_gets_a_warning() {
-    let text = output_of("test_on_another_thread_passes");
-    assert_contains(&text, &["elsewhere runs on threads"]);
+/// Calls an actor before the crash of its only node, and again at `seconds`.
+fn call_across_a_crash(test: Test, seconds: u32) {
+    let test = test
+        .duration(30 * SECOND)
+        .system(SystemBuilder::actors::<Till>);
+    test.crash("n1", 2 * SECOND..3 * SECOND)
+        .run(move |world| async move {
+            for at in [1, seconds] {
+                world.sleep_until(at * SECOND).await;
+                let till = world.system(NodeId(1)).await.actor::<Till>("a")?;
+                let reply = world.within(SECOND, till.call(Request::Add)).await;
+                assert_eq!(reply.is_some_and(|reply| reply.is_ok()), at != 8);
+            }
+            Ok(())
+        });
 }
 
 #[test]
-fn doubtful_tests_pass() {
-    for (name, seconds) in [("short", 8), ("long", 25)] {
-        let test = crate::test(name)
-            .no_faults()
-            .nodes(1)
-            .seeds(0..1)
-            .duration(30 * SECOND);
-        let test = test.system(|system| system.raft().actors::<Till>());
-        test.crash("n1", 2 * SECOND..3 * SECOND)
-            .run(move |world| async move {
-                for at in [1, seconds] {
-                    world.sleep_until(at * SECOND).await;
-                    let till = world.system(NodeId(1)).await.actor::<Till>("a")?;
-                    let reply = world.within(SECOND, till.call(Request::Add)).await;
-                    assert_eq!(reply.is_some_and(|reply| reply.is_ok()), at != 8);
-                }
-                Ok(())
-            });
-    }
-    quick()
-        .settle(async |_| Err("replaced".into()))
-        .settle(async |_| Ok(()))
-        .run_programs();
+fn actor_survives_the_crash_of_a_single_node() {
+    call_across_a_crash(quick(), 25);
 }
 
 #[test]
-fn missing_failover_and_replaced_setting_are_warnings() {
-    let text = stderr_of("doubtful_tests_pass");
-    let expected = "short passed, but the workload never met a failover";
-    assert_contains(&text, &[expected]);
-    assert!(!text.contains("long passed, but"), "{text}");
-    assert_contains(&text, &["sets `settle` twice"]);
+fn workload_that_ends_before_the_failover_is_inconclusive() {
+    let parts = ["inconclusive", "the workload never met a failover"];
+    assert_fails(&parts, || call_across_a_crash(quick(), 8));
+    call_across_a_crash(quick().allow_site("failover"), 8);
+}
+
+#[test]
+fn setting_that_would_replace_another_is_refused() {
+    let test = quick().settle(async |_| Err("replaced".into()));
+    assert_fails(&["sets `settle` twice"], || {
+        drop(test.settle(async |_| Ok(())))
+    });
 }

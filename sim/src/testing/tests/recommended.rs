@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor, Durability};
 use steadfast::process::Context;
 
-use super::{SECOND, assert_contains, assert_fails, idle, quick, stderr_of};
+use super::{SECOND, assert_contains, assert_fails, idle, quick};
 use crate::fault::names::kind_of;
 use crate::fault::{Aim, Episode, Fault, FaultKind, Start, Swarm};
 use crate::plan::Plan;
@@ -98,7 +98,11 @@ fn recommended_faults_are_survivable_and_end_in_time() {
         let episodes = Vec::from_iter(plans.into_iter().flat_map(|plan| plan.episodes));
         let is_reset = |episode: &Episode| episode.fault.word() == "reset";
         assert!(episodes.iter().any(is_reset));
-        for episode in episodes {
+        // Only a lost replica stays down.
+        for episode in episodes
+            .into_iter()
+            .filter(|episode| !episode.is_permanent())
+        {
             assert!(episode.fault != Fault::Crash { wipe_disk: true } && !episode.fault.corrupts());
             let start = match (&episode.start, episode.start.timing()) {
                 (Start::At(at), _) => *at,
@@ -176,9 +180,8 @@ impl<const SAVED: u64, const OPEN: bool> ClusterActor for Log<SAVED, OPEN> {
     }
 }
 
-fn run_log<A: ClusterActor<Message = u64, Reply = usize>>(name: &'static str) {
-    let test = test(name)
-        .no_faults()
+fn run_log<A: ClusterActor<Message = u64, Reply = usize>>(test: Test) {
+    let test = test
         .nodes(1)
         .seeds(0..1)
         .shrink(Duration::ZERO)
@@ -212,7 +215,7 @@ fn reading_the_ttl_leaves_the_statics_of_the_runs_unchanged() {
 #[test]
 fn loss_behind_constant_replies_fails() {
     let parts = ["the actor log/", "before an acknowledged change"];
-    assert_fails(&parts, || run_log::<Log<0, false>>("never"));
+    assert_fails(&parts, || run_log::<Log<0, false>>(test("never")));
 }
 
 /// Replies with a constant. `Queue<0>` only rotates its items and never saves, `Queue<1>` saves a sum
@@ -273,33 +276,35 @@ impl<const KIND: u8> ClusterActor for Queue<KIND> {
 fn lost_order_and_a_field_that_is_not_restored_fail() {
     for run in [run_log::<Queue<0>>, run_log::<Queue<1>>] {
         let parts = ["the actor queue/", "acknowledged change"];
-        assert_fails(&parts, || run("lossy"));
+        assert_fails(&parts, || run(test("lossy")));
     }
-    run_log::<Queue<2>>("derived");
+    run_log::<Queue<2>>(test("derived"));
 }
 
 #[test]
-fn questionable_settings_pass() {
-    run_log::<Log<1, false>>("saved");
-    run_log::<Log<2, true>>("statistic");
-    for (name, longest) in [("short", SECOND), ("long", SECOND * 3)] {
+fn lost_statistic_fails_unless_its_actor_is_allowed() {
+    run_log::<Log<1, false>>(test("saved"));
+    let parts = [
+        "the actor log/",
+        "acknowledged change",
+        "allow_site(\"log\")",
+    ];
+    assert_fails(&parts, || run_log::<Log<2, true>>(test("statistic")));
+    run_log::<Log<2, true>>(test("statistic").allow_site("log"));
+}
+
+#[test]
+fn faults_that_cannot_outlast_a_session_are_inconclusive() {
+    let pausing = |name, longest| {
         let test = clerks(name, SECOND * 2, true)
             .seeds(0..1)
             .duration(SECOND * 3);
-        test.swarm(pauses().lengths(SECOND, longest)).run_programs();
-    }
-}
-
-#[test]
-fn short_faults_and_a_lost_statistic_are_warnings() {
-    let text = stderr_of("questionable_settings_pass");
-    let expected = [
-        "short passed, but no fault was long enough",
-        "statistic passed, but an actor restarted without an acknowledged change",
-    ];
-    assert_contains(&text, &expected);
-    assert!(
-        !text.contains("long passed") && !text.contains("saved passed"),
-        "{text}"
-    );
+        test.swarm(pauses().lengths(SECOND, longest))
+    };
+    let parts = ["inconclusive", "no fault was long enough"];
+    assert_fails(&parts, || pausing("short", SECOND).run_programs());
+    pausing("allowed", SECOND)
+        .allow_site("fencing")
+        .run_programs();
+    pausing("long", SECOND * 3).run_programs();
 }

@@ -1,4 +1,4 @@
-//! Every way to run a test honours each option, or warns that it has no effect.
+//! Every way to run a test honours each option, or notes that it has no effect.
 
 use std::future::pending;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use std::{process, thread};
 use steadfast::Context;
 use steadfast::actor::{Actor, ActorContext, ActorResult};
 
-use super::{SECOND, Test, assert_contains, failure_if_any, stderr_of, test};
+use super::{SECOND, Test, assert_contains, failure_if_any, output_of, test};
 use crate::fault::{FaultKind, Swarm};
 use crate::plan::Plan;
 use crate::run::{TestError, World};
@@ -33,12 +33,12 @@ const WAYS: [fn(Test) -> String; 5] = [
 enum Expected {
     /// The output or the panic message contains this text.
     Shows(&'static str),
-    Warns,
+    Notes,
     /// The option is honoured, but does not change the result.
     Passes,
 }
 
-use Expected::{Passes, Shows, Warns};
+use Expected::{Notes, Passes, Shows};
 
 type Row = (&'static str, fn(Test) -> Test, [Expected; WAYS.len()]);
 
@@ -50,15 +50,15 @@ const SWALLOWS: Expected = Shows("the request is invalid");
 
 #[rustfmt::skip]
 const OPTIONS: [Row; 9] = [
-    ("replay", replay, [FAILS, FAILS, FAILS, Warns, Warns]),
-    ("seeds", |test| test.seeds(12..15), [FAILS, FAILS, Warns, Shows("3 digests"), Warns]),
-    ("jobs", |test| test.jobs(2), [Passes, Passes, Passes, Passes, Warns]),
-    ("shrink", shrink, [IS_NOT_SHRUNK, IS_NOT_SHRUNK, IS_NOT_SHRUNK, Warns, Warns]),
-    ("check_determinism", Test::check_determinism, [DIVERGES, DIVERGES, DIVERGES, DIVERGES, Warns]),
-    ("watchdog", |test| test.watchdog(SECOND / 5), [IS_KILLED, IS_KILLED, IS_KILLED, Shows("has no digest"), Warns]),
-    ("check_tasks", Test::check_tasks, [SWALLOWS, SWALLOWS, SWALLOWS, Warns, Passes]),
-    ("shows", |test| test.shows([Domain::Task]), [Warns, Warns, Shows("task"), Warns, Warns]),
-    ("stable", |test| test.stable(StableTrace::new()), [Warns, Warns, Shows("on node A"), Warns, Warns]),
+    ("replay", replay, [FAILS, FAILS, FAILS, Notes, Notes]),
+    ("seeds", |test| test.seeds(12..15), [FAILS, FAILS, Notes, Shows("3 digests"), Notes]),
+    ("jobs", |test| test.jobs(2), [Passes, Passes, Passes, Passes, Notes]),
+    ("shrink", shrink, [IS_NOT_SHRUNK, IS_NOT_SHRUNK, IS_NOT_SHRUNK, Notes, Notes]),
+    ("check_determinism", Test::check_determinism, [DIVERGES, DIVERGES, DIVERGES, DIVERGES, Notes]),
+    ("watchdog", |test| test.watchdog(SECOND / 5), [IS_KILLED, IS_KILLED, IS_KILLED, Shows("has no digest"), Notes]),
+    ("check_tasks", Test::check_tasks, [SWALLOWS, SWALLOWS, SWALLOWS, Passes, Passes]),
+    ("shows", |test| test.shows([Domain::Task]), [Notes, Notes, Shows("task"), Notes, Notes]),
+    ("stable", |test| test.stable(StableTrace::new()), [Notes, Notes, Shows("on node A"), Notes, Notes]),
 ];
 
 async fn body(world: World) -> Result<(), TestError> {
@@ -111,7 +111,10 @@ fn run_pairs(is_selected: fn(Expected) -> bool) {
             if !is_selected(expected) {
                 continue;
             }
-            let base = test(format!("{option}_{index}").leak()).nodes(1);
+            let base = test(format!("{option}_{index}").leak())
+                .nodes(1)
+                .no_faults()
+                .no_task_checks();
             let base = base.duration(2 * SECOND).system(move |system| {
                 system
                     .names("jobs")
@@ -121,7 +124,7 @@ fn run_pairs(is_selected: fn(Expected) -> bool) {
             let failure = failure_if_any(|| output = way(set(base.seeds(0..1))));
             match expected {
                 Shows(text) => assert_contains(&failure.unwrap_or(output), &[text]),
-                Warns | Passes => assert_eq!(failure, None, "{option} in way {index}"),
+                Notes | Passes => assert_eq!(failure, None, "{option} in way {index}"),
             }
         }
     }
@@ -129,19 +132,16 @@ fn run_pairs(is_selected: fn(Expected) -> bool) {
 
 #[test]
 fn refused_option_does_not_fail_the_test() {
-    run_pairs(|expected| expected == Warns);
+    run_pairs(|expected| expected == Notes);
 }
 
 #[test]
 fn each_way_honours_or_refuses_each_option() {
-    run_pairs(|expected| expected != Warns);
-    let warnings = stderr_of("refused_option_does_not_fail_the_test");
+    run_pairs(|expected| expected != Notes);
+    let notes = output_of("refused_option_does_not_fail_the_test");
     for (option, _, row) in OPTIONS {
-        for index in (0..WAYS.len()).filter(|index| row[*index] == Warns) {
-            assert_contains(
-                &warnings,
-                &[&format!("{option}_{index} sets `.{option}(…)`")],
-            );
+        for index in (0..WAYS.len()).filter(|index| row[*index] == Notes) {
+            assert_contains(&notes, &[&format!("{option}_{index} sets `.{option}(…)`")]);
         }
     }
 }

@@ -17,7 +17,7 @@ use tokio::task::{LocalSet, yield_now};
 use tokio::time::{sleep, timeout};
 
 use crate::hosts::{assert_fails, failure};
-use crate::ownership::stderr_of;
+use crate::ownership::summary_of;
 
 const TICK: Duration = Duration::from_millis(100);
 const RESTART: u8 = 200;
@@ -266,17 +266,21 @@ fn client_may_rely_on_a_restart() {
     let client = || async {
         fault::restart("server");
         assert_eq!(add(1).await, Some(1));
-        fault::hold("client", "server");
     };
     test.client("client", client).run_programs();
 }
 
 #[test]
-fn ineffective_calls_and_unchecked_leaks_get_warnings() {
-    let text = stderr_of("client_may_rely_on_a_restart");
-    assert!(text.contains("no hold from a call had any"), "{text}");
+fn call_without_an_effect_makes_the_test_inconclusive() {
+    let test = with_client(async || fault::hold("client", "server"));
+    assert_fails(test, &["inconclusive", "no hold from a call had any"]);
+}
+
+#[test]
+fn unchecked_leaks_and_excused_errors_get_notes() {
+    let text = summary_of("client_may_rely_on_a_restart");
     assert!(text.contains("avoids crashes of n1"), "{text}");
-    let text = stderr_of("called_fault_excuses_the_error_of_a_host_until_its_restart");
+    let text = summary_of("called_fault_excuses_the_error_of_a_host_until_its_restart");
     assert!(text.contains("`peer` returned an error before"), "{text}");
 }
 

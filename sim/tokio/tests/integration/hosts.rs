@@ -260,8 +260,9 @@ fn lost_panic_fails_the_test_with_its_location() {
 }
 
 #[test]
-fn awaited_panic_does_not_fail_the_test() {
+fn allowed_panic_reaches_the_handle() {
     quick("heard")
+        .allow_site("hosts.rs")
         .host("server", || async {
             let task = tokio::spawn(async { panic!("somebody hears this") });
             sleep(SECOND).await;

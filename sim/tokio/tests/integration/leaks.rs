@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::hosts::{assert_contains, failure, report};
-use crate::ownership::{SECOND, assert_found, host, server, server_only, stderr_of, tick};
+use crate::ownership::{SECOND, assert_found, host, server, server_only, tick};
 
 /// Sends each key on a connection of its own, one second apart.
 async fn send_keys(keys: impl IntoIterator<Item = u8>) -> io::Result<()> {
@@ -312,7 +312,7 @@ fn tasks_that_only_failed_repetitions_leave_are_no_leak() {
 }
 
 #[test]
-fn growth_that_cannot_be_repeated_passes() {
+fn growth_that_cannot_be_repeated_is_inconclusive() {
     // Only the first five requests start a worker, and the repetition fails after one more.
     let test = server_only(async |mut stream| {
         static NEXT: AtomicU32 = AtomicU32::new(0);
@@ -322,15 +322,12 @@ fn growth_that_cannot_be_repeated_passes() {
         }
     });
     let test = test.client("client", unrepeatable(5, 1));
-    test.run_programs();
-}
-
-#[test]
-fn growth_that_cannot_be_repeated_gets_a_warning() {
-    let text = stderr_of("growth_that_cannot_be_repeated_passes");
-    assert_contains(&text, &["its count was 1, 2, 3, 4, 5"]);
-    assert_contains(&text, &["leaks were not fully checked"]);
-    assert_contains(&text, &["it exists already"]);
+    let parts = [
+        "inconclusive",
+        "its count was 1, 2, 3, 4, 5",
+        "it exists already",
+    ];
+    assert_found(test, &parts);
 }
 
 #[test]

@@ -225,7 +225,7 @@ fn clock_reads_of_a_logger_do_not_affect_a_spin() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn thread_probe_gets_an_error() {
+fn thread_probe_gets_an_error_and_makes_the_test_inconclusive() {
     let client = async || {
         let error = thread::Builder::new().spawn(|| ()).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Unsupported);
@@ -235,18 +235,14 @@ fn thread_probe_gets_an_error() {
         thread::park_timeout(MILLISECOND);
         std::process::Command::new("/missing").output().unwrap_err();
     };
-    let test = test("probe").seeds(0..3).client("client", client);
-    test.run_programs();
-}
-
-#[test]
-#[cfg(target_os = "linux")]
-fn thread_probe_prints_one_warning_with_its_caller() {
-    let mut command = std::process::Command::new(std::env::current_exe().unwrap());
-    command.args(["thread_probe_gets_an_error", "--nocapture"]);
-    let output = command.output().unwrap();
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert_eq!(text.matches("warning: probe: ").count(), 1, "{text}");
-    assert!(text.contains("node_limits.rs:"), "{text}");
+    let test = || test("probe").seeds(0..3).client("client", client);
+    test().allow_site("threads").run_programs();
+    let text = crate::hosts::report(test());
+    assert_eq!(
+        text.matches("spawning a thread failed").count(),
+        1,
+        "{text}"
+    );
+    crate::hosts::assert_contains(&text, &["inconclusive", "node_limits.rs:"]);
     assert!(!text.contains("system thread"), "{text}");
 }

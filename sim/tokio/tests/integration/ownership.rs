@@ -472,32 +472,43 @@ fn tickers_idle_workers_and_long_timeouts_are_not_orphans() {
 }
 
 #[test]
-fn findings_do_not_fail_a_test_by_default() {
-    let test = server(async |_stream| {
-        tokio::spawn(tick());
-        tokio::spawn(refuse());
-        tokio::spawn(refuse_and_log());
-        tokio::spawn(pending::<()>());
-    });
+fn each_site_needs_its_own_exemption() {
+    let test = || {
+        server(async |_stream| {
+            tokio::spawn(tick());
+            tokio::spawn(refuse());
+            tokio::spawn(refuse_and_log());
+        })
+    };
+    assert_found(test().allow_site("tick"), &["swallowed error"]);
+    assert_found(test().allow_site("refuse"), &["leak: 2, 4, 6"]);
+    test()
+        .allow_site("tick")
+        .allow_site("refuse")
+        .run_programs();
+}
+
+#[test]
+fn error_after_the_final_signal_passes() {
     let fails_to_flush = async || {
         tokio::signal::ctrl_c().await?;
         refuse().await
     };
-    let test = test.host("cache", fails_to_flush);
-    test.allow_site("Pending").run_programs();
+    host(async || ())
+        .host("cache", fails_to_flush)
+        .run_programs();
 }
 
-/// Runs another test, and returns its warnings.
-pub(crate) fn stderr_of(test: &str) -> String {
+/// Runs another test, which must pass, and returns its summary.
+pub(crate) fn summary_of(test: &str) -> String {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    String::from_utf8(command.arg(test).output().unwrap().stderr).unwrap()
+    let output = command.args([test, "--nocapture"]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
 }
 
 #[test]
-fn each_site_that_is_not_allowed_gets_one_warning() {
-    let text = stderr_of("findings_do_not_fail_a_test_by_default");
-    assert_eq!(text.matches("warning: ").count(), 3, "{text}");
-    let parts = ["`cache` returned an error after", "leak: 2, 4, 6"];
-    assert_contains(&text, &parts);
-    assert_contains(&text, &["seed 0: swallowed error: "]);
+fn error_after_the_final_signal_gets_a_note() {
+    let text = summary_of("error_after_the_final_signal_passes");
+    assert_contains(&text, &["`cache` returned an error after"]);
 }

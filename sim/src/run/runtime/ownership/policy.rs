@@ -121,12 +121,11 @@ impl Policy {
         use Consequence::{Fails, Inconclusive, Note};
         match problem {
             Problem::Undecodable => Fails(program::DECODABLE),
-            Problem::FailedOperation
-            | Problem::FailedProcess
-            | Problem::SystemError
-            | Problem::ErrorBeforeRestart => Fails(program::NO_UNEXPLAINED_ERROR),
+            Problem::FailedOperation | Problem::FailedProcess | Problem::SystemError => {
+                Fails(program::NO_UNEXPLAINED_ERROR)
+            }
             Problem::FailedClient => Inconclusive,
-            Problem::ExitError => Note,
+            Problem::ExitError | Problem::ErrorBeforeRestart => Note,
             // The remaining problems are those of tasks.
             _ if !self.checks_tasks => Consequence::None,
             Problem::Leak(_) | Problem::OrphanedTask | Problem::OrphanedActor => {
