@@ -7,6 +7,14 @@
 /// This is [`tokio::select!`]. It also shows the simulator which tasks are awaited together.
 #[macro_export]
 macro_rules! select {
+    // Unlike a call, a struct expression keeps the temporary of `&mut future()` alive.
+    (@branch $future:expr) => {
+        $crate::__private::Selected {
+            future: $future,
+            line: ::core::line!(),
+            location: ::core::panic::Location::caller(),
+        }
+    };
     // The first brackets hold `biased;`, and the second ones the branches that are already wrapped.
     (@[$($bias:tt)*] [$($done:tt)*] $(else => $fallback:expr $(,)?)?) => {
         $crate::__private::select! { $($bias)* $($done)* $(else => $fallback)? }
@@ -16,21 +24,21 @@ macro_rules! select {
         $pattern:pat = $future:expr $(, if $condition:expr)? => $handler:block, $($rest:tt)*
     ) => {
         $crate::select! { @[$($bias)*] [$($done)* $(#[cfg($($cfg)*)])?
-            $pattern = $crate::__select_branch!($future) $(, if $condition)? => $handler,
+            $pattern = $crate::select!(@branch $future) $(, if $condition)? => $handler,
         ] $($rest)* }
     };
     (@[$($bias:tt)*] [$($done:tt)*] $(#[cfg($($cfg:tt)*)])?
         $pattern:pat = $future:expr $(, if $condition:expr)? => $handler:block $($rest:tt)*
     ) => {
         $crate::select! { @[$($bias)*] [$($done)* $(#[cfg($($cfg)*)])?
-            $pattern = $crate::__select_branch!($future) $(, if $condition)? => $handler,
+            $pattern = $crate::select!(@branch $future) $(, if $condition)? => $handler,
         ] $($rest)* }
     };
     (@[$($bias:tt)*] [$($done:tt)*] $(#[cfg($($cfg:tt)*)])?
         $pattern:pat = $future:expr $(, if $condition:expr)? => $handler:expr $(, $($rest:tt)*)?
     ) => {
         $crate::select! { @[$($bias)*] [$($done)* $(#[cfg($($cfg)*)])?
-            $pattern = $crate::__select_branch!($future) $(, if $condition)? => { $handler },
+            $pattern = $crate::select!(@branch $future) $(, if $condition)? => { $handler },
         ] $($($rest)*)? }
     };
     (@[$($bias:tt)*] [$($done:tt)*] $($rest:tt)*) => {
@@ -44,30 +52,26 @@ macro_rules! select {
     };
 }
 
-/// Wraps the future of a branch. Unlike a call, a struct expression keeps the temporary of
-/// `&mut future()` alive.
-#[doc(hidden)]
-#[macro_export]
-macro_rules! __select_branch {
-    ($future:expr) => {
-        $crate::__private::Selected {
-            future: $future,
-            line: ::core::line!(),
-            location: ::core::panic::Location::caller(),
-        }
-    };
-}
-
 /// Waits for all of several futures, and returns their outputs.
 ///
 /// This is [`tokio::join!`]. For the simulator, a task's result is unread until the macro returns it.
 #[macro_export]
 macro_rules! join {
+    // Calls tokio's macro `$name`, after the method `$wrap` of a `Join` has wrapped each future.
+    (@$name:ident, $wrap:ident, [$($bias:tt)*] $($future:expr),*) => {{
+        let join = $crate::__private::Join::new(::core::line!());
+        #[allow(unreachable_code, reason = "an output may be uninhabited")]
+        let output = $crate::__private::Join::finish(
+            &join,
+            $crate::__private::$name!($($bias)* $(join.$wrap($future)),*),
+        );
+        output
+    }};
     (biased; $($future:expr),* $(,)?) => {
-        $crate::__join!(join, branch, [biased;] $($future),*)
+        $crate::join!(@join, branch, [biased;] $($future),*)
     };
     ($($future:expr),* $(,)?) => {
-        $crate::__join!(join, branch, [] $($future),*)
+        $crate::join!(@join, branch, [] $($future),*)
     };
 }
 
@@ -77,24 +81,9 @@ macro_rules! join {
 #[macro_export]
 macro_rules! try_join {
     (biased; $($future:expr),* $(,)?) => {
-        $crate::__join!(try_join, try_branch, [biased;] $($future),*)
+        $crate::join!(@try_join, try_branch, [biased;] $($future),*)
     };
     ($($future:expr),* $(,)?) => {
-        $crate::__join!(try_join, try_branch, [] $($future),*)
+        $crate::join!(@try_join, try_branch, [] $($future),*)
     };
-}
-
-/// Calls tokio's macro `$name`, after the method `$wrap` of a `Join` has wrapped each future.
-#[doc(hidden)]
-#[macro_export]
-macro_rules! __join {
-    ($name:ident, $wrap:ident, [$($bias:tt)*] $($future:expr),*) => {{
-        let join = $crate::__private::Join::new(::core::line!());
-        #[allow(unreachable_code, reason = "an output may be uninhabited")]
-        let output = $crate::__private::Join::finish(
-            &join,
-            $crate::__private::$name!($($bias)* $(join.$wrap($future)),*),
-        );
-        output
-    }};
 }
