@@ -5,7 +5,7 @@
 use crate::transcript::transcripts;
 
 transcripts! {
-    each_kind_of_leak_and_lost_error_is_a_warning,
+    each_kind_of_leak_and_lost_error_is_reported,
     pools_timeouts_data_files_and_stopped_children_are_no_findings,
     checked_leak_fails_the_sweep_and_its_journal_unless_it_is_allowed,
     leak_that_needs_a_fault_grows_with_its_repetitions,

@@ -47,6 +47,9 @@ where
         .jobs(1)
         .shrink(Duration::ZERO)
         .duration(LIMIT)
+        // These behaviours include panics.
+        .allow_site("tasks.rs")
+        .allow_site("join_sets.rs")
         .host("program", simulated)
         .client("observer", || async {
             let ended = node().shared_state::<Ended>();

@@ -86,7 +86,7 @@ fn message_fault_finds_the_link_of_a_client_among_idle_nodes() {
 
 #[test]
 fn snapshot_of_a_seed_with_a_shape_keeps_its_random_mix() {
-    let swarm = Swarm::of(&[FaultKind::Cut]);
+    let swarm = Swarm::of(&[FaultKind::Cut, FaultKind::Crash]);
     let mix = swarm.draw(3, &Topology::new(3));
     let test = quick("snapshot").swarm(swarm);
     test.trace(3, move |world| {

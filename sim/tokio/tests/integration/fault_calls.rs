@@ -101,6 +101,8 @@ fn crashed_or_paused_host_is_not_polled_again() {
         }
     });
     let busy = || async {
+        // A pause has an effect only if it delays a timer or a message.
+        let _timer = tokio::spawn(sleep(TICK / 2));
         while POLLS.fetch_add(1, Relaxed) < 1_000 {
             yield_now().await;
         }
@@ -272,7 +274,7 @@ fn client_may_rely_on_a_restart() {
 
 #[test]
 fn call_without_an_effect_makes_the_test_inconclusive() {
-    let test = with_client(async || fault::hold("client", "server"));
+    let test = with_client(|| async { fault::hold("client", "server") });
     assert_fails(test, &["inconclusive", "no hold from a call had any"]);
 }
 

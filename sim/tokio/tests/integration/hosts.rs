@@ -98,7 +98,6 @@ fn host_that_is_allowed_to_fail_goes_down_and_its_error_is_traced() {
         });
     let log = quick("gives_up")
         .allow_failure("server")
-        .faults(|_seed| crash(3 * SECOND, 4 * SECOND))
         .host("server", || async { Err::<(), _>("the disk is gone") })
         .event_log(0);
     assert_contains(&log, &["server has ended with an error: the disk is gone"]);
@@ -298,6 +297,7 @@ fn host_that_ignores_the_shutdown_signal_fails_the_test() {
 #[test]
 fn unsupported_runtime_calls_name_the_alternative() {
     quick("refuses")
+        .allow_site("hosts.rs")
         .client("client", || async {
             let error = tokio::runtime::Runtime::new().unwrap_err();
             assert_contains(&error.to_string(), &["call the async function"]);

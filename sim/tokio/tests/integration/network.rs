@@ -27,7 +27,9 @@ where
     F: Future<Output = io::Result<()>> + 'static,
 {
     let settings = SocketSettings::default().ipv6().simulate_std();
-    let test = test().sockets(settings.ephemeral_ports(ports));
+    let test = test()
+        .sockets(settings.ephemeral_ports(ports))
+        .allow_site("blocking socket");
     let host = move || async move { timeout(5 * SECOND, case()).await? };
     test.host("host", host).run_programs();
 }

@@ -131,6 +131,6 @@ fn unix_socket_fails_before_it_reaches_the_real_machine() {
     };
     let client = move || probe(path.clone());
     let test = test("unix").seeds(0..1).client("client", client);
-    test.run_programs();
+    test.allow_site("unix socket").run_programs();
     assert_eq!(folder.path().read_dir().unwrap().count(), 0);
 }

@@ -70,7 +70,9 @@ async fn use_local_sets() {
 #[test]
 fn spawn_local_and_block_in_place_panic_as_on_a_multi_thread_runtime() {
     let test = test("local_sets").no_faults().seeds(0..2).jobs(1);
-    test.client("client", use_local_sets).run_programs();
+    test.allow_site("node_limits.rs")
+        .client("client", use_local_sets)
+        .run_programs();
     Runtime::new().unwrap().block_on(use_local_sets());
 }
 

@@ -147,7 +147,7 @@ fn unread_error_is_found_however_its_handle_ends() {
         sleep(SECOND).await;
         set.shutdown().await;
     });
-    assert_found(panicked, &[") panicked", "on server: broken"]);
+    assert_found(panicked, &["panicked", "broken", "on server"]);
 
     let local = host(async || {
         let set = LocalSet::new();

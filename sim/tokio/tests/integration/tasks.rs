@@ -6,6 +6,7 @@ use std::panic::panic_any;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -257,15 +258,15 @@ async fn task_can_await_many_others() -> u32 {
 #[test]
 fn blocking_code_has_no_budget_to_exhaust() {
     fn never_yields() -> bool {
-        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        let mut context = Context::from_waker(Waker::noop());
         (0..1_000).all(|_| {
-            let consuming = std::pin::pin!(tokio::task::coop::consume_budget());
+            let consuming = std::pin::pin!(task::coop::consume_budget());
             consuming.poll(&mut context).is_ready()
         })
     }
     let client = async || {
-        assert!(tokio::task::block_in_place(never_yields));
-        assert!(tokio::task::spawn_blocking(never_yields).await.unwrap());
+        assert!(task::block_in_place(never_yields));
+        assert!(task::spawn_blocking(never_yields).await.unwrap());
     };
     let test = steadfast_sim::this_test().seeds(0..1);
     test.client("client", client).run_programs();

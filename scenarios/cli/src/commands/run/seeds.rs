@@ -339,9 +339,13 @@ impl<'a> SeedSweep<'a> {
         if examined.is_err() && is_interrupted() {
             examined = examine(file, None, &[], watchdog, &is_interrupted);
         }
-        let examined = examined.map_err(|error| {
+        let mut examined = examined.map_err(|error| {
             CommandError::internal("cannot count the leaks", &io::Error::other(error))
         })?;
+        // A report shows only the first finding of its run. The others are for the next fixes.
+        if examined.failure.is_some() || self.results.groups.len() > 0 {
+            (examined.notes).extend(examined.doubts.drain(..).map(String::from));
+        }
         if let Some(planned) = examined.failure {
             let is_from_seed = false;
             let failed = (self.failures).record(&planned, is_from_seed, &self.results.groups);
