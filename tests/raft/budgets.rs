@@ -15,7 +15,8 @@ use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::{Test, TestError, World, test};
 
 use crate::fixture::{
-    NODES, SECOND, WATCHDOG, another, boot_with, delay, make_leader, put, store_of,
+    NODES, SECOND, WATCHDOG, another, boot_with, delay, in_memory_if_alone, make_leader, put,
+    store_of,
 };
 
 /// The delay of all messages, for which requests stay in flight.
@@ -24,8 +25,9 @@ const DELAY: Duration = Duration::from_millis(10);
 #[track_caller]
 fn slow_links(name: &'static str) -> Test {
     let slow = Episode::during(delay(DELAY, DELAY), Target::All, SECOND..SECOND * 60);
+    // A single node has no links to delay.
     let test = test(name)
-        .no_faults()
+        .allow_site("idle faults")
         .seeds(0..1)
         .watchdog(WATCHDOG)
         .end_early();
@@ -118,32 +120,33 @@ fn requests_of_the_application_leave_room_for_the_library_and_for_deletions() {
 #[test]
 fn locks_work_at_the_limits_of_watches_and_leases() {
     let test = slow_links("store_watches_and_leases").nodes(1);
-    test.system(with_registry).run(|world| async move {
-        let system = world.system(NODES[0]).await;
-        let store = system.store()?;
-        let mut watches = Vec::new();
-        for _ in 0..10_000 {
-            watches.push(store.watch(KeyRange::key("a")).await?);
-        }
-        assert_refused(&system, store.watch(KeyRange::all()).await, "10000 watches").await;
-        let held = system.lock("a", SECOND).await?;
-        let release = async {
-            world.sleep(SECOND).await;
-            held.release().await.map(|()| world.time())
-        };
-        let (next, released_at) = tokio::join!(system.lock("a", SECOND * 2), release);
-        assert!(next?.is_held() && world.time() < released_at? + DELAY / 10);
+    test.system(in_memory_if_alone(1, with_registry))
+        .run(|world| async move {
+            let system = world.system(NODES[0]).await;
+            let store = system.store()?;
+            let mut watches = Vec::new();
+            for _ in 0..10_000 {
+                watches.push(store.watch(KeyRange::key("a")).await?);
+            }
+            assert_refused(&system, store.watch(KeyRange::all()).await, "10000 watches").await;
+            let held = system.lock("a", SECOND).await?;
+            let release = async {
+                world.sleep(SECOND).await;
+                held.release().await.map(|()| world.time())
+            };
+            let (next, released_at) = tokio::join!(system.lock("a", SECOND * 2), release);
+            assert!(next?.is_held() && world.time() < released_at? + DELAY / 10);
 
-        let session = system.session().await?;
-        drop(watches);
-        while store.grant(SECOND * 60).await.is_ok() {}
-        assert_refused(&system, store.grant(SECOND).await, "90000 leases").await;
-        world.sleep(SECOND * 2).await;
-        let _held = Mutex::new(&session, "a").lock(SECOND).await?;
-        session.close().await?;
-        store.grant(SECOND).await?;
-        Ok(())
-    });
+            let session = system.session().await?;
+            drop(watches);
+            while store.grant(SECOND * 60).await.is_ok() {}
+            assert_refused(&system, store.grant(SECOND).await, "90000 leases").await;
+            world.sleep(SECOND * 2).await;
+            let _held = Mutex::new(&session, "a").lock(SECOND).await?;
+            session.close().await?;
+            store.grant(SECOND).await?;
+            Ok(())
+        });
 }
 
 #[test]
@@ -170,7 +173,8 @@ fn full_store_lets_a_lock_be_revoked_and_a_barrier_be_left() {
     };
     for (name, nodes) in [("memory_full", 1), ("raft_full", 3)] {
         let test = slow_links(name).nodes(nodes);
-        test.system(with_registry).run(body);
+        test.system(in_memory_if_alone(nodes, with_registry))
+            .run(body);
     }
 }
 

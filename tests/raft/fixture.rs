@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use steadfast::System;
 use steadfast::process::Node;
 use steadfast::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId};
 use steadfast::store::contract::Harness;
 use steadfast::store::{Limits, RaftOptions, RaftStatus, RaftStore, Revision, Store};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
+use steadfast::{StoreSettings, System, SystemBuilder};
 use steadfast_sim::fault::{Delay, Episode, Fault, Start, Target, Trigger};
 use steadfast_sim::{Plan, Simulated as _, Test, TestError, World, test};
 
@@ -358,4 +358,13 @@ pub(crate) async fn until_joined(world: &World, node: NodeId) -> Result<(), Test
 pub(crate) async fn until_problem(world: &World, id: NodeId, text: &str) -> Result<(), TestError> {
     let has_problem = |status: &RaftStatus| status.problem.as_deref().unwrap_or("").contains(text);
     until_status(world, id, text, has_problem).await
+}
+
+/// Returns a service whose store is in memory if it has a single node, so that a test covers both engines.
+pub(crate) fn in_memory_if_alone(
+    nodes: u32,
+    service: fn(SystemBuilder) -> SystemBuilder,
+) -> impl Fn(SystemBuilder) -> SystemBuilder + Send + Sync {
+    let store = (nodes == 1).then_some(StoreSettings::Memory {});
+    move |builder| service(builder.configure(|config| config.store.clone_from(&store)))
 }

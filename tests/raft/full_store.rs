@@ -11,7 +11,7 @@ use steadfast::store::{KeyRange, LeaseError, Store, TransactError};
 use steadfast::{System, SystemBuilder};
 use steadfast_sim::{Test, TestError, World, test};
 
-use crate::fixture::{NODES, SECOND, WATCHDOG, ensure};
+use crate::fixture::{NODES, SECOND, WATCHDOG, ensure, in_memory_if_alone};
 
 const QUOTA: usize = 20_000;
 
@@ -59,7 +59,7 @@ fn one_run(name: &'static str, nodes: u32) -> Test {
         .nodes(nodes)
         .watchdog(WATCHDOG);
     let test = test.duration(SECOND * 60).end_early();
-    test.shrink(Duration::ZERO).no_faults()
+    test.shrink(Duration::ZERO)
 }
 
 /// Returns the system of the first node, once the application has used the whole quota.
@@ -134,7 +134,9 @@ async fn coordinate(world: World) -> Result<(), TestError> {
 #[test]
 fn full_store_grants_locks_and_names_and_its_node_stays_ready() {
     for (name, nodes) in [("memory_coordinates", 1), ("raft_coordinates", 3)] {
-        one_run(name, nodes).system(small_store).run(coordinate);
+        one_run(name, nodes)
+            .system(in_memory_if_alone(nodes, small_store))
+            .run(coordinate);
     }
 }
 
@@ -158,7 +160,7 @@ async fn use_many_semaphores(world: World) -> Result<(), TestError> {
 #[test]
 fn full_store_grants_new_semaphores_and_idle_ones_do_not_use_up_the_reserve() {
     for (name, nodes) in [("memory_semaphores", 1), ("raft_semaphores", 3)] {
-        let test = one_run(name, nodes).system(small_store);
+        let test = one_run(name, nodes).system(in_memory_if_alone(nodes, small_store));
         test.run(use_many_semaphores);
     }
 }

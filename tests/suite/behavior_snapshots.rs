@@ -201,8 +201,9 @@ fn overlaps_crashes_and_restarts_are_shown() {
         Err("token 7 has expired".into())
     }
     let test = cluster(1, |system| {
+        // The permits of a memory store end with its node, so the next request need not wait.
         system
-            .store()
+            .configure(|config| config.store = Some(steadfast::StoreSettings::Memory {}))
             .worker("feed", feed)
             .worker("photos", upload)
             .worker("videos", async |context: Context| {
@@ -489,9 +490,12 @@ fn new_errors_and_those_without_a_failed_request_are_shown() {
     }
     let service = |system: SystemBuilder| system.names("api").worker("feed", feed);
     let failure = |error| format!("  exited: error: {error}\n  restarted\n");
-    let slow = cluster(1, service).pause("n1", Duration::ZERO..SECOND / 10);
+    let slow = cluster(1, service)
+        .allow_site("feed")
+        .pause("n1", Duration::ZERO..SECOND / 10);
     assert_shows(slow, &failure("no input").repeat(2));
-    let refused = cluster(1, move |system| service(system).worker("holder", holder));
+    let refused =
+        cluster(1, move |system| service(system).worker("holder", holder)).allow_site("feed");
     let folded = [failure("no input"), failure("bad input")].concat();
     assert_shows(refused, &format!("process \"feed\"\n{folded}"));
 }

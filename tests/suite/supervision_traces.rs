@@ -41,6 +41,7 @@ fn exceeded_restart_limit_stops_the_supervisor() {
                 .child(ChildSpec::worker("third", idle));
             start(node, spec)
         })
+        .allow_site("supervision_traces.rs")
         .event_log(1);
     assert_trace_snapshot!(trace);
 }

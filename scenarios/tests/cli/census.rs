@@ -10,6 +10,6 @@ transcripts! {
     checked_leak_fails_the_sweep_and_its_journal_unless_it_is_allowed,
     leak_that_needs_a_fault_grows_with_its_repetitions,
     leak_at_a_failed_write_is_found_although_a_crash_follows,
-    checked_test_whose_client_cannot_run_again_is_inconclusive,
+    client_that_cannot_run_again_is_inconclusive_only_if_a_count_has_grown,
     wait_ends_when_an_idle_host_becomes_busy,
 }

@@ -3,7 +3,7 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 
 use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
 
 use crate::harness::{Steadfast, capture};
 use crate::transcript::transcripts;
@@ -159,7 +159,7 @@ fn shim_of_a_version_manager_sees_the_selected_version() {
 
 #[test]
 fn symbolic_link_in_a_prepared_directory_is_rejected() {
-    let host = "command = 'sleep 1000', prepare = 'ln -s target /data/link'";
+    let host = "command = 'sleep inf', prepare = 'ln -s target /data/link'";
     let file = format!("hosts.db = {{ {host} }}\nworkload.check = 'true'");
     let steadfast = Steadfast::with_file("t.toml", file);
     let output = steadfast.exits(2, "test t.toml --seeds 0..1");
@@ -167,10 +167,32 @@ fn symbolic_link_in_a_prepared_directory_is_rejected() {
 }
 
 #[test]
+fn preparation_runs_again_after_a_change_of_a_mode_or_a_link() {
+    let host = "command = 'sleep inf', prepare = 'sh -c \"cat link > /data/copy\"'";
+    let file = format!("hosts.db = {{ {host} }}\nworkload.check = 'true'\nfaults.kinds = []");
+    let steadfast = Steadfast::with_file("t.toml", file);
+    let path = |name| steadfast.path().join(name);
+    let prepares = || {
+        let output = steadfast.exits(0, "test t.toml --seeds 0..1 --no-census");
+        output.stderr.contains("to prepare")
+    };
+    steadfast.write("first", "equal");
+    steadfast.write("second", "equal");
+    symlink("first", path("link")).unwrap();
+    assert!(prepares() && !prepares());
+    fs::set_permissions(path("first"), Permissions::from_mode(0o700)).unwrap();
+    fs::set_permissions(path("second"), Permissions::from_mode(0o700)).unwrap();
+    assert!(prepares());
+    fs::remove_file(path("link")).unwrap();
+    symlink("second", path("link")).unwrap();
+    assert!(prepares());
+}
+
+#[test]
 fn naming_all_hosts_as_targets_equals_the_default() {
     let steadfast = Steadfast::new();
     let digests = ["", "faults.hosts = ['n']"].map(|line| {
-        let hosts = "hosts.n = { command = 'sleep 1000', replicas = 2 }";
+        let hosts = "hosts.n = { command = 'sleep inf', replicas = 2 }";
         let file = format!("{hosts}\nworkload.check = 'true'\nfaults.kinds = ['crash']\n{line}");
         steadfast.write("t.toml", file);
         steadfast.json("test t.toml --seeds 0..3 --format json")["digest"].clone()

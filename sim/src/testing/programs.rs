@@ -391,6 +391,7 @@ impl Test {
     ///
     /// | Name | The test passes although |
     /// |---|---|
+    /// | `idle faults` | Its faults have no effect, as when it shows that an idle node ignores them |
     /// | `failover` | The workload meets no failover, or needs every replica |
     /// | `fencing` | No fault takes a lock or leadership from a running holder |
     /// | `determinism` | Its first seed does not repeat |

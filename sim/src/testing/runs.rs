@@ -16,7 +16,7 @@ use super::failovers;
 use super::failure::{Failure, describe};
 use super::recommended::Recommendation;
 use super::rehearsal::Rehearsed;
-use super::summary::{Summary, inconclusive};
+use super::summary::{IDLE_FAULTS, Summary, inconclusive};
 use super::test_id::TestId;
 use super::variables::named_seed;
 use super::ways::Purpose;
@@ -320,6 +320,7 @@ impl Runs {
             .flat_map(Reachability::never_held)
             .collect();
         let policy = &self.test.policy;
+        summary.may_idle = policy.allows_name(IDLE_FAULTS);
         summary.missed_failovers = (summary.never_held.iter())
             .filter_map(|assertion| failovers::doubt(assertion, policy))
             .collect();

@@ -19,6 +19,9 @@ use crate::trace::render::OneLine;
 /// The number of calls from which an operation that never succeeds is a doubt.
 const INVOCATIONS_MIN: u64 = 10;
 
+/// The site by which a test accepts faults that have no effect.
+pub(super) const IDLE_FAULTS: &str = "idle faults";
+
 /// Totals over all runs of a passing test.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Summary {
@@ -45,6 +48,8 @@ pub(super) struct Summary {
     is_whole_test: bool,
     /// Whether the environment has selected one seed or capsule, which need not exercise everything.
     pub(super) is_replay: bool,
+    /// Whether the test allows [`IDLE_FAULTS`].
+    pub(super) may_idle: bool,
     pub(super) operations: CountsByName,
     /// The operations in the histories that the programs of a workload have printed.
     printed: Option<os::OperationCounts>,
@@ -133,15 +138,20 @@ impl Summary {
                 ..Evidence::default()
             });
         }
+        let (planned_faults, missed_faults) = if self.may_idle {
+            (0, Vec::new())
+        } else {
+            (self.planned, self.missed_faults())
+        };
         let missed = [
-            self.missed_faults(),
+            missed_faults,
             self.failed_operations(),
             self.missed_failovers.clone(),
             unchecked,
         ];
         doubts(Evidence {
             is_test_file: false,
-            planned_faults: self.planned,
+            planned_faults,
             effective_faults: self.effective.values().sum(),
             never_held: self.never_held.clone(),
             unchecked: missed.concat(),

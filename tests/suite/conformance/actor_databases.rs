@@ -106,10 +106,13 @@ fn missing_or_locked_row_fails_only_its_own_actor() {
 
 #[test]
 fn stop_waits_for_saves_that_outlast_its_limit() {
-    let test = one_node("slow_saves").system(|builder| {
-        let builder = builder.configure(|config| config.stop_limit = SECOND);
-        without_restarts(builder).actors_with(in_database())
-    });
+    let test = short("slow_saves", 100)
+        .nodes(1)
+        .end_early()
+        .system(|builder| {
+            let builder = builder.configure(|config| config.stop_limit = SECOND);
+            without_restarts(builder).actors_with(in_database())
+        });
     test.run_systems(async |world, all| {
         let database = world.shared_state::<Database>();
         call_all(&all[0], 0..20, || Request::Add(1)).await;

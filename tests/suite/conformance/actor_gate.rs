@@ -291,31 +291,33 @@ fn actor_that_a_stop_activates_stores_its_change_in_the_reserve() {
 
 #[test]
 fn write_that_fails_during_a_handover_shows_in_no_reply() {
-    with_small_quota("gate_full_store").run_first(async |world, system| {
-        let meter = system.actor::<Meter>("a")?;
-        meter.call(vec![Step::Add]).await?;
-        fill_store(&system).await?;
-        let (cluster, tick) = (system.cluster()?, SECOND / 1_000);
-        // The request must reach the actor while the write that the store rejects is in flight.
-        for delay in 0..40 {
-            let restart = cluster.restart_child(Meter::NAME, "a", SECOND * 10);
-            let change = async {
-                world.sleep(tick / 2 * delay).await;
-                let change = meter.call(vec![Step::Add, Step::Label(32 << 10)]);
-                let reads = (0..20).map(|_| meter.call(vec![Step::Sleep(tick)]));
-                join(change, join_all(reads)).await
-            };
-            let (_, (changed, reads)) = join(restart, change).await;
-            // The reserve may have had room for it.
-            let count = meter.call(vec![Step::Read]).await?;
-            for shown in reads.into_iter().chain([changed]).flatten() {
-                assert_eq!(shown, count, "after a delay of {delay}");
+    with_small_quota("gate_full_store")
+        .allow_site("Meter")
+        .run_first(async |world, system| {
+            let meter = system.actor::<Meter>("a")?;
+            meter.call(vec![Step::Add]).await?;
+            fill_store(&system).await?;
+            let (cluster, tick) = (system.cluster()?, SECOND / 1_000);
+            // The request must reach the actor while the write that the store rejects is in flight.
+            for delay in 0..40 {
+                let restart = cluster.restart_child(Meter::NAME, "a", SECOND * 10);
+                let change = async {
+                    world.sleep(tick / 2 * delay).await;
+                    let change = meter.call(vec![Step::Add, Step::Label(32 << 10)]);
+                    let reads = (0..20).map(|_| meter.call(vec![Step::Sleep(tick)]));
+                    join(change, join_all(reads)).await
+                };
+                let (_, (changed, reads)) = join(restart, change).await;
+                // The reserve may have had room for it.
+                let count = meter.call(vec![Step::Read]).await?;
+                for shown in reads.into_iter().chain([changed]).flatten() {
+                    assert_eq!(shown, count, "after a delay of {delay}");
+                }
+                world.sleep(SECOND).await;
             }
-            world.sleep(SECOND).await;
-        }
-        assert!(is_reported(&world, "quota"));
-        Ok(())
-    });
+            assert!(is_reported(&world, "quota"));
+            Ok(())
+        });
 }
 
 #[test]
@@ -377,29 +379,31 @@ fn call_waits_for_earlier_changes_and_does_not_overtake_a_send() {
 
 #[test]
 fn failed_handler_discards_only_its_own_change_and_sends() {
-    with_database("gate_failed_handler").run_first(async |world, system| {
-        let meter = activate(&world, &system).await?;
-        for (failure, count) in [(Step::Fail, 1), (Step::Panic, 2)] {
-            let scripts = [
-                vec![Step::Add, Step::Send],
-                vec![Step::Add, Step::Send, failure],
-                vec![],
-            ];
-            let results = join_all(scripts.map(|steps| meter.call(steps))).await;
-            assert_eq!((&results[0], &results[2]), (&Ok(count), &Ok(count)));
-            assert_matches!(&results[1], Err(ActorError::Failed(_)));
-            assert_eq!(witnessed(&world), [count]);
-        }
-        assert!(is_reported(&world, "has not sent 1 messages"));
-        Ok(())
-    });
+    with_database("gate_failed_handler")
+        .allow_site("actor_gate.rs")
+        .run_first(async |world, system| {
+            let meter = activate(&world, &system).await?;
+            for (failure, count) in [(Step::Fail, 1), (Step::Panic, 2)] {
+                let scripts = [
+                    vec![Step::Add, Step::Send],
+                    vec![Step::Add, Step::Send, failure],
+                    vec![],
+                ];
+                let results = join_all(scripts.map(|steps| meter.call(steps))).await;
+                assert_eq!((&results[0], &results[2]), (&Ok(count), &Ok(count)));
+                assert_matches!(&results[1], Err(ActorError::Failed(_)));
+                assert_eq!(witnessed(&world), [count]);
+            }
+            assert!(is_reported(&world, "has not sent 1 messages"));
+            Ok(())
+        });
 }
 
 #[test]
 fn oversized_changes_are_refused_and_never_lock_out_other_callers() {
     let meters = || ActorType::<Meter>::new().intensity(0, SECOND * 60);
     let test = one_run("gate_oversized", 60).system(move |builder| builder.actors_with(meters()));
-    test.run_systems(async |world, all| {
+    test.allow_site("Meter").run_systems(async |world, all| {
         let saves = || [Step::Checkpoint, Step::CheckpointNow, Step::Add];
         for (node, save) in all.iter().cycle().zip((0..5).flat_map(|_| saves())) {
             let meter = node.actor::<Meter>("a")?;

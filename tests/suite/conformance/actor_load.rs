@@ -274,24 +274,26 @@ fn repeated_bad_message_does_not_delay_other_callers() {
 
 #[test]
 fn queued_messages_survive_a_batch_of_panics_in_order() {
-    clerks("inherit", 30).run(async |world| {
-        let [.., clerk] = every_route(&world).await?;
-        clerk.send(Job::Work(SECOND)).await?;
-        // More than the restart limit, with no other message between them.
-        for _ in 0..15 {
-            clerk.send(Job::Panic).await?;
-        }
-        clerk.send(Job::Work(PACE)).await?;
-        let last = [Job::Panic, Job::Work(TENTH)];
-        let hurried = clerk.within(SECOND * 5);
-        let results = join_all(last.map(|job| hurried.call(job))).await;
-        let panic = ExitReason::Panic("the clerk has panicked".into());
-        let failed = Err(ActorError::Failed(ReceiverError::Exited(panic)));
-        assert_eq!(results, [failed, Ok(3)]);
-        assert_eq!(handled(&world), [SECOND, PACE, TENTH]);
-        assert!(!is_reported(&world, "without handling"));
-        Ok(())
-    });
+    clerks("inherit", 30)
+        .allow_site("actor_load.rs")
+        .run(async |world| {
+            let [.., clerk] = every_route(&world).await?;
+            clerk.send(Job::Work(SECOND)).await?;
+            // More than the restart limit, with no other message between them.
+            for _ in 0..15 {
+                clerk.send(Job::Panic).await?;
+            }
+            clerk.send(Job::Work(PACE)).await?;
+            let last = [Job::Panic, Job::Work(TENTH)];
+            let hurried = clerk.within(SECOND * 5);
+            let results = join_all(last.map(|job| hurried.call(job))).await;
+            let panic = ExitReason::Panic("the clerk has panicked".into());
+            let failed = Err(ActorError::Failed(ReceiverError::Exited(panic)));
+            assert_eq!(results, [failed, Ok(3)]);
+            assert_eq!(handled(&world), [SECOND, PACE, TENTH]);
+            assert!(!is_reported(&world, "without handling"));
+            Ok(())
+        });
 }
 
 /// Returns a test in which a failed clerk waits for 2 s.

@@ -218,19 +218,20 @@ fn backlog_fires_after_a_crash_of_all_nodes_and_its_actors_leave_early() {
 #[test]
 fn failing_reminder_backs_off_and_blocks_nothing() {
     let test = bells("failing", || in_store().intensity(0, LIMIT)).nodes(1);
-    test.run_first(async |world, system| {
-        let bell = system.actor::<Bell>("a")?;
-        bell.call(ring("good", 2)).await?;
-        let bad = Request::Set("bad".into(), Duration::ZERO, Box::new(Request::Panic));
-        bell.call(bad).await?;
-        // The attempts are 1, 2, 4 and 8 seconds apart.
-        let rung = rung_within(&world, SECOND * 13).await;
-        assert_eq!(rung, ["panic", "panic", "good", "panic", "panic"]);
-        assert_eq!(count_troubled(&system).await, Some((1, 0)));
-        assert_eq!(bell.call(Request::Cancel("bad".into())).await?, 1);
-        assert_eq!(rung_within(&world, LIMIT).await, [""; 0]);
-        Ok(())
-    });
+    test.allow_site("actor_reminders.rs")
+        .run_first(async |world, system| {
+            let bell = system.actor::<Bell>("a")?;
+            bell.call(ring("good", 2)).await?;
+            let bad = Request::Set("bad".into(), Duration::ZERO, Box::new(Request::Panic));
+            bell.call(bad).await?;
+            // The attempts are 1, 2, 4 and 8 seconds apart.
+            let rung = rung_within(&world, SECOND * 13).await;
+            assert_eq!(rung, ["panic", "panic", "good", "panic", "panic"]);
+            assert_eq!(count_troubled(&system).await, Some((1, 0)));
+            assert_eq!(bell.call(Request::Cancel("bad".into())).await?, 1);
+            assert_eq!(rung_within(&world, LIMIT).await, [""; 0]);
+            Ok(())
+        });
 }
 
 #[test]
@@ -266,15 +267,17 @@ fn renewed_reminder_does_not_overtake_a_timely_cancellation() {
 
 #[test]
 fn failures_of_replaced_reminders_do_not_add_up_to_a_long_backoff() {
-    lone_bell("flush").run_first(async |world, system| {
-        for _ in 0..6 {
-            let bad = Request::Set("bad".into(), Duration::ZERO, Box::new(Request::Panic));
-            system.actor::<Bell>("a")?.call(bad).await?;
-            assert_eq!(rung_within(&world, TENTH * 5).await, ["panic"]);
-        }
-        assert_eq!(rung_within(&world, SECOND * 2).await, ["panic"]);
-        Ok(())
-    });
+    lone_bell("flush")
+        .allow_site("actor_reminders.rs")
+        .run_first(async |world, system| {
+            for _ in 0..6 {
+                let bad = Request::Set("bad".into(), Duration::ZERO, Box::new(Request::Panic));
+                system.actor::<Bell>("a")?.call(bad).await?;
+                assert_eq!(rung_within(&world, TENTH * 5).await, ["panic"]);
+            }
+            assert_eq!(rung_within(&world, SECOND * 2).await, ["panic"]);
+            Ok(())
+        });
 }
 
 #[test]
@@ -295,29 +298,34 @@ fn cancellation_of_a_missing_reminder_stores_the_state_except_in_start() {
 #[test]
 fn actors_that_cannot_start_do_not_starve_another_reminder() {
     let test = bells("starving", || in_store().intensity(0, SECOND * 2));
-    test.nodes(1).seeds(0..1).run_first(async |world, system| {
-        let set = async |key: String, seconds| {
-            let bell = system.actor::<Bell>(key)?;
-            bell.call(ring("due", seconds)).await?;
-            Ok::<_, TestError>(bell.stop().await?)
-        };
-        try_join_all((0..300).map(|number| set(format!("broken{number}"), 5))).await?;
-        set("healthy".into(), 6).await?;
-        assert_eq!(rung_within(&world, SECOND * 9).await, ["due"]);
-        Ok(())
-    });
+    test.nodes(1)
+        .seeds(0..1)
+        .allow_site("Bell")
+        .run_first(async |world, system| {
+            let set = async |key: String, seconds| {
+                let bell = system.actor::<Bell>(key)?;
+                bell.call(ring("due", seconds)).await?;
+                Ok::<_, TestError>(bell.stop().await?)
+            };
+            try_join_all((0..300).map(|number| set(format!("broken{number}"), 5))).await?;
+            set("healthy".into(), 6).await?;
+            assert_eq!(rung_within(&world, SECOND * 9).await, ["due"]);
+            Ok(())
+        });
 }
 
 #[test]
 fn reminder_of_an_actor_that_cannot_start_is_counted_as_overdue() {
-    lone_bell("overdue").run_first(async |world, system| {
-        system.actor::<Bell>("broken")?.call(ring("due", 5)).await?;
-        for overdue in [0, 1] {
-            world.sleep(SECOND * 20).await;
-            assert_eq!(count_troubled(&system).await, Some((0, overdue)));
-        }
-        Ok(())
-    });
+    lone_bell("overdue")
+        .allow_site("Bell")
+        .run_first(async |world, system| {
+            system.actor::<Bell>("broken")?.call(ring("due", 5)).await?;
+            for overdue in [0, 1] {
+                world.sleep(SECOND * 20).await;
+                assert_eq!(count_troubled(&system).await, Some((0, overdue)));
+            }
+            Ok(())
+        });
 }
 
 #[test]
@@ -362,22 +370,24 @@ fn due_reminder_fires_although_each_message_sets_it_again() {
 #[test]
 fn due_reminder_keeps_its_turn_beside_failed_and_refused_renewals() {
     for request in [|| Request::RenewAndFail, || Request::Oversize] {
-        lone_bell("turn").run_first(move |world, system| async move {
-            let bell = system.actor::<Bell>("a")?;
-            let filler = Request::Set("n".repeat(65_400), LIMIT, Box::new(Request::Read));
-            bell.call(filler).await?;
-            bell.call(ring("due", 1)).await?;
-            let end = world.time() + SECOND * 2;
-            let caller = async |_| {
-                while world.time() < end {
-                    drop(bell.call(request()).await);
-                }
-            };
-            let rung = rung_within(&world, TENTH * 18);
-            let (rung, _) = tokio::join!(biased; rung, join_all((0..3).map(caller)));
-            assert_eq!(rung, ["due"]);
-            Ok(())
-        });
+        lone_bell("turn")
+            .allow_site("Bell")
+            .run_first(move |world, system| async move {
+                let bell = system.actor::<Bell>("a")?;
+                let filler = Request::Set("n".repeat(65_400), LIMIT, Box::new(Request::Read));
+                bell.call(filler).await?;
+                bell.call(ring("due", 1)).await?;
+                let end = world.time() + SECOND * 2;
+                let caller = async |_| {
+                    while world.time() < end {
+                        drop(bell.call(request()).await);
+                    }
+                };
+                let rung = rung_within(&world, TENTH * 18);
+                let (rung, _) = tokio::join!(biased; rung, join_all((0..3).map(caller)));
+                assert_eq!(rung, ["due"]);
+                Ok(())
+            });
     }
 }
 
@@ -400,12 +410,13 @@ fn reminder_does_not_overtake_a_cancellation_that_has_waited_for_a_move() {
 #[test]
 fn backoff_outlasts_a_start_hook_that_replaces_the_reminder() {
     let test = bells("stubborn", ActorType::new).nodes(1);
-    test.run_systems(async |world, all| {
-        let bell = all[0].actor::<Bell>("stubborn")?;
-        bell.call(Request::Read).await?;
-        assert_eq!(rung_within(&world, SECOND * 5).await, ["panic"; 3]);
-        Ok(())
-    });
+    test.allow_site("actor_reminders.rs")
+        .run_systems(async |world, all| {
+            let bell = all[0].actor::<Bell>("stubborn")?;
+            bell.call(Request::Read).await?;
+            assert_eq!(rung_within(&world, SECOND * 5).await, ["panic"; 3]);
+            Ok(())
+        });
 }
 
 #[test]
@@ -531,7 +542,9 @@ fn upgrade<New: Data>(old: Behavior, new: Behavior) {
             builder.actors_with(renewers)
         }
     }
-    let test = short("reminder_upgrade", 30).seeds(0..1).no_faults();
+    let test = short("reminder_upgrade", 30)
+        .seeds(0..1)
+        .allow_site("actor_reminders.rs");
     test.rolling_upgrade(release::<u8>(old), release::<New>(new))
         .run(async |world| {
             while world.time() < SECOND * 29 {

@@ -172,7 +172,7 @@ fn deferred_reply_of_a_published_actor_arrives_or_fails_promptly() {
 
 #[test]
 fn typed_reply_is_withheld_if_its_checkpoint_fails() {
-    desks("withheld").run(async |world| {
+    desks("withheld").allow_site("Desk").run(async |world| {
         for (len, system) in (1..).zip(systems(&world).await) {
             let desk = system.actor::<Desk>("a")?;
             let grown = desk.ask(|reply| Request::Grow(140_000, reply)).await;
@@ -297,13 +297,16 @@ fn exit_does_not_overtake_accepted_messages() {
 
 #[test]
 fn reply_that_could_bypass_a_checkpoint_fails_the_call() {
-    desks("forwarded").nodes(1).run_first(async |_, system| {
-        system.spawn(<Desk>::default).await?;
-        let reply = system.actor::<Desk>("a")?.ask(Request::Forward).await;
-        let error = reply.unwrap_err();
-        assert_matches!(error, ActorError::Failed(ReceiverError::InvalidResult(_)));
-        Ok(())
-    });
+    desks("forwarded")
+        .nodes(1)
+        .allow_site("Desk")
+        .run_first(async |_, system| {
+            system.spawn(<Desk>::default).await?;
+            let reply = system.actor::<Desk>("a")?.ask(Request::Forward).await;
+            let error = reply.unwrap_err();
+            assert_matches!(error, ActorError::Failed(ReceiverError::InvalidResult(_)));
+            Ok(())
+        });
 }
 
 #[test]

@@ -272,28 +272,32 @@ fn refusal_during_a_restart_or_a_move_keeps_the_other_messages() {
 
 #[test]
 fn only_a_send_that_is_lost_during_a_handover_fails_its_request() {
-    relays("send_lost_in_handover").run_first(async |_, system| {
-        let (cluster, relay) = (system.cluster()?, system.actor::<Relay>("a")?);
-        for (key, node) in [("a", 2), (SINK, 3)] {
-            system.actor::<Relay>(key)?.call(Job::Read).await?;
-            move_actor::<Relay>(cluster, key, node).await?;
-        }
-        relay.call(Job::SendTooMuch).await?;
-        cluster.restart_child("relays", "a", LIMIT).await?;
-        relay.send(Job::SendTooMuch).await?;
-        let restarted = cluster.restart_child("relays", "a", LIMIT).await;
-        assert_matches!(restarted, Err(ChildError::WorkLost(_)));
-        Ok(())
-    });
+    relays("send_lost_in_handover")
+        .allow_site("Relay")
+        .run_first(async |_, system| {
+            let (cluster, relay) = (system.cluster()?, system.actor::<Relay>("a")?);
+            for (key, node) in [("a", 2), (SINK, 3)] {
+                system.actor::<Relay>(key)?.call(Job::Read).await?;
+                move_actor::<Relay>(cluster, key, node).await?;
+            }
+            relay.call(Job::SendTooMuch).await?;
+            cluster.restart_child("relays", "a", LIMIT).await?;
+            relay.send(Job::SendTooMuch).await?;
+            let restarted = cluster.restart_child("relays", "a", LIMIT).await;
+            assert_matches!(restarted, Err(ChildError::WorkLost(_)));
+            Ok(())
+        });
 }
 
 #[test]
 fn oversized_change_from_a_message_to_itself_counts_as_a_failure() {
-    relays("greedy").run_first(async |world, system| {
-        // The actor never gets to this message.
-        drop(system.actor::<Relay>("greedy")?.send(Job::Read).await);
-        world.sleep(SECOND * 5).await;
-        assert_matches!(count_incidents(&world, "relays:greedy failed"), 1..30);
-        Ok(())
-    });
+    relays("greedy")
+        .allow_site("Relay")
+        .run_first(async |world, system| {
+            // The actor never gets to this message.
+            drop(system.actor::<Relay>("greedy")?.send(Job::Read).await);
+            world.sleep(SECOND * 5).await;
+            assert_matches!(count_incidents(&world, "relays:greedy failed"), 1..30);
+            Ok(())
+        });
 }

@@ -204,19 +204,21 @@ fn busy_actor_sees_its_timers_and_signals_promptly() {
 
 #[test]
 fn actor_that_cannot_start_can_be_stopped() {
-    nodes("never_starts", 1).run_systems(async |world, all| {
-        let broken = || Worker {
-            at_start: Some(Job::Fail),
-            ..Worker::default()
-        };
-        let worker = all[0].spawn(broken).await?;
-        worker.send(Job::Chain(0)).await?;
-        worker.stop().await?;
-        world.sleep(LIMIT).await;
-        assert!(is_reported(&world, "without handling 1 messages"));
-        assert!(worker.send(Job::Chain(0)).await.is_err());
-        Ok(())
-    });
+    nodes("never_starts", 1)
+        .allow_site("Worker")
+        .run_systems(async |world, all| {
+            let broken = || Worker {
+                at_start: Some(Job::Fail),
+                ..Worker::default()
+            };
+            let worker = all[0].spawn(broken).await?;
+            worker.send(Job::Chain(0)).await?;
+            worker.stop().await?;
+            world.sleep(LIMIT).await;
+            assert!(is_reported(&world, "without handling 1 messages"));
+            assert!(worker.send(Job::Chain(0)).await.is_err());
+            Ok(())
+        });
 }
 
 #[test]
@@ -389,7 +391,7 @@ fn drain_waits_for_a_slow_handler() {
 #[test]
 fn drain_fails_until_an_undrain_if_a_handler_fails_or_the_node_crashes() {
     let test = nodes("lossy_drain", 3).fault_on_note(CRASH, Target::Node(NodeId(1)), SECOND);
-    test.run(async |world| {
+    test.allow_site("failover").run(async |world| {
         allow_lost_changes(&world);
         let (all, worker) = on_first_node(&world).await?;
         send_all(&worker, [Job::Sleep(SECOND * 3), Job::Fail]).await;

@@ -218,7 +218,7 @@ fn errors_of_a_handler_reach_the_caller_with_their_causes() {
 
 #[test]
 fn io_and_anyhow_errors_of_workers_are_reported() {
-    let test = one_node("worker_errors").system(|builder| {
+    let test = short("worker_errors", 10).nodes(1).system(|builder| {
         let io = ChildSpec::worker("io", async |_| io_failure());
         let anyhow = ChildSpec::worker("anyhow", async |_| anyhow_failure());
         let workers = [io, anyhow].map(|spec| spec.restart(Restart::Temporary));
@@ -608,7 +608,7 @@ impl ClusterActor for Buffer {
 #[test]
 fn rebalancing_leaves_an_actor_whose_state_is_too_large_to_store() {
     let test = short("large_state", 30).system(SystemBuilder::actors::<Buffer>);
-    test.run_systems(async |world, all| {
+    test.allow_site("system").run_systems(async |world, all| {
         let cluster = all[0].cluster()?;
         let buffer = |number: usize| all[0].actor::<Buffer>(number.to_string());
         let len = |number: usize| if number < 12 { 200_000 } else { 1 };

@@ -233,24 +233,26 @@ fn scheduling(builder: SystemBuilder) -> SystemBuilder {
 
 #[test]
 fn singleton_runs_again_after_a_database_outage_and_readiness_warns_while_it_is_given_up() {
-    with_system("database_outage", 35, scheduling).run_systems(async |world, all| {
-        let scheduler = world.shared_state::<Scheduler>();
-        for (outage, gives_up) in [(TENTH * 3, false), (SECOND * 4, true)] {
-            scheduler.is_database_down.store(true, Relaxed);
-            world.sleep(outage).await;
-            let ready = all[0].ready().await;
-            let mut reasons = ready.reasons.iter();
-            let warns = reasons.any(|reason| reason.contains("given up: 1"));
-            assert_eq!((ready.ok, warns), (true, gives_up), "{ready:?}");
-            scheduler.is_database_down.store(false, Relaxed);
-            let before = scheduler.rounds.load(Relaxed);
-            let has_run = || scheduler.rounds.load(Relaxed) > before;
-            assert!(world.until(LIMIT, has_run).await);
-            world.sleep(SECOND * 6).await;
-        }
-        assert!(all[0].ready().await.reasons.is_empty());
-        Ok(())
-    });
+    with_system("database_outage", 35, scheduling)
+        .allow_site("system/cluster/children/scheduler/scheduler")
+        .run_systems(async |world, all| {
+            let scheduler = world.shared_state::<Scheduler>();
+            for (outage, gives_up) in [(TENTH * 3, false), (SECOND * 4, true)] {
+                scheduler.is_database_down.store(true, Relaxed);
+                world.sleep(outage).await;
+                let ready = all[0].ready().await;
+                let mut reasons = ready.reasons.iter();
+                let warns = reasons.any(|reason| reason.contains("given up: 1"));
+                assert_eq!((ready.ok, warns), (true, gives_up), "{ready:?}");
+                scheduler.is_database_down.store(false, Relaxed);
+                let before = scheduler.rounds.load(Relaxed);
+                let has_run = || scheduler.rounds.load(Relaxed) > before;
+                assert!(world.until(LIMIT, has_run).await);
+                world.sleep(SECOND * 6).await;
+            }
+            assert!(all[0].ready().await.reasons.is_empty());
+            Ok(())
+        });
 }
 
 #[test]

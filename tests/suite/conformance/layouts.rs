@@ -119,7 +119,7 @@ fn assert_requests_refused<A: Sample, B: Sample>(name: &'static str) {
             .singleton("keeper", keeper::<B>)
             .task(async |_, _: Job<B>| Ok::<_, ExitReason>(B::default())),
     });
-    test.run(async |world| {
+    test.allow_site("Desk").run(async |world| {
         let system = systems(&world).await.remove(0);
         let desk = system.actor::<Desk<A>>("desk")?;
         assert_message_refused(&desk.call(Request::Take(A::default())).await.unwrap_err());
@@ -178,7 +178,7 @@ fn exchange<A: Sample, B: Sample, const IS_NAMED: bool>(name: &'static str, is_a
         1 => builder.store().messaging(),
         _ => builder.actors::<Till<B, IS_NAMED>>(),
     });
-    test.run(move |world| async move {
+    test.allow_site("Till").run(move |world| async move {
         let system = systems(&world).await.remove(0);
         let till = system.actor::<Till<A, IS_NAMED>>("till")?;
         let sent = till.call(Some(A::default())).await;

@@ -152,7 +152,7 @@ fn with_session<F>(body: impl Fn(World, System, Session) -> F + Copy + Send + Sy
 where
     F: Future<Output = Result<(), TestError>> + Send + 'static,
 {
-    cluster(1).run(move |world| async move {
+    cluster(1).allow_site("buggy").run(move |world| async move {
         let system = world.system(NodeId(1)).await;
         let session = system.session().await?;
         body(world, system, session).await
@@ -162,7 +162,7 @@ where
 #[test]
 fn partitioned_holders_leave_before_their_successors_enter() {
     let test = cluster(3).partition("n1", SECOND * 10..SECOND * 60);
-    test.run(|world| async move {
+    test.allow_site("system").run(|world| async move {
         let sections = KINDS.map(|kind| (kind, Arc::new(Section::default())));
         for node in [1, 2] {
             let system = world.system(NodeId(node)).await;
@@ -427,27 +427,29 @@ impl Actor for Loser {
 #[test]
 fn error_of_a_lost_lock_is_exempt_from_the_restart_limit_until_it_becomes_text() {
     for wrapper in ["box", "anyhow", "exit reason", "actor", "text"] {
-        cluster(1).run(move |world| async move {
-            let system = world.system(NodeId(1)).await;
-            let loser = system.spawn(|| Loser).await?;
-            let worker = ChildSpec::worker("loser", move |context: Context| {
-                let loser = loser.clone();
-                async move {
-                    if wrapper == "actor" {
-                        return Ok(loser.call(()).await?);
+        cluster(1)
+            .allow_site("app/nested/loser")
+            .run(move |world| async move {
+                let system = world.system(NodeId(1)).await;
+                let loser = system.spawn(|| Loser).await?;
+                let worker = ChildSpec::worker("loser", move |context: Context| {
+                    let loser = loser.clone();
+                    async move {
+                        if wrapper == "actor" {
+                            return Ok(loser.call(()).await?);
+                        }
+                        let error = lose_lock(&context.system()?).await.unwrap_err();
+                        ActorResult::<()>::Err(match wrapper {
+                            "box" => error.into(),
+                            "anyhow" => anyhow::Error::new(error).context("archiving").into(),
+                            "exit reason" => ExitReason::from(error).into(),
+                            _ => ExitReason::from(error).to_string().into(),
+                        })
                     }
-                    let error = lose_lock(&context.system()?).await.unwrap_err();
-                    ActorResult::<()>::Err(match wrapper {
-                        "box" => error.into(),
-                        "anyhow" => anyhow::Error::new(error).context("archiving").into(),
-                        "exit reason" => ExitReason::from(error).into(),
-                        _ => ExitReason::from(error).to_string().into(),
-                    })
-                }
+                });
+                let is_exempt = outlasts(&world, &system, worker).await?;
+                assert_eq!(is_exempt, wrapper != "text", "{wrapper}");
+                Ok(())
             });
-            let is_exempt = outlasts(&world, &system, worker).await?;
-            assert_eq!(is_exempt, wrapper != "text", "{wrapper}");
-            Ok(())
-        });
     }
 }

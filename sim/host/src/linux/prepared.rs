@@ -9,7 +9,7 @@ use std::ffi::OsStr;
 use std::fs::{self, DirBuilder};
 use std::io::{self, Write as _};
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::DirBuilderExt as _;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -77,14 +77,23 @@ fn cache() -> io::Result<PathBuf> {
     Ok(root.join("steadfast-prepared"))
 }
 
-/// Returns the directory in `entry` for the current contents of the files that `inputs` lists.
+/// Returns the directory in `entry` for the current state of the files that `inputs` lists.
 fn version(entry: &Path, inputs: &[u8]) -> PathBuf {
     let mut hash = Xxh3::new();
     for path in inputs.split(|byte| *byte == 0) {
-        let contents =
-            contents(Path::new(OsStr::from_bytes(path))).map_or(0, |bytes| xxh3_64(&bytes));
         hash.update(path);
+        let path = Path::new(OsStr::from_bytes(path));
+        let contents = contents(path).map_or(0, |bytes| xxh3_64(&bytes));
         hash.update(&contents.to_le_bytes());
+        // A program also sees whether it may execute a file, and where a link leads.
+        let mode = path.metadata().map_or(0, |metadata| metadata.mode());
+        hash.update(&mode.to_le_bytes());
+        hash.update(
+            path.canonicalize()
+                .unwrap_or_default()
+                .as_os_str()
+                .as_bytes(),
+        );
     }
     entry.join(format!("{:016x}", hash.digest()))
 }

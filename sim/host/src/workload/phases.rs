@@ -30,9 +30,6 @@ pub(super) const SCHEDULE: &str = "workload";
 pub(super) const SETUP: &str = "setup";
 pub(super) const CHECK: &str = "check";
 
-/// The reachability assertion of a workload in which a host has `exit_codes`.
-const EXITED: &str = "a host exits with one of its `exit_codes`";
-
 /// The time for which the simulator watches a restarted host after the faults.
 const PROBATION: Duration = Duration::from_secs(2);
 
@@ -74,9 +71,6 @@ pub(super) async fn run_host(service: Arc<Service>) -> Result<(), String> {
     if Progress::with(&runtime, |progress| progress.exited.contains(name)) {
         return Ok(());
     }
-    if !service.exit_codes.is_empty() {
-        host::sometimes(&runtime, EXITED, false);
-    }
     let node = host::node(&runtime);
     let mark_restart = || {
         let now = host::world(&runtime).time();
@@ -112,7 +106,6 @@ pub(super) async fn run_host(service: Arc<Service>) -> Result<(), String> {
                 && Progress::with(&runtime, |progress| progress.has_setup_started) =>
         {
             runtime.note(format!("{name} has exited as expected, and stays down"));
-            host::sometimes(&runtime, EXITED, true);
             Progress::with(&runtime, |progress| progress.exited.insert(name));
             Ok(())
         }

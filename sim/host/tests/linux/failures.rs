@@ -37,7 +37,9 @@ fn panic_on_any_thread_fails_the_run_unless_its_site_is_allowed() {
     let on_thread = || drop(thread::spawn(|| panic!("lost")).join());
     let parts = ["panicked", "lost", "in server", "failures.rs:"];
     assert_fails(host(on_thread), &parts);
-    host(on_thread).allow_site("failures.rs").run_programs();
+    let allowing = host(on_thread).allow_site("failures.rs");
+    // The host has exited before its crash.
+    allowing.allow_site("idle faults").run_programs();
     let on_main = host::<()>(|| panic!("fatal")).allow_site("failures.rs");
     assert_fails(on_main, &["fatal", "failures.rs:"]);
 }

@@ -62,9 +62,11 @@ impl Actors {
         }
     }
 
-    /// Returns the spawned actors whose spawner and address are both gone.
+    /// Returns the spawned actors whose spawner and address are both gone, and that have no name.
     pub(super) fn orphans(&self) -> Vec<(Source, Site)> {
-        let helpers = self.helpers.values().filter(|helper| !helper.is_referenced);
+        let is_unreachable =
+            |helper: &&Helper| !helper.is_referenced && !self.named.contains(helper.actor);
+        let helpers = self.helpers.values().filter(is_unreachable);
         let orphan = |helper: &Helper| {
             let source = self.spawners[&helper.spawner].clone()?;
             Some((source, actor_site(helper.actor)))
@@ -152,8 +154,10 @@ impl Ownership {
         if let Some(spawner) = actors.spawners.get_mut(&process) {
             *spawner = (reason.is_abnormal() || actor.is_some()).then(|| source.clone());
         }
-        // A panic has failed the run already, unless the test allows it.
+        // A panic has failed the run already, unless the test allows it. An outage is no bug of the
+        // process: it may be a standby for a name that another node holds.
         if matches!(reason, ExitReason::Error(_))
+            && reason.outage().is_none()
             && let Some(site) = actor.or(path).filter(|_| is_unexplained)
         {
             let failures = actors

@@ -231,8 +231,8 @@ impl Monitor {
         let mut site = frames(&backtrace);
         let crates = calling_crates(&backtrace);
         if resource == "network" && !crates.is_empty() {
-            site += &format!(
-                "\nthe call came through these crates: {}",
+            site = format!(
+                "the call came through these crates: {}\n{site}",
                 crates.join(", ")
             );
         }

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use steadfast_base::runtime::NodeId;
 
 use super::{Examination, Examiner, observations};
-use crate::fault::Fault::{FailedSync, FailedWrite};
 use crate::plan::Plan;
 use crate::record::Syntax;
 use crate::run::runtime::ownership::census_run::{
@@ -43,11 +42,11 @@ enum Census {
     /// A leak is among the test's findings.
     Leaks,
     Failed(Box<PlannedRun>),
-    /// It has not examined everything. `is_expected` means that a correct test may cause this too.
-    Incomplete {
-        reason: String,
-        is_expected: bool,
-    },
+    /// It has ended early, as with clients that cannot run twice. If a count had grown by then, even
+    /// in the original work, that is among the test's findings and makes it inconclusive.
+    Incomplete(String),
+    /// It has crashed or reached the watchdog's limit, and so has examined nothing.
+    Lost(String),
 }
 
 impl Census {
@@ -65,38 +64,28 @@ impl Census {
 
     /// Classifies a run by the fields of its [`Observation::CensusEnded`].
     fn without_leak(plan: &Plan, failure: Option<String>, omission: Option<String>) -> Self {
-        // A server may refuse all work from a failed write until its restart.
-        let has_failed_disk = plan
-            .episodes
-            .iter()
-            .any(|episode| matches!(episode.fault, FailedWrite | FailedSync));
-        let is_expected = failure.is_none() || has_failed_disk;
         let ending = if failure.is_some() {
             "failed"
         } else {
             "was inconclusive"
         };
         failure.or(omission).map_or(Self::Level, |cause| {
-            Self::incomplete(plan, ending, &cause, is_expected)
+            Self::Incomplete(Self::describe_gap(plan, ending, &cause))
         })
     }
 
-    fn incomplete(plan: &Plan, ending: &str, cause: &str, is_expected: bool) -> Self {
+    fn describe_gap(plan: &Plan, ending: &str, cause: &str) -> String {
         let seed = plan.seed;
         let faults = if plan.episodes.is_empty() {
             "without"
         } else {
             "with"
         };
-        let reason = format!(
+        format!(
             "leaks were not fully checked, because repeating the clients of seed {seed} \
              {faults} faults {ending}: {}",
             OneLine(cause)
-        );
-        Self::Incomplete {
-            reason,
-            is_expected,
-        }
+        )
     }
 }
 
@@ -126,17 +115,13 @@ impl Examiner<'_> {
         let plans = without_faults.chain(excess).chain(kept);
         let others = plans
             .filter(|other| *other != calm)
-            .map(|plan| self.take_further_census(&plan));
-        let mut gaps = BTreeMap::new();
+            .map(|plan| self.take_census(&plan));
+        let (mut incomplete, mut lost) = (None, None);
         for census in [first].into_iter().chain(others) {
             match census? {
                 Census::Level => {}
-                Census::Incomplete {
-                    reason,
-                    is_expected,
-                } => {
-                    gaps.entry(is_expected).or_insert(reason);
-                }
+                Census::Incomplete(reason) => incomplete = incomplete.or(Some(reason)),
+                Census::Lost(reason) => lost = lost.or(Some(reason)),
                 Census::Leaks => {
                     let note = "not checked: further leaks, until these are fixed or allowed";
                     result.notes.push(note.to_owned());
@@ -148,16 +133,14 @@ impl Examiner<'_> {
                 }
             }
         }
-        for (is_expected, reason) in gaps {
-            // On a node, the rules also see each task of the original work. A process has only counts.
-            if self.policy.has_processes && !is_expected {
-                let remedy =
-                    "let the clients run again, with new values from $STEADFAST_INCARNATION";
-                result.doubts.push(Doubt::new(reason, remedy));
-            } else {
-                result.notes.push(reason);
-            }
-        }
+        let remedy = match self.policy.syntax {
+            Syntax::Rust => "raise `.watchdog(…)`, or skip this check with `.no_census()`",
+            Syntax::TestFile => "raise --watchdog, or skip this check with --no-census",
+        };
+        result
+            .doubts
+            .extend(lost.map(|reason| Doubt::new(reason, remedy)));
+        result.notes.extend(incomplete);
         Ok(result)
     }
 
@@ -174,16 +157,6 @@ impl Examiner<'_> {
         Ok(None)
     }
 
-    /// Like [`take_census`](Self::take_census), after the run without faults.
-    fn take_further_census(&self, plan: &Plan) -> Result<Census, String> {
-        let mut census = self.take_census(plan)?;
-        if let Census::Incomplete { is_expected, .. } = &mut census {
-            // Repeated faults may exhaust the retries of correct clients, or the restarts of a host.
-            *is_expected |= !plan.episodes.is_empty() && !self.policy.has_processes;
-        }
-        Ok(census)
-    }
-
     /// Makes the census run of a plan, and one that protects each host that its calls crash.
     fn take_census(&self, plan: &Plan) -> Result<Census, String> {
         let mut result = self.run_census(plan.clone())?;
@@ -197,14 +170,12 @@ impl Examiner<'_> {
                 && hosts.insert(host)
             {
                 match self.run_census(with_protection(plan.clone(), host))? {
-                    Census::Incomplete { reason, .. } if matches!(result, Census::Level) => {
-                        result = Census::Incomplete {
-                            reason: format!("{reason} (in a run that avoids crashes of {host})"),
-                            // Correct clients may rely on the crash.
-                            is_expected: true,
-                        };
+                    Census::Incomplete(reason) if matches!(result, Census::Level) => {
+                        let reason = format!("{reason} (in a run that avoids crashes of {host})");
+                        result = Census::Incomplete(reason);
                     }
-                    Census::Level | Census::Incomplete { .. } => {}
+                    Census::Level | Census::Incomplete(_) => {}
+                    lost @ Census::Lost(_) => result = lost,
                     leak @ (Census::Leaks | Census::Failed(_)) => return Ok(leak),
                 }
             }
@@ -231,16 +202,11 @@ impl Examiner<'_> {
                 ending = Some(Census::without_leak(&plan, failure, omission));
             }
         }
-        let limit = match self.policy.syntax {
-            Syntax::Rust => "`.watchdog(…)`",
-            Syntax::TestFile => "--watchdog",
-        };
         Ok(ending.unwrap_or_else(|| match report.try_digest() {
             Ok(_) => Census::without_leak(&plan, Some(report.outcome.key()), None),
-            // No fault of the plan can explain a run without a trace.
             Err(_) => {
-                let cause = format!("it crashed or reached the limit of {limit}");
-                Census::incomplete(&plan, "failed", &cause, false)
+                let cause = "it crashed or reached the limit of the watchdog";
+                Census::Lost(Census::describe_gap(&plan, "failed", cause))
             }
         }))
     }
@@ -341,7 +307,7 @@ mod tests {
             (1, ended(None)),
         ];
         let recorded = |seed| Census::recorded(&plan(seed), &observations);
-        assert!(matches!(recorded(0), Some(Census::Incomplete { .. })));
+        assert!(matches!(recorded(0), Some(Census::Incomplete(_))));
         assert!(recorded(1).is_none());
     }
 }

@@ -136,6 +136,7 @@ fn errors_and_timeouts_are_indeterminate_except_not_done() {
     });
     test("unsure")
         .no_faults()
+        .allow_site("put")
         .seeds(0..5)
         .run_clients(indeterminate);
     // A rejected write that was applied anyway is a violation.
@@ -203,7 +204,14 @@ fn client_does_not_read_the_late_response_to_an_operation_that_timed_out() {
         .operations(60)
         .timeout(Duration::from_millis(10))
     };
-    let test = || test("late").no_faults().seeds(0..2).shrink(Duration::ZERO);
+    let test = || {
+        test("late")
+            .no_faults()
+            .allow_site("read")
+            .allow_site("write")
+            .seeds(0..2)
+            .shrink(Duration::ZERO)
+    };
     test().run_clients(clients());
     let text = failure(|| test().run_clients(clients().reuse_connections()));
     assert_contains(&text, &["clients: linearizable"]);

@@ -381,7 +381,7 @@ async fn serve(context: Context, site: PanicSite) -> Result<(), TestError> {
 }
 
 /// Runs a test with a concurrent panic and returns its failure message, if any.
-fn run_with_panic(site: PanicSite) -> Option<String> {
+fn run_with_panic(test: Test, site: PanicSite) -> Option<String> {
     let boot = move |node: Node| async move {
         node.start(ProcessSpec::new("server"), move |context| async move {
             serve(context, site).await.unwrap();
@@ -389,46 +389,40 @@ fn run_with_panic(site: PanicSite) -> Option<String> {
         Ok(())
     };
     failure_if_any(|| {
-        let test = test("beside")
-            .no_faults()
-            .nodes(1)
-            .seeds(0..2)
-            .duration(SECOND);
+        let test = test.no_faults().nodes(1).seeds(0..2).duration(SECOND);
         test.boot(boot).run_programs();
     })
 }
 
 #[test]
-fn unobserved_panic_fails_the_test_with_its_location() {
-    let in_process = "(request), a process that is neither";
-    let expected = [
-        (PanicSite::Process, in_process),
-        (PanicSite::ProcessAtStop, in_process),
-        (PanicSite::RawTask, "(request) from sim/src/testing"),
-    ];
-    for (site, expected) in expected {
-        let text = run_with_panic(site).unwrap_or_else(|| panic!("{site:?} passes"));
-        let start = "beside seed 0: panicked\n  on purpose\n  in ";
-        assert!(text.starts_with(start), "{site:?}: {text}");
-        for part in [expected, concat!("\n  at ", file!(), ":")] {
-            assert!(text.contains(part), "{site:?}: {part}: {text}");
-        }
-    }
-}
-
-#[test]
-fn observed_panic_does_not_fail_the_test() {
+fn every_panic_fails_the_test_with_its_location_unless_that_is_allowed() {
     for site in [
+        PanicSite::Process,
+        PanicSite::ProcessAtStop,
         PanicSite::Monitored,
         PanicSite::Linked,
         PanicSite::Awaited,
         PanicSite::Child,
         PanicSite::Task,
         PanicSite::TaskAwaited,
+        PanicSite::RawTask,
         PanicSite::RawTaskQueried,
         PanicSite::RawTaskAwaited,
     ] {
-        assert_eq!(run_with_panic(site), None, "{site:?}");
+        let text = run_with_panic(test("beside"), site);
+        let text = text.unwrap_or_else(|| panic!("{site:?} passes"));
+        assert_starts_with(&text, "beside seed 0: panicked\n  on purpose\n");
+        assert_contains(&text, &[concat!("\n  at ", file!(), ":")]);
+        let allowing = test("beside").allow_site("tests/mod.rs");
+        assert_eq!(run_with_panic(allowing, site), None, "{site:?}");
+    }
+}
+
+#[test]
+fn unobserved_panic_names_its_process() {
+    for site in [PanicSite::Process, PanicSite::ProcessAtStop] {
+        let text = run_with_panic(test("beside"), site).unwrap();
+        assert_contains(&text, &["(request), a process that is neither"]);
     }
 }
 
@@ -467,6 +461,7 @@ fn test_whose_plan_depends_on_the_process_runs_in_its_own() {
     for _ in 0..3 {
         test("drawn")
             .no_faults()
+            .no_census()
             .seeds(0..3)
             .plan(move |plan| plan.limits.records_max += u64::from(own))
             .run(move |_| async move {

@@ -28,7 +28,8 @@ fn report(obligation: Obligation, delay: Duration, fault: Option<Episode>) -> Op
         Ok(node.start(ProcessSpec::new("worker"), worker).map(drop)?)
     });
     failure_if_any(|| {
-        test.run(move |world| {
+        // A pause of an idle node only extends a limit.
+        test.allow_site("idle faults").run(move |world| {
             let obligation = obligation.clone();
             async move {
                 world.sleep(SECOND).await;

@@ -9,7 +9,7 @@ use super::{SECOND, assert_contains, crash, failure, note};
 use crate::fault::{Episode, Fault, FaultKind, Swarm};
 use crate::plan::{Plan, Topology};
 use crate::search::capsule::StoredRun;
-use crate::testing::recommended::{Recommendation, bound_clocks};
+use crate::testing::recommended::bound_clocks;
 use crate::testing::{Test, test};
 use crate::trace::fixture::{CRASH, on_node};
 
@@ -78,10 +78,10 @@ fn second_swarm_adds_to_the_first() {
 }
 
 #[test]
-fn scheduled_fault_adds_to_the_defaults() {
-    let mut test = test("defaults").partition("n1", SECOND..SECOND * 2);
-    test.settings.recommendation = Recommendation::Default;
-    assert!(kinds(test).contains(&"crash"));
+fn scheduled_fault_replaces_the_defaults_unless_they_are_requested() {
+    let scheduled = || test("defaults").partition("n1", SECOND..SECOND * 2);
+    assert!(!kinds(scheduled()).contains(&"crash"));
+    assert!(kinds(scheduled().recommended_faults()).contains(&"crash"));
 }
 
 #[test]

@@ -34,16 +34,9 @@ fn clerks(name: &'static str, ttl: Duration, is_fenced: bool) -> Test {
         #[expect(unreachable_code, reason = "it determines the type of errors")]
         ActorResult::Ok(())
     };
-    let test = test(name)
-        .no_faults()
-        .shrink(Duration::ZERO)
-        .system(move |system| {
-            let system = system.configure(|config| config.session_ttl = ttl);
-            system.store().worker("clerk", clerk)
-        });
-    test.settle(async |world| match &world.incidents()[..] {
-        all if all.iter().any(|incident| incident.what.contains("stale")) => Err("unfenced".into()),
-        _ => Ok(()),
+    test(name).shrink(Duration::ZERO).system(move |system| {
+        let system = system.configure(|config| config.session_ttl = ttl);
+        system.store().worker("clerk", clerk)
     })
 }
 
@@ -66,7 +59,10 @@ fn default_faults_outlast_the_ttl_and_expose_missing_fencing() {
             .recommended_faults()
             .duration(SECOND * 15),
     ] {
-        assert_contains(&test.failure(|_| async { Ok(()) }), &["unfenced"]);
+        assert_contains(
+            &test.failure(|_| async { Ok(()) }),
+            &["a stale holder has written"],
+        );
     }
 }
 
@@ -198,14 +194,14 @@ fn run_log<A: ClusterActor<Message = u64, Reply = usize>>(test: Test) {
 fn reading_the_ttl_leaves_the_statics_of_the_runs_unchanged() {
     static STARTS: AtomicU64 = AtomicU64::new(0);
     let test = test("statics")
-        .no_faults()
+        .allow_site("idle faults")
         .nodes(1)
         .seeds(0..1)
         .system(|system| {
             STARTS.fetch_add(1, Ordering::Relaxed);
             system
         });
-    test.recommended_faults().end_early().run(async |world| {
+    test.end_early().run(async |world| {
         world.system(crate::NodeId(1)).await;
         assert_eq!(STARTS.load(Ordering::Relaxed), 1);
         Ok(())

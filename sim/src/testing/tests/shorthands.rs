@@ -27,6 +27,7 @@ fn named_faults_become_episodes_of_their_nodes() {
         .pause("n3", TIME)
         .restart("leader", TIME)
         .inject(Fault::DiskFull, "n1", TIME)
+        .allow_site("idle faults")
         .run(|world| async move {
             let on = |node| Target::Node(NodeId(node));
             let expected = [

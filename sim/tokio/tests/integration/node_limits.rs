@@ -248,3 +248,20 @@ fn thread_probe_gets_an_error_and_makes_the_test_inconclusive() {
     crate::hosts::assert_contains(&text, &["inconclusive", "node_limits.rs:"]);
     assert!(!text.contains("system thread"), "{text}");
 }
+
+#[test]
+fn blocking_code_has_no_budget_to_exhaust() {
+    fn never_yields() -> bool {
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        (0..1_000).all(|_| {
+            let consuming = std::pin::pin!(tokio::task::coop::consume_budget());
+            consuming.poll(&mut context).is_ready()
+        })
+    }
+    let client = async || {
+        assert!(tokio::task::block_in_place(never_yields));
+        assert!(tokio::task::spawn_blocking(never_yields).await.unwrap());
+    };
+    let test = test("blocking").seeds(0..1);
+    test.client("client", client).run_programs();
+}

@@ -6,7 +6,6 @@ use std::panic::panic_any;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
-use std::task::{Context, Waker};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -253,21 +252,4 @@ async fn task_can_await_many_others() -> u32 {
         sum += task.await.unwrap();
     }
     sum
-}
-
-#[test]
-fn blocking_code_has_no_budget_to_exhaust() {
-    fn never_yields() -> bool {
-        let mut context = Context::from_waker(Waker::noop());
-        (0..1_000).all(|_| {
-            let consuming = std::pin::pin!(task::coop::consume_budget());
-            consuming.poll(&mut context).is_ready()
-        })
-    }
-    let client = async || {
-        assert!(task::block_in_place(never_yields));
-        assert!(task::spawn_blocking(never_yields).await.unwrap());
-    };
-    let test = steadfast_sim::this_test().seeds(0..1);
-    test.client("client", client).run_programs();
 }

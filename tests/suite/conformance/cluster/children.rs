@@ -127,56 +127,62 @@ fn with_further_types(builder: SystemBuilder) -> SystemBuilder {
 
 #[test]
 fn children_are_started_once_given_up_revived_and_removed() {
-    three_nodes("child_lifecycle", with_further_types).run(async |world| {
-        let cluster = connected_cluster(&world).await?;
-        let start = || cluster.start_child("counters", "a", LIMIT, 1_usize);
-        start().await?;
-        assert!(matches!(start().await, Err(ChildError::AlreadyStarted(_))));
-        let wrong = cluster.start_child("counters", "b", LIMIT, 1_i32).await;
-        assert!(matches!(wrong, Err(ChildError::Invalid(_))));
-        let unknown = cluster.start_child("typo", "b", LIMIT, ()).await;
-        assert_eq!(unknown, Err(ChildError::UnknownType("typo".into())));
-        let child = cluster.address("counters", "a");
-        for _ in 0..4 {
-            child.send(LIMIT, Request::Fail).await?;
-            world.sleep(SECOND / 2).await;
-        }
-        let given_up = Rejection::GivenUp("error: requested failure".into());
-        assert_eq!(rejection(child.send(LIMIT, increment()).await), given_up);
-        start().await?;
-        let monitor = cluster.monitor(child.process(LIMIT).await?);
-        cluster.stop_child("counters", "a", LIMIT).await?;
-        assert_eq!(monitor.await, Down::Exited(ExitReason::Normal));
-        cluster.start_child("finishes", "a", LIMIT, ()).await?;
-        world.sleep(SECOND).await;
-        let [singleton] = &cluster.children()[..] else {
-            panic!("{:?}", cluster.children());
-        };
-        assert!(singleton.name == "idle" && matches!(singleton.location, ChildLocation::Node(_)));
-        Ok(())
-    });
+    three_nodes("child_lifecycle", with_further_types)
+        .allow_site("system/cluster/children/counters/a")
+        .run(async |world| {
+            let cluster = connected_cluster(&world).await?;
+            let start = || cluster.start_child("counters", "a", LIMIT, 1_usize);
+            start().await?;
+            assert!(matches!(start().await, Err(ChildError::AlreadyStarted(_))));
+            let wrong = cluster.start_child("counters", "b", LIMIT, 1_i32).await;
+            assert!(matches!(wrong, Err(ChildError::Invalid(_))));
+            let unknown = cluster.start_child("typo", "b", LIMIT, ()).await;
+            assert_eq!(unknown, Err(ChildError::UnknownType("typo".into())));
+            let child = cluster.address("counters", "a");
+            for _ in 0..4 {
+                child.send(LIMIT, Request::Fail).await?;
+                world.sleep(SECOND / 2).await;
+            }
+            let given_up = Rejection::GivenUp("error: requested failure".into());
+            assert_eq!(rejection(child.send(LIMIT, increment()).await), given_up);
+            start().await?;
+            let monitor = cluster.monitor(child.process(LIMIT).await?);
+            cluster.stop_child("counters", "a", LIMIT).await?;
+            assert_eq!(monitor.await, Down::Exited(ExitReason::Normal));
+            cluster.start_child("finishes", "a", LIMIT, ()).await?;
+            world.sleep(SECOND).await;
+            let [singleton] = &cluster.children()[..] else {
+                panic!("{:?}", cluster.children());
+            };
+            assert!(
+                singleton.name == "idle" && matches!(singleton.location, ChildLocation::Node(_))
+            );
+            Ok(())
+        });
 }
 
 #[test]
 fn child_that_another_caller_has_just_revived_is_not_given_up() {
     let test = test("concurrent_revival").no_faults().nodes(1).seeds(0..10);
-    test.system(supervising).run(async |world| {
-        let cluster = connected_cluster(&world).await?;
-        let child = cluster.address("counters", "a");
-        cluster.start_child("counters", "a", LIMIT, 1_usize).await?;
-        for _ in 0..4 {
-            child.send(LIMIT, Request::Fail).await?;
-            world.sleep(SECOND / 2).await;
-        }
-        let revive = async || {
-            let started = cluster.start_child("counters", "a", LIMIT, 1_usize).await;
-            (started.is_ok(), child.call(LIMIT, Request::Count).await)
-        };
-        let (one, other) = tokio::join!(biased; revive(), revive());
-        assert_eq!((one, other), ((true, Ok(1)), (false, Ok(1))));
-        let monitor = cluster.monitor(child.process(LIMIT).await?);
-        cluster.stop_child("counters", "a", LIMIT).await?;
-        assert_eq!(monitor.await, Down::Exited(ExitReason::Normal));
-        Ok(())
-    });
+    test.system(supervising)
+        .allow_site("system/cluster/children/counters/a")
+        .run(async |world| {
+            let cluster = connected_cluster(&world).await?;
+            let child = cluster.address("counters", "a");
+            cluster.start_child("counters", "a", LIMIT, 1_usize).await?;
+            for _ in 0..4 {
+                child.send(LIMIT, Request::Fail).await?;
+                world.sleep(SECOND / 2).await;
+            }
+            let revive = async || {
+                let started = cluster.start_child("counters", "a", LIMIT, 1_usize).await;
+                (started.is_ok(), child.call(LIMIT, Request::Count).await)
+            };
+            let (one, other) = tokio::join!(biased; revive(), revive());
+            assert_eq!((one, other), ((true, Ok(1)), (false, Ok(1))));
+            let monitor = cluster.monitor(child.process(LIMIT).await?);
+            cluster.stop_child("counters", "a", LIMIT).await?;
+            assert_eq!(monitor.await, Down::Exited(ExitReason::Normal));
+            Ok(())
+        });
 }

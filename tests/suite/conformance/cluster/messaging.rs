@@ -112,58 +112,62 @@ fn invalid_messages_are_rejected_and_the_receiver_keeps_running() {
 
 #[test]
 fn local_and_remote_receivers_give_the_same_results() {
-    three_nodes("same_results", messaging).run(async |world| {
-        let cluster = connected_cluster(&world).await?;
-        for node in [1, 2] {
-            let to = cluster.address("names", format!("rejects-{node}"));
-            let no_reply = RemoteError::Failed(ReceiverError::NoReply);
-            assert_eq!(to.call(LIMIT, Request::Ignore).await, Err(no_reply));
-            let process = to.process(LIMIT).await?;
-            let monitor = cluster.monitor(process);
-            to.cast(LIMIT, Request::Fail).await?;
-            assert_eq!(monitor.await, Down::Exited("requested failure".into()));
-            let again = cluster.monitor(process).await;
-            assert_eq!(again, Down::Exited(ExitReason::NoProcess));
-            world.sleep(SECOND).await;
-            to.send(LIMIT, Request::Hang).await?;
-            let timed_out = RemoteError::Unknown(Interruption::TimedOut(SECOND));
-            assert_eq!(to.call(SECOND, Request::Count).await, Err(timed_out));
-            to.send(LIMIT, increment()).await?;
-            let full = to.send(LIMIT, increment()).await;
-            assert_eq!(rejection(full), Rejection::Full);
-        }
-        let absent = cluster.address("names", "absent").send(SECOND, ()).await;
-        assert!(matches!(rejection(absent), Rejection::NotFound(_)));
-        let results = cluster.address("groups", "all").dispatch(LIMIT, ()).await?;
-        let nodes = results
-            .into_iter()
-            .map(|(process, sent)| (process.node.0, sent));
-        assert_eq!(Vec::from_iter(nodes), [1, 2, 3].map(|node| (node, Ok(()))));
-        Ok(())
-    });
+    three_nodes("same_results", messaging)
+        .allow_site("system")
+        .run(async |world| {
+            let cluster = connected_cluster(&world).await?;
+            for node in [1, 2] {
+                let to = cluster.address("names", format!("rejects-{node}"));
+                let no_reply = RemoteError::Failed(ReceiverError::NoReply);
+                assert_eq!(to.call(LIMIT, Request::Ignore).await, Err(no_reply));
+                let process = to.process(LIMIT).await?;
+                let monitor = cluster.monitor(process);
+                to.cast(LIMIT, Request::Fail).await?;
+                assert_eq!(monitor.await, Down::Exited("requested failure".into()));
+                let again = cluster.monitor(process).await;
+                assert_eq!(again, Down::Exited(ExitReason::NoProcess));
+                world.sleep(SECOND).await;
+                to.send(LIMIT, Request::Hang).await?;
+                let timed_out = RemoteError::Unknown(Interruption::TimedOut(SECOND));
+                assert_eq!(to.call(SECOND, Request::Count).await, Err(timed_out));
+                to.send(LIMIT, increment()).await?;
+                let full = to.send(LIMIT, increment()).await;
+                assert_eq!(rejection(full), Rejection::Full);
+            }
+            let absent = cluster.address("names", "absent").send(SECOND, ()).await;
+            assert!(matches!(rejection(absent), Rejection::NotFound(_)));
+            let results = cluster.address("groups", "all").dispatch(LIMIT, ()).await?;
+            let nodes = results
+                .into_iter()
+                .map(|(process, sent)| (process.node.0, sent));
+            assert_eq!(Vec::from_iter(nodes), [1, 2, 3].map(|node| (node, Ok(()))));
+            Ok(())
+        });
 }
 
 #[test]
 fn stalled_receiver_exhausts_only_its_own_credit() {
-    three_nodes("stalled_receiver", messaging).run(async |world| {
-        let cluster = connected_cluster(&world).await?;
-        let stalled = cluster.address("names", "waits-2");
-        stalled.send(LIMIT, Request::Hang).await?;
-        let mut queued = 0;
-        while queued < 10_000 && stalled.cast(SECOND, increment()).await.is_ok() {
-            queued += 1;
-        }
-        assert_eq!(queued, 2 + CREDIT);
-        let full = stalled.cast(SECOND, increment()).await;
-        assert_eq!(rejection(full), Rejection::Full);
-        let neighbour = cluster.address("names", "rejects-2");
-        assert_eq!(neighbour.call(SECOND, Request::Count).await?, 0);
-        let sender = world.system(NodeId(1)).await;
-        assert!(has_incident(&sender, "names:waits-2 is full, or 2048 messages").await);
-        let status = sender.status().await;
-        assert_eq!(status.messaging.unwrap().links[0].unconfirmed, CREDIT);
-        Ok(())
-    });
+    three_nodes("stalled_receiver", messaging)
+        .allow_site("system")
+        .run(async |world| {
+            let cluster = connected_cluster(&world).await?;
+            let stalled = cluster.address("names", "waits-2");
+            stalled.send(LIMIT, Request::Hang).await?;
+            let mut queued = 0;
+            while queued < 10_000 && stalled.cast(SECOND, increment()).await.is_ok() {
+                queued += 1;
+            }
+            assert_eq!(queued, 2 + CREDIT);
+            let full = stalled.cast(SECOND, increment()).await;
+            assert_eq!(rejection(full), Rejection::Full);
+            let neighbour = cluster.address("names", "rejects-2");
+            assert_eq!(neighbour.call(SECOND, Request::Count).await?, 0);
+            let sender = world.system(NodeId(1)).await;
+            assert!(has_incident(&sender, "names:waits-2 is full, or 2048 messages").await);
+            let status = sender.status().await;
+            assert_eq!(status.messaging.unwrap().links[0].unconfirmed, CREDIT);
+            Ok(())
+        });
 }
 
 #[test]

@@ -180,6 +180,7 @@ fn cluster_holders_return_after_a_conflict() {
     let test = cluster(3).system(service);
     // The children run in the majority, so they lose only their names.
     test.partition("n3", SECOND * 4..SECOND * 30)
+        .allow_site("Desk")
         .run(|world| async move {
             let (first, third) = (world.system(NodeId(1)).await, world.system(NodeId(3)).await);
             world.sleep_until(SECOND * 22).await;
@@ -243,28 +244,31 @@ fn holder_finishes_only_if_it_regains_all_its_names() {
 
 #[test]
 fn crash_loops_and_explicit_limits_end_the_supervisor() {
-    cluster(2).system(replicated).run(|world| async move {
-        let (first, second) = (world.system(NodeId(1)).await, world.system(NodeId(2)).await);
-        usurp(&first, &["remote".into()]).await?;
-        usurp(&second, &["local".into()]).await?;
-        world.sleep(SECOND * 2).await;
-        let buggy = ChildSpec::worker("buggy", |context: Context| async move {
-            context.register(SCOPE, "remote").await.unwrap_err();
-            ExitReason::failed("a bug")
+    cluster(2)
+        .system(replicated)
+        .allow_site("app/nested/remote")
+        .run(|world| async move {
+            let (first, second) = (world.system(NodeId(1)).await, world.system(NodeId(2)).await);
+            usurp(&first, &["remote".into()]).await?;
+            usurp(&second, &["local".into()]).await?;
+            world.sleep(SECOND * 2).await;
+            let buggy = ChildSpec::worker("buggy", |context: Context| async move {
+                context.register(SCOPE, "remote").await.unwrap_err();
+                ExitReason::failed("a bug")
+            });
+            let new = || SupervisorSpec::new(Strategy::OneForOne);
+            for spec in [
+                new().child(buggy),
+                new().child(worker("local")),
+                new().intensity(2, SECOND * 5).child(worker("remote")),
+            ] {
+                let spec = ChildSpec::supervisor("nested", spec).restart(Restart::Temporary);
+                let nested = second.supervisor()?.start_child(spec).await?.process;
+                world.sleep(SECOND).await;
+                assert!(!second.node().is_alive(nested));
+            }
+            Ok(())
         });
-        let new = || SupervisorSpec::new(Strategy::OneForOne);
-        for spec in [
-            new().child(buggy),
-            new().child(worker("local")),
-            new().intensity(2, SECOND * 5).child(worker("remote")),
-        ] {
-            let spec = ChildSpec::supervisor("nested", spec).restart(Restart::Temporary);
-            let nested = second.supervisor()?.start_child(spec).await?.process;
-            world.sleep(SECOND).await;
-            assert!(!second.node().is_alive(nested));
-        }
-        Ok(())
-    });
 }
 
 /// The last node runs alone for 20 s, and then `late` others start together.

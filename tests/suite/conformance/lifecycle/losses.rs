@@ -156,18 +156,20 @@ fn request_that_kills_an_actor_or_a_child_takes_effect_and_fails() {
 
 #[test]
 fn stop_child_fails_if_the_host_crashes_during_the_handover() {
-    counters("crash_in_stop", 3).run_first(async |world, system| {
-        let counter = counter_on(&system, "a", 2).await?;
-        counter.send(Job::Sleep(SECOND * 5)).await?;
-        let stop = system.cluster()?.stop_child(Counter::NAME, "a", LIMIT * 3);
-        let crash = async {
-            world.sleep(SECOND).await;
-            fault::crash("n2");
-        };
-        let (stopped, ()) = tokio::join!(biased; stop, crash);
-        assert_matches!(stopped, Err(ChildError::WorkLost(_)));
-        Ok(())
-    });
+    counters("crash_in_stop", 3)
+        .allow_site("failover")
+        .run_first(async |world, system| {
+            let counter = counter_on(&system, "a", 2).await?;
+            counter.send(Job::Sleep(SECOND * 5)).await?;
+            let stop = system.cluster()?.stop_child(Counter::NAME, "a", LIMIT * 3);
+            let crash = async {
+                world.sleep(SECOND).await;
+                fault::crash("n2");
+            };
+            let (stopped, ()) = tokio::join!(biased; stop, crash);
+            assert_matches!(stopped, Err(ChildError::WorkLost(_)));
+            Ok(())
+        });
 }
 
 #[test]

@@ -56,6 +56,13 @@ pub(crate) struct Service {
     pub(crate) recovered: Recovered,
 }
 
+impl Service {
+    /// Returns `true` if the test has said what is to happen when the program fails.
+    pub(crate) fn expects_failures(&self) -> bool {
+        self.may_fail || self.restart.is_some_and(|policy| !policy.is_default)
+    }
+}
+
 /// A node's system, which the simulator runs as `SystemBuilder::run` would. Its methods must be
 /// called outside the world's lock.
 pub(crate) trait ManagedSystem: Send + Sync {

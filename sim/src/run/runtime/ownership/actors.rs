@@ -6,7 +6,7 @@ use steadfast_base::runtime::NodeId;
 
 use super::{Problem, annotate_counts, report, source};
 use crate::check::ownership::actor_site;
-use crate::run::runtime::{Shared, State};
+use crate::run::runtime::{Service, Shared, State};
 
 pub(crate) fn on_evidence(state: &mut State, now: u64, node: NodeId, evidence: &ActorEvidence) {
     if let ActorEvidence::ErrorDropped { actor, error } = evidence {
@@ -37,7 +37,12 @@ pub(crate) fn on_event(state: &mut State, now: u64, event: &Event) {
     } else if let Event::Registry(RegistryEvent::NameRegistered { process, .. }) = event {
         state.journal.ownership.actors.on_register(*process);
     } else if let Event::Process(ProcessEvent::Exited { process, reason }) = event {
-        let is_unexplained = state.node(process.node).program.system.is_some()
+        let program = &state.node(process.node).program;
+        let is_unexplained = program.system.is_some()
+            && !program
+                .service
+                .as_ref()
+                .is_some_and(Service::expects_failures)
             && !state.progress.is_stopping
             && !state.injector.explains_error(now);
         let source = source(state, process.node, None);

@@ -104,7 +104,9 @@ pub async fn primary(address: &str, backup: &str) -> io::Result<()> {
     let listener = TcpListener::bind(address).await?;
     loop {
         let client = Connection::new(listener.accept().await?.0);
-        tokio::spawn(primary.clone().serve_client(client));
+        let serving = primary.clone().serve_client(client);
+        // An error ends the connection, which tells the client. It usually means that the client has left.
+        tokio::spawn(async { drop(serving.await) });
     }
 }
 
