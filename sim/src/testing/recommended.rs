@@ -356,6 +356,7 @@ impl Test {
     ///
     /// The test first runs once without these faults, to see when its body and its clients end. The
     /// faults then start before that time. If the run continues after it, that holds for half of the seeds.
+    /// If that run fails, seed 0 repeats it.
     ///
     /// One seed in eight has just one power failure, of each node in turn. One in sixteen crashes a
     /// minority of *replicas*, which stay down until the workload has ended. Replicas are three or more

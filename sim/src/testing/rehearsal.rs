@@ -19,7 +19,8 @@ use crate::run::{BoxFuture, TestError, World};
 use crate::search::kept::plan_of_seed;
 use crate::sweep::{Keep, Source, Watchdog, run_isolated};
 
-const SEED: u64 = 0;
+/// The seed of the rehearsal.
+pub(super) const SEED: u64 = 0;
 
 /// The result of a test's rehearsal. Until it is set, the test's plans have no recommended faults.
 pub(super) type Rehearsed = Arc<OnceLock<Rehearsal>>;
@@ -29,6 +30,8 @@ pub(super) type Rehearsed = Arc<OnceLock<Rehearsal>>;
 pub(super) struct Rehearsal {
     /// Whether it has faults all the same, because it calls them or adds them to its plan.
     pub(super) has_own_faults: bool,
+    /// Whether it has failed. Faults could hide or excuse that failure, so [`SEED`] then gets none.
+    pub(super) has_failed: bool,
     /// The time at which its body and its clients ended, unless they took no time or never ended.
     pub(super) workload_end: Option<Duration>,
     /// The nodes whose systems it has asked for. `None` if that may be any.
@@ -74,14 +77,29 @@ impl Prepared {
     fn observe_rehearsal(&self, watchdog: Watchdog) -> Option<Rehearsal> {
         let list = self.policy.observations.as_ref()?;
         self.policy.is_rehearsing.store(true, Ordering::Relaxed);
-        let source = Source::Seed(SEED);
-        let planned = run_isolated(&*self.scenario, source, Keep::Report, watchdog.silent());
+        let run = || {
+            let planned = run_isolated(
+                &*self.scenario,
+                Source::Seed(SEED),
+                Keep::Report,
+                watchdog.silent(),
+            );
+            planned.ok().map(|planned| planned.run.report)
+        };
+        let mut report = run();
+        if (report.as_ref()).is_some_and(|report| self.policy.starts_reading_logs(&report.outcome))
+        {
+            report = run();
+            // The seeds may run in another process, and must start alike in both cases.
+            self.policy.reads_logs.store(false, Ordering::Relaxed);
+        }
         self.policy.is_rehearsing.store(false, Ordering::Relaxed);
         let observations = list.read().ok()?;
         // The findings of this run must not pass for those of the seed.
         list.truncate(0).ok()?;
 
-        let report = planned.ok()?.run.report;
+        let report = report?;
+        let has_failed = report.outcome != Outcome::Passed;
         let (mut workload_end, mut used_nodes) = (None, BTreeSet::new());
         for (_, observation) in observations {
             if let Observation::WorkloadEnded(end) = observation {
@@ -92,8 +110,9 @@ impl Prepared {
         }
         Some(Rehearsal {
             has_own_faults: !report.episodes.is_empty(),
+            has_failed,
             workload_end,
-            used_nodes: (report.outcome == Outcome::Passed).then_some(used_nodes),
+            used_nodes: (!has_failed).then_some(used_nodes),
         })
     }
 }

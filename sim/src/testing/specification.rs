@@ -9,7 +9,7 @@ use super::clients::OperationMix;
 #[cfg(feature = "library")]
 use super::recommended::{DURATION, add_upgrade_faults};
 use super::recommended::{Recommendation, Recommended, Replicas};
-use super::rehearsal::Rehearsed;
+use super::rehearsal::{self, Rehearsed};
 use super::scheduled::{ScheduledFault, WorkloadSchedule};
 #[cfg(feature = "library")]
 use super::systems::{Configure, session_ttl};
@@ -338,6 +338,9 @@ impl Specification {
         let Some(rehearsal) = self.settings.rehearsal.get() else {
             return;
         };
+        if rehearsal.has_failed && plan.seed == rehearsal::SEED {
+            return;
+        }
         if rehearsal.has_own_faults && self.settings.recommendation == Recommendation::Default {
             return;
         }

@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
-use crate::hosts::assert_fails;
+use crate::hosts::{assert_contains, assert_fails, failure};
 use crate::ownership::SECOND;
 
 fn test() -> Test {
@@ -75,6 +75,18 @@ fn faults_meet_a_workload_of_a_few_milliseconds() {
         remembering(SECOND / 500).seeds(0..16),
         &["the score is gone"],
     );
+}
+
+#[test]
+fn failure_without_faults_is_not_hidden_by_them() {
+    let text = failure(|| {
+        let test = test().seeds(0..3).host("server", high_score);
+        test.run(async |world| match world.plan().episodes.len() {
+            0 => Err("only calm runs fail".into()),
+            _ => Ok(()),
+        });
+    });
+    assert_contains(&text, &["seed 0: violated", "only calm runs fail"]);
 }
 
 #[test]
