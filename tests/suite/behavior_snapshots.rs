@@ -492,6 +492,7 @@ fn new_errors_and_those_without_a_failed_request_are_shown() {
     let failure = |error| format!("  exited: error: {error}\n  restarted\n");
     let slow = cluster(1, service)
         .allow_site("feed")
+        .allow_site("idle faults")
         .pause("n1", Duration::ZERO..SECOND / 10);
     assert_shows(slow, &failure("no input").repeat(2));
     let refused =

@@ -19,6 +19,8 @@ const LISTED_MAX: usize = 5;
 /// The maximum length of a finding's description, in characters.
 const DETAIL_MAX: usize = 500;
 
+const UNEXPLAINED: &str = "with no fault to explain it";
+
 /// The end of a finding whose tasks have had less than [`WAIT_MAX`](super::WAIT_MAX) to end.
 pub(super) const CUT_SHORT: &str =
     "; the wait has reached its limit of events, so a long job would look the same";
@@ -97,21 +99,22 @@ impl Finding {
         }
     }
 
+    fn counted(&self, noun: &str) -> String {
+        match self.count {
+            1 => format!("1 {noun}"),
+            count => format!("{count} {noun}s"),
+        }
+    }
+
     pub(crate) fn heading(&self) -> String {
         let (place, function) = (OneLine(&self.site.place), OneLine(&self.site.function));
         let growth = self
             .growth
             .as_ref()
-            .map(describe_growth)
-            .unwrap_or_default();
-        let counted = |noun: &str| match self.count {
-            1 => format!("1 {noun}"),
-            count => format!("{count} {noun}s"),
-        };
-        let tasks = format!("{} spawned at {place} (`{function}`)", counted("task"));
-        let actors = format!("{} of the type `{place}`", counted("actor"));
-        let times = counted("time");
-        let unexplained = "with no fault to explain it";
+            .map_or_else(String::new, describe_growth);
+        let tasks = format!("{} spawned at {place} (`{function}`)", self.counted("task"));
+        let actors = format!("{} of the type `{place}`", self.counted("actor"));
+        let times = self.counted("time");
         match self.problem {
             Problem::Undecodable => {
                 format!("no other node can decode a message or reply of the actor `{place}`")
@@ -156,7 +159,7 @@ impl Finding {
             }
             Problem::DroppedReply => format!(
                 "swallowed error: the actor `{place}` replied with an error to {} without a caller",
-                counted("message")
+                self.counted("message")
             ),
             Problem::KilledChild => {
                 format!("swallowed error: the child process {function} died of a signal {times}")
@@ -165,11 +168,11 @@ impl Finding {
                 format!("swallowed error: {function} had an uncaught exception or panic {times}")
             }
             Problem::FailedOperation => {
-                format!("the operation `{place}` failed {times} {unexplained}")
+                format!("the operation `{place}` failed {times} {UNEXPLAINED}")
             }
-            Problem::FailedProcess => format!("`{place}` keeps failing {unexplained}"),
+            Problem::FailedProcess => format!("`{place}` keeps failing {UNEXPLAINED}"),
             Problem::SystemError => {
-                format!("the system would have exited with an error, {unexplained}")
+                format!("the system would have exited with an error, {UNEXPLAINED}")
             }
         }
     }

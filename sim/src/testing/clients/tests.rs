@@ -148,7 +148,8 @@ fn errors_and_timeouts_are_indeterminate_except_not_done() {
         test("liar")
             .no_faults()
             .seeds(0..5)
-            .run_clients(misreporting)
+            .allow_site("put")
+            .run_clients(misreporting);
     });
     assert_contains(&text, &["clients: linearizable"]);
 }
@@ -240,7 +241,7 @@ fn stored_plan_with_an_operation_that_the_clients_lack_fails() {
         test("lacking")
             .no_faults()
             .replay(&stored)
-            .run_clients(readers())
+            .run_clients(readers());
     });
     assert_contains(&text, &[r#"unknown action "put k1""#]);
 }

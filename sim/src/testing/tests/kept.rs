@@ -192,7 +192,7 @@ fn kept_fault_follows_its_event() {
     }
     // The test never crashes a node this late, so that failure is only a doubt.
     assert_fails(&["inconclusive"], || {
-        booking(crashing(&[]).replay(&capsule), 4_000)
+        booking(crashing(&[]).replay(&capsule), 4_000);
     });
 }
 

@@ -50,6 +50,7 @@ fn run_waits_for_an_open_obligation_and_fails_once_it_is_overdue() {
     let pause = Some(on_node(Fault::Pause, 2, SECOND / 2..SECOND * 4));
     let endless = forever(Fault::Pause);
     let late = "at +1.0";
+    let unchecked = Some("no obligation was checked");
     for (case, obligation, seconds, fault, expected) in [
         ("fulfilled first", job(), 0, None, None),
         ("in the idle phase", job(), 20, None, None),
@@ -61,7 +62,7 @@ fn run_waits_for_an_open_obligation_and_fails_once_it_is_overdue() {
         ("a pause extends it", timed(), 4, pause, None),
         ("a pause ends", timed(), 40, endless, Some(late)),
         ("its node crashes", timed(), 40, crash(3, 2), None),
-        ("its node is down", timed(), 40, crash(1, 2), None),
+        ("its node is down", timed(), 40, crash(1, 2), unchecked),
     ] {
         let found = report(obligation, SECOND * seconds, fault);
         assert_eq!(found.is_some(), expected.is_some(), "{case}: {found:?}");

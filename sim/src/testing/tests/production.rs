@@ -315,6 +315,6 @@ fn workload_that_ends_before_the_failover_is_inconclusive() {
 fn setting_that_would_replace_another_is_refused() {
     let test = quick().settle(async |_| Err("replaced".into()));
     assert_fails(&["sets `settle` twice"], || {
-        drop(test.settle(async |_| Ok(())))
+        drop(test.settle(async |_| Ok(())));
     });
 }

@@ -62,7 +62,7 @@ fn test_is_named_after_its_function() {
         this_test()
             .no_faults()
             .seeds(0..1)
-            .run(|_| async { Err("no".into()) })
+            .run(|_| async { Err("no".into()) });
     });
     assert_starts_with(&text, "test_is_named_after_its_function seed 0");
 }

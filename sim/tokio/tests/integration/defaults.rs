@@ -204,7 +204,7 @@ fn seed_that_does_not_repeat_fails() {
     let server = async || {
         SimRuntime::current()
             .unwrap()
-            .note(process::id().to_string())
+            .note(process::id().to_string());
     };
     let varying = || test().no_faults().seeds(0..2).host("server", server);
     assert_fails(

@@ -54,7 +54,7 @@ fn error_that_a_macro_returns_or_a_branch_handles_is_read() {
         drop(tokio::try_join!(
             async { failing(1).await.map_err(io::Error::other) },
             fail_after(2)
-        ))
+        ));
     };
     let test = host(pending::<()>).host("returned", returned);
     let test = test.host("handled", handled).host("displaced", displaced);

@@ -259,7 +259,7 @@ fn blocking_code_has_no_budget_to_exhaust() {
         })
     }
     let client = async || {
-        assert!(tokio::task::block_in_place(never_yields));
+        assert!(block_in_place(never_yields));
         assert!(tokio::task::spawn_blocking(never_yields).await.unwrap());
     };
     let test = test("blocking").seeds(0..1);

@@ -53,7 +53,7 @@ fn lost_error_fails_unless_its_future_belongs_to_a_dependency() {
     }
 
     let own_block = host(async || {
-        let work = timeout(SECOND, async { Driver.await });
+        let work = timeout(SECOND, async { Driver.await.map_err(io::Error::other) });
         tokio::spawn(Box::pin(work).instrument(Span::none()));
     });
     let erased = host(async || {
@@ -115,7 +115,7 @@ fn reader_of_an_opened_connection_whose_peer_has_vanished_is_an_orphan() {
             if let Ok(mut stream) = TcpStream::connect("peer:80").await {
                 while stream.read_u8().await.is_ok() {}
             }
-        })
+        });
     });
     let peer = async || {
         let listener = TcpListener::bind("0.0.0.0:80").await.unwrap();

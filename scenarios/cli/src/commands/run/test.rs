@@ -11,6 +11,7 @@ use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::output::{Output, note};
 use crate::sweep::EMPTY_SHARD;
+use crate::sweep::failure_groups::FailureGroup;
 use crate::sweep::results::{Findings, Totals, effects_by_kind};
 use crate::test_file::{is_optional, is_test_file};
 
@@ -79,7 +80,7 @@ pub(crate) fn inconclusive(totals: &mut Totals) -> Option<CommandError> {
         doubts(evidence(totals))
     } else {
         // A single real failure decides the sweep.
-        let undecided = totals.groups.iter().map(|group| group.inconclusive());
+        let undecided = totals.groups.iter().map(FailureGroup::inconclusive);
         let undecided: Vec<_> = undecided.collect::<Option<_>>()?;
         vec![doubt(undecided.first()?.describe())]
     };

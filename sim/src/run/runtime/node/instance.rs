@@ -265,7 +265,7 @@ impl Observer for SimRuntime {
     }
 
     fn unseen_panic(&self, process: ProcessId, path: &str, text: &str) {
-        if self.0.is_alive() {
+        if self.0.is_alive() && !self.0.shared.lock().panics.tolerates_latest() {
             let description =
                 format!("{process} ({path}), a process that is neither supervised nor awaited");
             self.0.shared.lock().end(unseen_panic(text, &description));
