@@ -56,7 +56,7 @@ pub(super) fn doubt(assertion: &str, policy: &Policy) -> Option<Doubt> {
         LOCK => "no lock was granted again after its holder had crashed".to_owned(),
         LEADERSHIP => "no leader was elected after its predecessor had crashed".to_owned(),
         _ => format!(
-            "no actor of the type {:?} handled a message after its node had crashed",
+            "no actor of the type {:?} was restarted after its node had crashed",
             assertion.strip_prefix(ACTOR)?
         ),
     };
@@ -161,15 +161,20 @@ impl Checker for Failovers {
     }
 
     fn audit(&mut self, _: u64, evidence: &Evidence) {
-        if let Evidence::Upgrade(UpgradeEvidence::Actor {
+        let Evidence::Upgrade(UpgradeEvidence::Actor {
             node,
             actor_type,
             key,
-            fact: ActorFact::Handled,
+            fact: fact @ (ActorFact::Started | ActorFact::Handled),
             ..
         }) = evidence
-        {
-            self.acquire(Resource::Actor(actor_type, key.clone()), *node);
+        else {
+            return;
+        };
+        // An actor has nothing to lose before its first message.
+        let actor = Resource::Actor(actor_type, key.clone());
+        if matches!(fact, ActorFact::Handled) || self.interrupted.contains_key(&actor) {
+            self.acquire(actor, *node);
         }
     }
 }

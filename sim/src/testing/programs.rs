@@ -218,7 +218,7 @@ impl Test {
     /// prefer [`system`](Self::system). A program with threads or `std::fs` needs
     /// `steadfast-host`.
     ///
-    /// ```
+    /// ```no_run
     /// async fn server() -> std::io::Result<()> {
     ///     // let listener = tokio::net::TcpListener::bind("0.0.0.0:80").await?;
     ///     Ok(())
@@ -269,7 +269,7 @@ impl Test {
     /// ```
     /// use std::time::Duration;
     ///
-    /// # async fn server() {}
+    /// # async fn server() { std::future::pending().await }
     /// steadfast_sim::test("crash_only")
     ///     .seeds(0..3)
     ///     .host("server", server)
@@ -398,7 +398,7 @@ impl Test {
     /// | `threads`, `unix socket`, `blocking socket` | A call has failed because the simulator does not support it |
     ///
     /// ```
-    /// # async fn server() {}
+    /// # async fn server() { std::future::pending().await }
     /// steadfast_sim::test("no_leaks")
     ///     .seeds(0..3)
     ///     .host("server", server)

@@ -45,6 +45,7 @@ pub(super) struct Prepared {
     pub(super) id: TestId,
     pub(super) purpose: Purpose,
     pub(super) hosts: Vec<&'static str>,
+    pub(super) has_clients_and_hosts: bool,
     pub(super) nodes: u32,
     pub(super) tally: Option<Arc<Tally>>,
     pub(super) monitor: Arc<Monitor>,
@@ -320,6 +321,8 @@ impl Runs {
             .flat_map(Reachability::never_held)
             .collect();
         let policy = &self.test.policy;
+        summary.needs_messages =
+            self.test.has_clients_and_hosts && self.test.recommendation != Recommendation::None;
         summary.may_idle = policy.allows_name(IDLE_FAULTS);
         summary.missed_failovers = (summary.never_held.iter())
             .filter_map(|assertion| failovers::doubt(assertion, policy))
@@ -414,7 +417,7 @@ impl Runs {
         let mut on_run = |planned: PlannedRun| {
             summary.add(&planned.run.report);
             summary.first_digest = summary.first_digest.or(planned.run.report.known_digest());
-            summary.add_starts(&self.test.scheduled, &planned);
+            summary.add_scheduled(&self.test.scheduled, &planned);
             summary.add_counts(log.as_mut().and_then(|log| log.take(planned.plan.seed)));
             if planned.run.report.outcome == Outcome::Passed {
                 return ControlFlow::Continue(());
@@ -479,6 +482,11 @@ impl Runs {
             remarks.push(format!(
                 "this seed keeps a replica down, which the test needs; {remedy}"
             ));
+        }
+        let has_default_faults = self.test.recommendation == Recommendation::Default
+            && (self.test.rehearsal.get()).is_some_and(|rehearsal| !rehearsal.has_own_faults);
+        if has_default_faults && !episodes.is_empty() {
+            remarks.push("these faults are the default; `.no_faults()` turns them off".to_owned());
         }
         Failure {
             scenario: &*self.test.scenario,

@@ -42,14 +42,16 @@ pub(super) struct Summary {
     effective: BTreeMap<String, u64>,
     /// The kinds of faults that the test scheduled by name, and so expects to be effective.
     pub(super) scheduled: BTreeSet<String>,
-    /// Whether each of those faults has started in any run, by kind and time.
-    starts: BTreeMap<(String, Duration), bool>,
+    /// Whether each of those faults has had an effect in any run, by kind and time.
+    scheduled_effects: BTreeMap<(String, Duration), bool>,
     /// Whether these are all of the test's runs, so that their coverage is meaningful.
     is_whole_test: bool,
     /// Whether the environment has selected one seed or capsule, which need not exercise everything.
     pub(super) is_replay: bool,
     /// Whether the test allows [`IDLE_FAULTS`].
     pub(super) may_idle: bool,
+    /// Whether its faults test nothing unless its clients reach its hosts.
+    pub(super) needs_messages: bool,
     pub(super) operations: CountsByName,
     /// The operations in the histories that the programs of a workload have printed.
     printed: Option<os::OperationCounts>,
@@ -93,13 +95,14 @@ impl Summary {
         }
     }
 
-    pub(super) fn add_starts(&mut self, scheduled: &[(&str, Duration)], planned: &PlannedRun) {
+    pub(super) fn add_scheduled(&mut self, scheduled: &[(&str, Duration)], planned: &PlannedRun) {
         let PlannedRun { plan, run } = planned;
         for (episode, report) in plan.episodes.iter().zip(&run.report.episodes) {
             if let Start::At(at) = episode.start
                 && scheduled.contains(&(episode.fault.word(), at))
             {
-                *self.starts.entry((report.fault.clone(), at)).or_default() |= report.fired;
+                let entry = self.scheduled_effects.entry((report.fault.clone(), at));
+                *entry.or_default() |= report.effective;
             }
         }
     }
@@ -161,6 +164,12 @@ impl Summary {
     /// Returns a doubt for each fault that the test has scheduled or called in vain.
     fn missed_faults(&self) -> Vec<Doubt> {
         let mut missed = Vec::new();
+        if self.needs_messages && self.messages == 0 {
+            missed.push(Doubt::new(
+                "no client ever reached a host",
+                "check the names and ports, and that each host listens on 0.0.0.0 and keeps running",
+            ));
+        }
         // If no fault at all has had an effect, one doubt says so.
         let is_unused = |fault: &&String| !self.effective.contains_key(*fault);
         if !self.effective.is_empty() {
@@ -177,11 +186,11 @@ impl Summary {
                 "check that its hosts are in use before the fault ends",
             ));
         }
-        for ((fault, at), has_started) in &self.starts {
-            if !has_started && self.effective.contains_key(fault) {
+        for ((fault, at), has_effect) in &self.scheduled_effects {
+            if !has_effect && self.effective.contains_key(fault) {
                 missed.push(Doubt::new(
-                    format!("its scheduled {fault} at {at:?} never started"),
-                    "check that the run lasts that long, and that its target exists at that time",
+                    format!("its scheduled {fault} at {at:?} had no effect"),
+                    "check that the run lasts that long, and that its target is in use at that time",
                 ));
             }
         }

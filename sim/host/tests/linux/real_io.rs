@@ -72,7 +72,13 @@ fn only_the_allowed_directory_can_be_used() {
         let allowing = || test().allow_real_io(allowed.path());
         saving(allowing(), allowed.path()).run_programs();
         assert!(allowed.path().join("state").exists());
-        assert_fails(saving(allowing(), other.path()), &["n1 used the real disk"]);
+        let escaping = allowed
+            .path()
+            .join("..")
+            .join(other.path().file_name().unwrap());
+        for outside in [other.path(), &escaping] {
+            assert_fails(saving(allowing(), outside), &["n1 used the real disk"]);
+        }
     });
     checked.unwrap();
 }

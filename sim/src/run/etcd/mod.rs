@@ -21,7 +21,7 @@
 //! use steadfast_sim::etcd::{Member, MemberWire};
 //!
 //! # fn main() {
-//! steadfast_sim::test("a_store_over_etcd").nodes(2).seeds(0..3).run(|world| async move {
+//! steadfast_sim::test("a_store_over_etcd").nodes(2).seeds(0..3).no_faults().run(|world| async move {
 //!     let server = world.node(NodeId(1)).ok_or("n1 is down")?;
 //!     let behind = LocalStore::start(&server, "store", Default::default())?;
 //!     Member::start(&server, "etcd", behind, Port(2_379))?;

@@ -12,7 +12,7 @@ use std::backtrace::Backtrace;
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
@@ -88,7 +88,9 @@ impl Access<'_> {
     fn is_covered_by(self, allowed: &str) -> bool {
         let is_same_ip =
             matches!(self, Self::Address(address) if allowed.parse() == Ok(address.ip()));
-        is_same_ip || Path::new(&self.target()).starts_with(allowed)
+        let target = PathBuf::from(self.target());
+        let stays_inside = |rest: &Path| rest.components().all(|part| part != Component::ParentDir);
+        is_same_ip || target.strip_prefix(allowed).is_ok_and(stays_inside)
     }
 }
 

@@ -258,8 +258,8 @@ impl Test {
     ///     .crash("n2", secs(3)..secs(4));
     /// ```
     ///
-    /// The test is inconclusive if no fault of this kind had an effect, for example because there
-    /// was no leader. Running it panics if the name is unknown, or if `time` ends before it starts.
+    /// The test is inconclusive if the fault had no effect in any run, for example because there was
+    /// no leader. Running it panics if the name is unknown, or if `time` ends before it starts.
     pub fn inject(mut self, fault: Fault, name: &'static str, time: Range<Duration>) -> Self {
         self.settings
             .scheduled
@@ -297,7 +297,7 @@ impl Test {
     /// use steadfast_sim::fault::{FaultKind, Swarm};
     ///
     /// let test = steadfast_sim::test("swarm").seeds(0..3);
-    /// test.swarm(Swarm::of(FaultKind::MESSAGES)).run(|_world| async { Ok(()) });
+    /// test.swarm(Swarm::of(FaultKind::NODES)).run(|_world| async { Ok(()) });
     /// ```
     pub fn swarm(mut self, swarm: Swarm) -> Self {
         self.settings.swarms.push(swarm);
@@ -582,7 +582,8 @@ impl Test {
     /// Lets the nodes use a part of the real machine, for example to read their certificates.
     ///
     /// `target` is a file, a directory with everything in it, an IP address with or without a port, a
-    /// host name to look up, or `unix` for Unix sockets. A path is compared as the program spells it.
+    /// host name to look up, or `unix` for Unix sockets. A path is compared as the program spells it,
+    /// without following links. It must not leave the directory through `..`.
     ///
     /// Any other use of the real disk or network, for example through `std::fs`, `std::net` or a library
     /// that opens its own sockets, fails the run, because no fault would affect it. The call fails with
@@ -592,7 +593,16 @@ impl Test {
     /// calls, C's `fopen` and descriptors that were opened before the run are not detected. The
     /// check ignores `/dev`, `/proc` and `/sys`, reads of system libraries and time zones, and the
     /// files of the test body and the clients.
+    ///
+    /// # Panics
+    ///
+    /// Panics if `target` is empty, as it may be if it comes from a variable that is not set.
+    #[track_caller]
     pub fn allow_real_io(mut self, target: impl AsRef<OsStr>) -> Self {
+        assert!(
+            !target.as_ref().is_empty(),
+            "`allow_real_io` needs a path or an address"
+        );
         self.real_io.push(target.as_ref().display().to_string());
         self
     }

@@ -156,6 +156,7 @@ impl Test {
             scenario: scenario.build(),
             id: TestId::current(location),
             purpose,
+            has_clients_and_hosts: !hosts.is_empty() && programs.clients().is_some(),
             hosts,
             nodes,
             tally,

@@ -2,6 +2,7 @@
 
 use std::any::type_name;
 use std::cell::{Cell, RefCell};
+use std::marker::PhantomData;
 use std::panic::Location;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -146,23 +147,23 @@ impl Join {
     }
 
     /// Wraps a branch of `join!`.
-    pub fn branch<F: IntoFuture>(&self, future: F) -> JoinBranch<'_, F::IntoFuture, F::Output> {
-        JoinBranch {
-            future: future.into_future(),
-            join: self,
-            ends_join: |_| false,
-        }
+    pub fn branch<F: IntoFuture>(&self, future: F) -> JoinBranch<'_, F::IntoFuture, Never> {
+        self.wrap(future)
     }
 
     /// Wraps a branch of `try_join!`.
-    pub fn try_branch<F, T, E>(&self, future: F) -> JoinBranch<'_, F::IntoFuture, Result<T, E>>
+    pub fn try_branch<F, T, E>(&self, future: F) -> JoinBranch<'_, F::IntoFuture, AtError>
     where
         F: IntoFuture<Output = Result<T, E>>,
     {
+        self.wrap(future)
+    }
+
+    fn wrap<F: IntoFuture, End>(&self, future: F) -> JoinBranch<'_, F::IntoFuture, End> {
         JoinBranch {
             future: future.into_future(),
             join: self,
-            ends_join: Result::is_err,
+            end: PhantomData,
         }
     }
 
@@ -174,27 +175,56 @@ impl Join {
     }
 }
 
-pin_project! {
-    /// A branch of `join!` or `try_join!`.
-    pub struct JoinBranch<'a, F, Output> {
-        #[pin]
-        future: F,
-        join: &'a Join,
-        ends_join: fn(&Output) -> bool,
+/// Decides whether the output of one branch ends its macro.
+pub trait EndsJoin<Output> {
+    /// Returns `true` if the macro returns at once.
+    fn ends_join(output: &Output) -> bool;
+}
+
+/// The rule of `join!`.
+#[derive(Debug)]
+pub struct Never;
+
+impl<Output> EndsJoin<Output> for Never {
+    fn ends_join(_: &Output) -> bool {
+        false
     }
 }
 
-impl<F: Future<Output = Output>, Output> Future for JoinBranch<'_, F, Output> {
-    type Output = Output;
+/// The rule of `try_join!`.
+#[derive(Debug)]
+pub struct AtError;
 
-    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Output> {
+impl<T, E> EndsJoin<Result<T, E>> for AtError {
+    fn ends_join(output: &Result<T, E>) -> bool {
+        output.is_err()
+    }
+}
+
+pin_project! {
+    /// A branch of `join!` or `try_join!`.
+    ///
+    /// Its type must not repeat that of the output. Within an `async` block, the compiler erases the
+    /// lifetimes of both copies separately, and then cannot show that the block is `Send`.
+    pub struct JoinBranch<'a, F, End> {
+        #[pin]
+        future: F,
+        join: &'a Join,
+        end: PhantomData<End>,
+    }
+}
+
+impl<F: Future, End: EndsJoin<F::Output>> Future for JoinBranch<'_, F, End> {
+    type Output = F::Output;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
         let this = self.project();
-        let entered = Entered::new(this.join.line, Some(type_name::<Output>()));
+        let entered = Entered::new(this.join.line, Some(type_name::<F::Output>()));
         let polled = this.future.poll(context);
         match &polled {
             Poll::Pending => {}
             // The macro is about to drop its other branches, whose errors are then secondary.
-            Poll::Ready(output) if (this.ends_join)(output) => {
+            Poll::Ready(output) if End::ends_join(output) => {
                 join_failed(entered.outer.line.unwrap_or(this.join.line));
             }
             Poll::Ready(_) => {

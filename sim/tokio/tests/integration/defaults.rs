@@ -62,7 +62,10 @@ fn remembering(pause: Duration) -> Test {
 
 #[test]
 fn test_has_faults_unless_it_turns_them_off() {
-    assert_fails(remembering(SECOND * 8), &["the score is gone"]);
+    assert_fails(
+        remembering(SECOND * 8),
+        &["the score is gone", "`.no_faults()`"],
+    );
     remembering(SECOND * 8)
         .no_faults()
         .seeds(0..20)
@@ -228,4 +231,26 @@ fn assertion_that_never_holds_makes_the_test_inconclusive() {
     let unreached = || test().no_faults().seeds(0..2).host("server", server);
     assert_fails(unreached(), &["inconclusive", "\"a retry\" held in no run"]);
     unreached().allow_site("a retry").run_programs();
+}
+
+#[test]
+fn client_that_never_reaches_its_server_makes_the_test_inconclusive() {
+    let client = async || {
+        drop(timeout(SECOND, TcpStream::connect("server:81")).await);
+        sleep(SECOND).await;
+    };
+    let test = test()
+        .seeds(0..8)
+        .host("server", high_score)
+        .client("client", client);
+    assert_fails(test, &["inconclusive", "no client ever reached a host"]);
+}
+
+#[test]
+fn each_scheduled_fault_must_have_an_effect() {
+    let test = remembering(SECOND * 2).seeds(0..2).host("idle", high_score);
+    let test = test
+        .partition("server", SECOND..SECOND * 3)
+        .partition("idle", SECOND / 2..SECOND);
+    assert_fails(test, &["inconclusive", "at 500ms had no effect"]);
 }

@@ -131,3 +131,16 @@ fn select_accepts_the_syntax_of_tokio() {
     };
     host(program).run_programs();
 }
+
+#[test]
+fn joins_whose_outputs_have_lifetimes_can_be_spawned() {
+    async fn name() -> Result<&'static str, Box<dyn std::error::Error + Send + Sync>> {
+        Ok("tea")
+    }
+    let test = host(async || {
+        let joined = tokio::spawn(async { tokio::join!(name(), name()).0.is_ok() });
+        let tried = tokio::spawn(async { tokio::try_join!(name(), name()).is_ok() });
+        assert!(joined.await.unwrap() && tried.await.unwrap());
+    });
+    test.run_programs();
+}

@@ -18,7 +18,7 @@ use crate::trace::render::OneLine;
 /// # Examples
 ///
 /// ```
-/// # async fn server() {}
+/// # async fn server() { std::future::pending().await }
 /// steadfast_sim::test("sessions_end")
 ///     .seeds(0..3)
 ///     .host("server", server)
