@@ -64,6 +64,9 @@ const PROCESS_WAIT_FACTOR: u64 = 3;
 /// The number of turns of an operating-system process that count as one event.
 const TURNS_PER_EVENT: u64 = 3;
 
+/// The number of polls of a node's tasks that count as one event, if they outnumber the events so far.
+const POLLS_PER_EVENT: u64 = 10;
+
 /// The maximum number of repetitions that each follow a pause.
 const PAUSES_MAX: usize = 12;
 
@@ -381,13 +384,14 @@ impl Director<'_> {
     /// Returns a measure of the work so far that does not depend on the machine.
     fn events(&self) -> u64 {
         let state = self.shared.lock();
-        // Most system calls leave neither a timer nor a record.
-        let turns = if self.has_processes() {
-            state.journal.ownership.tasks.polls
-        } else {
-            0
-        };
-        state.event_queue.entries() + state.journal.records() + turns / TURNS_PER_EVENT
+        let events = state.event_queue.entries() + state.journal.records();
+        let polls = state.journal.ownership.tasks.polls;
+        if self.has_processes() {
+            // Most system calls leave neither a timer nor a record.
+            return events + polls / TURNS_PER_EVENT;
+        }
+        // One timer can wake all leaked tasks, as with a broadcast.
+        events.max(polls / POLLS_PER_EVENT)
     }
 
     fn has_processes(&self) -> bool {

@@ -434,3 +434,21 @@ fn leak_beside_a_pool_and_tasks_that_end_is_found() {
         assert_found(test, &["leak: 4, 8, 10, 10, 11, ", "after each run of"]);
     }
 }
+
+#[test]
+fn leaked_subscribers_of_a_broadcast_do_not_prolong_the_census() {
+    static UPDATES: LazyLock<broadcast::Sender<()>> = LazyLock::new(|| broadcast::Sender::new(1));
+    async fn publisher() {
+        loop {
+            // It fails while there is no subscriber.
+            _ = UPDATES.send(());
+            sleep(SECOND / 2).await;
+        }
+    }
+    let test = server(async |_| {
+        let mut subscription = UPDATES.subscribe();
+        while subscription.recv().await.is_ok() {}
+    });
+    let test = test.host("publisher", publisher).watchdog(SECOND * 10);
+    assert_found(test, &["leak"]);
+}
