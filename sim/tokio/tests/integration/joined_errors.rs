@@ -135,6 +135,7 @@ fn select_accepts_the_syntax_of_tokio() {
 #[test]
 fn joins_whose_outputs_have_lifetimes_can_be_spawned() {
     async fn name() -> Result<&'static str, Box<dyn std::error::Error + Send + Sync>> {
+        tokio::task::yield_now().await;
         Ok("tea")
     }
     let test = host(async || {
