@@ -9,7 +9,7 @@ use steadfast_sim::__private::examine;
 use steadfast_sim::__private::host::OperationLog;
 use steadfast_sim::__private::isolation::Stopwatch;
 use steadfast_sim::Scenario;
-use steadfast_sim::sweep::{Hunt, Reachability, SeedResult, Sweep};
+use steadfast_sim::sweep::{Hunt, Keep, Reachability, SeedResult, Source, Sweep};
 
 use super::arguments::RunArguments;
 use super::failures::{FailureHandler, Overtaking};
@@ -29,6 +29,7 @@ use crate::sweep::results::{Batch, BatchBuilder, Findings, Results, Totals};
 use crate::sweep::runs::{Division, RunId, RunSet};
 use crate::sweep::summary::{REPORTS_MAX, Summary, SummaryOptions};
 use crate::sweep::{require_assertions, sweep_error, write_summary};
+use crate::target::run_once;
 
 /// Default number of seeds per scenario.
 const SEEDS_DEFAULT: u64 = 100;
@@ -193,7 +194,7 @@ impl<'a> SeedSweep<'a> {
                     note(&format!("resuming after the {done} in {}", path.display()));
                     if file.is_some() {
                         note(
-                            "the warnings of those runs, and leaks that need their faults, may be missing",
+                            "the notes of those runs, and leaks that need their faults, may be missing",
                         );
                     }
                 }
@@ -328,12 +329,21 @@ impl<'a> SeedSweep<'a> {
     ) -> Result<(), CommandError> {
         let has_passed = self.results.groups.len() == 0 && !interruption.is_requested();
         let first = self.results.planned().after(None).next();
-        let seed = first
-            .filter(|_| has_passed && !self.arguments.no_census)
-            .map(|run| (run.seed, self.results.first_digest()));
+        let watchdog = self.arguments.watchdog.build();
+        let first = first.filter(|_| has_passed && !self.arguments.no_census);
+        let seed = match first {
+            None => None,
+            Some(run) if resumed == 0 => Some((run.seed, self.results.first_digest())),
+            // The journal's digest may differ without a fault of the test: files have been added to
+            // the test's own directory since then, and a program can list them.
+            Some(run) => {
+                let again = run_once(file, Source::Seed(run.seed), Keep::Report, watchdog)?;
+                Some((run.seed, Some(again.run.report.digest)))
+            }
+        };
         let resumed = (self.results.planned().after(None)).take(resumed.min(test::SEEDS) as usize);
         let resumed = Vec::from_iter(resumed.map(|run| run.seed));
-        let (watchdog, since) = (self.arguments.watchdog.build(), Stopwatch::start());
+        let since = Stopwatch::start();
         let is_interrupted = || interruption.is_requested();
         let mut examined = examine(file, seed, &resumed, watchdog, &is_interrupted);
         if examined.is_err() && is_interrupted() {
