@@ -294,10 +294,17 @@ impl Test {
     /// [`recommended_faults`](Self::recommended_faults), unless the test needs particular kinds.
     ///
     /// ```
+    /// use std::time::Duration;
+    ///
     /// use steadfast_sim::fault::{FaultKind, Swarm};
     ///
-    /// let test = steadfast_sim::test("swarm").seeds(0..3);
-    /// test.swarm(Swarm::of(FaultKind::NODES)).run(|_world| async { Ok(()) });
+    /// steadfast_sim::test("swarm")
+    ///     .seeds(0..3)
+    ///     .swarm(Swarm::of(&[FaultKind::Crash]))
+    ///     .run(|world| async move {
+    ///         world.sleep(Duration::from_secs(5)).await;
+    ///         Ok(())
+    ///     });
     /// ```
     pub fn swarm(mut self, swarm: Swarm) -> Self {
         self.settings.swarms.push(swarm);
