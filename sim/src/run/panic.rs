@@ -200,7 +200,7 @@ fn record_panic(info: &PanicHookInfo<'_>) {
     LAST_PANIC.set(Some(caught));
 }
 
-/// Calls `on_panic` at the start of each recorded panic of this thread, whoever catches it.
+/// Calls `on_panic` at the start of each recorded panic of this thread, even if it is caught.
 pub(crate) fn watch_panics(on_panic: fn(&Caught)) {
     ON_PANIC.set(Some(on_panic));
 }

@@ -80,7 +80,7 @@ pub(super) fn panicked(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
     }
     let place = kernel.panic_place.take();
     if ends_main == 0 && tolerates_panic(&kernel.runtime, place.as_deref()) {
-        // The same panic may go on to end `main`.
+        // The same panic may later end `main`.
         kernel.panic_place.replace(place);
         kernel.note(&format!("panicked: {text}"));
         return Ok(0);
@@ -118,7 +118,7 @@ pub(super) fn leave_core_file(call: Call<'_>) {
     let written = unmonitored(|| write_core_file(&path, thread.tracee.process(), &threads));
     let executable = std::fs::read_link(format!("/proc/{}/exe", thread.tracee.process()));
     let executable = executable.unwrap_or_default();
-    // The trace must not depend on the environment, so this is a warning.
+    // The trace must not depend on the environment, so this is a remark.
     remark_once(&name, || match written {
         Ok(()) => format!(
             "wrote a core file: gdb {} {}",

@@ -105,7 +105,7 @@ pub async fn primary(address: &str, backup: &str) -> io::Result<()> {
     loop {
         let client = Connection::new(listener.accept().await?.0);
         let serving = primary.clone().serve_client(client);
-        // An error ends the connection, which tells the client. It usually means that the client has left.
+        // An error closes the connection, so the client sees it. Usually the client has disconnected.
         tokio::spawn(async { drop(serving.await) });
     }
 }
