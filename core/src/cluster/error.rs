@@ -227,6 +227,10 @@ pub enum ChildError {
     /// Another caller has undrained the node before it had handed over its children.
     #[error("{0} was undrained before it had handed over its children")]
     Undrained(NodeId),
+    /// The node cannot be undrained, because a call is removing it from the cluster. That ends with the
+    /// call, or 10 s after it was cancelled or has ended with an unknown outcome.
+    #[error("{0} is being removed from the cluster: undrain it once that has ended")]
+    BeingRemoved(NodeId),
     /// The node is drained, but this child, and possibly others, failed or was killed before its
     /// handover was complete. It restarts from its stored state. Each drain of the node fails like
     /// this until it is undrained.

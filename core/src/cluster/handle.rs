@@ -510,13 +510,24 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// See [`ChildError`].
+    /// Returns [`ChildError::BeingRemoved`] while a call is removing the node from the cluster.
     ///
     /// # Cancel safety
     ///
     /// If the future is dropped, the node may or may not stay drained.
     pub async fn undrain(&self, node: NodeId, limit: Duration) -> Result<(), ChildError> {
         self.end_drain(node, limit).await.map(drop)
+    }
+
+    /// Prevents each undrain of `nodes` for as long as the returned lease lasts.
+    #[cfg(feature = "raft")]
+    pub(super) async fn announce_removal(
+        &self,
+        nodes: &[NodeId],
+        limit: Duration,
+    ) -> Result<Option<crate::store::KeepAlive>, ChildError> {
+        self.request(limit, |requests| requests.announce_removal(nodes))
+            .await
     }
 
     /// Moves the children off a node before its removal. If it drains the node, it sets `own_mark`.

@@ -138,6 +138,7 @@ impl From<ChildError> for Failure {
             | ChildError::CannotStart { .. }
             | ChildError::States(_)
             | ChildError::ListUnsupported
+            | ChildError::BeingRemoved(_)
             | ChildError::Undrained(_) => FailureKind::Failed,
         };
         kind.of(&error)

@@ -39,6 +39,8 @@ pub(super) struct Ledger {
     pub(super) has_gate: bool,
     /// The latest instance of each local actor that has a key.
     pub(super) local_wallets: BTreeMap<String, ProcessId>,
+    /// The node whose removal the operator has begun.
+    pub(super) removing: Option<NodeId>,
     /// The node that the operator has removed.
     pub(super) removed: Option<NodeId>,
     /// The keys whose only write has failed with an error that rules out any effect.

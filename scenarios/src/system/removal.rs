@@ -61,6 +61,7 @@ pub(super) async fn remove(world: &World, node: NodeId, cause: Cause) {
         None => vec![Change::RemoveFromSystem],
     };
     let mut rng = Rng::new(plan.seed, "removal");
+    world.shared_state::<Mutex<Ledger>>().lock().removing = Some(node);
     for change in &changes {
         while !try_each_node(world, node, change, &mut rng).await {
             world.sleep(POLL_INTERVAL).await;

@@ -47,6 +47,54 @@ impl Requests<'_> {
         self.check_no_loss(node, Revision(0)).await
     }
 
+    /// Makes each undrain of `nodes` fail for as long as the returned lease lasts, because the children
+    /// would return to a node that is about to be removed. Returns `None` if none of them is a host.
+    #[cfg(feature = "raft")]
+    pub(crate) async fn announce_removal(
+        self,
+        nodes: &[NodeId],
+    ) -> Result<Option<crate::store::KeepAlive>, ChildError> {
+        use std::time::Duration;
+
+        use crate::store::{KeepAlive, LeaseError, TransactError};
+
+        /// The time for which a removal whose caller has vanished still prevents an undrain.
+        const TTL: Duration = Duration::from_secs(10);
+
+        self.load_view().await;
+        let is_host = |node: &NodeId| self.host_lease(*node).is_some();
+        if !nodes.iter().any(is_host) {
+            return Ok(None);
+        }
+        let ttl = TTL.min(self.store.limits().lease_ttl_max);
+        let granted = KeepAlive::grant(&self.store, self.directory.runtime().clone(), ttl).await;
+        let keep_alive = granted.map_err(|error| match error {
+            LeaseError::Unavailable(unavailable) => TransactError::from(unavailable).into(),
+            LeaseError::Unknown(unknown) => TransactError::from(unknown).into(),
+            LeaseError::Invalid(_)
+            | LeaseError::NotFound { .. }
+            | LeaseError::Exists { .. }
+            | LeaseError::TooMany { .. } => ChildError::Invalid(error.to_string().into()),
+        })?;
+        let lease = keep_alive.handle().lease();
+        let put =
+            |node: &NodeId| Operation::put_leased(record::removal_key(*node, lease), "", lease);
+        let announcement = Transaction::of(nodes.iter().map(put));
+        self.store
+            .transact_with_reserve(Reserve::Records, announcement)
+            .await?;
+        Ok(Some(keep_alive))
+    }
+
+    /// Returns the lease of a node's host, also if that is stopping and offers nothing.
+    #[cfg(feature = "raft")]
+    fn host_lease(&self, node: NodeId) -> Option<LeaseId> {
+        let view = self.directory.view.lock();
+        let hosts = &view.hosts;
+        let is_own = |lease: &LeaseId| hosts.record(*lease).is_some_and(|host| host.node == node);
+        hosts.lease_of(node).or_else(|| hosts.leases().find(is_own))
+    }
+
     /// Moves the children off a node that is about to be removed, or waits until its lease has
     /// ended. Unless the node is drained already, this drains it for the duration of that lease, so
     /// that a later node with its ID is not drained, and sets `own_mark` to the revision of that
@@ -61,16 +109,8 @@ impl Requests<'_> {
 
         self.load_view().await;
         let drained = record::drained_key(node);
-        let host_lease = || {
-            let view = self.directory.view.lock();
-            let hosts = &view.hosts;
-            // A host that is stopping offers nothing, but may still have children.
-            let is_own =
-                |lease: &LeaseId| hosts.record(*lease).is_some_and(|host| host.node == node);
-            hosts.lease_of(node).or_else(|| hosts.leases().find(is_own))
-        };
         let pause = || self.directory.runtime().sleep(self.directory.retry_delay());
-        while let Some(lease) = host_lease() {
+        while let Some(lease) = self.host_lease(node) {
             let mark = Transaction::when([Compare::missing(&drained)])
                 .then([Operation::put_leased(&drained, "", lease)])
                 .otherwise([Operation::read(&drained)]);
@@ -91,7 +131,7 @@ impl Requests<'_> {
             self.directory.catch_up(drained_since).await;
             loop {
                 match self.is_vacated(node, drained_since, marked.revision) {
-                    _ if host_lease() != Some(lease) => break,
+                    _ if self.host_lease(node) != Some(lease) => break,
                     Ok(true) => return self.check_no_loss(node, marked.revision).await,
                     Ok(false) => pause().await,
                     Err(error) => return Err(error),
@@ -203,11 +243,17 @@ impl Requests<'_> {
         self.unmark(node, is_unchanged).await.map(drop)
     }
 
-    /// Deletes a node's mark as drained if `condition` holds, and returns whether it did.
+    /// Deletes a node's mark as drained if `condition` holds, and returns whether it did. Fails if a
+    /// removal relies on the mark.
     async fn unmark(self, node: NodeId, condition: Compare) -> Result<bool, ChildError> {
-        let unmark =
-            Transaction::when([condition]).then([Operation::delete(record::drained_key(node))]);
+        let removals = KeyRange::prefix(record::removals_prefix(node));
+        let unmark = Transaction::when([condition, Compare::empty(removals.clone())])
+            .then([Operation::delete(record::drained_key(node))])
+            .otherwise([Operation::Read(Read::new(removals))]);
         let unmarked = self.store.transact(unmark).await?;
+        if unmarked.readings().any(|read| !read.entries.is_empty()) {
+            return Err(ChildError::BeingRemoved(node));
+        }
         if unmarked.succeeded {
             self.directory.catch_up(unmarked.revision).await;
         }

@@ -34,6 +34,9 @@ const DRAINED: &str = "steadfast-cluster/drained/";
 /// The prefix of the ID of a node that has lost a state or a message since its last drain began.
 /// The value is the key of the child's record, or empty for a queued message.
 pub(super) const LOST: &str = "steadfast-cluster/lost/";
+/// The prefix of `NODE/LEASE` of a removal in progress, whose caller renews that lease. The value is
+/// empty.
+const REMOVING: &str = "steadfast-cluster/removing/";
 /// The prefix of `TYPE/NAME` of an actor whose record was deleted after an interruption. It stands in
 /// for [`RecordExtension::was_interrupted`] until an instance hands over. The value is empty.
 ///
@@ -382,6 +385,16 @@ pub(super) fn parse_host_key(key: &[u8]) -> Option<LeaseId> {
 
 pub(super) fn drained_key(node: NodeId) -> store::Key {
     format!("{DRAINED}{}", node.0).into()
+}
+
+/// Returns the prefix of the keys of a node's removals.
+pub(super) fn removals_prefix(node: NodeId) -> String {
+    format!("{REMOVING}{}/", node.0)
+}
+
+#[cfg(feature = "raft")]
+pub(super) fn removal_key(node: NodeId, lease: LeaseId) -> store::Key {
+    format!("{}{:016x}", removals_prefix(node), lease.0).into()
 }
 
 pub(super) fn lost_key(node: NodeId) -> store::Key {

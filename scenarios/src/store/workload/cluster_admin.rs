@@ -92,9 +92,23 @@ impl<'a> LeaderCalls<'a> {
             }
         };
         world.fulfill(what);
+        // An earlier change can remove the node during the call. All of its requests then fail.
+        if result.is_err() && self.is_removed() {
+            return false;
+        }
         self.world
             .check(name, &result, |()| self.replica.status().is_none_or(holds));
         result.is_ok()
+    }
+
+    /// Returns `true` if the latest leader does not count the node among the members.
+    fn is_removed(&self) -> bool {
+        let Some((_, _, status)) = ClusterAdmin::new(self.world).leader() else {
+            return false;
+        };
+        let joining = status.changing_to.iter().flatten();
+        let mut members = status.voters.iter().chain(&status.learners).chain(joining);
+        members.all(|member| *member != self.node)
     }
 
     /// Requests a transfer of leadership. One to another node must start a new term.

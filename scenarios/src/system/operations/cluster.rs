@@ -11,6 +11,7 @@ use steadfast::cluster::{
     RemoteError,
 };
 use steadfast::registry::RegistryKey;
+use steadfast::runtime::NodeId;
 use steadfast::store::{KeyRange, Read, Revoked};
 use steadfast_sim::{Simulated as _, TestError};
 
@@ -397,20 +398,14 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
     }
     let has_slow_child = had_slow_child || cluster.children().iter().any(may_take_long);
     caller.linger().await;
-    let undrains = caller.rng.chance(0.8);
-    if undrains {
-        caller.ledger.lock().drains += 1;
-        caller.note(Note::Undrains(caller.topic.clone(), node));
-        Cluster::undrain(&cluster, node, caller.limit).await?;
-        caller.note(Note::Undrained(caller.topic.clone()));
-    }
+    let is_undrained = caller.rng.chance(0.8) && undrain(caller, &cluster, node).await?;
     // The write of a drain that has failed in another way may still arrive.
     let is_written = matches!(
         drained,
         Ok(()) | Err(ChildError::HandoverFailed(_) | ChildError::NoOtherNode(_))
     );
     let is_alone = own.open == 1 && caller.ledger.lock().drained[&node] == own;
-    let is_undone = undrains && is_written && is_alone;
+    let is_undone = is_undrained && is_written && is_alone;
     if let Some(drains) = caller.ledger.lock().drained.get_mut(&node) {
         drains.open -= 1;
         drains.is_undone = is_undone;
@@ -423,6 +418,22 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
         // A drain gives a child more time than a call has.
         Err(ChildError::TimedOut(_)) if has_slow_child => Ok(()),
         Err(error) => Err(error.into()),
+    }
+}
+
+/// Undrains a node. Returns `false` if its removal prevents that.
+async fn undrain(caller: &Caller, cluster: &Cluster, node: NodeId) -> Result<bool, TestError> {
+    caller.ledger.lock().drains += 1;
+    caller.note(Note::Undrains(caller.topic.clone(), node));
+    match cluster.undrain(node, caller.limit).await {
+        Err(ChildError::BeingRemoved(_)) if caller.ledger.lock().removing == Some(node) => {
+            Ok(false)
+        }
+        undrained => {
+            undrained?;
+            caller.note(Note::Undrained(caller.topic.clone()));
+            Ok(true)
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::future::pending;
 
 use futures_util::future::join;
-use steadfast::cluster::ChildLocation;
+use steadfast::cluster::{ChildError, ChildLocation};
 use steadfast::process::ProcessSpec;
 use steadfast::runtime::NodeId;
 use steadfast::store::{
@@ -154,6 +154,39 @@ fn failed_removal_keeps_a_drain_that_began_during_it() {
         assert_eq!(Vec::from_iter(cluster.drained()), [host]);
         Ok(())
     });
+}
+
+#[test]
+fn node_cannot_be_undrained_during_its_removal() {
+    counters("undrained_in_removal", 3).run_systems(async |world, all| {
+        let (leader, host) = leader_and_next(&all);
+        let (raft, cluster) = (leader.raft()?, leader.cluster()?);
+        let counter = counter_on(leader, "a", host.0).await?;
+        counter.send(Job::Sleep(SECOND * 2)).await?;
+        cluster.drain(host, SECOND / 2).await.unwrap_err();
+        let undrain = async {
+            world.sleep(SECOND / 2).await;
+            cluster.undrain(host, SECOND).await
+        };
+        let (removed, undrained) = join(raft.remove_node(host, SECOND * 10), undrain).await;
+        assert_eq!(undrained, Err(ChildError::BeingRemoved(host)));
+        removed?;
+        cluster.undrain(host, SECOND).await?;
+        assert!(cluster.drained().is_empty());
+        Ok(())
+    });
+}
+
+#[test]
+fn node_that_is_told_of_its_own_removal_has_removed_itself() {
+    nodes("removed_twice", 3)
+        .system(|builder| builder.store())
+        .run_systems(async |_, all| {
+            let (leader, other) = leader_and_next(&all);
+            leader.remove_node(other.0).await?;
+            let removed = all[other.0 as usize - 1].raft()?;
+            Ok(removed.remove_node(other, SECOND * 10).await?)
+        });
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::engine::{RaftEngine, RequestFailure};
-use crate::runtime::{BoxFuture, Clock, NodeId};
+use crate::runtime::{BoxFuture, Clock, Identity as _, NodeId};
 use crate::store::raft::election::{TransferError, transfer};
 use crate::store::raft::membership::{ChangeMembersError, Edit, change, commit};
 use crate::store::raft::replica::Replica;
@@ -55,6 +55,13 @@ pub(crate) fn remove_node(
         match engine.at_leader(request, extract, deadline, limit).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(reason)) => Err(ChangeMembersError::Refused { reason }),
+            // A node learns of its own removal when the leader refuses its request.
+            Err(_)
+                if node == engine.runtime.node()
+                    && engine.shared.lock().check_member().is_err() =>
+            {
+                Ok(())
+            }
             Err(RequestFailure::Unavailable(unavailable)) => Err(unavailable.into()),
             Err(RequestFailure::Unknown(unknown)) => Err(unknown.into()),
         }
