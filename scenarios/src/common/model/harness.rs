@@ -146,6 +146,8 @@ async fn drive(world: World, client: Client, has_own_faults: bool) -> Checked {
             return Host::stop_all(&world).await;
         }
         Either::Left((ExitReason::Normal, _)) | Either::Right((false, _)) => {}
+        // A pause can outlast a session, whose lost lock or name then stops the client.
+        Either::Left((ExitReason::Shutdown(Some(_)), _)) if has_faults => {}
         Either::Left((reason, _)) => return Err(reason.to_string().into()),
         Either::Right((true, _)) => node.kill(process),
     }
