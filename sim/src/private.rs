@@ -95,7 +95,7 @@ pub use crate::run::runtime::ownership::census_run::is_census;
 pub use crate::run::{UnknownAction, check_actions};
 pub use crate::search::capsule::StoredRun;
 pub use crate::search::examination::{
-    Examination, PROCESS_GAPS, checks_tasks, examine, for_census,
+    Examination, PROCESS_GAPS, PassedRuns, checks_tasks, examine, for_census,
 };
 pub use crate::search::kept::{Replayed, replay_stored};
 pub use crate::search::verdict::{Doubt, Evidence, assertions, doubts};

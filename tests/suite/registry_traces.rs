@@ -97,7 +97,7 @@ fn restarted_process_finds_its_name_free() {
             let body = move |context| crashes_once(context, registry.clone());
             start(node, spec().child(ChildSpec::worker("planner", body))).await
         })
-        .allow_site("registry_traces.rs")
+        .allow_site("panic at registry_traces.rs")
         .event_log(1);
     assert_trace_snapshot!(trace);
 }

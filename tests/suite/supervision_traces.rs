@@ -41,7 +41,7 @@ fn exceeded_restart_limit_stops_the_supervisor() {
                 .child(ChildSpec::worker("third", idle));
             start(node, spec)
         })
-        .allow_site("supervision_traces.rs")
+        .allow_site("panic at supervision_traces.rs")
         .event_log(1);
     assert_trace_snapshot!(trace);
 }

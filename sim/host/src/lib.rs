@@ -67,7 +67,7 @@ pub use workload::{Client, Host, Workload, WorkloadError};
 /// Adds operating-system processes to a simulated [`Test`].
 ///
 /// A panic on any thread of a [linked](Process::new) program fails the run. If the test
-/// [allows](Test::allow_site) its `file:line`, it does so only if it ends `main`. An unsupported system call always fails the run.
+/// [allows](Test::allow_site) `panic at` its `file:line`, it does so only if it ends `main`. An unsupported system call always fails the run.
 pub trait ProcessHosts {
     /// Adds a host that starts `process` each time it boots. It is numbered, named and
     /// restarted like a [`Test::host`], and an exit code other than 0 counts as its error.

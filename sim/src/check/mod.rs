@@ -51,15 +51,16 @@
 //!
 //! An error is lost if its handle or `JoinSet` is dropped or never joined, or if `main` joins the
 //! task only after the final signal, and then fails. Errors of common types are also found inside
-//! an `Option` or the result of `timeout`. These errors are not lost:
+//! an `Option`, or the result of `timeout`, of a task or of an I/O call. These errors are not lost:
 //!
 //! - **Logged.** The text of its root cause is in one of the task's last 16 `tracing` events at
 //!   `WARN` or `ERROR`. In such an event just before the return, any part of the chain of causes
 //!   suffices, and no text is needed if the simulator cannot read the error's message.
 //! - **Secondary.** The owner has read another error of the same join, and has not resumed that
 //!   join. A join consists of the handles in one `JoinSet`, in one `select!`, `join!` or `try_join!`
-//!   with the macros inside it, or in the other combinators of one task. The results that are
-//!   dropped at the instant at which an error is read are secondary too.
+//!   with the macros inside it, or in the other combinators of one task. The earlier tasks whose
+//!   handles are dropped in the poll that reads an error are secondary too.
+//! - **Cancelled.** The owner aborts the task as soon as another one in the same `select!` has ended.
 //! - **Not yet due.** It is among the last results of a `JoinSet` that the program empties
 //!   periodically, or it occurs during the final shutdown.
 //! - **Not wanted.** It is an actor's reply to a call that has timed out.

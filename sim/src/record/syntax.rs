@@ -23,6 +23,14 @@ impl Syntax {
         format!("if it is intended, add {start}{site:?}{end}")
     }
 
+    /// Returns the option that skips the census runs.
+    pub(crate) const fn no_census_snippet(self) -> &'static str {
+        match self {
+            Self::Rust => "`.no_census()`",
+            Self::TestFile => "--no-census",
+        }
+    }
+
     /// Returns the setting that turns off all faults.
     pub(crate) const fn no_faults_snippet(self) -> &'static str {
         match self {

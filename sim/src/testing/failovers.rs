@@ -44,7 +44,7 @@ const LOCK: &str = "steadfast.failover.lock";
 const LEADERSHIP: &str = "steadfast.failover.leadership";
 
 /// The site by which a test accepts that it tests no failover.
-pub(super) const SITE: &str = "failover";
+pub(super) const SITE: &str = "missed failover";
 
 /// Returns the doubt for an assertion about failovers that has held in no run, unless the test allows it.
 pub(super) fn doubt(assertion: &str, policy: &Policy) -> Option<Doubt> {

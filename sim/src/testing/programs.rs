@@ -97,6 +97,10 @@ impl Programs {
         self.nodes_before_hosts() + self.hosts.len() as u32
     }
 
+    pub(super) const fn client_count(&self) -> usize {
+        self.clients.len()
+    }
+
     /// Returns the names of the nodes up to the last host. A node of a system is named by its ID.
     pub(super) fn host_names(&self) -> Vec<&'static str> {
         let ids = (1..=self.nodes_before_hosts()).map(|node| &*NodeId(node).to_string().leak());
@@ -379,12 +383,15 @@ impl Test {
         self
     }
 
-    /// Accepts the panics, findings and doubts of a site. Each report names the site to pass.
+    /// Accepts the findings and doubts of a site. Each report names the site to pass.
     ///
-    /// `site` is the `file:line` of a `spawn` or of a panic, its file, the spawned function, an actor's type, or an
-    /// operation of [`Clients`](crate::Clients). An `async` block has the name of the function that
+    /// `site` is the `file:line` of a `spawn`, its file, the spawned function, a host, an actor's type,
+    /// or an operation of [`Clients`](crate::Clients). An `async` block has the name of the function that
     /// contains it. Leading directories and modules may be omitted. The sites of a process
     /// have the form `python3/threads`, of which either half may stand alone.
+    ///
+    /// Panics are accepted separately, as in `"panic at src/jobs.rs:42"`. The words are followed by the
+    /// line or the file of the panic, or by the site of its task.
     ///
     /// The name of a reachability assertion lets the test pass although it never holds. These names
     /// accept a gap in the whole test:
@@ -392,10 +399,10 @@ impl Test {
     /// | Name | The test passes although |
     /// |---|---|
     /// | `idle faults` | Its faults have no effect, as when it shows that an idle node ignores them |
-    /// | `failover` | The workload meets no failover, or needs every replica |
-    /// | `fencing` | No fault takes a lock or leadership from a running holder |
-    /// | `determinism` | Its first seed does not repeat |
-    /// | `threads`, `unix socket`, `blocking socket` | A call has failed because the simulator does not support it |
+    /// | `missed failover` | The workload meets no failover, or needs every replica |
+    /// | `missed fencing` | No fault takes a lock or leadership from a running holder |
+    /// | `unrepeatable seed` | Its first seed does not repeat |
+    /// | `refused thread`, `unix socket`, `blocking socket` | A call has failed because the simulator does not support it |
     ///
     /// ```
     /// # async fn server() { std::future::pending().await }
@@ -437,16 +444,5 @@ impl Test {
     pub(crate) const fn with_controlled_faults(mut self) -> Self {
         self.services.controls_faults = true;
         self
-    }
-
-    /// Runs every seed with the [hosts](Self::host) and [clients](Self::client) as the only
-    /// workload.
-    ///
-    /// # Panics
-    ///
-    /// Panics under the same conditions as [`run`](Self::run).
-    #[track_caller]
-    pub fn run_programs(self) {
-        self.run(|_world| async { Ok(()) });
     }
 }

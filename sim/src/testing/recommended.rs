@@ -362,7 +362,7 @@ impl Test {
     /// minority of *replicas*, which stay down until the workload has ended. Replicas are three or more
     /// [hosts](Self::host) that run the same `async fn`, or the nodes of a [system](Self::system) with a
     /// store, except those that the test passes to `World::system`. If the test needs every one of
-    /// them, as with shards, add `.allow_site("failover")`.
+    /// them, as with shards, add `.allow_site("missed failover")`.
     ///
     /// Every fourth seed pauses or partitions a node for longer than the `session_ttl`, often while it
     /// holds a lock, a leadership or a name. Keep the workload running for at least 25 s to observe the

@@ -15,7 +15,7 @@ use super::determinism::check_determinism;
 use super::failovers;
 use super::failure::{Failure, describe};
 use super::recommended::Recommendation;
-use super::rehearsal::Rehearsed;
+use super::rehearsal::{self, Rehearsed};
 use super::summary::{IDLE_FAULTS, Summary, inconclusive};
 use super::test_id::TestId;
 use super::variables::named_seed;
@@ -279,7 +279,11 @@ impl Runs {
         log: Option<OperationLog>,
         summary: &mut Summary,
     ) -> Result<Option<Stop>, String> {
-        let Some(planned) = self.first_failure(watchdog, traced, log, summary)? else {
+        let mut failed = self.first_failure(watchdog, traced, log, summary)?;
+        if failed.is_none() {
+            failed = self.repeat_failed_rehearsal(watchdog)?;
+        }
+        let Some(planned) = failed else {
             return Ok(None);
         };
         if self.needs_logs(&planned) {
@@ -300,6 +304,19 @@ impl Runs {
         let mut failure = self.failure(planned, Some(seed), watchdog);
         failure.remarks.extend(summary.describe_printed());
         Ok(Some(Stop::Failed(describe(&failure))))
+    }
+
+    /// Returns the failure of the rehearsal, if the test's own seeds do not include that run.
+    fn repeat_failed_rehearsal(&self, watchdog: Watchdog) -> Result<Option<PlannedRun>, String> {
+        let has_failed = (self.test.rehearsal.get()).is_some_and(|rehearsal| rehearsal.has_failed);
+        let omits_it = |seeds: Seeds| !seeds.range().contains(&rehearsal::SEED);
+        let is_whole_test = self.test.purpose == Purpose::Verdict && named_seed().is_none();
+        if !(has_failed && is_whole_test && self.checks.seeds.is_some_and(omits_it)) {
+            return Ok(None);
+        }
+        let planned = run_seed(&*self.test.scenario, rehearsal::SEED, watchdog);
+        let planned = planned.map_err(|error| error.to_string())?;
+        Ok(Some(planned).filter(|planned| planned.run.report.outcome != Outcome::Passed))
     }
 
     /// Completes the summary of runs that have all passed, and examines them for leaks and orphans.
@@ -364,6 +381,7 @@ impl Runs {
         work(Examiner {
             scenario: &*self.test.scenario,
             policy: &self.test.policy,
+            counts_leaks: !self.test.policy.skips_census,
             watchdog,
             source: &|seed| self.source(seed),
             is_interrupted: &|| false,
@@ -463,11 +481,7 @@ impl Runs {
     fn failure(&self, planned: PlannedRun, seed: Option<u64>, watchdog: Watchdog) -> Failure<'_> {
         let mut remarks = Vec::new();
         for remark in self.test.monitor.remarks() {
-            remarks.extend(
-                format!("warning: {}", remark.text)
-                    .lines()
-                    .map(str::to_owned),
-            );
+            remarks.extend(remark.to_string().lines().map(str::to_owned));
         }
         let findings =
             first_findings(&self.test.policy, |seed| seed == planned.plan.seed).unwrap_or_default();

@@ -258,9 +258,14 @@ impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { name, runs, .. } = self;
         let noun = if *runs == 1 { "run" } else { "runs" };
+        let result = if self.doubts().is_empty() {
+            "passed"
+        } else {
+            "without a verdict"
+        };
         write!(
             f,
-            "{name}: {runs} {noun} passed, {} messages",
+            "{name}: {runs} {noun} {result}, {} messages",
             self.messages
         )?;
         if self.planned > 0 {

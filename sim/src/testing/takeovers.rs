@@ -17,7 +17,7 @@ use crate::trace::{Record, TraceEvent};
 pub(super) const ASSERTION: &str = "steadfast.failover.takeover";
 
 /// The site by which a test accepts that it never does.
-pub(super) const SITE: &str = "fencing";
+pub(super) const SITE: &str = "missed fencing";
 
 /// Returns the doubt about a test in which that assertion has never held.
 pub(super) fn doubt() -> Doubt {

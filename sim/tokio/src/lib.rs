@@ -37,6 +37,8 @@
 pub use tokio::*;
 
 #[cfg(madsim)]
+mod budget;
+#[cfg(madsim)]
 pub mod fs;
 #[cfg(madsim)]
 pub mod io;

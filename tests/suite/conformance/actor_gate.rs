@@ -380,7 +380,7 @@ fn call_waits_for_earlier_changes_and_does_not_overtake_a_send() {
 #[test]
 fn failed_handler_discards_only_its_own_change_and_sends() {
     with_database("gate_failed_handler")
-        .allow_site("actor_gate.rs")
+        .allow_site("panic at actor_gate.rs")
         .run_first(async |world, system| {
             let meter = activate(&world, &system).await?;
             for (failure, count) in [(Step::Fail, 1), (Step::Panic, 2)] {

@@ -275,7 +275,7 @@ fn repeated_bad_message_does_not_delay_other_callers() {
 #[test]
 fn queued_messages_survive_a_batch_of_panics_in_order() {
     clerks("inherit", 30)
-        .allow_site("actor_load.rs")
+        .allow_site("panic at actor_load.rs")
         .run(async |world| {
             let [.., clerk] = every_route(&world).await?;
             clerk.send(Job::Work(SECOND)).await?;

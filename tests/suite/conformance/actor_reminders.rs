@@ -218,7 +218,7 @@ fn backlog_fires_after_a_crash_of_all_nodes_and_its_actors_leave_early() {
 #[test]
 fn failing_reminder_backs_off_and_blocks_nothing() {
     let test = bells("failing", || in_store().intensity(0, LIMIT)).nodes(1);
-    test.allow_site("actor_reminders.rs")
+    test.allow_site("panic at actor_reminders.rs")
         .run_first(async |world, system| {
             let bell = system.actor::<Bell>("a")?;
             bell.call(ring("good", 2)).await?;
@@ -268,7 +268,7 @@ fn renewed_reminder_does_not_overtake_a_timely_cancellation() {
 #[test]
 fn failures_of_replaced_reminders_do_not_add_up_to_a_long_backoff() {
     lone_bell("flush")
-        .allow_site("actor_reminders.rs")
+        .allow_site("panic at actor_reminders.rs")
         .run_first(async |world, system| {
             for _ in 0..6 {
                 let bad = Request::Set("bad".into(), Duration::ZERO, Box::new(Request::Panic));
@@ -410,7 +410,7 @@ fn reminder_does_not_overtake_a_cancellation_that_has_waited_for_a_move() {
 #[test]
 fn backoff_outlasts_a_start_hook_that_replaces_the_reminder() {
     let test = bells("stubborn", ActorType::new).nodes(1);
-    test.allow_site("actor_reminders.rs")
+    test.allow_site("panic at actor_reminders.rs")
         .run_systems(async |world, all| {
             let bell = all[0].actor::<Bell>("stubborn")?;
             bell.call(Request::Read).await?;
@@ -544,7 +544,7 @@ fn upgrade<New: Data>(old: Behavior, new: Behavior) {
     }
     let test = short("reminder_upgrade", 30)
         .seeds(0..1)
-        .allow_site("actor_reminders.rs");
+        .allow_site("panic at actor_reminders.rs");
     test.rolling_upgrade(release::<u8>(old), release::<New>(new))
         .run(async |world| {
             while world.time() < SECOND * 29 {

@@ -391,7 +391,7 @@ fn drain_waits_for_a_slow_handler() {
 #[test]
 fn drain_fails_until_an_undrain_if_a_handler_fails_or_the_node_crashes() {
     let test = nodes("lossy_drain", 3).fault_on_note(CRASH, Target::Node(NodeId(1)), SECOND);
-    test.allow_site("failover").run(async |world| {
+    test.allow_site("missed failover").run(async |world| {
         allow_lost_changes(&world);
         let (all, worker) = on_first_node(&world).await?;
         send_all(&worker, [Job::Sleep(SECOND * 3), Job::Fail]).await;

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use clap::Args;
 use steadfast_sim::__private::{
-    CurvePoint, Doubt, LostRun, PROCESS_GAPS, Replayed, StoredRun, chance_after, checks_tasks,
-    curve, examine, is_census, replay_stored, steepest, story_between, try_compare, try_digest,
+    CurvePoint, Doubt, LostRun, PROCESS_GAPS, PassedRuns, Replayed, StoredRun, chance_after,
+    checks_tasks, curve, examine, is_census, replay_stored, steepest, story_between, try_compare,
+    try_digest,
 };
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::sweep::{Keep, PlannedRun, Watchdog, compare_with_capsule, run_isolated};
@@ -217,14 +218,13 @@ fn examine_pass(
     }
     let seed = seed.or(is_census(&planned.plan).then_some(planned.plan.seed));
     let seed = seed.filter(|_| checks_tasks(scenario));
-    let examined = examine(
-        scenario,
-        seed.map(|seed| (seed, None)),
-        &[],
-        watchdog,
-        &|| false,
-    )
-    .map_err(|error| {
+    let passed = seed.map(|first| PassedRuns {
+        first,
+        digest: None,
+        resumed: &[],
+        counts_leaks: true,
+    });
+    let examined = examine(scenario, passed, watchdog, &|| false).map_err(|error| {
         CommandError::internal("cannot count the leaks", &std::io::Error::other(error))
     })?;
     for text in examined.notes.iter().filter(|text| *text != PROCESS_GAPS) {

@@ -37,10 +37,10 @@ fn panic_on_any_thread_fails_the_run_unless_its_site_is_allowed() {
     let on_thread = || drop(thread::spawn(|| panic!("lost")).join());
     let parts = ["panicked", "lost", "in server", "failures.rs:"];
     assert_fails(host(on_thread), &parts);
-    let allowing = host(on_thread).allow_site("failures.rs");
+    let allowing = host(on_thread).allow_site("panic at failures.rs");
     // The host has exited before its crash.
     allowing.allow_site("idle faults").run_programs();
-    let on_main = host::<()>(|| panic!("fatal")).allow_site("failures.rs");
+    let on_main = host::<()>(|| panic!("fatal")).allow_site("panic at failures.rs");
     assert_fails(on_main, &["fatal", "failures.rs:"]);
 }
 

@@ -62,6 +62,12 @@ pub(crate) enum Problem {
     DependencyError,
     /// A peer has vanished from an accepted connection that has no timeout or keepalive.
     VanishedPeer,
+    /// A program has returned an error after the final signal, which nothing else explains.
+    FailedExit,
+    /// The main function of a program is an orphan.
+    StrandedProgram,
+    /// A test without hosts has a client that accepts connections, and so is exempt from faults.
+    ServingClient,
 }
 
 impl Problem {
@@ -141,6 +147,14 @@ impl Finding {
                 format!("`{place}` returned an error before a call crashed or restarted it")
             }
             Problem::ExitError => format!("`{place}` returned an error after the final signal"),
+            Problem::FailedExit => {
+                format!("`{place}` returned an error after the final signal, {UNEXPLAINED}")
+            }
+            Problem::StrandedProgram => format!("orphan: the main task of `{place}` waits forever"),
+            Problem::ServingClient => format!(
+                "the client `{place}` is a server, and no fault affects a client; declare it with \
+                 `.host(…)`, or add `.no_faults()`"
+            ),
             Problem::SwallowedPanic => format!("swallowed error: {tasks} panicked"),
             Problem::OrphanedTask => format!("orphan: {tasks} never finished"),
             Problem::OrphanedActor => format!("orphan: {actors} never stopped"),

@@ -57,6 +57,8 @@ pub(super) struct Joins {
     /// The time of the latest poll of a handle, and the handles that were polled then.
     polled_at: u64,
     polled: Vec<u64>,
+    /// The time at which a handle last returned its result, and its join.
+    last_result: Option<(u64, Join)>,
 }
 
 impl Joins {
@@ -107,6 +109,19 @@ impl Joins {
         let set = self.handles[&member].join;
         self.failed.remove(&set);
         self.add(number, set);
+    }
+
+    /// Records that a handle has returned its result.
+    pub(super) fn on_result(&mut self, now: u64, number: u64) {
+        self.last_result = self.handles.get(&number).map(|handle| (now, handle.join));
+    }
+
+    /// Returns `true` if another handle in the same macro has just returned its result.
+    pub(super) fn has_lost_select(&self, now: u64, number: u64) -> bool {
+        self.handles.get(&number).is_some_and(|handle| {
+            matches!(handle.join, Join::Awaited(_, Some(_)))
+                && self.last_result == Some((now, handle.join))
+        })
     }
 
     /// Records that the owner has read the error of a task, which was spawned at `site`.

@@ -5,14 +5,12 @@
 //! is still a suspect long after the faults and the clients, and does not behave like a worker that a
 //! request has started for later requests too. In doubt, it is not reported.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
 use super::finding::{CUT_SHORT, duration_text};
-use super::tasks::{Handle, SiteHistory, Spawner, Task};
-use super::{ConnectionStatus, Kind, Ownership, Problem, Site, Surroundings, Timers, WAIT_MAX};
+use super::tasks::{Handle, NO_SIBLINGS, SiteHistory, Spawner, Task, Unread};
+use super::{ConnectionStatus, Kind, Ownership, Problem, Surroundings, Timers, WAIT_MAX};
 
 /// The time that suspects have to finish. It exceeds TCP's connect timeout and longest backoff.
 pub(crate) const LINGER: Duration = Duration::from_secs(150);
@@ -75,8 +73,8 @@ impl Wait {
 }
 
 /// The reason why a task is a suspect.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Cause {
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Cause {
     Abandoned,
     /// The peer has vanished from a connection that the task's program has opened.
     PeerVanished,
@@ -114,18 +112,9 @@ impl Cause {
     }
 }
 
-/// The reason why a run must continue to reach a verdict.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Suspicion {
-    UnreadError,
-    Task(Cause),
-    Actor,
-}
-
 /// A running task with the state of its connections.
 struct Suspect<'a> {
     number: u64,
-    site: &'a Site,
     task: &'a Task,
     siblings: &'a SiteHistory,
     /// The accepted connection for which it was spawned.
@@ -170,7 +159,10 @@ impl Suspect<'_> {
             (is_detached && purpose.has_timed_out).then_some(Cause::SpawnerTimedOut),
             (is_detached && is_late || may_be_job).then_some(Cause::Straggler),
         ];
-        causes.into_iter().flatten()
+        // The main task of a program has no owner, and was not spawned for any connection.
+        let is_main = task.spawn.site.is_none();
+        let causes = causes.into_iter().flatten();
+        causes.filter(move |cause| !is_main || *cause == Cause::PeerVanished)
     }
 
     /// Returns the reason why a task that is waiting for any of `operations` is an orphan. `is_idle`
@@ -209,9 +201,10 @@ impl Suspect<'_> {
             Cause::Abandoned if awaits(&[Shutdown]) => !is_singleton && awaits(&[Unknown]),
             // A program may wait briefly for an early failure of a service, and then detach it.
             Cause::Abandoned => !(is_singleton && self.task.purpose.is_sending),
-            _ if has_deadline || awaits(&[Shutdown]) => false,
-            Cause::Replaced => true,
+            _ if has_deadline => false,
             Cause::PeerVanished => is_idle && awaits(&[Socket]) && !awaits(&[Unknown]),
+            _ if awaits(&[Shutdown]) => false,
+            Cause::Replaced => true,
             Cause::ClientVanished => is_idle && awaits(&[Socket]),
             Cause::ConnectionEnded => {
                 let is_per_request = self.serves_request() || self.is_detached() && !is_singleton;
@@ -248,16 +241,19 @@ impl Ownership {
         let suspect = |(number, task): (&u64, &'a Task)| {
             let request = task.purpose.origin.filter(|link| link.is_accepted);
             let upstream = task.purpose.link.filter(|link| Some(*link) != request);
-            let site = task.spawn.site.as_ref();
+            let siblings = match task.group(Kind::Tasks) {
+                Some(group) => self.tasks.sites.get(&group)?,
+                None => &NO_SIBLINGS,
+            };
             let suspect = Suspect {
                 number: *number,
-                site: site.filter(|site| self.examines(site))?,
                 task,
-                siblings: self.tasks.sites.get(&task.group(Kind::Tasks)?)?,
+                siblings,
                 request: request.map(|link| surroundings.connection(link.end)),
                 upstream: upstream.map(|link| surroundings.connection(link.end)),
             };
-            suspect.causes().next().map(|_| suspect)
+            let is_suspect = suspect.causes().next().is_some() && self.examines(&task.site());
+            is_suspect.then_some(suspect)
         };
         let last = self.tasks.last_of_workload.unwrap_or(0);
         self.tasks
@@ -274,31 +270,16 @@ impl Ownership {
             .collect()
     }
 
-    /// Counts the tasks and actors that may be orphans, and the errors that may never be read.
-    pub(crate) fn suspicions(
-        &self,
-        surroundings: &dyn Surroundings,
-    ) -> BTreeMap<(Site, Suspicion), u64> {
-        let mut counts = BTreeMap::new();
-        let mut add = |site: &Site, suspicion| {
-            if self.examines(site) {
-                *counts.entry((site.clone(), suspicion)).or_default() += 1;
-            }
+    /// Returns `true` if a task or an actor may be an orphan, or an error may never be read.
+    pub(crate) fn has_suspects(&self, surroundings: &dyn Surroundings) -> bool {
+        let may_stay_unread = |(number, unread): (&u64, &Unread)| {
+            Some(*number) <= self.tasks.last_of_workload
+                && !self.tasks.awaits_join(unread)
+                && self.examines(&unread.group.site)
         };
-        for suspect in self.suspects(surroundings) {
-            if let Some(cause) = suspect.causes().next() {
-                add(suspect.site, Suspicion::Task(cause));
-            }
-        }
-        for (number, unread) in &self.tasks.unread {
-            if Some(*number) <= self.tasks.last_of_workload && !self.tasks.awaits_join(unread) {
-                add(&unread.group.site, Suspicion::UnreadError);
-            }
-        }
-        for (_, site) in self.actors.orphans() {
-            add(&site, Suspicion::Actor);
-        }
-        counts
+        !self.suspects(surroundings).is_empty()
+            || self.tasks.unread.iter().any(may_stay_unread)
+            || (self.actors.orphans().iter()).any(|(_, site)| self.examines(site))
     }
 
     /// Returns the inspected suspects that are orphans. They have had the time `waited` to finish.
@@ -358,7 +339,7 @@ impl Ownership {
     pub(crate) fn report_orphans(&mut self, orphans: &[Orphan], waited: Duration) {
         for orphan in orphans {
             if let Some(task) = self.tasks.running.get(&orphan.number)
-                && let (Some(site), Some(wait)) = (task.spawn.site.clone(), &task.wait)
+                && let Some(wait) = &task.wait
             {
                 let mut detail = format!(
                     "{}; {} after the faults and clients ended, it still waits for {}",
@@ -371,10 +352,12 @@ impl Ownership {
                 }
                 let problem = if orphan.cause == Cause::ClientVanished {
                     Problem::VanishedPeer
+                } else if task.spawn.site.is_none() {
+                    Problem::StrandedProgram
                 } else {
                     Problem::OrphanedTask
                 };
-                self.report(problem, &site, task.spawn.source.clone(), &detail);
+                self.report(problem, &task.site(), task.spawn.source.clone(), &detail);
             }
         }
         for (source, site) in self.actors.orphans() {

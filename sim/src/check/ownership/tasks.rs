@@ -105,7 +105,7 @@ pub(crate) enum TaskEvent {
         /// The line of the outermost `select!`, `join!` or `try_join!` around the poll.
         line: Option<u32>,
     },
-    /// `join!` or `try_join!` has received its result, and waits for other branches.
+    /// `join!`, `try_join!` or `JoinSet::join_all` has received its result, and waits for others.
     Held,
     /// One of its own `try_join!`s returns an error, within the macro at this line.
     JoinFailed {
@@ -120,6 +120,8 @@ pub(crate) enum TaskEvent {
     Detached,
     /// Its handle was awaited, and dropped before it returned the result.
     Abandoned,
+    /// The program has called `abort` on its handle.
+    Aborted,
 }
 
 /// The state of a task's join handle, with the time at which it was dropped.
@@ -199,6 +201,12 @@ impl Task {
         (self.spawn.site.clone()).map_or(Code::Program(number), Code::Site)
     }
 
+    /// Returns the site of its `spawn`, or else the name of its program.
+    pub(super) fn site(&self) -> Site {
+        let program = || Site::named(self.spawn.source.name.clone());
+        self.spawn.site.clone().unwrap_or_else(program)
+    }
+
     pub(super) fn group(&self, kind: Kind) -> Option<Group> {
         Some(kind.of(self.spawn.host, self.spawn.site.clone()?))
     }
@@ -216,7 +224,7 @@ pub(super) struct Unread {
     problem: Problem,
     message: String,
     was_seen_finished: bool,
-    /// Whether `join!` or `try_join!` holds it.
+    /// Whether a join holds it.
     is_held: bool,
     is_of_dependency: bool,
 }
@@ -234,6 +242,15 @@ pub(super) struct SiteHistory {
     /// The latest task that was spawned for a connection to each address.
     latest: BTreeMap<SocketAddr, u64>,
 }
+
+/// The history that stands in for that of a program's main task.
+pub(super) static NO_SIBLINGS: SiteHistory = SiteHistory {
+    spawned: 1,
+    succeeded: 0,
+    aborted: 0,
+    checks: 0,
+    latest: BTreeMap::new(),
+};
 
 /// The tasks of a run, by number.
 #[derive(Default)]
@@ -381,6 +398,16 @@ impl Tasks {
         self.joins.on_poll(now, number, &site, join);
     }
 
+    /// Accepts the error of a task that its `select!` has just cancelled. Had the task been slower, it
+    /// would have had no result.
+    fn aborted(&mut self, now: u64, number: u64) {
+        let is_error = |unread: &Unread| unread.problem != Problem::SwallowedPanic;
+        if self.joins.has_lost_select(now, number) && self.unread.get(&number).is_some_and(is_error)
+        {
+            self.unread.remove(&number);
+        }
+    }
+
     fn checked(&mut self, number: u64) -> Option<()> {
         let group = match self.unread.get_mut(&number) {
             Some(unread) => {
@@ -483,6 +510,7 @@ impl Ownership {
             }
             TaskEvent::SetAwaited => tasks.joins.resume(number),
             TaskEvent::Checked => tasks.checked(number)?,
+            TaskEvent::Aborted => tasks.aborted(now, number),
             TaskEvent::Joined => self.released(now, number, None)?,
             TaskEvent::Detached => self.released(now, number, Some(Handle::Detached(now)))?,
             TaskEvent::Abandoned => self.released(now, number, Some(Handle::Abandoned(now)))?,
@@ -552,17 +580,22 @@ impl Ownership {
         if let (None, Some(unread)) = (dropped, &unread) {
             tasks.joins.on_error_read(number, &unread.group.site);
         }
+        if dropped.is_none() {
+            tasks.joins.on_result(now, number);
+        }
         let is_secondary = tasks.joins.remove(number);
+        // Code that returns the first error of several tasks drops the others in the same poll.
+        let follows_error = tasks.error_read_at == Some(now);
         let Some(unread) = unread else {
             let task = tasks.running.get_mut(&number)?;
-            (task.handle, task.is_secondary) = (dropped?, is_secondary);
+            task.handle = dropped?;
+            task.is_secondary = is_secondary || follows_error && task.spawned_at < now;
             return Some(());
         };
         match dropped {
             Some(_) if is_secondary && unread.problem != Problem::SwallowedPanic => {}
             _ if tasks.is_stopping && tasks.awaits_join(&unread) => {}
-            // Code that returns the first error of several tasks drops the others in the same poll.
-            Some(handle) if tasks.error_read_at != Some(now) => self.swallow(unread, handle),
+            Some(handle) if !follows_error => self.swallow(unread, handle),
             Some(_) | None => {
                 tasks.error_read_at = Some(now);
                 if tasks.is_stopping {
@@ -598,8 +631,15 @@ impl Ownership {
         }
     }
 
-    /// Reports the error that a program has returned after the final signal.
-    pub(crate) fn report_exit_error(&mut self, host: NodeId, source: Source, error: &str) {
+    /// Reports the error that a program has returned after the final signal. `is_explained` means that
+    /// a fault or the stop of a peer may have caused it.
+    pub(crate) fn report_exit_error(
+        &mut self,
+        host: NodeId,
+        source: Source,
+        error: &str,
+        is_explained: bool,
+    ) {
         // That task failed while all hosts were running, so their stop does not explain the error.
         if let Some(unread) = self.tasks.joined_at_exit.remove(&host) {
             let reason =
@@ -607,7 +647,12 @@ impl Ownership {
             return self.report_unread(unread, &reason);
         }
         let site = Site::named(source.name.clone());
-        self.report(Problem::ExitError, &site, source, error);
+        let problem = if is_explained {
+            Problem::ExitError
+        } else {
+            Problem::FailedExit
+        };
+        self.report(problem, &site, source, error);
     }
 
     fn swallow(&mut self, mut unread: Unread, handle: Handle) {
@@ -618,7 +663,7 @@ impl Ownership {
         }
         let reason = match handle {
             Handle::Held if unread.is_held => {
-                "`join!` or `try_join!` still holds it, and waits for its other branches"
+                "a join still holds it, and waits for its other parts"
             }
             Handle::Abandoned(_) => "its owner had stopped waiting for it",
             Handle::Detached(_) => "its handle or `JoinSet` was dropped",

@@ -395,6 +395,9 @@ impl<'a> Director<'a> {
                 continue;
             };
             begin_stop(&mut state, now, id);
+            let connections = state.sockets.connections(id);
+            let awaits_reply = connections.iter().any(|connection| connection.awaits_reply);
+            state.node_mut(id).program.depends_on_peers = awaits_reply;
             drop(state);
             stopping += 1;
             self.spawn(stop_node(self.madsim.clone(), instance, processes, limit));

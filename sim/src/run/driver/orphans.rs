@@ -35,7 +35,7 @@ impl Director<'_> {
         let records_max = records().midpoint(self.shared.plan.limits.records_max);
         let mut waited = Duration::ZERO;
         while waited < LINGER && records() < records_max {
-            if self.query(|checker, state| checker.suspicions(state).is_empty()) {
+            if !self.query(|checker, state| checker.has_suspects(state)) {
                 return Ok(());
             }
             // Back off, so that a long wait takes few steps.

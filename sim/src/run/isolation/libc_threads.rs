@@ -75,7 +75,7 @@ extern "C" fn sched_yield() -> c_int {
 
 fn report_refusal() {
     let backtrace = || Backtrace::force_capture().to_string();
-    limit_reached("threads", || {
+    limit_reached("refused thread", || {
         format!("{REFUSAL}\n{}", program_frames(&backtrace()))
     });
     // That remark has only the test's first caller, and another one's error may have failed the run.

@@ -11,6 +11,7 @@
 use std::backtrace::Backtrace;
 use std::cell::Cell;
 use std::collections::BTreeSet;
+use std::fmt;
 use std::net::SocketAddr;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
@@ -28,6 +29,9 @@ use crate::run::runtime::{SimRuntime, violate};
 
 /// The directories that hold the machine's interfaces rather than data.
 const INTERFACES: [&str; 3] = ["/dev", "/proc", "/sys"];
+
+/// The interfaces whose data differs in each run. The seed controls only `getrandom`.
+const RANDOM_DEVICES: [&str; 2] = ["/dev/random", "/dev/urandom"];
 
 /// The paths that are read for backtraces and time zones.
 const SYSTEM_FILES: [&str; 6] = [
@@ -104,6 +108,12 @@ pub(crate) struct Remark {
     pub(crate) is_limit: bool,
 }
 
+impl fmt::Display for Remark {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "warning: {}", self.text)
+    }
+}
+
 /// The allowed real I/O and the remarks of one test, shared by the processes of its runs.
 pub(crate) struct Monitor {
     allowed: Vec<String>,
@@ -161,9 +171,7 @@ impl Monitor {
             // If this fails, a report also has the remarks of other runs.
             drop(list.truncate(0));
         }
-        let lines = remarks
-            .iter()
-            .map(|remark| format!("warning: {}", remark.text));
+        let lines = remarks.iter().map(Remark::to_string);
         lines.chain(self.hints.take()).collect()
     }
 
@@ -200,6 +208,13 @@ impl Monitor {
         let resource = match access {
             _ if self.allows(access) => return true,
             Access::Address(_) | Access::Network(_) => "network",
+            Access::Read(path)
+                if RANDOM_DEVICES
+                    .iter()
+                    .any(|device| path == Path::new(device)) =>
+            {
+                "random device"
+            }
             #[cfg(steadfast)]
             Access::Program(_) => "machine",
             // No fault affects the workload's disk. A client's libraries can still make the run
@@ -239,9 +254,14 @@ impl Monitor {
             );
         }
         let target = access.target();
+        let (effect, remedy) = if resource == "random device" {
+            ("whose data does not repeat", "`getrandom`")
+        } else {
+            ("which no fault affects", TOKIO)
+        };
         let detail = format!(
-            "{caller} used the real {resource}, which no fault affects: `{function}` of {target:?}\n\
-             {site}\nuse {TOKIO} for it, run the program on a process host (`steadfast-host`), or \
+            "{caller} used the real {resource}, {effect}: `{function}` of {target:?}\n\
+             {site}\nuse {remedy} for it, run the program on a process host (`steadfast-host`), or \
              accept it with `.allow_real_io({target:?})`"
         );
         violate(&runtime, invariants::host::NO_REAL_IO, detail);

@@ -37,6 +37,8 @@ pub struct Examination {
 pub(crate) struct Examiner<'a> {
     pub(crate) scenario: &'a dyn Scenario,
     pub(crate) policy: &'a Policy,
+    /// Whether it makes census runs.
+    pub(crate) counts_leaks: bool,
     pub(crate) watchdog: Watchdog,
     /// Returns the run of a seed.
     pub(crate) source: &'a dyn Fn(u64) -> Source<'a>,
@@ -63,9 +65,9 @@ impl Examiner<'_> {
             if !self.policy.checks_tasks {
                 let note = "not checked: leaks, orphans and swallowed errors";
                 result.notes.push(note.to_owned());
-            } else if self.policy.skips_census {
-                let note = "not checked: leaks, because of `.no_census()`";
-                result.notes.push(note.to_owned());
+            } else if !self.counts_leaks {
+                let option = self.policy.syntax.no_census_snippet();
+                (result.notes).push(format!("not checked: leaks, because of {option}"));
             } else {
                 result = self.find_leaks(first, kept)?;
             }
@@ -114,23 +116,34 @@ impl Examiner<'_> {
     }
 }
 
-/// Examines a test file after its sweep. Without the `first` seed of a sweep that has passed, and
-/// its digest if it must repeat, it makes no further run. `resumed` are seeds whose results a journal has supplied.
+/// The runs of a test file that have all passed, and the further ones to make.
+#[derive(Debug, Clone, Copy)]
+pub struct PassedRuns<'a> {
+    /// The first seed.
+    pub first: u64,
+    /// The digest of that seed, if this process has run it and it must repeat.
+    pub digest: Option<Digest>,
+    /// The seeds whose results a journal has supplied, beginning with the first.
+    pub resumed: &'a [u64],
+    /// Whether to make census runs.
+    pub counts_leaks: bool,
+}
+
+/// Examines a test file after its sweep. Unless that has `passed`, it makes no further run.
 ///
 /// # Errors
 ///
 /// Fails if a run cannot start, the observations cannot be read, or `is_interrupted` returns `true`.
 pub fn examine(
     scenario: &dyn Scenario,
-    first: Option<(u64, Option<Digest>)>,
-    resumed: &[u64],
+    passed: Option<PassedRuns<'_>>,
     watchdog: Watchdog,
     is_interrupted: &dyn Fn() -> bool,
 ) -> Result<Examination, String> {
     let Some(policy) = &scenario.policy() else {
         return Ok(Examination::default());
     };
-    let Some(first) = first else {
+    let Some(passed) = passed else {
         let mut result = Examination::default();
         add_findings(policy, &mut result)?;
         return Ok(result);
@@ -138,15 +151,25 @@ pub fn examine(
     let examiner = Examiner {
         scenario,
         policy,
+        counts_leaks: passed.counts_leaks && !policy.skips_census,
         watchdog,
         source: &Source::Seed,
         is_interrupted,
     };
-    // Their counts select the faults of the census runs.
-    for seed in resumed.iter().filter(|_| policy.checks_tasks) {
-        examiner.run(Source::Seed(*seed), watchdog.silent())?;
+    // The counts of the resumed seeds select the faults of the census runs.
+    let needed = if policy.checks_tasks && examiner.counts_leaks {
+        passed.resumed.len()
+    } else {
+        1
+    };
+    let mut digest = passed.digest;
+    for seed in passed.resumed.iter().take(needed) {
+        let planned = examiner.run(Source::Seed(*seed), watchdog.silent())?;
+        // The journal's digest may differ without a fault of the test: files have been added to the
+        // test's own directory since then, and a program can list them.
+        digest = digest.or(Some(planned.run.report.digest));
     }
-    examiner.examine(first, Vec::new())
+    examiner.examine((passed.first, digest), Vec::new())
 }
 
 /// Returns whether leaks, orphans and swallowed errors fail the runs of a scenario.

@@ -8,7 +8,7 @@ use crate::sweep::PlannedRun;
 use crate::trace::Digest;
 
 /// The site by which a test accepts seeds that do not repeat.
-pub(crate) const DETERMINISM: &str = "determinism";
+pub(crate) const DETERMINISM: &str = "unrepeatable seed";
 
 impl Examiner<'_> {
     /// Repeats a seed that has passed with this digest. Returns a diverged run if it has another one now.

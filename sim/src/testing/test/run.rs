@@ -10,6 +10,7 @@ use crate::run::isolation::Monitor;
 use crate::run::runtime::ownership::Policy;
 use crate::run::runtime::{FileSystem, SimRuntime};
 use crate::run::{BoxFuture, Scenario, ScenarioBuilder, SharedList, TestError, World};
+use crate::search::verdict::Doubt;
 use crate::testing::failovers::{self, Failovers, as_workload};
 use crate::testing::programs::{Programs, both};
 use crate::testing::recommended::{Recommendation, Replicas};
@@ -18,6 +19,7 @@ use crate::testing::runs::Prepared;
 use crate::testing::services::{Boot, Services};
 use crate::testing::snapshot::EventLog;
 use crate::testing::specification::Settings;
+use crate::testing::summary::inconclusive;
 use crate::testing::test_id::TestId;
 use crate::testing::ways::{Digests, Drive, Purpose, RunOptions, TestFile, Verdict, Way, boxed};
 use crate::trace::Digest;
@@ -41,6 +43,33 @@ impl Test {
         F: Future<Output = Result<(), TestError>> + Send + 'static,
     {
         self.execute(Verdict, boxed(drive));
+    }
+
+    /// Runs every seed with the [hosts](Self::host) and [clients](Self::client) as the only
+    /// workload.
+    ///
+    /// # Panics
+    ///
+    /// Panics under the same conditions as [`run`](Self::run).
+    #[track_caller]
+    pub fn run_programs(self) {
+        if self.is_empty() {
+            let doubt = Doubt::new(
+                "it has nothing to run",
+                "add a `.host(…)`, a `.client(…)` or a `.system(…)`",
+            );
+            panic!("\n{}\n", inconclusive(self.name, &[doubt]));
+        }
+        self.run(|_world| async { Ok(()) });
+    }
+
+    /// Returns `true` if only a body could give the test any code to run.
+    fn is_empty(&self) -> bool {
+        matches!(self.services.boot, Boot::Nothing)
+            && self.programs.nodes() == 0
+            && self.programs.client_count() == 0
+            && self.clients.is_none()
+            && !self.given.contains(&"`settle`")
     }
 
     /// Runs every seed, continuing after failures, and returns the trace digests in seed
@@ -142,7 +171,7 @@ impl Test {
         if !policy.allows_name(failovers::SITE) {
             settings.replicas = replicas(&programs, &services, settings.cluster.unwrap_or(nodes));
         }
-        recommend(&mut settings, &programs, &services);
+        recommend(&mut settings, &mut policy, &programs, &services);
         let (recommendation, rehearsal) = (settings.recommendation, settings.rehearsal.clone());
         policy.observations = SharedList::new().ok();
         policy.has_processes = services.has_processes;
@@ -193,7 +222,12 @@ impl Purpose {
 }
 
 /// Decides whether a test has the recommended faults, and whether they need a rehearsal.
-fn recommend(settings: &mut Settings, programs: &Programs, services: &Services) {
+fn recommend(
+    settings: &mut Settings,
+    policy: &mut Policy,
+    programs: &Programs,
+    services: &Services,
+) {
     settings.settle_recommendation();
     // Clients are exempt from faults, so there is nothing to inject them into.
     let has_only_clients = matches!(services.boot, Boot::Nothing)
@@ -201,6 +235,7 @@ fn recommend(settings: &mut Settings, programs: &Programs, services: &Services) 
         && programs.clients().is_some();
     if has_only_clients && settings.recommendation == Recommendation::Default {
         settings.recommendation = Recommendation::None;
+        policy.lacks_hosts = programs.client_count() > 1;
     }
     // A workload that controls the faults starts them together with its clients.
     if settings.recommendation == Recommendation::None || services.controls_faults {

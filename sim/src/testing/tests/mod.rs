@@ -413,7 +413,7 @@ fn every_panic_fails_the_test_with_its_location_unless_that_is_allowed() {
         let text = text.unwrap_or_else(|| panic!("{site:?} passes"));
         assert_starts_with(&text, "beside seed 0: panicked\n  on purpose\n");
         assert_contains(&text, &[concat!("\n  at ", file!(), ":")]);
-        let allowing = test("beside").allow_site("tests/mod.rs");
+        let allowing = test("beside").allow_site("panic at tests/mod.rs");
         assert_eq!(run_with_panic(allowing, site), None, "{site:?}");
     }
 }

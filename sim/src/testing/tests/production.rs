@@ -139,7 +139,7 @@ impl ClusterActor for Mailroom {
 }
 
 fn send<const N: usize>(requests: fn() -> [Request; N]) {
-    send_in(quick().allow_site("production.rs"), requests);
+    send_in(quick().allow_site("panic at production.rs"), requests);
 }
 
 fn send_in<const N: usize>(test: Test, requests: fn() -> [Request; N]) {
@@ -308,7 +308,7 @@ fn actor_survives_the_crash_of_a_single_node() {
 fn workload_that_ends_before_the_failover_is_inconclusive() {
     let parts = ["inconclusive", "the workload never met a failover"];
     assert_fails(&parts, || call_across_a_crash(quick(), 8));
-    call_across_a_crash(quick().allow_site("failover"), 8);
+    call_across_a_crash(quick().allow_site("missed failover"), 8);
 }
 
 #[test]

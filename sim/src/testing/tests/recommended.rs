@@ -300,7 +300,7 @@ fn faults_that_cannot_outlast_a_session_are_inconclusive() {
     let parts = ["inconclusive", "no fault was long enough"];
     assert_fails(&parts, || pausing("short", SECOND).run_programs());
     pausing("allowed", SECOND)
-        .allow_site("fencing")
+        .allow_site("missed fencing")
         .run_programs();
     pausing("long", SECOND * 3).run_programs();
 }

@@ -10,8 +10,9 @@ use steadfast_sim::SimRuntime;
 
 use super::Backend::{self, Simulated, System};
 use super::address::{ToSocketAddrs, resolve};
+use super::first_of;
 use super::stream::TcpStream;
-use super::{first_of, with_budget};
+use crate::budget::with_budget;
 
 /// A TCP socket that listens for connections; see [`tokio::net::TcpListener`].
 #[derive(Debug)]

@@ -65,10 +65,9 @@ pub mod tcp {
 }
 
 use std::io;
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, Waker};
 
 use steadfast_sim::__private::OwnedSocket;
-use tokio::task::coop;
 
 /// A socket of tokio, or of a simulated node.
 #[derive(Debug)]
@@ -83,18 +82,6 @@ fn at_once<T>(poll: impl FnOnce(&mut Context<'_>) -> Poll<io::Result<T>>) -> io:
         Poll::Ready(output) => output,
         Poll::Pending => Err(io::ErrorKind::WouldBlock.into()),
     }
-}
-
-/// Polls an operation that consumes a unit of the task's cooperative budget when it completes. As in
-/// tokio, `ready` and the `try_` methods consume none.
-fn with_budget<T>(
-    context: &mut Context<'_>,
-    poll: impl FnOnce(&mut Context<'_>) -> Poll<T>,
-) -> Poll<T> {
-    let budget = ready!(coop::poll_proceed(context));
-    let output = ready!(poll(context));
-    budget.made_progress();
-    Poll::Ready(output)
 }
 
 /// Returns the error for a name that resolved to no addresses.

@@ -13,7 +13,8 @@ use tokio::io::{Interest, Ready};
 use tokio::task::coop;
 
 use super::Backend::{Simulated, System};
-use super::{TcpStream, UdpSocket, at_once, with_budget};
+use super::{TcpStream, UdpSocket, at_once};
+use crate::budget::with_budget;
 
 fn would_block<T>(result: &io::Result<T>) -> bool {
     matches!(result, Err(error) if error.kind() == io::ErrorKind::WouldBlock)

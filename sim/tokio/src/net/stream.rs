@@ -15,7 +15,8 @@ use tokio::task::coop;
 use super::Backend::{self, Simulated, System};
 use super::address::{ToSocketAddrs, resolve};
 use super::split::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, WriteHalf};
-use super::{at_once, no_address, with_budget};
+use super::{at_once, no_address};
+use crate::budget::with_budget;
 
 /// A TCP connection; see [`tokio::net::TcpStream`].
 #[derive(Debug)]

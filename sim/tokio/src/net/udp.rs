@@ -12,7 +12,8 @@ use tokio::io::ReadBuf;
 
 use super::Backend::{self, Simulated, System};
 use super::address::{ToSocketAddrs, resolve};
-use super::{at_once, first_of, with_budget};
+use super::{at_once, first_of};
+use crate::budget::with_budget;
 
 /// A UDP socket; see [`tokio::net::UdpSocket`].
 #[derive(Debug)]

@@ -33,6 +33,7 @@ impl<T> JoinHandle<T> {
 
     /// Aborts the task at its next suspension point.
     pub fn abort(&self) {
+        self.owner.aborted();
         self.task.abort();
     }
 

@@ -255,13 +255,26 @@ impl<T: 'static> JoinSet<T> {
     /// Panics if a task panicked or was aborted.
     pub async fn join_all(mut self) -> Vec<T> {
         let mut outputs = Vec::with_capacity(self.len());
-        while let Some(end) = self.join_next().await {
-            match end {
-                Ok(output) => outputs.push(output),
-                Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
-                Err(error) => panic!("{error}"),
+        while let Some(end) = self.tasks.join_next_with_id().await {
+            match mark_observed(end) {
+                Ok((id, output)) => {
+                    // The program can read an output only once it has all of them.
+                    self.owners.get(&id).into_iter().for_each(TaskOwner::held);
+                    outputs.push(output);
+                }
+                Err(error) => {
+                    self.owners
+                        .get(&error.id())
+                        .into_iter()
+                        .for_each(TaskOwner::joined);
+                    match error.try_into_panic() {
+                        Ok(payload) => resume_unwind(payload),
+                        Err(error) => panic!("{error}"),
+                    }
+                }
             }
         }
+        self.owners.values().for_each(TaskOwner::joined);
         outputs
     }
 

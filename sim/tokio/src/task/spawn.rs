@@ -1,6 +1,8 @@
 //! Spawning tasks.
 
+use std::any::Any;
 use std::future::Future;
+use std::io;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
@@ -8,6 +10,7 @@ use steadfast_base::__private::audit::inner_error_in;
 use steadfast_sim::__private::tokio::{self as simulated, Interest, TaskOwner, Tracked};
 use steadfast_sim::SimRuntime;
 use tokio::runtime::Handle;
+use tokio::task::JoinError;
 
 use super::JoinHandle;
 use super::local_context::check_block_in_place;
@@ -74,7 +77,14 @@ where
 /// Lets the simulator follow the owner and the result of a future that the caller spawns.
 #[track_caller]
 pub(crate) fn track<Code, F>(node: Option<&SimRuntime>, future: F) -> (Tracked<F>, TaskOwner) {
-    simulated::track::<Code, F>(node, future, inner_error_in::<Elapsed>)
+    simulated::track::<Code, F>(node, future, nested_error)
+}
+
+/// Returns the error within an `Option`, or within the result of a timeout, a task or an I/O call.
+fn nested_error(output: &dyn Any) -> Option<String> {
+    inner_error_in::<Elapsed>(output)
+        .or_else(|| inner_error_in::<JoinError>(output))
+        .or_else(|| inner_error_in::<io::Error>(output))
 }
 
 /// Like [`track`], for a function that runs on a thread of tokio.

@@ -9,9 +9,9 @@ use pin_project_lite::pin_project;
 use steadfast_base::runtime::{Clock as _, Timestamp};
 use steadfast_sim::__private::tokio::{on_pending_timer, on_timer, own_waker};
 use steadfast_sim::SimRuntime;
-use tokio::task::coop;
 
 use super::Instant;
+use crate::budget::with_budget;
 
 /// The resolution of tokio's timers, in nanoseconds.
 const TICK: u64 = 1_000_000;
@@ -93,10 +93,7 @@ impl Future for Sleep {
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         match self.project().timer.project() {
             TimerProjection::Simulated { timer } => {
-                let budget = ready!(coop::poll_proceed(context));
-                ready!(timer.poll(context));
-                budget.made_progress();
-                Poll::Ready(())
+                with_budget(context, |context| timer.poll(context))
             }
             TimerProjection::Tokio { mut sleep } => {
                 let polled = sleep.as_mut().poll(context);

@@ -48,8 +48,8 @@ where
         .shrink(Duration::ZERO)
         .duration(LIMIT)
         // These behaviours include panics.
-        .allow_site("tasks.rs")
-        .allow_site("join_sets.rs")
+        .allow_site("panic at tasks.rs")
+        .allow_site("panic at join_sets.rs")
         .host("program", simulated)
         .client("observer", || async {
             let ended = node().shared_state::<Ended>();

@@ -142,7 +142,7 @@ fn client_must_fail_over_between_replicas() {
     );
     replicas_asked_by(&["a", "b", "c"]).run_programs();
     replicas_asked_by(&["a"])
-        .allow_site("failover")
+        .allow_site("missed failover")
         .run_programs();
 }
 
@@ -192,7 +192,7 @@ fn panic_that_a_supervisor_handles_fails_unless_its_site_is_allowed() {
     let parts = ["the sums differ", "defaults.rs:", "allow_site("];
     assert_fails(restarting_a_worker().no_task_checks(), &parts);
     restarting_a_worker()
-        .allow_site("defaults.rs")
+        .allow_site("panic at defaults.rs")
         .run_programs();
 }
 
@@ -212,9 +212,9 @@ fn seed_that_does_not_repeat_fails() {
     let varying = || test().no_faults().seeds(0..2).host("server", server);
     assert_fails(
         varying(),
-        &["seed 0: diverged", "allow_site(\"determinism\")"],
+        &["seed 0: diverged", "allow_site(\"unrepeatable seed\")"],
     );
-    varying().allow_site("determinism").run_programs();
+    varying().allow_site("unrepeatable seed").run_programs();
 }
 
 #[test]
@@ -253,4 +253,63 @@ fn each_scheduled_fault_must_have_an_effect() {
         .partition("server", SECOND..SECOND * 3)
         .partition("idle", SECOND / 2..SECOND);
     assert_fails(test, &["inconclusive", "at 500ms had no effect"]);
+}
+
+#[test]
+fn failure_without_faults_is_reported_although_its_seed_is_not_among_those_of_the_test() {
+    let text = failure(|| {
+        let test = test().seeds(5..6).host("server", high_score);
+        test.run(async |world| match world.plan().episodes.len() {
+            0 => Err("only calm runs fail".into()),
+            _ => Ok(()),
+        });
+    });
+    assert_contains(&text, &["seed 0: violated", "only calm runs fail"]);
+}
+
+#[test]
+fn exemption_of_a_file_does_not_cover_its_panics() {
+    let test = restarting_a_worker().allow_site("defaults.rs");
+    assert_fails(test, &["the sums differ"]);
+}
+
+#[test]
+fn exemption_of_a_function_does_not_turn_off_a_check_of_the_same_name() {
+    let test = replicas_asked_by(&["a"]).allow_site("failover");
+    assert_fails(test, &["keeps a replica down"]);
+}
+
+#[test]
+fn test_without_any_program_is_inconclusive() {
+    assert_fails(test().seeds(0..2), &["inconclusive", "nothing to run"]);
+}
+
+#[test]
+fn server_that_is_declared_as_a_client_makes_the_test_inconclusive() {
+    let server = async || drop(timeout(SECOND * 2, high_score()).await);
+    let client = async || assert_eq!(submit(&["127.0.0.1"], 7).await, 7);
+    let both = || {
+        let test = test().seeds(0..2);
+        test.client("server", server).client("client", client)
+    };
+    assert_fails(both(), &["inconclusive", "`.host(…)`"]);
+    both().no_faults().run_programs();
+}
+
+#[test]
+fn inconclusive_test_does_not_say_that_its_runs_passed() {
+    let mut command = process::Command::new(std::env::current_exe().unwrap());
+    let inconclusive = "defaults::fault_after_the_workload_makes_the_test_inconclusive";
+    command.args([inconclusive, "--exact", "--nocapture"]);
+    let text = String::from_utf8(command.output().unwrap().stdout).unwrap();
+    assert_contains(&text, &["2 runs without a verdict"]);
+}
+
+#[test]
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[expect(clippy::disallowed_methods, reason = "the program under test does so")]
+fn read_of_the_random_device_is_real_io() {
+    let server = async || std::fs::File::open("/dev/urandom").map(drop);
+    let test = test().no_faults().seeds(0..1).host("server", server);
+    assert_fails(test, &["/dev/urandom", "does not repeat"]);
 }

@@ -254,14 +254,16 @@ fn lost_panic_fails_the_test_with_its_location() {
     };
     let test = quick("lost").host("server", program);
     assert_fails(test, &["unobserved", THIS_FILE]);
-    let ignores = quick("lost").host("server", program).allow_site("hosts.rs");
+    let ignores = quick("lost")
+        .host("server", program)
+        .allow_site("panic at hosts.rs");
     ignores.run_programs();
 }
 
 #[test]
 fn allowed_panic_reaches_the_handle() {
     quick("heard")
-        .allow_site("hosts.rs")
+        .allow_site("panic at hosts.rs")
         .host("server", || async {
             let task = tokio::spawn(async { panic!("somebody hears this") });
             sleep(SECOND).await;
@@ -297,7 +299,7 @@ fn host_that_ignores_the_shutdown_signal_fails_the_test() {
 #[test]
 fn unsupported_runtime_calls_name_the_alternative() {
     quick("refuses")
-        .allow_site("hosts.rs")
+        .allow_site("panic at hosts.rs")
         .client("client", || async {
             let error = tokio::runtime::Runtime::new().unwrap_err();
             assert_contains(&error.to_string(), &["call the async function"]);

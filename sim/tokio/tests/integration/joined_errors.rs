@@ -108,6 +108,63 @@ fn errors_after_another_error_of_the_same_join_are_not_reported() {
 }
 
 #[test]
+fn error_that_join_all_still_holds_is_unread() {
+    let set = |last| JoinSet::from_iter([fail_after(1), fail_after(last)]);
+    let stuck = host(move || set(1 << 30).join_all());
+    assert_found(stuck, &["swallowed error", "after 1 s", "still holds"]);
+    host(move || set(2).join_all()).run_programs();
+}
+
+#[test]
+fn errors_of_the_handles_that_a_loop_drops_after_an_error_are_not_reported() {
+    let in_turn = async || {
+        for task in [failing(1), failing(2), failing(3)] {
+            task.await??;
+        }
+        io::Result::Ok(())
+    };
+    host(in_turn).run_programs();
+
+    let replaced = async || {
+        drop(failing(1).await);
+        drop(failing(2));
+    };
+    assert_found(host(replaced), &["swallowed error", "after 2 s"]);
+}
+
+#[test]
+fn error_of_a_task_that_a_select_aborts_when_another_has_ended_is_not_reported() {
+    let connection = async || {
+        let (mut reader, mut writer) = (tokio::spawn(sleep(SECOND)), failing(1));
+        // Both end before the `select!` is polled again.
+        let mut both = std::pin::pin!(async {
+            tokio::select! {
+                biased;
+                _ = &mut reader => writer.abort(),
+                _ = &mut writer => reader.abort(),
+            }
+        });
+        poll_fn(|context| Poll::Ready(both.as_mut().poll(context).is_pending())).await;
+        sleep(2 * SECOND).await;
+        both.await;
+    };
+    host(connection).run_programs();
+
+    let forgotten = async || {
+        let task = failing(1);
+        sleep(2 * SECOND).await;
+        task.abort();
+    };
+    assert_found(host(forgotten), &["swallowed error", "after 1 s"]);
+}
+
+#[test]
+fn error_within_the_result_of_another_task_is_found() {
+    let nested = host(async || drop(tokio::spawn(async { failing(1).await })));
+    assert_found(nested, &["swallowed error", "after 1 s"]);
+}
+
+#[test]
 fn select_accepts_the_syntax_of_tokio() {
     let program = async || {
         let is_open = false;

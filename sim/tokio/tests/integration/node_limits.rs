@@ -70,7 +70,7 @@ async fn use_local_sets() {
 #[test]
 fn spawn_local_and_block_in_place_panic_as_on_a_multi_thread_runtime() {
     let test = test("local_sets").no_faults().seeds(0..2).jobs(1);
-    test.allow_site("node_limits.rs")
+    test.allow_site("panic at node_limits.rs")
         .client("client", use_local_sets)
         .run_programs();
     Runtime::new().unwrap().block_on(use_local_sets());
@@ -238,7 +238,7 @@ fn thread_probe_gets_an_error_and_makes_the_test_inconclusive() {
         std::process::Command::new("/missing").output().unwrap_err();
     };
     let test = || test("probe").seeds(0..3).client("client", client);
-    test().allow_site("threads").run_programs();
+    test().allow_site("refused thread").run_programs();
     let text = crate::hosts::report(test());
     assert_eq!(
         text.matches("spawning a thread failed").count(),

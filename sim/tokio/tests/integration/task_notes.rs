@@ -107,24 +107,39 @@ fn accepted_connection_whose_peer_has_vanished_gets_a_note() {
     assert_contains(&text, &["keepalive", "data from peer:"]);
 }
 
+async fn silent_peer() {
+    let listener = TcpListener::bind("0.0.0.0:80").await.unwrap();
+    let _silent = listener.accept().await;
+    pending::<()>().await;
+}
+
+async fn subscribe() {
+    sleep(SECOND / 4).await;
+    if let Ok(mut stream) = TcpStream::connect("peer:80").await {
+        while stream.read_u8().await.is_ok() {}
+    }
+}
+
+async fn subscribe_until_shutdown() {
+    tokio::select! { () = subscribe() => {}, _ = tokio::signal::ctrl_c() => {} }
+}
+
 #[test]
 fn reader_of_an_opened_connection_whose_peer_has_vanished_is_an_orphan() {
-    let subscriber = host(async || {
-        sleep(SECOND / 4).await;
-        tokio::spawn(async {
-            if let Ok(mut stream) = TcpStream::connect("peer:80").await {
-                while stream.read_u8().await.is_ok() {}
-            }
-        });
-    });
-    let peer = async || {
-        let listener = TcpListener::bind("0.0.0.0:80").await.unwrap();
-        let _silent = listener.accept().await;
-        pending::<()>().await;
-    };
-    let test = with_crash(subscriber.host("peer", peer));
-    assert_found(
-        test,
-        &["orphan", "its peer has vanished", "data from peer:80"],
-    );
+    for subscriber in [
+        host(async || drop(tokio::spawn(subscribe()))),
+        host(async || drop(tokio::spawn(subscribe_until_shutdown()))),
+        host(subscribe),
+        host(subscribe_until_shutdown),
+    ] {
+        let test = with_crash(subscriber.host("peer", silent_peer));
+        let parts = ["orphan", "its peer has vanished", "data from peer:80"];
+        assert_found(test, &parts);
+    }
+}
+
+#[test]
+fn main_function_that_reads_with_a_timeout_is_no_orphan() {
+    let subscriber = host(|| timeout(SECOND * 600, subscribe()));
+    with_crash(subscriber.host("peer", silent_peer)).run_programs();
 }

@@ -157,7 +157,7 @@ fn request_that_kills_an_actor_or_a_child_takes_effect_and_fails() {
 #[test]
 fn stop_child_fails_if_the_host_crashes_during_the_handover() {
     counters("crash_in_stop", 3)
-        .allow_site("failover")
+        .allow_site("missed failover")
         .run_first(async |world, system| {
             let counter = counter_on(&system, "a", 2).await?;
             counter.send(Job::Sleep(SECOND * 5)).await?;

@@ -163,7 +163,7 @@ fn stop_of_one_node_completes_a_conversation_just_below_the_stop_limit() {
 fn stop_ends_an_endless_conversation_soon_after_the_stop_limit() {
     relays(1, DEFAULTS)
         .seeds(0..1)
-        .allow_site("failover")
+        .allow_site("missed failover")
         .run(async |world| {
             let (is_clean, time) = stop_in_conversation(&world, (2, 999, SECOND / 5)).await?;
             let expected = STOP_LIMIT..3 * STOP_LIMIT;

@@ -5,11 +5,11 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast_sim::__private::examine;
 use steadfast_sim::__private::host::OperationLog;
 use steadfast_sim::__private::isolation::Stopwatch;
+use steadfast_sim::__private::{PassedRuns, examine};
 use steadfast_sim::Scenario;
-use steadfast_sim::sweep::{Hunt, Keep, Reachability, SeedResult, Source, Sweep};
+use steadfast_sim::sweep::{Hunt, Reachability, SeedResult, Sweep};
 
 use super::arguments::RunArguments;
 use super::failures::{FailureHandler, Overtaking};
@@ -29,7 +29,6 @@ use crate::sweep::results::{Batch, BatchBuilder, Findings, Results, Totals};
 use crate::sweep::runs::{Division, RunId, RunSet};
 use crate::sweep::summary::{REPORTS_MAX, Summary, SummaryOptions};
 use crate::sweep::{require_assertions, sweep_error, write_summary};
-use crate::target::run_once;
 
 /// Default number of seeds per scenario.
 const SEEDS_DEFAULT: u64 = 100;
@@ -330,24 +329,21 @@ impl<'a> SeedSweep<'a> {
         let has_passed = self.results.groups.len() == 0 && !interruption.is_requested();
         let first = self.results.planned().after(None).next();
         let watchdog = self.arguments.watchdog.build();
-        let first = first.filter(|_| has_passed && !self.arguments.no_census);
-        let seed = match first {
-            None => None,
-            Some(run) if resumed == 0 => Some((run.seed, self.results.first_digest())),
-            // The journal's digest may differ without a fault of the test: files have been added to
-            // the test's own directory since then, and a program can list them.
-            Some(run) => {
-                let again = run_once(file, Source::Seed(run.seed), Keep::Report, watchdog)?;
-                Some((run.seed, Some(again.run.report.digest)))
-            }
-        };
+        let digest = self.results.first_digest().filter(|_| resumed == 0);
         let resumed = (self.results.planned().after(None)).take(resumed.min(test::SEEDS) as usize);
         let resumed = Vec::from_iter(resumed.map(|run| run.seed));
+        let counts_leaks = !self.arguments.no_census;
+        let passed = first.filter(|_| has_passed).map(|run| PassedRuns {
+            first: run.seed,
+            digest,
+            resumed: &resumed,
+            counts_leaks,
+        });
         let since = Stopwatch::start();
         let is_interrupted = || interruption.is_requested();
-        let mut examined = examine(file, seed, &resumed, watchdog, &is_interrupted);
+        let mut examined = examine(file, passed, watchdog, &is_interrupted);
         if examined.is_err() && is_interrupted() {
-            examined = examine(file, None, &[], watchdog, &is_interrupted);
+            examined = examine(file, None, watchdog, &is_interrupted);
         }
         let mut examined = examined.map_err(|error| {
             CommandError::internal("cannot count the leaks", &io::Error::other(error))
@@ -372,8 +368,9 @@ impl<'a> SeedSweep<'a> {
             doubts: examined.doubts,
             notes: examined.notes,
         };
-        if self.results.groups.len() == 0 && (seed.is_none() || is_interrupted()) {
-            self.was_census_interrupted = is_interrupted() && !self.arguments.no_census;
+        let has_counted_leaks = passed.is_some() && counts_leaks && !is_interrupted();
+        if self.results.groups.len() == 0 && !has_counted_leaks {
+            self.was_census_interrupted = is_interrupted() && counts_leaks;
             findings.is_undecided = self.results.findings.is_undecided;
             findings.notes = self.pending.take().unwrap_or_default().notes;
         }

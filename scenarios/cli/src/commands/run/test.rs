@@ -112,17 +112,15 @@ fn evidence(totals: &Totals) -> Evidence {
 
 /// Returns the findings of a sweep whose census has not run.
 pub(super) fn unexamined(file: &dyn Scenario, arguments: &RunArguments) -> Findings {
-    let reason = if arguments.no_census {
-        "of --no-census"
+    let note = if arguments.no_census {
+        "not checked: leaks, because of --no-census"
     } else {
-        "the sweep has ended early"
+        "not checked: leaks and determinism, because the sweep has ended early"
     };
     Findings {
         is_undecided: checks_tasks(file) && !arguments.no_census,
         doubts: Vec::new(),
-        notes: vec![format!(
-            "not checked: leaks and determinism, because {reason}"
-        )],
+        notes: vec![note.to_owned()],
     }
 }
 

@@ -187,6 +187,9 @@ impl State {
             self.injector.traffic.count(from, to);
             self.socket_step(now, from, to, "data to");
         }
+        if self.progress.is_stopping && from != to {
+            self.node_mut(to).program.depends_on_peers = true;
+        }
         let tail = self.split_segment(now, from, to, &mut packet);
         let due = self.submit(now, from, to, packet, not_before);
         if let Some((tail, delay)) = tail {

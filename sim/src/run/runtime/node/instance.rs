@@ -37,6 +37,8 @@ pub(crate) struct NodeInstance {
     pub(crate) polled: AtomicU64,
     alive: AtomicBool,
     crashed_itself: AtomicBool,
+    /// Whether its main function has returned, so that tokio would drop its tasks.
+    returned: AtomicBool,
     /// The wrapping offset of the monotonic clock from simulated time, in nanoseconds.
     /// Valid while `has_clock_offset` is set.
     clock_offset: AtomicU64,
@@ -64,6 +66,7 @@ const _: () = {
             polled,
             alive,
             crashed_itself,
+            returned,
             clock_offset,
             has_clock_offset,
         } = instance;
@@ -71,6 +74,7 @@ const _: () = {
             polled,
             alive,
             crashed_itself,
+            returned,
             clock_offset,
             has_clock_offset,
         );
@@ -96,6 +100,7 @@ impl NodeInstance {
             polled: AtomicU64::new(0),
             alive: AtomicBool::new(true),
             crashed_itself: AtomicBool::new(false),
+            returned: AtomicBool::new(false),
             clock_offset: AtomicU64::new(0),
             has_clock_offset: AtomicBool::new(false),
         }
@@ -126,6 +131,14 @@ impl NodeInstance {
     pub(crate) fn is_alive(&self) -> bool {
         // A run is single-threaded, so relaxed ordering suffices.
         self.alive.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn note_return(&self) {
+        self.returned.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_returned(&self) -> bool {
+        self.returned.load(Ordering::Relaxed)
     }
 
     pub(crate) fn note_own_crash(&self) {

@@ -74,6 +74,9 @@ pub(crate) struct Program {
     pub(crate) system: Option<Arc<dyn ManagedSystem>>,
     /// Whether its system is stopping because a supervision tree has given up.
     pub(crate) has_given_up: bool,
+    /// Whether the final stop of other programs can make its own fail: it was waiting for a reply
+    /// then, or a packet has been sent to it since.
+    pub(crate) depends_on_peers: bool,
     /// The names of the host or the clients, by the ordinals of their main tasks.
     pub(crate) main_tasks: BTreeMap<u64, Label>,
 }
@@ -126,6 +129,7 @@ pub(crate) fn run_program(
         let mut state = instance.shared.lock();
         match ended {
             Ok(result) => {
+                instance.note_return();
                 let service = state.node(instance.node).program.service.as_ref();
                 let fails_early = service.is_some_and(|service| service.fails_early);
                 let is_fatal =
@@ -228,10 +232,14 @@ fn program_ended(
     let Err(error) = result else { return };
     on_host_error(state, now, &error);
     if state.progress.is_stopping {
-        let service = state.node(node).program.service.as_ref();
-        if service.is_some_and(|service| !service.may_fail) {
+        let program = &state.node(node).program;
+        if (program.service.as_ref()).is_some_and(|service| !service.may_fail) {
+            // The traffic of a system is not followed, and its stop has checks of its own.
+            let is_explained = program.depends_on_peers
+                || program.system.is_some()
+                || state.injector.explains_error(now);
             let source = source(state, node, None);
-            (state.journal.ownership).report_exit_error(node, source, &error);
+            (state.journal.ownership).report_exit_error(node, source, &error, is_explained);
         }
         return;
     }

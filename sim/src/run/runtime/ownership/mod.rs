@@ -26,9 +26,9 @@ mod wait;
 
 use steadfast_base::runtime::NodeId;
 
-use super::State;
 use super::annotate::annotate_as;
 use super::network::sockets::connection_peer;
+use super::{NodeInstance, State};
 use crate::check::ownership::{ConnectionStatus, EndpointId, Kind, Spawn, Surroundings, TaskEvent};
 use crate::trace::annotation::{ProgramEvent, Source, TaskChange};
 
@@ -94,6 +94,15 @@ pub(crate) fn report(state: &mut State, problem: Problem, site: &Site, host: Nod
     };
     let ownership = &mut state.journal.ownership;
     ownership.report(problem, site, source, detail);
+}
+
+/// Notes that the running code has accepted a connection.
+pub(crate) fn on_accept(instance: &NodeInstance, state: &mut State) {
+    if (instance.shared.policy.as_ref()).is_some_and(|policy| policy.lacks_hosts) {
+        let site = Site::named(source(state, instance.node, current_task()).name);
+        let detail = "it has accepted a connection";
+        report(state, Problem::ServingClient, &site, instance.node, detail);
+    }
 }
 
 /// Describes a task that the running code spawns.

@@ -60,6 +60,8 @@ pub struct Policy {
     /// Whether cluster actors attest their states.
     pub(crate) audits_states: bool,
     pub(crate) has_processes: bool,
+    /// Whether it has several clients and nothing else, and has not turned off the default faults.
+    pub(crate) lacks_hosts: bool,
     pub(crate) syntax: Syntax,
     pub(crate) allowed: Vec<&'static str>,
     /// Each returns the message of the error in one type of `Result`.
@@ -79,6 +81,7 @@ impl Default for Policy {
             skips_census: false,
             audits_states: false,
             has_processes: false,
+            lacks_hosts: false,
             syntax: Syntax::default(),
             allowed: Vec::new(),
             describers: Vec::new(),
@@ -121,16 +124,20 @@ impl Policy {
         use Consequence::{Fails, Inconclusive, Note};
         match problem {
             Problem::Undecodable => Fails(program::DECODABLE),
-            Problem::FailedOperation | Problem::FailedProcess | Problem::SystemError => {
-                Fails(program::NO_UNEXPLAINED_ERROR)
-            }
-            Problem::FailedClient => Inconclusive,
+            // Many installed programs report a signal in their exit code.
+            Problem::FailedExit if self.has_processes => Note,
+            Problem::FailedOperation
+            | Problem::FailedProcess
+            | Problem::SystemError
+            | Problem::FailedExit => Fails(program::NO_UNEXPLAINED_ERROR),
+            Problem::FailedClient | Problem::ServingClient => Inconclusive,
             Problem::ExitError | Problem::ErrorBeforeRestart => Note,
             // The remaining problems are those of tasks.
             _ if !self.checks_tasks => Consequence::None,
-            Problem::Leak(_) | Problem::OrphanedTask | Problem::OrphanedActor => {
-                Fails(program::NO_ORPHANED_TASK)
-            }
+            Problem::Leak(_)
+            | Problem::OrphanedTask
+            | Problem::OrphanedActor
+            | Problem::StrandedProgram => Fails(program::NO_ORPHANED_TASK),
             Problem::SwallowedError
             | Problem::SwallowedPanic
             | Problem::DroppedReply

@@ -350,7 +350,12 @@ impl TaskOwner {
         self.send(TaskEvent::Awaited { waiter, line });
     }
 
-    /// Records that `join!` or `try_join!` has received the task's result, and keeps it for now.
+    /// Records that the program has aborted the task through its handle.
+    pub fn aborted(&self) {
+        self.send(TaskEvent::Aborted);
+    }
+
+    /// Records that a join has received the task's result, and keeps it for now.
     pub fn held(&self) {
         self.send(TaskEvent::Held);
     }
@@ -420,8 +425,7 @@ pub fn track<Code, F>(
     (Tracked { future, running }, owner)
 }
 
-/// Prepares the main future of the program `name`, or a thread of the calling program. Neither can
-/// be an orphan.
+/// Prepares the main future of the program `name`, or a thread of the calling program.
 pub(crate) fn track_program<F>(runtime: &SimRuntime, name: Option<Label>, future: F) -> Tracked<F> {
     let running = Running::on_node(runtime, None, name);
     Tracked { future, running }

@@ -116,8 +116,9 @@ impl Api {
 
     async fn watch(self: Arc<Self>) {
         loop {
-            // Returns only on error.
-            drop(self.follow_changes().await);
+            if let Err(error) = self.follow_changes().await {
+                tracing::warn!(%error, "subscribing to the store again");
+            }
             sleep(Duration::from_millis(100)).await;
         }
     }

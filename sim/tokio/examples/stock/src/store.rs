@@ -106,7 +106,11 @@ pub async fn primary(address: &str, backup: &str) -> io::Result<()> {
         let client = Connection::new(listener.accept().await?.0);
         let serving = primary.clone().serve_client(client);
         // An error closes the connection, so the client sees it. Usually the client has disconnected.
-        tokio::spawn(async { drop(serving.await) });
+        tokio::spawn(async {
+            if let Err(error) = serving.await {
+                tracing::warn!(%error, "closing a client's connection");
+            }
+        });
     }
 }
 

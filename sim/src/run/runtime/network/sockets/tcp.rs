@@ -18,7 +18,7 @@ use crate::run::runtime::network::stack::options::{Options, SocketOption};
 use crate::run::runtime::network::stack::packet::EndpointId;
 use crate::run::runtime::network::stack::readiness::Readiness;
 use crate::run::runtime::network::stack::tables::Endpoint;
-use crate::run::runtime::ownership::{current_task, on_read_attempt};
+use crate::run::runtime::ownership::{current_task, on_accept, on_read_attempt};
 use crate::run::runtime::task::poll_host;
 
 /// The local address of a TCP socket that was bound before it listens or connects. Other
@@ -129,6 +129,7 @@ impl TcpListener {
             });
             if let Some(Ok((end, _))) = accepted {
                 on_use(state, now, end);
+                on_accept(&self.runtime.0, state);
             }
             accepted
         });
