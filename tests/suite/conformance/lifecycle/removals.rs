@@ -9,7 +9,7 @@ use steadfast::runtime::NodeId;
 use steadfast::store::{
     ChangeMembersError, Consistency, KeyRange, Read, TransactError, Unavailable,
 };
-use steadfast::{Context, System, SystemError};
+use steadfast::{Context, System, SystemBuilder, SystemError};
 use steadfast_sim::TestError;
 
 use super::{
@@ -180,7 +180,7 @@ fn node_cannot_be_undrained_during_its_removal() {
 #[test]
 fn node_that_is_told_of_its_own_removal_has_removed_itself() {
     nodes("removed_twice", 3)
-        .system(|builder| builder.store())
+        .system(SystemBuilder::store)
         .run_systems(async |_, all| {
             let (leader, other) = leader_and_next(&all);
             leader.remove_node(other.0).await?;

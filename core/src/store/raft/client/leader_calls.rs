@@ -11,6 +11,7 @@ use crate::runtime::{BoxFuture, Clock, Identity as _, NodeId};
 use crate::store::raft::election::{TransferError, transfer};
 use crate::store::raft::membership::{ChangeMembersError, Edit, change, commit};
 use crate::store::raft::replica::Replica;
+use crate::store::raft::state::ReplicaState;
 use crate::store::raft::transport::{Request, Response};
 use crate::store::{Unavailable, Unknown};
 
@@ -55,10 +56,11 @@ pub(crate) fn remove_node(
         match engine.at_leader(request, extract, deadline, limit).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(reason)) => Err(ChangeMembersError::Refused { reason }),
-            // A node learns of its own removal when the leader refuses its request.
-            Err(_)
+            // The leader has refused this very request. An earlier refusal would prove nothing, because
+            // the node may have been added again since.
+            Err(RequestFailure::Unavailable(unavailable))
                 if node == engine.runtime.node()
-                    && engine.shared.lock().check_member().is_err() =>
+                    && unavailable == ReplicaState::removal_error() =>
             {
                 Ok(())
             }
