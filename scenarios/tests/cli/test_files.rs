@@ -167,6 +167,15 @@ fn symbolic_link_in_a_prepared_directory_is_rejected() {
 }
 
 #[test]
+fn fifo_in_a_prepared_directory_is_rejected() {
+    let host = "command = 'sleep inf', prepare = 'mkfifo /data/pipe'";
+    let file = format!("hosts.db = {{ {host} }}\nworkload.check = 'true'");
+    let steadfast = Steadfast::with_file("t.toml", file);
+    let output = steadfast.exits(2, "test t.toml --seeds 0..1");
+    output.assert_stderr_contains(r#""/data/pipe" is a FIFO"#);
+}
+
+#[test]
 fn preparation_runs_again_after_a_change_of_a_mode_or_a_link() {
     let host = "command = 'sleep inf', prepare = 'sh -c \"cat link > /data/copy\"'";
     let file = format!("hosts.db = {{ {host} }}\nworkload.check = 'true'\nfaults.kinds = []");

@@ -18,13 +18,13 @@ use etcetera::base_strategy::{BaseStrategy as _, Xdg};
 use steadfast_base::__private::Mutex;
 use steadfast_sim::__private::host::{build_directory, spawn_thread};
 use steadfast_sim::__private::isolation::{Ending, on_fresh_thread};
-use steadfast_sim::files::{OpenFlags, SimFiles};
+use steadfast_sim::files::OpenFlags;
 use steadfast_sim::trace::Capture;
 use steadfast_sim::{Outcome, ScenarioBuilder, SimRuntime, TestError, World, run_plan};
 use tempfile::TempDir;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
-use super::kernel::Dependencies;
+use super::kernel::{Dependencies, is_special};
 use crate::Process;
 use crate::process::{Prepared, Source};
 
@@ -176,11 +176,11 @@ async fn drive(
     let runtime = SimRuntime::current().ok_or("a process runs only in a simulation")?;
     let result = Arc::new(OnceLock::new());
     let sender = result.clone();
-    let files = runtime.files();
+    let host = runtime.clone();
     let dependencies = runtime.shared_state::<Dependencies>();
     spawn_thread(&runtime, "preparation".to_owned(), async move {
         let exported = match super::run("preparation", process).await {
-            Ok(()) => export(&files, output, real.join(OUTPUT))
+            Ok(()) => export(&host, output, real.join(OUTPUT))
                 .await
                 .and_then(|()| write_inputs(&dependencies, &real.join(INPUTS)))
                 .map_err(|error| format!("cannot copy the result to {real:?}: {error}")),
@@ -203,7 +203,8 @@ fn write_inputs(dependencies: &Dependencies, file: &Path) -> io::Result<()> {
 }
 
 /// Copies a simulated directory to a real one that only its owner can access.
-async fn export(files: &SimFiles, simulated: PathBuf, real: PathBuf) -> io::Result<()> {
+async fn export(host: &SimRuntime, simulated: PathBuf, real: PathBuf) -> io::Result<()> {
+    let files = host.files();
     let mut flags = OpenFlags::default();
     flags.read = true;
     let mut directories = vec![(simulated, real)];
@@ -216,6 +217,12 @@ async fn export(files: &SimFiles, simulated: PathBuf, real: PathBuf) -> io::Resu
                 return Err(io::Error::other(format!(
                     "{path:?} is a symbolic link, which a prepared directory cannot hold: copy its \
                      target, or create the link in the host's command"
+                )));
+            }
+            if inode.is_some_and(|inode| is_special(host, inode)) {
+                return Err(io::Error::other(format!(
+                    "{path:?} is a FIFO or a socket, which a prepared directory cannot hold: delete \
+                     it, or create it in the host's command"
                 )));
             }
             if status.is_folder {

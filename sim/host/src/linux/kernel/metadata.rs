@@ -8,7 +8,9 @@ use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
 use nix::libc::{self, stat, statfs, statx};
+use steadfast_base::__private::Mutex;
 use steadfast_base::runtime::Identity as _;
+use steadfast_sim::SimRuntime;
 use steadfast_sim::files::FileStatus;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -18,6 +20,7 @@ use super::device::Device;
 use super::file::File;
 use super::identity::USER;
 use super::image::Node;
+use super::machine::PersistentState;
 use super::paths::{At, Follow, Place};
 use super::time::{self, Layout, SECOND};
 use super::{Kernel, inotify};
@@ -63,6 +66,15 @@ fn update<T>(kernel: &Kernel, inode: u64, change: impl FnOnce(&mut Attributes, u
         changed: now,
     });
     change(attributes, now)
+}
+
+/// Returns `true` if a file of the running host is a FIFO or a socket. Its disk shows an empty file.
+pub(crate) fn is_special(runtime: &SimRuntime, inode: u64) -> bool {
+    let state = runtime.shared_state::<Mutex<PersistentState>>();
+    let state = state.lock();
+    let inodes = state.inodes.get(&runtime.node().0);
+    let mode = inodes.and_then(|inodes| inodes.0.get(&inode)?.mode);
+    mode.is_some_and(|mode| matches!(mode & libc::S_IFMT, libc::S_IFIFO | libc::S_IFSOCK))
 }
 
 /// Sets the permissions of a new file, and returns whether it is a directory.

@@ -86,6 +86,7 @@ use self::time::Timer;
 use crate::workload::report_unrunnable;
 
 pub(super) use self::dependencies::Dependencies;
+pub(super) use self::metadata::is_special;
 pub(crate) use self::program::run;
 
 /// The way in which a process has ended.
