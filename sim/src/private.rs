@@ -37,6 +37,7 @@ pub use crate::run::isolation::descriptors::OwnedSocket;
 pub use crate::run::runtime::network::sockets::socket::{InterfaceId, Protocol, Socket};
 pub use crate::run::runtime::network::stack::options::SocketOption;
 pub use crate::run::runtime::tokio_support as tokio;
+pub use crate::testing::{ExistingTest, note_test_on_tokio};
 
 // For `steadfast-host`, which runs operating-system processes as the programs of nodes.
 // `steadfast-cli` also uses `host`, `isolation` and `selected`, for test files and sweeps, and the

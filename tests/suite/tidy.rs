@@ -632,7 +632,8 @@ const BANS: &[Ban] = &[
     Ban {
         pattern: "#[should_panic",
         folders: EVERYWHERE,
-        except: &[SELF],
+        // That file tests the support of this attribute.
+        except: &["sim/tokio/tests/integration/existing.rs", SELF],
         reason: "assert the error instead",
     },
     Ban {

@@ -17,7 +17,7 @@ const VALUED: [&str; 12] = [
 ];
 
 /// The options without a value that a reproducing command must repeat.
-const FLAGS: [&str; 15] = [
+const FLAGS: [&str; 16] = [
     "--all",
     "--all-features",
     "--all-targets",
@@ -25,6 +25,7 @@ const FLAGS: [&str; 15] = [
     "--bins",
     "--doc",
     "--examples",
+    "--explore",
     "--frozen",
     "--ignore-rust-version",
     "--lib",
@@ -35,11 +36,14 @@ const FLAGS: [&str; 15] = [
     "--workspace",
 ];
 
-/// The options that the command replaces with its own.
-const REPLACED: [&str; 5] = [
+/// The options that only the command knows, or that it replaces with its own.
+const REPLACED: [&str; 8] = [
+    "--exclude",
+    "--explore",
     "--locked",
     "--manifest-path",
     "--package",
+    "--reasons",
     "--target",
     "--target-dir",
 ];
@@ -54,6 +58,9 @@ pub(crate) struct Arguments {
     pub(crate) is_quiet: bool,
     /// Whether the project's lock file must be up to date.
     pub(crate) is_locked: bool,
+    /// Whether Cargo is to run tests, and not only to build or list them.
+    pub(crate) runs_tests: bool,
+    pub(crate) wants_reasons: bool,
 }
 
 impl Arguments {
@@ -61,7 +68,13 @@ impl Arguments {
         let is_nextest = subcommand.first() == Some(&"nextest");
         let end = words.iter().position(|word| *word == "--");
         let (options, for_tests) = words.split_at(end.unwrap_or(words.len()));
-        let mut arguments = Self::default();
+        let only_prepares = |word: &&str| matches!(*word, "--no-run" | "--list" | "-h" | "--help");
+        let mut arguments = Self {
+            runs_tests: matches!(subcommand, ["test" | "t"] | ["nextest", "run" | "r"])
+                && !words.iter().any(only_prepares),
+            wants_reasons: options.contains(&"--reasons"),
+            ..Self::default()
+        };
         let mut options = options.iter().copied();
         while let Some(word) = options.next() {
             let (name, attached) = split(word, is_nextest);
@@ -69,9 +82,13 @@ impl Arguments {
             let mut is_replaced = REPLACED.contains(&name);
             if let Some(name) = VALUED.into_iter().find(|known| *known == name) {
                 let value = attached.or_else(|| options.next().inspect(|next| spelling.push(next)));
+                // For `cargo tree`, this is a filter and not a platform.
+                let is_filter = name == "--target" && value == Some("all");
                 // Cargo explains what is missing.
-                is_replaced &= value.is_some();
-                arguments.selection.push((name, value.map(str::to_owned)));
+                is_replaced &= value.is_some() && !is_filter;
+                if !is_filter {
+                    arguments.selection.push((name, value.map(str::to_owned)));
+                }
             } else if let Some(name) = FLAGS.into_iter().find(|known| *known == name) {
                 arguments.selection.push((name, None));
             }
@@ -95,6 +112,11 @@ impl Arguments {
             .iter()
             .filter(move |(name, _)| *name == option);
         matching.filter_map(|(_, value)| value.as_deref())
+    }
+
+    /// Returns `true` if `current_thread` tests are to run in other orders too.
+    pub(crate) fn explores(&self) -> bool {
+        self.selection.iter().any(|(name, _)| *name == "--explore")
     }
 
     pub(crate) fn is_offline(&self) -> bool {

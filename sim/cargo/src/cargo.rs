@@ -1,18 +1,20 @@
 //! The calls of Cargo, with the user's configuration and the simulator's flags.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 
 use cargo_config2::{Config, Flags, PathAndArgs};
 use cargo_metadata::camino::Utf8Path;
 use cargo_metadata::cargo_platform::Cfg;
 use cargo_metadata::{Dependency, Metadata, MetadataCommand};
-use toml_edit::{Array, DocumentMut, Item, TableLike, value};
+use toml_edit::{Array, DocumentMut, Item, TableLike, Value, value};
 
 use crate::RUST_VERSION;
 use crate::arguments::Arguments;
 use crate::error::Error;
 use crate::files::{parent, read_toml};
 use crate::project::Project;
+use crate::wrappers::Wrappers;
 
 pub(crate) struct Cargo<'a> {
     project: &'a Project,
@@ -22,6 +24,7 @@ pub(crate) struct Cargo<'a> {
     target: String,
     rustflags: Vec<String>,
     rustdocflags: Vec<String>,
+    wrappers: Wrappers,
 }
 
 /// The platform of the simulated build.
@@ -97,6 +100,7 @@ impl<'a> Cargo<'a> {
             target: target.triple().to_owned(),
             rustflags: flags(config.rustflags(target)?),
             rustdocflags: flags(config.rustdocflags(target)?),
+            wrappers: Wrappers::new(project, &config, config.runner(target)?),
         })
     }
 
@@ -119,33 +123,41 @@ impl<'a> Cargo<'a> {
         })
     }
 
-    /// Returns the command that resolves and downloads the dependencies of a manifest.
-    pub(crate) fn resolve(&self, manifest: &Utf8Path) -> Command {
+    /// Returns the command that resolves and downloads the dependencies of a manifest, and updates `lock`.
+    pub(crate) fn resolve(&self, manifest: &Utf8Path, lock: &Utf8Path) -> Command {
         let mut command = metadata_command(manifest, self.arguments);
+        command.arg(format!(
+            "--config=resolver.lockfile-path={}",
+            value(lock.as_str())
+        ));
         command.args(["--all-features", "--filter-platform", &self.target]);
         self.configure(&mut command);
         command
     }
 
     /// Returns the user's command, for the mirror.
-    pub(crate) fn on_mirror(&self, subcommand: &[&str]) -> Command {
+    pub(crate) fn on_mirror(&self, subcommand: &[&str]) -> Result<Command, Error> {
         let project = self.project;
         let mut command = command();
         command.args(subcommand).arg("--manifest-path");
         command.arg(project.within(&project.mirror(), &project.manifest));
-        for name in self.arguments.values("--package") {
-            // One of the simulator's dependencies may have the name of a member.
-            let member = project
-                .metadata
-                .packages
-                .iter()
-                .find(|member| member.name == name);
-            let version = member.map(|member| format!("@{}", member.version));
-            command.arg(format!("--package={name}{}", version.unwrap_or_default()));
+        for option in ["--package", "--exclude"] {
+            for specification in self.arguments.values(option) {
+                command.args([option, &project.relocate_specification(specification)]);
+            }
         }
         // Only the prepared graph is known to have no other tokio.
         command.arg("--locked").args(&self.arguments.forwarded);
         self.configure(&mut command);
+        self.wrappers.install(&mut command, &self.target)?;
+        command.env("STEADFAST_LOCK_FILE", project.mirrored_lock_file());
+        command.env(
+            "STEADFAST_ALLOW_SITES",
+            serde_json::json!(project.allowed_sites()?).to_string(),
+        );
+        if self.arguments.explores() {
+            command.env("STEADFAST_EXPLORE", "1");
+        }
         command.env("STEADFAST_TEST_COMMAND", self.arguments.test_command());
         command.env("STEADFAST_ALLOW_RELEASE_SIMULATOR", "1");
         // No seed controls the processor's sources of entropy, so these hide them from TLS libraries.
@@ -163,7 +175,7 @@ impl<'a> Cargo<'a> {
                 command.env(name, default);
             }
         }
-        command
+        Ok(command)
     }
 
     fn configure(&self, command: &mut Command) {
@@ -202,23 +214,42 @@ fn other_settings(project: &Project, arguments: &Arguments) -> Result<Vec<String
                 return Err(Error::HiddenFlags(format!("[target.'{condition}']")));
             }
         }
-        let included = configuration.get("include").and_then(Item::as_array);
-        for entry in included.into_iter().flatten() {
-            let path = entry.as_inline_table().and_then(|table| table.get("path"));
-            let path = path.unwrap_or(entry).as_str();
-            settings.extend(path.map(|path| parent(file).join(path).into_string()));
-        }
+        settings.extend(included_files(file, &configuration));
     }
-    let mut texts = Vec::new();
-    for setting in settings {
+    let (mut texts, mut seen) = (Vec::new(), BTreeSet::new());
+    while let Some(setting) = settings.pop() {
+        // Cargo has rejected a cycle, but two files can include a third.
+        if !seen.insert(setting.clone()) {
+            continue;
+        }
         // A setting is either the path of a file or TOML.
         let text = std::fs::read_to_string(&setting).unwrap_or_else(|_| setting.clone());
         if text.contains("rustflags") || text.contains("rustdocflags") {
             return Err(Error::HiddenFlags(setting));
         }
+        if let Ok(configuration) = text.parse() {
+            let file = if text == setting { "" } else { &setting };
+            settings.extend(included_files(file.into(), &configuration));
+        }
         texts.push(text);
     }
     Ok(texts)
+}
+
+/// Returns the paths under `include` in the configuration from `file`.
+fn included_files(file: &Utf8Path, configuration: &DocumentMut) -> Vec<String> {
+    // The list is either an array or an array of tables.
+    let list = configuration.get("include").cloned().map(Item::into_value);
+    let Some(Ok(Value::Array(entries))) = list else {
+        return Vec::new();
+    };
+    let paths = entries.iter().filter_map(|entry| {
+        let path = entry.as_inline_table().and_then(|table| table.get("path"));
+        path.unwrap_or(entry).as_str()
+    });
+    paths
+        .map(|path| parent(file).join(path).into_string())
+        .collect()
 }
 
 fn with_simulator(own: &[String]) -> Vec<&str> {

@@ -8,16 +8,18 @@ use cargo_metadata::{DependencyKind, Package};
 use crate::cargo::Platform;
 use crate::error::Error;
 use crate::files::{self, link_entries, parent};
-use crate::generated;
 use crate::graph::{Graph, is_tokio};
+use crate::lock_file::{Edges, series};
 use crate::members::{Patch, Replacement};
 use crate::source::{SIMULATED_TOKIO, is_steadfast};
+use crate::{generated, pins};
 
 pub(crate) struct Crates<'a> {
     pub(crate) folder: Utf8PathBuf,
     pub(crate) original: &'a Graph,
     pub(crate) simulator: &'a Graph,
-    /// The simulator's packages that lead to tokio or to `steadfast-base`.
+    /// The simulator's packages that lead to tokio or to `steadfast-base`, or would with the project's
+    /// features.
     pub(crate) inner: Vec<&'a Package>,
     pub(crate) platform: Platform,
 }
@@ -54,26 +56,49 @@ impl<'a> Crates<'a> {
         Ok(replacements)
     }
 
-    /// Copies the packages that the simulator shares with the project, and that lead to tokio on another
-    /// platform, as `getrandom` does on WebAssembly. Cargo would reject that as a cycle.
-    pub(crate) fn break_cycles(&self, to_tokio: &BTreeSet<&str>) -> Result<Vec<Patch<'a>>, Error> {
-        let mut patches = Vec::new();
-        for package in self.simulator.packages() {
-            let closes_cycle = package.dependencies.iter().any(|to| {
+    /// Copies the packages that the simulator depends on, with the project's features too, and that lead
+    /// to tokio on another platform, as `getrandom` does on WebAssembly. Cargo would reject that as a cycle.
+    pub(crate) fn break_cycles(
+        &self,
+        edges: &Edges<'a>,
+        replacements: &[Replacement<'_>],
+    ) -> Result<Vec<Patch<'a>>, Error> {
+        let to_tokio = edges.leading_to("tokio");
+        let own = self.simulator.packages();
+        let reached = edges.reached_from(own.map(|package| package.name.as_str()));
+        let closes_cycle = |package: &Package| {
+            let leaves_platform = package.dependencies.iter().any(|to| {
                 to.kind != DependencyKind::Development
                     && !self.platform.uses(to)
                     && to_tokio.contains(to.name.as_str())
             });
-            if closes_cycle
-                && to_tokio.contains(package.name.as_str())
-                && !self.inner.contains(&package)
-            {
-                self.write_copy(self.simulator, package, |_| None)?;
-                patches.push(Patch {
-                    name: &package.name,
-                    version: package.version.to_string(),
-                    folder: self.folder_of(package),
-                });
+            let name = package.name.as_str();
+            leaves_platform && reached.contains(name) && to_tokio.contains(name)
+        };
+        // A copy has no dependencies for other platforms. The simulator's version of a package, which
+        // comes first, also replaces an older one of the project.
+        let identity = |package: &'a Package| {
+            let version = package.version.to_string();
+            (&package.name, series(&version).to_owned())
+        };
+        let copied = replacements.iter().map(|replacement| replacement.original);
+        let mut done = BTreeSet::from_iter(self.inner.iter().copied().map(identity));
+        let is_replaced = |package: &Package| copied.clone().any(|other| other.id == package.id);
+        let mut patches = Vec::new();
+        for graph in [self.simulator, self.original] {
+            for package in graph.packages() {
+                if closes_cycle(package)
+                    && !graph.is_member(package)
+                    && !is_replaced(package)
+                    && done.insert(identity(package))
+                {
+                    self.write_copy(graph, package, |_| None)?;
+                    patches.push(Patch {
+                        name: &package.name,
+                        version: package.version.to_string(),
+                        folder: self.folder_of(package),
+                    });
+                }
             }
         }
         Ok(patches)
@@ -93,8 +118,9 @@ impl<'a> Crates<'a> {
         files::write_manifest(&folder.join("Cargo.toml"), &manifest)
     }
 
-    /// Writes the package that replaces tokio.
-    pub(crate) fn write_facade(&self) -> Result<Patch<'a>, Error> {
+    /// Writes the package that replaces tokio. Once the final graph is `resolved`, it also fixes the
+    /// features of the simulator's dependencies.
+    pub(crate) fn write_facade(&self, resolved: Option<&Graph>) -> Result<Patch<'a>, Error> {
         let mut packages = self.original.packages().chain(self.simulator.packages());
         let tokio = packages.find(|package| is_tokio(package));
         let simulated = (self.simulator.packages()).find(|package| package.name == SIMULATED_TOKIO);
@@ -102,7 +128,11 @@ impl<'a> Crates<'a> {
             unreachable!("the simulator's manifest depends on both");
         };
         let folder = self.folder.join("tokio");
-        let manifest = generated::facade(package, simulated, &self.folder_of(simulated));
+        let mut manifest = generated::facade(package, simulated, &self.folder_of(simulated));
+        if let Some(graph) = resolved {
+            pins::add(&mut manifest, graph, &self.platform);
+        }
+        files::write(&folder.join("build.rs"), &generated::FACADE_SCRIPT)?;
         files::write(&folder.join("Cargo.toml"), &manifest)?;
         files::write(&folder.join("lib.rs"), &generated::FACADE_SOURCE)?;
         Ok(Patch {

@@ -85,20 +85,29 @@ pub(crate) enum Error {
     )]
     OldEdition(String),
     #[error(
-        "{link} should be a link, but has contents of its own: move it to {original}, or delete it"
-    )]
-    EditInMirror {
-        link: Utf8PathBuf,
-        original: Utf8PathBuf,
-    },
-    #[error(
         "this is the mirror of a project: run the command in the project itself, or plain `cargo` here"
     )]
     InMirror,
     #[error(
-        "cannot load the project:\n{0}\nhelp: a `[patch]` of a member must be in Cargo.toml, and a package with a path dependency on a member must be in `workspace.members`"
+        "{package} depends on the member {member} through a path outside the workspace's manifests: add {package} to `workspace.members`, or move the `[patch]` of {member} into Cargo.toml"
     )]
-    Collision(String),
+    PathToMember { package: String, member: String },
+    #[error("this program is part of `cargo steadfast`, and only that command can start it")]
+    BareWrapper,
+    #[error("cannot run {program:?}: {cause}")]
+    Wrapped { program: OsString, cause: io::Error },
+    #[error("the table `metadata.steadfast` of {manifest} is invalid: {cause}")]
+    Settings {
+        manifest: Utf8PathBuf,
+        cause: serde_json::Error,
+    },
+    #[error("cannot read the results of the tests: {0}")]
+    Results(io::Error),
+    #[error(
+        "inconclusive: no test was simulated\n\
+         help: select a `#[tokio::test]`, or write a first test with `cargo steadfast init`"
+    )]
+    NothingSimulated,
     #[error("several targets are selected, but the simulator runs on one: pass one `--target`")]
     SeveralTargets,
     #[error(

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, Permissions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::path::Path;
 
 use cargo_metadata::camino::{Utf8Component, Utf8Path, Utf8PathBuf};
 use toml_edit::DocumentMut;
@@ -62,6 +63,19 @@ fn replace(path: &Utf8Path, text: &str) -> io::Result<()> {
     Ok(())
 }
 
+/// Makes `link` point to `target`, in one step, because a running build may use it.
+pub(crate) fn write_link(target: &Path, link: &Utf8Path) -> Result<(), Error> {
+    if link.read_link().is_ok_and(|old| old == target) {
+        return Ok(());
+    }
+    let replace = || {
+        fs::create_dir_all(parent(link))?;
+        let new = tempfile::Builder::new().make_in(parent(link), |path| symlink(target, path))?;
+        Ok(new.persist(link)?)
+    };
+    replace().map_err(at(link))
+}
+
 /// Writes a manifest beside links, with the header that permits its deletion.
 pub(crate) fn write_manifest(path: &Utf8Path, manifest: &DocumentMut) -> Result<(), Error> {
     write(path, &format!("{HEADER}{manifest}"))
@@ -79,7 +93,8 @@ pub(crate) fn remove(path: &Utf8Path) -> Result<(), Error> {
 /// Makes `mirror` show the entries of `source` as links, except for the paths in `omitted`. A directory
 /// that contains such a path is mirrored in turn, so that the caller can write a file in its place.
 ///
-/// Returns the entries that only the mirror has, which a test or a build script has created.
+/// Returns the entries that only the mirror has, which a build script or an editor has created. One that
+/// has taken the place of a link gets another name.
 pub(crate) fn link_entries(
     source: &Utf8Path,
     mirror: &Utf8Path,
@@ -95,7 +110,10 @@ pub(crate) fn link_entries(
     }
     for entry in mirror.read_dir_utf8().map_err(at(mirror))?.flatten() {
         let (path, original) = (entry.path(), source.join(entry.file_name()));
-        if original.symlink_metadata().is_ok() || omitted.contains(&original) {
+        if original.symlink_metadata().is_ok()
+            || omitted.contains(&original)
+            || entry.file_name() == ".git"
+        {
             continue;
         }
         if has_own_files(path) {
@@ -107,7 +125,7 @@ pub(crate) fn link_entries(
     // `flatten` skips the names that are not UTF-8, which Cargo cannot refer to.
     for entry in source.read_dir_utf8().map_err(at(source))?.flatten() {
         let (original, link) = (entry.path(), mirror.join(entry.file_name()));
-        // Git would take the mirror for the work tree, and its links for changes.
+        // A mirror has a repository of its own.
         if omitted.contains(original) || entry.file_name() == ".git" {
             continue;
         }
@@ -117,14 +135,26 @@ pub(crate) fn link_entries(
             // Some editors save by renaming a new file over the link.
             let is_copy = fs::read(&link).is_ok_and(|own| fs::read(original).ok() == Some(own));
             if has_own_files(&link) && !is_copy {
-                let original = original.to_owned();
-                return Err(Error::EditInMirror { link, original });
+                strays.push(move_aside(&link)?);
             }
             remove(&link)?;
             symlink(original, &link).map_err(at(&link))?;
         }
     }
     Ok(strays)
+}
+
+/// Gives an entry a name that no other has, and returns its new path.
+fn move_aside(path: &Utf8Path) -> Result<Utf8PathBuf, Error> {
+    let mut free = Utf8PathBuf::from(format!("{path}.replaced"));
+    for number in 2.. {
+        if free.symlink_metadata().is_err() {
+            break;
+        }
+        free = format!("{path}.replaced-{number}").into();
+    }
+    fs::rename(path, &free).map_err(at(path))?;
+    Ok(free)
 }
 
 /// Returns `true` if an entry of a mirror is or contains a file that this command has not written.
@@ -172,14 +202,15 @@ mod tests {
     }
 
     #[test]
-    fn file_that_has_replaced_its_link_is_kept() {
+    fn file_that_has_replaced_its_link_is_moved_aside() {
         let temporary = tempfile::tempdir().unwrap();
         let root = Utf8Path::from_path(temporary.path()).unwrap();
         let (project, mirror) = (root.join("project"), root.join("mirror"));
         write(&project.join("build.rs"), &"old").unwrap();
         write(&mirror.join("build.rs"), &"edited").unwrap();
-        let result = link_entries(&project, &mirror, &BTreeSet::new());
-        assert!(matches!(result, Err(Error::EditInMirror { .. })));
-        assert_eq!(fs::read(mirror.join("build.rs")).unwrap(), b"edited");
+        let strays = link_entries(&project, &mirror, &BTreeSet::new()).unwrap();
+        assert_eq!(strays, [mirror.join("build.rs.replaced")]);
+        assert_eq!(fs::read(&strays[0]).unwrap(), b"edited");
+        assert_eq!(fs::read(mirror.join("build.rs")).unwrap(), b"old");
     }
 }

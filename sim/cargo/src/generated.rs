@@ -9,17 +9,26 @@ use toml_edit::{Array, DocumentMut, InlineTable, Item, value};
 
 use crate::cargo::Platform;
 use crate::graph::Graph;
+use crate::lock_file::UNLOCKED;
 use crate::members::Patch;
 use crate::source::{SIMULATED_TOKIO, Source, git_keys};
 
 /// The source of the package that replaces tokio.
-pub(crate) const FACADE_SOURCE: &str = "pub use steadfast_tokio::*;\n";
+pub(crate) const FACADE_SOURCE: &str = "\
+#[cfg(madsim)]
+pub use steadfast_tokio::__private::whole_project::{sync, test};
+pub use steadfast_tokio::*;
+";
 
 /// The build metadata in its version, which distinguishes it from the real tokio.
 pub(crate) const FACADE_BUILD: &str = "simulated";
 
 /// A feature that only generated packages have.
 const MARKER: &str = "generated-by-steadfast";
+
+/// Cargo ignores the build dependencies of a package without this script.
+pub(crate) const FACADE_SCRIPT: &str =
+    "fn main() {\n    println!(\"cargo::rerun-if-changed=build.rs\");\n}\n";
 
 /// The name of the package that [`requirements`] returns.
 pub(crate) const REQUIREMENTS: &str = "steadfast-patches";
@@ -30,7 +39,8 @@ fn package(name: &str, version: &str, edition: &str) -> DocumentMut {
     manifest["package"]["name"] = value(name);
     manifest["package"]["version"] = value(version);
     manifest["package"]["edition"] = value(edition);
-    // Cargo hides warnings only for the packages of registries and repositories.
+    // Cargo hides warnings only for the packages of registries and repositories. An editor builds
+    // without the wrapper that does so for these.
     manifest["lints"]["rust"]["warnings"] = value("allow");
     manifest["features"][MARKER] = value(Array::new());
     manifest
@@ -41,6 +51,7 @@ pub(crate) fn simulator(source: &Source, packages: &BTreeMap<&str, Vec<&str>>) -
     let mut manifest = package("simulator", "0.0.0", "2024");
     manifest["workspace"] = toml_edit::table();
     manifest["lib"]["path"] = value("lib.rs");
+    manifest["dependencies"][UNLOCKED] = value("*");
     for (name, features) in packages {
         let mut entry = source.dependency(name);
         entry.insert("default-features", false.into());
@@ -159,6 +170,20 @@ pub(crate) fn copy(
     manifest
 }
 
+/// Returns the keys of a dependency on a package in a repository, or on this `version` in a registry.
+pub(crate) fn source_keys(source: &cargo_metadata::Source, version: &str) -> Vec<(String, String)> {
+    let mut keys = git_keys(&source.repr);
+    if !keys.is_empty() {
+        return keys;
+    }
+    keys.push(("version".to_owned(), version.to_owned()));
+    if !source.is_crates_io() {
+        let index = source.repr.trim_start_matches("registry+");
+        keys.push(("registry-index".to_owned(), index.to_owned()));
+    }
+    keys
+}
+
 fn entry(dependency: &Dependency, folder: Option<&Utf8PathBuf>) -> InlineTable {
     let mut entry = InlineTable::new();
     if dependency.rename.is_some() {
@@ -167,18 +192,11 @@ fn entry(dependency: &Dependency, folder: Option<&Utf8PathBuf>) -> InlineTable {
     if let Some(folder) = folder.or(dependency.path.as_ref()) {
         entry.insert("path", folder.as_str().into());
     } else {
-        let repository = dependency.source.as_ref().map(|id| git_keys(&id.repr));
-        let repository = repository.unwrap_or_default();
-        if repository.is_empty() {
-            entry.insert("version", dependency.req.to_string().into());
+        let version = dependency.req.to_string();
+        match &dependency.source {
+            Some(source) => entry.extend(source_keys(source, &version)),
+            None => entry.extend([("version", version)]),
         }
-        entry.extend(repository);
-        entry.extend(
-            dependency
-                .registry
-                .iter()
-                .map(|url| ("registry-index", url)),
-        );
     }
     entry.insert("optional", dependency.optional.into());
     entry.insert("default-features", dependency.uses_default_features.into());

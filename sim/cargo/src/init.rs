@@ -21,10 +21,9 @@ pub(crate) fn path(member: &Package) -> Utf8PathBuf {
 /// Adds the first test to a manifest whose `autotests = false` hides it.
 pub(crate) fn declare(manifest: &mut DocumentMut, member: &Package) {
     if !path(member).exists()
-        || member
-            .targets
-            .iter()
-            .any(|target| target.is_test() && target.name == "simulation")
+        || member.targets.iter().any(|target| {
+            target.src_path == path(member) || target.is_test() && target.name == "simulation"
+        })
     {
         return;
     }

@@ -7,6 +7,10 @@ use toml_edit::{DocumentMut, Item, Table};
 use crate::generated::FACADE_BUILD;
 use crate::members::Patch;
 
+/// A dependency of madsim that has no other users. Cargo insists on every locked version of a registry,
+/// unless a path package has a dependency on it without an entry. It then only prefers them.
+pub(crate) const UNLOCKED: &str = "naive-timer";
+
 fn entries(lock: &DocumentMut) -> impl Iterator<Item = &Table> {
     let packages = lock.get("package").and_then(Item::as_array_of_tables);
     packages.into_iter().flatten()
@@ -39,12 +43,17 @@ pub(crate) fn merged(user: &DocumentMut, other: &DocumentMut) -> DocumentMut {
     merged
 }
 
+/// Lets Cargo replace the versions that the simulator cannot use.
+pub(crate) fn unlocked(mut lock: DocumentMut) -> DocumentMut {
+    if let Some(packages) = lock["package"].as_array_of_tables_mut() {
+        packages.retain(|entry| field(entry, "name") != UNLOCKED);
+    }
+    lock
+}
+
 /// Locks the patches in place of their packages. Cargo would otherwise prefer the registry's versions.
 pub(crate) fn with_patches(mut lock: DocumentMut, patches: &[Patch<'_>]) -> DocumentMut {
     if let Some(packages) = lock["package"].as_array_of_tables_mut() {
-        // Cargo insists on every locked version unless a path package has a dependency without an entry.
-        // It then only prefers them. This one is madsim's, and has no other users.
-        packages.retain(|entry| field(entry, "name") != "naive-timer");
         for Patch { name, version, .. } in patches {
             packages.retain(|entry| {
                 field(entry, "name") != *name || series(field(entry, "version")) != series(version)
@@ -55,19 +64,41 @@ pub(crate) fn with_patches(mut lock: DocumentMut, patches: &[Patch<'_>]) -> Docu
     lock
 }
 
-/// Returns the names of the packages that depend on tokio on any platform, directly or not.
-pub(crate) fn dependents_of_tokio<'a>(locks: &[&'a DocumentMut]) -> BTreeSet<&'a str> {
-    let mut found = BTreeSet::from(["tokio"]);
-    while let Some(next) = locks.iter().flat_map(|lock| entries(lock)).find(|entry| {
-        let dependencies = entry.get("dependencies").and_then(Item::as_array);
-        let dependencies = dependencies.into_iter().flatten();
-        // A version and a source may follow the name.
-        let mut names = dependencies.filter_map(|text| text.as_str()?.split(' ').next());
-        !found.contains(field(entry, "name")) && names.any(|name| found.contains(name))
-    }) {
-        found.insert(field(next, "name"));
+/// The dependencies of packages on all platforms, by name.
+pub(crate) struct Edges<'a>(Vec<(&'a str, &'a str)>);
+
+impl<'a> Edges<'a> {
+    pub(crate) fn of(locks: &[&'a DocumentMut]) -> Self {
+        let mut edges = Vec::new();
+        for entry in locks.iter().flat_map(|lock| entries(lock)) {
+            let dependencies = entry.get("dependencies").and_then(Item::as_array);
+            let dependencies = dependencies.into_iter().flatten();
+            // A version and a source may follow the name.
+            let names = dependencies.filter_map(|text| text.as_str()?.split(' ').next());
+            edges.extend(names.map(|name| (field(entry, "name"), name)));
+        }
+        Self(edges)
     }
-    found
+
+    /// Returns `starts` and their dependencies, direct or not.
+    pub(crate) fn reached_from(
+        &self,
+        starts: impl IntoIterator<Item = &'a str>,
+    ) -> BTreeSet<&'a str> {
+        let mut found = BTreeSet::from_iter(starts);
+        let mut pending = Vec::from_iter(found.iter().copied());
+        while let Some(name) = pending.pop() {
+            let next = self.0.iter().filter(|(from, _)| *from == name);
+            pending.extend(next.map(|(_, to)| *to).filter(|to| found.insert(to)));
+        }
+        found
+    }
+
+    /// Returns `end` and the packages that depend on it, directly or not.
+    pub(crate) fn leading_to(&self, end: &'a str) -> BTreeSet<&'a str> {
+        let reversed = self.0.iter().map(|(from, to)| (*to, *from));
+        Self(reversed.collect()).reached_from([end])
+    }
 }
 
 /// Returns a line for each package of the user's lock file whose version `simulated` has replaced.
@@ -82,7 +113,7 @@ pub(crate) fn changes(user: &DocumentMut, simulated: &DocumentMut) -> Vec<String
 }
 
 /// Returns the part of a version that all compatible ones share.
-fn series(version: &str) -> &str {
+pub(crate) fn series(version: &str) -> &str {
     let zeros = version.len() - version.trim_start_matches("0.").len();
     let end = version[zeros..].find('.').map(|dot| zeros + dot);
     &version[..end.unwrap_or(version.len())]

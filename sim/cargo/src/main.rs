@@ -5,18 +5,19 @@
 //! The simulator itself needs the real tokio, which Cargo cannot select beside a patch. The packages
 //! between the two therefore get generated manifests that refer to each other by path.
 //!
-//! Tests run in the mirror. A target runner could start them in the project, but rustdoc then runs all
-//! doctests in one process, where one `exit` hides the failures of the others.
+//! Build scripts run in the mirror, and tests in the project.
 //!
 //! | Module | Responsibility |
 //! |---|---|
 //! | `arguments` | The options of Cargo that concern this command |
 //! | `project`, `cargo` | The user's workspace and configuration, and the calls of Cargo |
 //! | `source` | The location of Steadfast's packages |
-//! | `graph`, `generated`, `members`, `lock_file` | The pure functions that produce manifests and lock files |
-//! | `files` | Links and atomic writes |
+//! | `graph`, `generated`, `members`, `pins`, `lock_file` | The pure functions that produce manifests and lock files |
+//! | `files`, `repository` | Links and atomic writes; the mirror's `.git` |
+//! | `wrappers` | The programs between Cargo and the compiler, rustdoc and the tests |
 //! | `crates` | The choice of the packages that get a generated manifest |
 //! | `prepare` | The steps that create the mirror, and the stamp that skips them |
+//! | `results` | The numbers of the simulated tests and of the others |
 //! | `init` | The first test |
 
 #![expect(
@@ -38,18 +39,23 @@ mod graph;
 mod init;
 mod lock_file;
 mod members;
+mod pins;
 mod prepare;
 mod project;
+mod repository;
+mod results;
 mod source;
+mod wrappers;
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
 use arguments::Arguments;
 use cargo::Cargo;
 use error::Error;
 use project::Project;
+use results::Results;
 
 const HELP: &str = "\
 Runs the tests of a tokio project, with its dependencies, in the Steadfast simulator
@@ -66,6 +72,12 @@ Commands:
 All but `init` take the arguments of the Cargo command. They build with `--cfg steadfast` in
 target/steadfast, and change neither Cargo.toml nor Cargo.lock.
 
+Each `#[tokio::test]` runs for many seeds, if it can be simulated, and then once on tokio.
+
+Options of `test` and `nextest run`:
+      --explore  Also run `current_thread` tests with other orders of their tasks
+      --reasons  List the tests that have run only on tokio, and why
+
 Options:
   -h, --help     Print help
   -V, --version  Print the version";
@@ -80,16 +92,14 @@ const RUST_VERSION: &str = env!("CARGO_PKG_RUST_VERSION");
 const FAILURE: u8 = 101;
 
 fn main() -> ExitCode {
-    match run() {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("error: {error}");
-            ExitCode::from(FAILURE)
-        }
-    }
+    run().unwrap_or_else(|error| {
+        eprintln!("error: {error}");
+        ExitCode::from(FAILURE)
+    })
 }
 
-fn run() -> Result<(), Error> {
+fn run() -> Result<ExitCode, Error> {
+    wrappers::run_if_requested()?;
     let words = std::env::args_os().skip(1).map(OsString::into_string);
     let words: Vec<String> = words.collect::<Result<_, _>>().map_err(Error::Encoding)?;
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
@@ -99,15 +109,17 @@ fn run() -> Result<(), Error> {
         [] | ["-h" | "--help" | "help", ..] | ["init", "-h" | "--help"] => println!("{HELP}"),
         ["-V" | "--version"] => println!("cargo-steadfast {VERSION}"),
         ["init", rest @ ..] => init::run(&Arguments::parse(&["init"], rest))?,
-        ["test" | "t" | "check" | "clippy" | "tree", rest @ ..] => forward(&words[..1], rest)?,
-        ["nextest", "run" | "r" | "list", rest @ ..] => forward(&words[..2], rest)?,
+        ["test" | "t" | "check" | "clippy" | "tree", rest @ ..] => {
+            return forward(&words[..1], rest);
+        }
+        ["nextest", "run" | "r" | "list", rest @ ..] => return forward(&words[..2], rest),
         [unknown, ..] => return Err(Error::UnknownCommand((*unknown).to_owned())),
     }
-    Ok(())
+    Ok(ExitCode::SUCCESS)
 }
 
-/// Replaces this process with a Cargo command on the mirror, and returns only after a failure.
-fn forward(subcommand: &[&str], words: &[&str]) -> Result<(), Error> {
+/// Runs a Cargo command on the mirror.
+fn forward(subcommand: &[&str], words: &[&str]) -> Result<ExitCode, Error> {
     let arguments = Arguments::parse(subcommand, words);
     if arguments.wants_help {
         let mut command = cargo::command();
@@ -116,6 +128,29 @@ fn forward(subcommand: &[&str], words: &[&str]) -> Result<(), Error> {
     let project = Project::load(&arguments)?;
     let cargo = Cargo::new(&project, &arguments)?;
     prepare::prepare(&project, &cargo)?;
-    let mut command = cargo.on_mirror(subcommand);
+    let mut command = cargo.on_mirror(subcommand)?;
+    if arguments.runs_tests {
+        return run_tests(command, &arguments);
+    }
     Err(Error::Cargo(command.exec()))
+}
+
+/// Runs the tests, and says how many were simulated.
+fn run_tests(mut command: Command, arguments: &Arguments) -> Result<ExitCode, Error> {
+    let file = tempfile::NamedTempFile::new().map_err(Error::Results)?;
+    command.env("STEADFAST_RESULTS", file.path());
+    let status = command.status().map_err(Error::Cargo)?;
+    let text = std::fs::read_to_string(&file).map_err(Error::Results)?;
+    let results = Results::parse(&text).map_err(|cause| Error::Results(cause.into()))?;
+    // A failed build has no results to describe.
+    if status.success() || !text.is_empty() {
+        for line in results.describe(status.success(), arguments.wants_reasons) {
+            eprintln!("{line}");
+        }
+    }
+    if status.success() && results.simulated() == 0 {
+        return Err(Error::NothingSimulated);
+    }
+    let code = status.code().and_then(|code| code.try_into().ok());
+    Ok(ExitCode::from(code.unwrap_or(FAILURE)))
 }

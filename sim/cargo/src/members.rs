@@ -125,6 +125,17 @@ pub(crate) fn replace_dependencies(manifest: &mut DocumentMut, replacements: &[R
     }
 }
 
+/// Returns the packages that a root manifest patches.
+pub(crate) fn patched_names(root: &DocumentMut) -> Vec<String> {
+    let registries = root.get("patch").and_then(Item::as_table_like).into_iter();
+    let tables = registries.flat_map(TableLike::iter);
+    let entries = tables.filter_map(|(_, table)| table.as_table_like());
+    let names = entries.flat_map(TableLike::iter);
+    names
+        .map(|(key, entry)| package_name(key, entry).to_owned())
+        .collect()
+}
+
 fn remove_patches(manifest: &mut DocumentMut, is_removed: impl Fn(&str) -> bool) {
     let Some(registries) = manifest.get_mut("patch") else {
         return;

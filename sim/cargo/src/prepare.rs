@@ -1,6 +1,6 @@
 //! The creation of the mirror.
 //!
-//! Cargo resolves three graphs, each in a directory of its own: the project as it is in `original`, the
+//! Cargo resolves three graphs, each with a directory of its own: the project as it is in `original`, the
 //! simulator alone in `simulator`, and both together in `project`. Only the last is built, and its
 //! manifests never lack the patch, so a concurrent run cannot build tests on the real tokio.
 
@@ -19,6 +19,7 @@ use crate::error::{Error, at};
 use crate::files::{self, link_entries, parent, read_toml};
 use crate::graph::{Graph, is_tokio};
 use crate::project::Project;
+use crate::repository::mirror_repository;
 use crate::source::{
     BASE, LIBRARY, LIBRARY_FEATURE, PROCESS_HOSTS, SIMULATED_TOKIO, SIMULATOR, Source, is_steadfast,
 };
@@ -61,7 +62,7 @@ pub(crate) fn prepare(project: &Project, cargo: &Cargo<'_>) -> Result<(), Error>
         && (stamp.project, stamp.contents) == (project_digest, digest(&stamp.files))
         && (stamp.is_locked || !cargo.arguments.is_locked)
     {
-        preparation.link(&project.mirror())?;
+        preparation.link()?;
         // Another tokio can change the result of an ordinary test, so every run names it.
         preparation.print_changes(|change| change.starts_with("tokio "))?;
         return Ok(());
@@ -132,17 +133,25 @@ impl Preparation<'_> {
         check_runtimes(&original)?;
         let (simulator, simulator_lock) = self.resolve_simulator(&original, &user_lock)?;
         let uses_library = uses_library(&original);
+        check_paths_to_members(project, &original)?;
+        let to_tokio = original.dependents(is_tokio);
+        let is_inner = |package: &Package| {
+            let is_same = |other: &&Package| {
+                other.name == package.name && other.version.major == package.version.major
+            };
+            is_tokio(package) || package.name == BASE || to_tokio.iter().any(is_same)
+        };
         let crates = Crates {
-            folder: project.output.join("crates"),
+            folder: project.copies(),
             original: &original,
             simulator: &simulator,
-            inner: simulator.dependents(|package| is_tokio(package) || package.name == BASE),
+            inner: simulator.dependents(is_inner),
             platform: self.cargo.platform()?,
         };
         let replacements = crates.write_copies()?;
-        let to_tokio = lock_file::dependents_of_tokio(&[&user_lock, &simulator_lock]);
-        let mut patches = crates.break_cycles(&to_tokio)?;
-        patches.push(crates.write_facade()?);
+        let edges = lock_file::Edges::of(&[&user_lock, &simulator_lock]);
+        let mut patches = crates.break_cycles(&edges, &replacements)?;
+        patches.push(crates.write_facade(None)?);
         let requirements = crates.folder.join(generated::REQUIREMENTS);
         files::write(
             &requirements.join("Cargo.toml"),
@@ -150,7 +159,7 @@ impl Preparation<'_> {
         )?;
 
         let mirror = project.mirror();
-        self.write_mirror(&mirror, |path, manifest| {
+        self.write_mirror(|path, manifest| {
             members::replace_dependencies(manifest, &replacements);
             if let Some(member) = project.member(path) {
                 members::add_test_dependencies(manifest, member, &replacements, uses_library);
@@ -165,8 +174,15 @@ impl Preparation<'_> {
                 members::set_profile(manifest, names, uses_library);
             }
         })?;
-        let lock = lock_file::merged(&user_lock, &simulator_lock);
-        self.resolve_mirror(&lock_file::with_patches(lock, &patches), &crates.folder)?;
+        let lock = lock_file::unlocked(lock_file::merged(&user_lock, &simulator_lock));
+        files::write(
+            &project.mirrored_lock_file(),
+            &lock_file::with_patches(lock, &patches),
+        )?;
+        crates.write_facade(Some(&self.resolve_mirror()?))?;
+        // The lock file must list the facade's further dependencies.
+        self.resolve_mirror()?;
+        self.print_changes(|_| true)?;
         let configuration = self.cargo.editor_configuration();
         files::write(&project.output.join(".cargo/config.toml"), &configuration)?;
         files::write(&project.output.join("CACHEDIR.TAG"), &CACHE_TAG)?;
@@ -178,26 +194,19 @@ impl Preparation<'_> {
         Ok(files)
     }
 
-    /// Resolves the unchanged project in a mirror, because Cargo may have to write its lock file.
+    /// Resolves the unchanged project, with a copy of its lock file, which Cargo may have to update.
     fn resolve_original(&self) -> Result<(Graph, DocumentMut), Error> {
         let project = self.project;
-        let mirror = project.output.join("original");
-        self.write_mirror(&mirror, |_, _| {})?;
-        let lock = project.within(&mirror, &project.lock_file());
+        let lock = project.output.join("original/Cargo.lock");
         if project.lock_file().exists() {
             files::write(&lock, &read_toml(&project.lock_file())?)?;
         } else if self.cargo.arguments.is_locked {
             files::remove(&lock)?;
         }
-        let mut command = self.cargo.resolve(&lock.with_file_name("Cargo.toml"));
+        let mut command = self.cargo.resolve(&project.root_manifest(), &lock);
         command.args(self.cargo.arguments.is_locked.then_some("--locked"));
         let failure = |cause: String| {
-            // A path that is not in a manifest of the workspace leads to a member outside the mirror.
-            // Cargo has no code for this error. If its wording changes, only the remedy is lost.
-            if cause.contains("package collision") {
-                return Error::Collision(cause);
-            }
-            Error::Project(cause.replace(mirror.as_str(), project.top.as_str()))
+            Error::Project(cause.replace(lock.as_str(), project.lock_file().as_str()))
         };
         let metadata = read_metadata(&mut command, failure)?;
         Ok((metadata.into(), read_toml(&lock)?))
@@ -240,32 +249,33 @@ impl Preparation<'_> {
         if let Source::Checkout(root) = &source {
             start = lock_file::merged(&start, &read_toml(&root.join("Cargo.lock"))?);
         }
-        files::write(&lock, &start)?;
-        let metadata = read_metadata(&mut self.cargo.resolve(&path), |cause| {
+        files::write(&lock, &lock_file::unlocked(start))?;
+        let metadata = read_metadata(&mut self.cargo.resolve(&path, &lock), |cause| {
             let manifest = path.clone();
             Error::Simulator { cause, manifest }
         })?;
         Ok((metadata.into(), read_toml(&lock)?))
     }
 
-    /// Resolves the final graph, and prints the locked versions that it could not keep.
-    fn resolve_mirror(&self, start: &DocumentMut, crates: &Utf8Path) -> Result<(), Error> {
-        let project = self.project;
-        let lock = project.within(&project.mirror(), &project.lock_file());
-        files::write(&lock, start)?;
-        let mut command = self.cargo.resolve(&lock.with_file_name("Cargo.toml"));
+    /// Resolves the final graph.
+    fn resolve_mirror(&self) -> Result<Graph, Error> {
+        let lock = self.project.mirrored_lock_file();
+        let mut command = self
+            .cargo
+            .resolve(&lock.with_file_name("Cargo.toml"), &lock);
         let graph = Graph::from(read_metadata(&mut command, Error::Combined)?);
-        let is_copy = |package: &Package| package.manifest_path.starts_with(crates);
+        let copies = self.project.copies();
+        let is_copy = |package: &Package| package.manifest_path.starts_with(&copies);
         if let Some(other) = graph.packages().find(|one| is_tokio(one) && !is_copy(one)) {
             return Err(Error::OtherTokio(parent(&other.manifest_path).to_owned()));
         }
-        self.print_changes(|_| true)
+        Ok(graph)
     }
 
     /// Prints the locked versions that the mirror has replaced.
     fn print_changes(&self, is_shown: impl Fn(&str) -> bool) -> Result<(), Error> {
         let own = self.project.lock_file();
-        let simulated = self.project.within(&self.project.mirror(), &own);
+        let simulated = self.project.mirrored_lock_file();
         let changes = lock_file::changes(&read_toml(&own)?, &read_toml(&simulated)?);
         for change in changes.iter().filter(|change| is_shown(change)) {
             self.status("Differing", &format!("{change}, for the simulator"));
@@ -273,8 +283,9 @@ impl Preparation<'_> {
         Ok(())
     }
 
-    fn link(&self, mirror: &Utf8Path) -> Result<(), Error> {
+    fn link(&self) -> Result<(), Error> {
         let project = self.project;
+        let mirror = &project.mirror();
         let mut omitted = project.cargo_files();
         omitted.extend([
             project.artifacts.clone(),
@@ -287,17 +298,14 @@ impl Preparation<'_> {
                 "warning: {stray} exists only in the mirror: move it to your project, or delete it"
             );
         }
-        Ok(())
+        mirror_repository(&project.top, mirror)
     }
 
-    /// Writes a mirror of the project, after `edit` has changed each manifest.
-    fn write_mirror(
-        &self,
-        mirror: &Utf8Path,
-        edit: impl Fn(&Utf8Path, &mut DocumentMut),
-    ) -> Result<(), Error> {
+    /// Writes the mirror of the project, after `edit` has changed each manifest.
+    fn write_mirror(&self, edit: impl Fn(&Utf8Path, &mut DocumentMut)) -> Result<(), Error> {
         let project = self.project;
-        self.link(mirror)?;
+        let mirror = &project.mirror();
+        self.link()?;
         for path in project.manifests() {
             let mut manifest = read_toml(&path)?;
             members::relocate_paths(&mut manifest, parent(&path), |folder| {
@@ -339,6 +347,26 @@ fn check_workspace(project: &Project) -> Result<(), Error> {
     }
     if read_toml(&project.root_manifest())?.contains_key("replace") {
         return Err(Error::Replace);
+    }
+    Ok(())
+}
+
+/// Rejects a path to a member that is not in a manifest of the workspace. It would lead out of the mirror,
+/// to a second package of the same name.
+fn check_paths_to_members(project: &Project, original: &Graph) -> Result<(), Error> {
+    let patched = members::patched_names(&read_toml(&project.root_manifest())?);
+    for package in original.packages() {
+        for dependency in &package.dependencies {
+            let resolved = original.resolved(package, dependency);
+            let is_mirrored = match dependency.path {
+                Some(_) => original.is_member(package),
+                None => patched.contains(&dependency.name),
+            };
+            if !is_mirrored && resolved.is_some_and(|to| original.is_member(to)) {
+                let (package, member) = (package.name.to_string(), dependency.name.clone());
+                return Err(Error::PathToMember { package, member });
+            }
+        }
     }
     Ok(())
 }

@@ -1,11 +1,12 @@
 //! The user's workspace, and the layout of the command's directory.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use cargo_metadata::camino::{Utf8Path, Utf8PathBuf};
 use cargo_metadata::{Metadata, Package};
+use serde::Deserialize;
 
 use crate::arguments::Arguments;
 use crate::cargo;
@@ -23,8 +24,27 @@ pub(crate) struct Project {
     pub(crate) configuration_files: Vec<Utf8PathBuf>,
     /// Cargo's target directory for the simulated build. The command writes nowhere else.
     pub(crate) artifacts: Utf8PathBuf,
-    /// The directory of this project's mirrors, which is `artifacts` or within it.
+    /// The directory of this project's mirror and generated files, which is `artifacts` or within it.
     pub(crate) output: Utf8PathBuf,
+}
+
+/// The table `steadfast` in the metadata of a package or a workspace.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Settings {
+    allow_sites: Vec<String>,
+}
+
+impl Settings {
+    fn read(metadata: &serde_json::Value, manifest: &Utf8Path) -> Result<Self, Error> {
+        let Some(table) = metadata.get("steadfast") else {
+            return Ok(Self::default());
+        };
+        Self::deserialize(table).map_err(|cause| Error::Settings {
+            manifest: manifest.to_owned(),
+            cause,
+        })
+    }
 }
 
 impl Project {
@@ -97,9 +117,46 @@ impl Project {
         (self.metadata.packages.iter()).find(|member| member.manifest_path == manifest)
     }
 
+    /// Returns the sites whose findings the `#[tokio::test]`s of each member accept.
+    pub(crate) fn allowed_sites(&self) -> Result<BTreeMap<&str, Vec<String>>, Error> {
+        let shared = Settings::read(&self.metadata.workspace_metadata, &self.root_manifest())?;
+        let mut sites = BTreeMap::new();
+        for member in &self.metadata.packages {
+            let own = Settings::read(&member.metadata, &member.manifest_path)?;
+            let all = [own.allow_sites, shared.allow_sites.clone()].concat();
+            sites.insert(member.name.as_str(), all);
+        }
+        Ok(sites)
+    }
+
     /// Returns the directory of the mirror that is built.
     pub(crate) fn mirror(&self) -> Utf8PathBuf {
         self.output.join("project")
+    }
+
+    pub(crate) fn mirrored_lock_file(&self) -> Utf8PathBuf {
+        self.within(&self.mirror(), &self.lock_file())
+    }
+
+    /// Returns the directory of the packages that have generated manifests.
+    pub(crate) fn copies(&self) -> Utf8PathBuf {
+        self.output.join("crates")
+    }
+
+    /// Returns the specification that selects the same package in the mirror. The ID of a member has
+    /// its path, and one of the simulator's dependencies may have its name.
+    pub(crate) fn relocate_specification(&self, specification: &str) -> String {
+        fn address(id: &str) -> &str {
+            let (url, _version) = id.split_once('#').unwrap_or((id, ""));
+            url.trim_start_matches("path+").trim_end_matches('/')
+        }
+        let is_selected = |member: &&Package| {
+            member.name == specification || address(&member.id.repr) == address(specification)
+        };
+        match self.metadata.packages.iter().find(is_selected) {
+            Some(member) => format!("{}@{}", member.name, member.version),
+            None => specification.to_owned(),
+        }
     }
 
     /// Returns the counterpart in `mirror` of a path in the project.

@@ -6,6 +6,8 @@ pub(crate) enum Syntax {
     #[default]
     Rust,
     TestFile,
+    /// A `#[tokio::test]`, whose settings are in its package's manifest.
+    Manifest,
 }
 
 impl Syntax {
@@ -14,6 +16,7 @@ impl Syntax {
         match self {
             Self::Rust => ("`.allow_site(", ")`"),
             Self::TestFile => ("`allow_sites = [", "]` to [workload]"),
+            Self::Manifest => ("`allow_sites = [", "]` to [package.metadata.steadfast]"),
         }
     }
 
@@ -26,7 +29,7 @@ impl Syntax {
     /// Returns the option that skips the census runs.
     pub(crate) const fn no_census_snippet(self) -> &'static str {
         match self {
-            Self::Rust => "`.no_census()`",
+            Self::Rust | Self::Manifest => "`.no_census()`",
             Self::TestFile => "--no-census",
         }
     }
@@ -34,7 +37,7 @@ impl Syntax {
     /// Returns the setting that turns off all faults.
     pub(crate) const fn no_faults_snippet(self) -> &'static str {
         match self {
-            Self::Rust => "`.no_faults()`",
+            Self::Rust | Self::Manifest => "`.no_faults()`",
             Self::TestFile => "`kinds = []` in [faults]",
         }
     }

@@ -29,7 +29,7 @@ mod injector;
 mod invariants;
 pub mod isolation;
 pub(crate) mod os;
-mod panic;
+pub(crate) mod panic;
 mod phases;
 pub(crate) mod runtime;
 mod scenario;

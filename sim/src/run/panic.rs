@@ -115,6 +115,11 @@ fn explain_limit(text: &str, place: Option<&str>) -> Option<String> {
     Some(format!("{text}\n{remedy}"))
 }
 
+/// Returns `true` if a text has the message of a panic that is due to a limit of the simulator.
+pub(crate) fn mentions_limit(text: &str) -> bool {
+    explain_limit(text, None).is_some()
+}
+
 /// A guard that makes this thread's panics be recorded instead of printed.
 pub(crate) struct Quiet {
     outer: bool,

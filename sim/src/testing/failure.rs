@@ -135,6 +135,10 @@ fn write_files(
         if let Some(replay) = replay {
             lines.extend(write_replay(&files, replay));
         }
+        // The source of a `#[tokio::test]` has no place for a capsule.
+        if (failure.scenario.policy()).is_some_and(|policy| policy.is_of_existing_test()) {
+            return Ok(lines);
+        }
         lines.push(format!(
             "to keep it as a test: cp {} {}/ and `.replay(include_str!(\"{}\"))`",
             files.capsule().display(),

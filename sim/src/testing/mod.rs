@@ -4,6 +4,7 @@
 mod actors;
 mod clients;
 mod determinism;
+mod existing;
 mod failovers;
 mod failure;
 mod failure_directory;
@@ -11,6 +12,7 @@ mod programs;
 mod recommended;
 mod rehearsal;
 mod replay;
+mod results_file;
 mod runs;
 mod scheduled;
 mod services;
@@ -30,6 +32,7 @@ mod variables;
 mod ways;
 
 pub use clients::{Client, ClientCall, Clients, NotDone};
+pub use existing::{ExistingTest, note_test_on_tokio};
 pub use programs::ProgramEnd;
 pub use replay::{assert_passes, replay};
 pub use snapshot::Snapshot;

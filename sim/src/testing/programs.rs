@@ -1,6 +1,7 @@
 //! Plain tokio programs in a simulated test: server hosts and their clients.
 
 use std::any::{TypeId, type_name};
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::future::Future;
 use std::panic::resume_unwind;
@@ -122,6 +123,18 @@ impl Programs {
             }
         }
         groups.into_iter().map(|(_, nodes)| nodes)
+    }
+
+    /// Returns the name of the assertion that each host accepts a connection. Replicas share one, because
+    /// a standby may never be needed.
+    pub(super) fn accept_assertions(&self) -> BTreeMap<NodeId, &'static str> {
+        let nodes = (self.nodes_before_hosts() + 1..).map(NodeId);
+        let assertion = |host: &Program| {
+            let is_alike = |other: &&Program| host.code.is_some() && other.code == host.code;
+            let first = self.hosts.iter().find(is_alike).unwrap_or(host);
+            &*format!("{} accepts a connection", first.name).leak()
+        };
+        nodes.zip(self.hosts.iter().map(assertion)).collect()
     }
 
     /// Returns a function that names a node after its program, if it has one, and returns a

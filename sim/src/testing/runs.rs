@@ -16,6 +16,7 @@ use super::failovers;
 use super::failure::{Failure, describe};
 use super::recommended::Recommendation;
 use super::rehearsal::{self, Rehearsed};
+use super::results_file;
 use super::summary::{IDLE_FAULTS, Summary, inconclusive};
 use super::test_id::TestId;
 use super::variables::named_seed;
@@ -134,6 +135,7 @@ impl Runs {
         let result = relay_with_digest(self.digest(), |separation| {
             run(self.watchdog.with_separation(separation))
         });
+        results_file::record(&results_file::Entry::OfSimulator);
         match result {
             Ok(Ok(TestResult::Passed(summary, output))) => {
                 // The report of a run that is killed again says more, so this comes second.
@@ -377,7 +379,7 @@ impl Runs {
         Ok(TestResult::Passed(Box::new(summary), ()))
     }
 
-    fn examine<T>(&self, watchdog: Watchdog, work: impl FnOnce(Examiner<'_>) -> T) -> T {
+    pub(super) fn examine<T>(&self, watchdog: Watchdog, work: impl FnOnce(Examiner<'_>) -> T) -> T {
         work(Examiner {
             scenario: &*self.test.scenario,
             policy: &self.test.policy,
@@ -478,7 +480,12 @@ impl Runs {
         Ok(())
     }
 
-    fn failure(&self, planned: PlannedRun, seed: Option<u64>, watchdog: Watchdog) -> Failure<'_> {
+    pub(super) fn failure(
+        &self,
+        planned: PlannedRun,
+        seed: Option<u64>,
+        watchdog: Watchdog,
+    ) -> Failure<'_> {
         let mut remarks = Vec::new();
         for remark in self.test.monitor.remarks() {
             remarks.extend(remark.to_string().lines().map(str::to_owned));

@@ -34,7 +34,7 @@ impl TestId {
     pub(super) fn command(&self, seed: Option<u64>) -> String {
         let mut command = match (seed, variable(CAPSULE_VARIABLE)) {
             (Some(seed), _) => format!("{SEED_VARIABLE}={seed} "),
-            (None, Some(capsule)) => format!("{CAPSULE_VARIABLE}={capsule} "),
+            (None, Some(capsule)) => format!("{CAPSULE_VARIABLE}={} ", quoted(&capsule)),
             (None, None) => String::new(),
         };
         match (variable(COMMAND_VARIABLE), &self.package) {
@@ -65,6 +65,12 @@ impl TestId {
             .filter(|directory| !directory.is_empty())
             .unwrap_or_else(|| ".".to_owned())
     }
+}
+
+/// Quotes a word for a POSIX shell, if necessary.
+fn quoted(word: &str) -> String {
+    let quoted = shlex::Quoter::new().allow_nul(true).quote(word);
+    quoted.expect("only a NUL byte can fail").into_owned()
 }
 
 /// Sanitizes `name` for use in a file name.

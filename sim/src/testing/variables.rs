@@ -1,11 +1,13 @@
 //! The environment variables that select one run of a test.
 
 use std::io::{self, Write as _};
+use std::ops::Range;
 use std::path::PathBuf;
 
 use crate::search::capsule::StoredRun;
 
-/// The environment variable that makes every simulated test run only the given seed. Snapshots,
+/// The environment variable that makes every simulated test run only the given seed, or a range
+/// such as `0..1000`. Snapshots,
 /// traces and digests belong to their own seeds, so they run those, and warn if it is not one of them.
 pub const SEED_VARIABLE: &str = "STEADFAST_SEED";
 
@@ -21,12 +23,32 @@ pub(super) fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }
 
-pub(super) fn named_seed() -> Option<u64> {
+/// Returns the seeds that replace a test's own.
+///
+/// # Panics
+///
+/// Panics if the variable is invalid.
+pub(super) fn named_seeds() -> Option<Range<u64>> {
     let text = variable(SEED_VARIABLE)?;
-    match text.parse() {
-        Ok(seed) if seed < u64::MAX => Some(seed),
-        Ok(_) | Err(_) => panic!("{SEED_VARIABLE} is {text:?}, which is not a seed"),
-    }
+    let seeds = parse_seeds(&text).unwrap_or_else(|| {
+        panic!("{SEED_VARIABLE} is {text:?}, which is not a seed or a range such as `0..1000`")
+    });
+    Some(seeds)
+}
+
+fn parse_seeds(text: &str) -> Option<Range<u64>> {
+    let number = |text: &str| text.trim().parse::<u64>().ok();
+    let seeds = match text.split_once("..") {
+        Some((start, end)) => number(start)?..number(end)?,
+        None => number(text)?..number(text)?.checked_add(1)?,
+    };
+    Some(seeds).filter(|seeds| !seeds.is_empty())
+}
+
+/// Returns the seed that the user replays.
+pub(super) fn named_seed() -> Option<u64> {
+    let seeds = named_seeds()?;
+    (seeds.end - seeds.start == 1).then_some(seeds.start)
 }
 
 /// Returns the capsule named in the environment, if it belongs to this test.
@@ -54,4 +76,18 @@ pub(super) fn named_capsule(test: &str) -> Option<StoredRun> {
         stored.plan.scenario.as_str()
     ));
     None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn variable_has_a_seed_or_a_range_that_is_not_empty() {
+        assert_eq!(parse_seeds("7"), Some(7..8));
+        assert_eq!(parse_seeds("0..1000"), Some(0..1000));
+        for invalid in ["", "3..3", "..5", "1..=2", "-1", "18446744073709551615"] {
+            assert_eq!(parse_seeds(invalid), None, "{invalid}");
+        }
+    }
 }

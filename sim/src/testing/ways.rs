@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::determinism;
 use super::runs::{Checks, Prepared};
 use super::summary::note;
-use super::variables::{SEED_VARIABLE, named_capsule, named_seed};
+use super::variables::{SEED_VARIABLE, named_capsule, named_seed, named_seeds};
 use crate::run::isolation::relay_with_digest;
 use crate::run::{BoxFuture, Scenario, TestError, World};
 use crate::search::capsule::StoredRun;
@@ -51,6 +51,8 @@ pub(super) enum Purpose {
     Digests,
     Snapshot,
     TestFile,
+    /// The verdict on a `#[tokio::test]`.
+    ExistingTest,
 }
 
 /// A way to run a test.
@@ -120,9 +122,9 @@ impl Way for Verdict {
         } = options;
         let unused = [("shows", shows.is_some()), ("stable", stable.is_some())];
         test.refuse("`run`", &unused);
-        let (stored, seeds) = match (named_capsule(test.scenario.name()), named_seed()) {
+        let (stored, seeds) = match (named_capsule(test.scenario.name()), named_seeds()) {
             (Some(capsule), _) => (vec![capsule], None),
-            (None, Some(seed)) => (Vec::new(), Some(seed..seed + 1)),
+            (None, Some(seeds)) => (Vec::new(), Some(seeds)),
             (None, None) => (stored, Some(seeds.unwrap_or(SEEDS))),
         };
         let seeds = seeds.map(|seeds| Seeds::new(seeds).unwrap_or_else(|error| panic!("{error}")));

@@ -39,6 +39,8 @@ pub use tokio::*;
 #[cfg(madsim)]
 mod budget;
 #[cfg(madsim)]
+mod existing;
+#[cfg(madsim)]
 pub mod fs;
 #[cfg(madsim)]
 pub mod io;
@@ -55,6 +57,8 @@ pub mod runtime;
 #[cfg(madsim)]
 pub mod signal;
 #[cfg(madsim)]
+mod sync_with_timers;
+#[cfg(madsim)]
 pub mod task;
 #[cfg(madsim)]
 pub mod time;
@@ -70,9 +74,18 @@ pub use tokio::{main, pin, stream, sync, task_local, test};
 #[cfg(madsim)]
 #[doc(hidden)]
 pub mod __private {
-    pub use tokio::{join, select, try_join};
+    pub use steadfast_sim::__private::note_test_on_tokio;
+    pub use tokio::{join, select, test as test_on_tokio, try_join};
 
+    pub use crate::existing::{AnyTestOutput, TestOptions, TestOutput, run_test};
     pub use crate::task::branch::{Join, JoinBranch, SelectBranch, Selected};
+
+    /// The items that replace tokio's only under `cargo steadfast`, where no crate has the originals.
+    pub mod whole_project {
+        pub use steadfast_tokio_macros::test;
+
+        pub use crate::sync_with_timers::sync;
+    }
 }
 
 /// A proof of `Send` must not descend through the simulator, which slows down the user's build.

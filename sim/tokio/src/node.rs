@@ -4,12 +4,26 @@ use std::io;
 use std::panic::Location;
 
 use steadfast_sim::__private::host::hint;
+use steadfast_sim::__private::isolation::leave_simulation;
 use steadfast_sim::__private::tokio::portable_path;
 use steadfast_sim::SimRuntime;
 
 /// Returns `true` on a simulated node.
 pub(crate) fn is_simulated() -> bool {
     SimRuntime::current().is_some()
+}
+
+/// Returns the node whose disk `tokio::fs` uses. A `#[tokio::test]` expects the files of `std::fs` there.
+pub(crate) fn node_with_disk() -> Option<SimRuntime> {
+    leave_simulation(|| "it uses `tokio::fs`".to_owned());
+    SimRuntime::current()
+}
+
+/// Passes on the error of a connection or a lookup. On a real machine, a `#[tokio::test]` might have
+/// reached a server that it has not started itself.
+pub(crate) fn unreached(error: io::Error) -> io::Error {
+    leave_simulation(|| "it connects to an address that it does not serve".to_owned());
+    error
 }
 
 /// A call of an operation that the simulator does not implement. An `async fn` cannot track its
@@ -49,6 +63,7 @@ impl<'a> UnsupportedCall<'a> {
 /// may contain the text, so that must not change with the release or the caller's line.
 pub(crate) fn located(text: String, caller: &Location<'_>) -> io::Error {
     let place = format!("{}:{}", portable_path(caller.file()), caller.line());
+    leave_simulation(|| format!("the call at {place} is not simulated"));
     let sentence = "an unsupported call failed at {}: avoid it in the test, or use a process host (`steadfast-host`)";
     hint(sentence, &[place]);
     io::Error::new(io::ErrorKind::Unsupported, text)

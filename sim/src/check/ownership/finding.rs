@@ -112,30 +112,32 @@ impl Finding {
         }
     }
 
+    /// Describes its occurrences as members of this kind.
+    fn members(&self, kind: Kind) -> String {
+        let (place, function) = (OneLine(&self.site.place), OneLine(&self.site.function));
+        match kind {
+            Kind::Tasks => format!("{} spawned at {place} (`{function}`)", self.counted("task")),
+            Kind::Actors => format!("{} of the type `{place}`", self.counted("actor")),
+            Kind::Unjoined => format!("the results of {}", self.members(Kind::Tasks)),
+            Kind::Resource(resource) => {
+                format!("{} {} of {function}", self.count, resource.words().1)
+            }
+        }
+    }
+
     pub(crate) fn heading(&self) -> String {
         let (place, function) = (OneLine(&self.site.place), OneLine(&self.site.function));
         let growth = self
             .growth
             .as_ref()
             .map_or_else(String::new, describe_growth);
-        let tasks = format!("{} spawned at {place} (`{function}`)", self.counted("task"));
-        let actors = format!("{} of the type `{place}`", self.counted("actor"));
+        let (tasks, actors) = (self.members(Kind::Tasks), self.members(Kind::Actors));
         let times = self.counted("time");
         match self.problem {
             Problem::Undecodable => {
                 format!("no other node can decode a message or reply of the actor `{place}`")
             }
-            Problem::Leak(kind) => {
-                let members = match kind {
-                    Kind::Tasks => tasks,
-                    Kind::Actors => actors,
-                    Kind::Unjoined => format!("the results of {tasks}"),
-                    Kind::Resource(resource) => {
-                        format!("{} {} of {function}", self.count, resource.words().1)
-                    }
-                };
-                format!("orphan: {members} leak: {growth}")
-            }
+            Problem::Leak(kind) => format!("orphan: {} leak: {growth}", self.members(kind)),
             Problem::UnexaminedGrowth => {
                 format!("cannot determine whether {place} leaks; its count was {growth}")
             }

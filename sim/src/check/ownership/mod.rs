@@ -70,6 +70,8 @@ pub(crate) struct Ownership {
     /// The patterns of the sites that the test allows. Scenarios have no list, and no findings.
     pub(crate) allowed: Option<Vec<&'static str>>,
     found: BTreeMap<(Problem, Site), Finding>,
+    /// Whether later findings do not count.
+    is_closed: bool,
 }
 
 impl Ownership {
@@ -90,7 +92,8 @@ impl Ownership {
     /// Counts an occurrence of a problem.
     pub(crate) fn report(&mut self, problem: Problem, site: &Site, source: Source, detail: &str) {
         // Repeated requests may cause errors in a correct program, but should kill no child.
-        if self.examines(site) && (self.census_run.is_none() || problem == Problem::KilledChild) {
+        let counts = self.census_run.is_none() || problem == Problem::KilledChild;
+        if self.examines(site) && counts && !self.is_closed {
             let new = || Finding::new(problem, site.clone(), source, detail);
             let entry = self.found.entry((problem, site.clone()));
             entry.or_insert_with(new).count += 1;
@@ -103,6 +106,12 @@ impl Ownership {
             let key = (finding.problem, finding.site.clone());
             self.found.entry(key).or_insert(finding);
         }
+    }
+
+    /// Keeps the findings so far, and ignores all later ones.
+    pub(crate) fn close(&mut self) {
+        self.flush_swallowed(0);
+        self.is_closed = true;
     }
 
     pub(crate) fn take_findings(&mut self) -> impl Iterator<Item = Finding> + use<> {

@@ -589,7 +589,9 @@ impl Ownership {
         let Some(unread) = unread else {
             let task = tasks.running.get_mut(&number)?;
             task.handle = dropped?;
-            task.is_secondary = is_secondary || follows_error && task.spawned_at < now;
+            // A task that its owner has awaited before belongs to the join of that wait.
+            let was_next = matches!(task.handle, Handle::Detached(_)) && task.spawned_at < now;
+            task.is_secondary = is_secondary || follows_error && was_next;
             return Some(());
         };
         match dropped {

@@ -97,7 +97,7 @@ impl Violation {
     /// Returns the site in a detail from [`format_finding`](Self::format_finding), still quoted.
     pub(crate) fn finding_site(&self) -> Option<&str> {
         let remedy = self.detail.lines().last()?.strip_prefix(Self::REMEDY)?;
-        [Syntax::Rust, Syntax::TestFile]
+        [Syntax::Rust, Syntax::TestFile, Syntax::Manifest]
             .into_iter()
             .map(Syntax::allow_site_snippet)
             .find_map(|(start, end)| remedy.strip_prefix(start)?.strip_suffix(end))

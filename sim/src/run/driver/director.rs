@@ -147,13 +147,19 @@ impl<'a> Director<'a> {
     }
 
     async fn phases(&self) -> Result<(), Aborted> {
+        let policy = self.shared.policy.as_ref();
+        let is_existing_test = policy.is_some_and(|policy| policy.is_of_existing_test());
+        self.shared.lock().panics.may_be_handled = is_existing_test;
         self.boot().await?;
         self.safety().await?;
+        if is_existing_test {
+            return self.stop().await;
+        }
         self.liveness().await?;
         self.recovery().await?;
         self.idle().await?;
         self.shared.lock().injector.accepts_calls = false;
-        let Some(policy) = &self.shared.policy else {
+        let Some(policy) = policy else {
             return self.stop().await;
         };
         self.publish_counts();

@@ -238,7 +238,7 @@ fn fork_now(body: impl FnOnce()) -> Result<Child, ForkError> {
 
 /// Exits the process without running exit handlers or flushing buffers, which are copies of
 /// the parent's.
-fn exit_now(code: i32) -> ! {
+pub(super) fn exit_now(code: i32) -> ! {
     // SAFETY: `_exit` has no preconditions.
     #[expect(
         unsafe_code,

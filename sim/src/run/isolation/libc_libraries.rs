@@ -18,9 +18,13 @@ use nix::libc::{self, mode_t};
 
 use super::libc_io::{Text, define, is_denied, next, opened, path_of, wrap};
 use super::real_io::Access::{self, Network, Program, Read, Write};
+use super::real_io::leave_simulation;
 use crate::run::runtime::FileStatus;
 
 type Pointer = *mut c_void;
+
+/// The reason why a test cannot be simulated if it waits for a lock, a channel or the real time.
+const BLOCKS: &str = "it blocks its thread";
 
 thread_local! {
     /// The simulated file that the next call of `statx` describes.
@@ -75,6 +79,28 @@ define!(
         if number == libc::SYS_getrandom && TimeHandle::try_current().is_some() {
             return libc::getrandom(first as Pointer, second, 0) as c_long;
         }
+        let operation = second as c_int & libc::FUTEX_CMD_MASK;
+        let waits = operation == libc::FUTEX_WAIT || operation == libc::FUTEX_WAIT_BITSET;
+        if number == libc::SYS_futex && waits {
+            leave_simulation(|| BLOCKS.to_owned());
+        }
+        real()
+    }
+);
+
+define!(
+    nanosleep(duration: Pointer, left: Pointer) -> c_int,
+    -1,
+    |real| {
+        leave_simulation(|| BLOCKS.to_owned());
+        real()
+    }
+);
+define!(
+    clock_nanosleep(clock: c_int, flags: c_int, time: Pointer, left: Pointer) -> c_int,
+    libc::ENOSYS,
+    |real| {
+        leave_simulation(|| BLOCKS.to_owned());
         real()
     }
 );

@@ -35,12 +35,12 @@ pub(crate) use child::{Child, fork, on_lone_thread};
 pub(crate) use external_kill::{is_external_signal, take_external_kill};
 pub use isolate::{Ending, IsolationError, isolate, on_fresh_thread};
 pub(crate) use isolate::{STACK_BYTES, isolate_with};
-pub use real_io::remark_once;
 pub(crate) use real_io::{Monitor, depend_on, hint, unmonitored};
+pub use real_io::{leave_simulation, remark_once};
 pub use relay::{OTHER_ENVIRONMENT, RelayError, Separation, relay};
 pub(crate) use relay::{
-    PROPTEST, case_generator, is_echo, notify, print_note, relay_with_digest, test_name,
-    with_environment,
+    PROPTEST, assume_one_case, case_generator, is_echo, notify, print_note, relay_with_digest,
+    test_name, with_environment,
 };
 
 pub use super::os::Stopwatch;

@@ -20,6 +20,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::call_site;
+use super::child::exit_now;
 use super::hints::Hints;
 use crate::run::call_site::{calling_crates, program_frames};
 use crate::run::invariants;
@@ -117,6 +118,9 @@ impl fmt::Display for Remark {
 /// The allowed real I/O and the remarks of one test, shared by the processes of its runs.
 pub(crate) struct Monitor {
     allowed: Vec<String>,
+    /// Whether the test can run on tokio instead. It then has the real disk, and its run ends at the first
+    /// call that the simulator does not support.
+    has_fallback: bool,
     /// Like `installed`, it is `None` if no file could be created.
     remarks: Option<SharedList<Remark>>,
     /// The paths of the installed files that process hosts have read.
@@ -125,9 +129,10 @@ pub(crate) struct Monitor {
 }
 
 impl Monitor {
-    pub(crate) fn new(allowed: Vec<String>) -> Arc<Self> {
+    pub(crate) fn new(allowed: Vec<String>, has_fallback: bool) -> Arc<Self> {
         Arc::new(Self {
             allowed,
+            has_fallback,
             remarks: SharedList::new().ok(),
             installed: SharedList::new().ok(),
             hints: Hints::new(),
@@ -190,6 +195,15 @@ impl Monitor {
         }
     }
 
+    /// Ends the run's process, if the test can run on tokio instead. The code under test might handle an
+    /// error and take another path, or wait forever.
+    fn leave(&self, reason: &dyn Fn() -> String) {
+        if self.has_fallback {
+            self.remark_once("on tokio", true, reason);
+            exit_now(0);
+        }
+    }
+
     fn allows(&self, access: Access<'_>) -> bool {
         self.allowed
             .iter()
@@ -207,6 +221,7 @@ impl Monitor {
         };
         let resource = match access {
             _ if self.allows(access) => return true,
+            Access::Read(_) | Access::Write(_) if self.has_fallback => return true,
             Access::Address(_) | Access::Network(_) => "network",
             Access::Read(path)
                 if RANDOM_DEVICES
@@ -233,6 +248,7 @@ impl Monitor {
                 "disk"
             }
         };
+        self.leave(&|| format!("it uses the real {resource} (`{function}`)"));
         let caller = if node == workload {
             "the workload".to_owned()
         } else {
@@ -328,7 +344,19 @@ pub fn remark_once(topic: &str, text: impl FnOnce() -> String) {
 /// Like [`remark_once`], for a call that has failed only because the simulator does not support it.
 /// Unless the test allows the site `topic`, it cannot pass.
 pub(super) fn limit_reached(topic: &str, text: impl FnOnce() -> String) {
+    leave_simulation(|| format!("it has reached a limit of the simulator: {topic}"));
     with_monitor(|monitor| monitor.remark_once(topic, true, text));
+}
+
+/// If a node runs a `#[tokio::test]`, ends the run, so that the test runs on tokio instead.
+pub fn leave_simulation(reason: impl Fn() -> String) {
+    with_monitor(|monitor| {
+        // Code under test never runs under the lock.
+        let is_under_test = |runtime: SimRuntime| runtime.0.shared.try_lock().is_some();
+        if monitor.has_fallback && SimRuntime::current().is_some_and(is_under_test) {
+            monitor.leave(&reason);
+        }
+    });
 }
 
 /// Records a possible cause of a failure of the running test.

@@ -236,6 +236,11 @@ pub(crate) fn case_generator() -> Option<&'static str> {
         .find(|generator| callers.contains(generator))
 }
 
+/// Declares that this thread's test generates no cases, which saves the time of a backtrace.
+pub(crate) fn assume_one_case() {
+    VARIES.set(Some(false));
+}
+
 /// Returns whether this thread's test is known to differ between executions.
 fn varies() -> bool {
     VARIES.get().unwrap_or_else(|| {

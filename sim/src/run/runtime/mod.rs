@@ -79,7 +79,7 @@ pub(crate) use processes::{Processes, stop_in_time};
 pub(crate) use releases::{FailedCall, Failures, Handler, Release, ReleaseLog, Results};
 pub(crate) use shared::Shared;
 pub(crate) use state::{State, nanoseconds};
-pub(crate) use task::{WakerId, polled_tasks, run_on, start_detached};
+pub(crate) use task::{Order, Orders, WakerId, polled_tasks, run_on, start_detached};
 
 /// Support for running plain tokio code on a node.
 pub mod tokio_support {

@@ -48,7 +48,7 @@ pub(crate) fn on_panic(caught: &Caught) {
     let spawn_site = task.and_then(|task| task.site.as_ref());
     state.panics.is_latest_allowed = allows_panic(policy, place)
         || spawn_site.is_some_and(|site| allows_panics_of(policy, site));
-    if state.panics.tolerates_latest() || state.panics.denied.is_some() {
+    if !state.panics.denies_latest() || state.panics.denied.is_some() {
         return;
     }
     let mut text = format!(

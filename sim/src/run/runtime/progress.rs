@@ -44,6 +44,8 @@ pub(crate) struct TaskPanic {
 pub(crate) struct Panics {
     /// Whether the run continues after all panics that end no program, as a census run does.
     pub(crate) are_ignored: bool,
+    /// Whether a panic fails the run only as the unread result of a task.
+    pub(crate) may_be_handled: bool,
     /// Whether the test allows the site of the latest panic.
     pub(crate) is_latest_allowed: bool,
     /// The failure for the first panic that the test does not allow.
@@ -60,9 +62,14 @@ impl Panics {
         self.are_ignored || self.is_latest_allowed
     }
 
+    /// Returns `true` if the panic that has just started fails the run by itself.
+    pub(crate) const fn denies_latest(&self) -> bool {
+        !self.tolerates_latest() && !self.may_be_handled
+    }
+
     /// Adds the latest panic, and returns whether there are now too many to keep.
     pub(super) fn add(&mut self, panic: TaskPanic) -> bool {
-        if self.tolerates_latest() {
+        if !self.denies_latest() {
             return false;
         }
         self.unseen.retain(|earlier| !(earlier.is_seen)());

@@ -134,7 +134,9 @@ impl Examiner<'_> {
             }
         }
         let remedy = match self.policy.syntax {
-            Syntax::Rust => "raise `.watchdog(…)`, or skip this check with `.no_census()`",
+            Syntax::Rust | Syntax::Manifest => {
+                "raise `.watchdog(…)`, or skip this check with `.no_census()`"
+            }
             Syntax::TestFile => "raise --watchdog, or skip this check with --no-census",
         };
         result

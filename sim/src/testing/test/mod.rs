@@ -91,7 +91,7 @@ type ClientsFn = dyn FnOnce(u32) -> ClientWorkload;
 ///         Ok(())
 ///     });
 /// ```
-#[must_use = "a test runs when `run` or `trace` is called"]
+#[must_use = "a test runs only in a method such as `run_programs`, `run` or `trace`"]
 pub struct Test {
     name: &'static str,
     /// The source location of the test.

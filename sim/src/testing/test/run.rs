@@ -163,7 +163,7 @@ impl Test {
         scenario = scenario
             .ends_with_drive(ends_early)
             .drive(move |world| as_workload(timed(world.clone(), drive(world))));
-        let monitor = Monitor::new(real_io);
+        let monitor = Monitor::new(real_io, purpose == Purpose::ExistingTest);
         scenario = purpose.adapt(scenario, &mut policy, &monitor);
         settings.is_snapshot = purpose == Purpose::Snapshot;
         services.is_snapshot = settings.is_snapshot;
@@ -173,6 +173,10 @@ impl Test {
         }
         recommend(&mut settings, &mut policy, &programs, &services);
         let (recommendation, rehearsal) = (settings.recommendation, settings.rehearsal.clone());
+        // Without a client's traffic, the recommended faults would have nothing to disturb.
+        if recommendation != Recommendation::None && !services.has_processes {
+            policy.accept_assertions = programs.accept_assertions();
+        }
         policy.observations = SharedList::new().ok();
         policy.has_processes = services.has_processes;
         let policy = Arc::new(policy);
@@ -210,6 +214,10 @@ impl Purpose {
         match self {
             Self::Verdict => scenario.checker(Failovers::default),
             Self::Digests | Self::Snapshot => scenario,
+            Self::ExistingTest => {
+                policy.syntax = Syntax::Manifest;
+                scenario
+            }
             Self::TestFile => {
                 policy.syntax = Syntax::TestFile;
                 // The output of a process is always read.

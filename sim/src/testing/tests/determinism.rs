@@ -30,7 +30,8 @@ fn divergence(observe: fn() -> String) -> Option<String> {
     failure_if_any(|| {
         let test = test("twice").no_faults().nodes(1).seeds(0..2).jobs(1);
         let test = test.shrink(Duration::ZERO).duration(SECOND / 100);
-        test.boot(boot).check_determinism().run_programs();
+        let test = test.boot(boot).allow_real_io("/dev/urandom");
+        test.check_determinism().run_programs();
     })
 }
 

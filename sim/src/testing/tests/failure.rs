@@ -182,7 +182,7 @@ fn test_without_effective_faults_or_successful_operations_is_inconclusive() {
     assert!(left_out.contains("partition, reset, delay,"), "{text}");
     assert_eq!(
         totals,
-        "calm: 2 runs passed, 14 messages, 1 of 2 faults effective (1 drop), 1 of 5 client \
-         operations ok"
+        "calm: 2 runs without a verdict, 14 messages, 1 of 2 faults effective (1 drop), 1 of 5 \
+         client operations ok"
     );
 }

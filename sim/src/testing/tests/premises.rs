@@ -165,7 +165,8 @@ fn function_that_exits_for_other_seeds_does_not_end_the_test() {
 #[test]
 fn second_fault_beyond_the_duration_makes_the_test_inconclusive() {
     let test = test("late").seeds(0..1).crash("n1", SECOND..SECOND * 2);
-    let text = failure(|| test.crash("n2", SECOND * 90..SECOND * 91).run_programs());
+    let test = test.crash("n2", SECOND * 90..SECOND * 91);
+    let text = failure(|| test.run(async |_| Ok(())));
     assert_contains(&text, &["inconclusive", "crash at 90s had no effect"]);
     assert_eq!(text.lines().count(), 3, "{text}");
 }

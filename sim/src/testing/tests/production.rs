@@ -270,8 +270,8 @@ fn report_names_the_actor_that_did_not_reply() {
 fn test_on_another_thread_is_inconclusive_unless_it_needs_no_census() {
     let elsewhere = || {
         let test = || crate::test("elsewhere").no_faults().seeds(0..1);
-        test().no_census().run_programs();
-        failure(|| test().run_programs())
+        test().no_census().run(async |_| Ok(()));
+        failure(|| test().run(async |_| Ok(())))
     };
     #[expect(
         clippy::disallowed_methods,
@@ -279,7 +279,7 @@ fn test_on_another_thread_is_inconclusive_unless_it_needs_no_census() {
     )]
     let text = std::thread::spawn(elsewhere).join().unwrap();
     assert_contains(&text, &["inconclusive", "runs on threads"]);
-    quick().run_programs();
+    quick().run(async |_| Ok(()));
 }
 
 /// Calls an actor before the crash of its only node, and again at `seconds`.

@@ -100,7 +100,7 @@ fn allowed_failure_of_an_unknown_host_is_rejected() {
         test("typo")
             .no_faults()
             .allow_failure("sever")
-            .run_programs();
+            .run(async |_| Ok(()));
     });
     assert_contains(&text, &["names no host or node"]);
 }

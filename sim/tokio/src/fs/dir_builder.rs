@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use steadfast_sim::SimRuntime;
+use crate::node::node_with_disk;
 
 /// Options for creating a directory; see [`tokio::fs::DirBuilder`].
 #[derive(Debug, Default)]
@@ -39,7 +39,7 @@ impl DirBuilder {
     ///
     /// See [`tokio::fs::DirBuilder::create`].
     pub async fn create(&self, path: impl AsRef<Path>) -> io::Result<()> {
-        match SimRuntime::current() {
+        match node_with_disk() {
             Some(_) if self.recursive => super::create_dir_all(path).await,
             Some(_) => super::create_dir(path).await,
             None => self.real.create(path).await,

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use steadfast_sim::SimRuntime;
+use crate::node::node_with_disk;
 
 use super::{Metadata, metadata};
 use crate::node::UnsupportedCall;
@@ -16,7 +16,7 @@ const NO_LINKS: &str = "its disk has no links";
 ///
 /// See [`tokio::fs::canonicalize`].
 pub async fn canonicalize(path: impl AsRef<Path>) -> io::Result<PathBuf> {
-    match SimRuntime::current() {
+    match node_with_disk() {
         Some(runtime) => runtime.files().canonicalize(path.as_ref()).await,
         None => tokio::fs::canonicalize(path).await,
     }
@@ -28,7 +28,7 @@ pub async fn canonicalize(path: impl AsRef<Path>) -> io::Result<PathBuf> {
 ///
 /// See [`tokio::fs::symlink_metadata`].
 pub async fn symlink_metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
-    match SimRuntime::current() {
+    match node_with_disk() {
         Some(_) => metadata(path).await,
         None => tokio::fs::symlink_metadata(path).await.map(Metadata::from),
     }
@@ -40,7 +40,7 @@ pub async fn symlink_metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
 ///
 /// See [`tokio::fs::read_link`]. Always fails on a simulated node, where no path is a link.
 pub async fn read_link(path: impl AsRef<Path>) -> io::Result<PathBuf> {
-    if SimRuntime::current().is_none() {
+    if node_with_disk().is_none() {
         return tokio::fs::read_link(path).await;
     }
     metadata(path).await?;

@@ -43,7 +43,7 @@ use std::fs::Permissions;
 use std::io;
 use std::path::Path;
 
-use steadfast_sim::SimRuntime;
+use crate::node::node_with_disk;
 use steadfast_sim::files::OpenFlags;
 
 pub use dir_builder::DirBuilder;
@@ -62,7 +62,7 @@ const CHUNK: usize = 1 << 16;
 /// Adds a hint to an error from creating a file or directory in a missing directory. The
 /// usual cause is that `std::fs` or `tempfile` created the directory on the real disk.
 fn explain_missing_parent(error: io::Error) -> io::Error {
-    if error.kind() != io::ErrorKind::NotFound || SimRuntime::current().is_none() {
+    if error.kind() != io::ErrorKind::NotFound || node_with_disk().is_none() {
         return error;
     }
     let text = format!(
@@ -79,7 +79,7 @@ fn explain_missing_parent(error: io::Error) -> io::Error {
 ///
 /// See [`tokio::fs::read`].
 pub async fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
-    let Some(runtime) = SimRuntime::current() else {
+    let Some(runtime) = node_with_disk() else {
         return tokio::fs::read(path).await;
     };
     let mut flags = OpenFlags::default();
@@ -101,7 +101,7 @@ pub async fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
 ///
 /// See [`tokio::fs::read_to_string`].
 pub async fn read_to_string(path: impl AsRef<Path>) -> io::Result<String> {
-    if SimRuntime::current().is_none() {
+    if node_with_disk().is_none() {
         return tokio::fs::read_to_string(path).await;
     }
     let bytes = read(path).await?;
@@ -121,7 +121,7 @@ pub async fn read_to_string(path: impl AsRef<Path>) -> io::Result<String> {
 ///
 /// See [`tokio::fs::write`].
 pub async fn write(path: impl AsRef<Path>, contents: impl AsRef<[u8]>) -> io::Result<()> {
-    let Some(runtime) = SimRuntime::current() else {
+    let Some(runtime) = node_with_disk() else {
         return tokio::fs::write(path, contents).await;
     };
     let mut flags = OpenFlags::default();
@@ -139,7 +139,7 @@ pub async fn write(path: impl AsRef<Path>, contents: impl AsRef<[u8]>) -> io::Re
 ///
 /// See [`tokio::fs::copy`].
 pub async fn copy(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<u64> {
-    if SimRuntime::current().is_none() {
+    if node_with_disk().is_none() {
         return tokio::fs::copy(from, to).await;
     }
     let bytes = read(from).await?;
@@ -153,7 +153,7 @@ pub async fn copy(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<u6
 ///
 /// See [`tokio::fs::rename`].
 pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
-    match SimRuntime::current() {
+    match node_with_disk() {
         Some(runtime) => runtime.files().rename(from.as_ref(), to.as_ref()).await,
         None => tokio::fs::rename(from, to).await,
     }
@@ -165,7 +165,7 @@ pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<
 ///
 /// See [`tokio::fs::remove_file`].
 pub async fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
-    match SimRuntime::current() {
+    match node_with_disk() {
         Some(runtime) => runtime.files().remove_file(path.as_ref()).await,
         None => tokio::fs::remove_file(path).await,
     }
@@ -177,7 +177,7 @@ pub async fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
 ///
 /// See [`tokio::fs::remove_dir`].
 pub async fn remove_dir(path: impl AsRef<Path>) -> io::Result<()> {
-    match SimRuntime::current() {
+    match node_with_disk() {
         Some(runtime) => runtime.files().remove_folder(path.as_ref(), false).await,
         None => tokio::fs::remove_dir(path).await,
     }
@@ -189,7 +189,7 @@ pub async fn remove_dir(path: impl AsRef<Path>) -> io::Result<()> {
 ///
 /// See [`tokio::fs::remove_dir_all`].
 pub async fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
-    match SimRuntime::current() {
+    match node_with_disk() {
         Some(runtime) => runtime.files().remove_folder(path.as_ref(), true).await,
         None => tokio::fs::remove_dir_all(path).await,
     }
@@ -201,7 +201,7 @@ pub async fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
 ///
 /// See [`tokio::fs::create_dir`].
 pub async fn create_dir(path: impl AsRef<Path>) -> io::Result<()> {
-    let Some(runtime) = SimRuntime::current() else {
+    let Some(runtime) = node_with_disk() else {
         return tokio::fs::create_dir(path).await;
     };
     let created = runtime.files().create_folder(path.as_ref(), false).await;
@@ -214,7 +214,7 @@ pub async fn create_dir(path: impl AsRef<Path>) -> io::Result<()> {
 ///
 /// See [`tokio::fs::create_dir_all`].
 pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
-    match SimRuntime::current() {
+    match node_with_disk() {
         Some(runtime) => runtime.files().create_folder(path.as_ref(), true).await,
         None => tokio::fs::create_dir_all(path).await,
     }
@@ -228,7 +228,7 @@ pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
 /// See [`tokio::fs::read_dir`].
 pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<ReadDir> {
     let path = path.as_ref();
-    match SimRuntime::current() {
+    match node_with_disk() {
         Some(runtime) => {
             let names = runtime.files().list_unordered(path).await?;
             Ok(ReadDir::simulated(&runtime.files(), path, names))
@@ -243,7 +243,7 @@ pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<ReadDir> {
 ///
 /// See [`tokio::fs::metadata`].
 pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
-    match SimRuntime::current() {
+    match node_with_disk() {
         Some(runtime) => {
             let status = runtime.files().status(path.as_ref()).await?;
             metadata::simulated(status)
@@ -258,7 +258,7 @@ pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
 ///
 /// See [`tokio::fs::set_permissions`].
 pub async fn set_permissions(path: impl AsRef<Path>, permissions: Permissions) -> io::Result<()> {
-    match SimRuntime::current() {
+    match node_with_disk() {
         Some(_) => metadata(path).await.map(drop),
         None => tokio::fs::set_permissions(path, permissions).await,
     }
@@ -270,7 +270,7 @@ pub async fn set_permissions(path: impl AsRef<Path>, permissions: Permissions) -
 ///
 /// See [`tokio::fs::try_exists`].
 pub async fn try_exists(path: impl AsRef<Path>) -> io::Result<bool> {
-    if SimRuntime::current().is_none() {
+    if node_with_disk().is_none() {
         return tokio::fs::try_exists(path).await;
     }
     match metadata(path).await {

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use steadfast_sim::SimRuntime;
+use crate::node::node_with_disk;
 use steadfast_sim::files::OpenFlags;
 
 use super::{File, explain_missing_parent};
@@ -92,7 +92,7 @@ impl OpenOptions {
         let reason = "the options of `std::fs` cannot be read; use `tokio::fs::OpenOptions::new`";
         let conversion = UnsupportedCall::new("OpenOptions::from", reason);
         async move {
-            let Some(runtime) = SimRuntime::current() else {
+            let Some(runtime) = node_with_disk() else {
                 return self.to_tokio().open(path).await.map(File::real);
             };
             if self.custom_flags.is_some_and(|flags| flags != 0) {

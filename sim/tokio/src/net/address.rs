@@ -32,6 +32,8 @@ pub(super) mod sealed {
 
 use sealed::{Target, ToTarget};
 
+use crate::node::unreached;
+
 impl<T: ToTarget + ?Sized> ToTarget for &T {
     fn to_target(&self) -> io::Result<Target> {
         (**self).to_target()
@@ -126,7 +128,9 @@ pub(super) fn resolve<T: ToSocketAddrs>(
             Target::Name(name, port) => (name, port),
         };
         if let Some(runtime) = SimRuntime::current() {
-            let hosts = sockets::lookup(&runtime, &name)?.into_iter();
+            let hosts = sockets::lookup(&runtime, &name)
+                .map_err(unreached)?
+                .into_iter();
             Ok(hosts.map(|host| SocketAddr::new(host, port)).collect())
         } else {
             let addresses = tokio::net::lookup_host((name, port)).await?;

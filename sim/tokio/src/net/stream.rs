@@ -17,6 +17,7 @@ use super::address::{ToSocketAddrs, resolve};
 use super::split::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, WriteHalf};
 use super::{at_once, no_address};
 use crate::budget::with_budget;
+use crate::node::unreached;
 
 /// A TCP connection; see [`tokio::net::TcpStream`].
 #[derive(Debug)]
@@ -51,8 +52,9 @@ impl TcpStream {
 
     pub(super) async fn connect_simulated(socket: OwnedSocket, to: SocketAddr) -> io::Result<Self> {
         socket.expect_nonblocking();
-        socket.connect(to)?;
-        coop::cooperative(poll_fn(|context| socket.poll_connected(context))).await?;
+        socket.connect(to).map_err(unreached)?;
+        let connected = coop::cooperative(poll_fn(|context| socket.poll_connected(context)));
+        connected.await.map_err(unreached)?;
         Ok(Self(Simulated(socket)))
     }
 

@@ -8,9 +8,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 
 use steadfast_base::runtime::{Identity as _, Incarnation, NodeId};
+use steadfast_sim::__private::isolation::leave_simulation;
 use steadfast_sim::SimRuntime;
 use tokio::runtime::{Id, RuntimeFlavor, RuntimeMetrics, TryCurrentError};
 
+use crate::existing::is_current_thread;
 use crate::node::unsupported;
 use crate::task::{
     JoinHandle, spawn_blocking_on, spawn_blocking_on_tokio, spawn_on, spawn_on_tokio,
@@ -155,10 +157,11 @@ impl Handle {
 
     /// Returns the runtime flavor. A simulated node reports `MultiThread`, because programs
     /// check the flavor before calling [`block_in_place`](tokio::task::block_in_place),
-    /// which works there.
+    /// which works there. A `#[tokio::test]` has its own flavor.
     #[must_use]
     pub fn runtime_flavor(&self) -> RuntimeFlavor {
         match &self.0 {
+            Kind::Simulated(_) if is_current_thread() => RuntimeFlavor::CurrentThread,
             Kind::Simulated(_) => RuntimeFlavor::MultiThread,
             Kind::Tokio(handle) => handle.runtime_flavor(),
         }
@@ -185,6 +188,7 @@ fn block_on_node<F: Future>(future: F) -> F::Output {
             return output;
         }
     }
+    leave_simulation(|| "it waits in `block_on`".to_owned());
     panic!(
         "`block_on` cannot wait on a simulated node, which has a single thread: make the caller \
          async and `.await` the future, or spawn it with `tokio::spawn`"

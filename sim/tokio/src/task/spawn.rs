@@ -7,6 +7,7 @@ use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
 use steadfast_base::__private::audit::inner_error_in;
+use steadfast_sim::__private::isolation::leave_simulation;
 use steadfast_sim::__private::tokio::{self as simulated, Interest, TaskOwner, Tracked};
 use steadfast_sim::SimRuntime;
 use tokio::runtime::Handle;
@@ -14,6 +15,7 @@ use tokio::task::JoinError;
 
 use super::JoinHandle;
 use super::local_context::check_block_in_place;
+use crate::existing::is_current_thread;
 use crate::time::error::Elapsed;
 
 /// Spawns a task.
@@ -59,6 +61,9 @@ where
 #[track_caller]
 pub fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
     if SimRuntime::current().is_some() {
+        if is_current_thread() {
+            leave_simulation(|| "it calls `block_in_place` on `current_thread`".to_owned());
+        }
         check_block_in_place();
         without_budget(work)
     } else {

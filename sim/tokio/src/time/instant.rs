@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use steadfast_sim::SimRuntime;
 
+use super::paused;
+
 /// A measurement of the monotonic clock: the simulated node's, which may drift, or tokio's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Instant(tokio::time::Instant);
@@ -21,7 +23,7 @@ impl Instant {
     #[must_use]
     pub fn now() -> Self {
         Self(match SimRuntime::current() {
-            Some(node) => node.instant().into(),
+            Some(node) => paused::now().map_or_else(|| node.instant().into(), |now| now.0),
             None => tokio::time::Instant::now(),
         })
     }

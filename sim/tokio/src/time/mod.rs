@@ -7,6 +7,7 @@
 
 mod instant;
 mod interval;
+pub(crate) mod paused;
 mod pausing;
 mod sleep;
 mod timeout;

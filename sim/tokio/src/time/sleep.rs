@@ -11,6 +11,7 @@ use steadfast_sim::__private::tokio::{on_pending_timer, on_timer, own_waker};
 use steadfast_sim::SimRuntime;
 
 use super::Instant;
+use super::paused::{self, PausedTimer};
 use crate::budget::with_budget;
 
 /// The resolution of tokio's timers, in nanoseconds.
@@ -125,6 +126,7 @@ enum State {
         /// The waker of the waiting task.
         waker: Waker,
     },
+    Paused(PausedTimer),
     Elapsed,
 }
 
@@ -138,17 +140,22 @@ impl NodeTimer {
     }
 
     fn is_elapsed(&self) -> bool {
-        match self.state {
+        match &self.state {
             State::Idle => false,
-            State::Running { due, .. } => self.node.now() >= due,
+            State::Running { due, .. } => self.node.now() >= *due,
+            State::Paused(timer) => timer.waker().is_none(),
             State::Elapsed => true,
         }
     }
 
     fn reset(&mut self, deadline: Instant) {
         self.deadline = deadline;
-        let before = std::mem::replace(&mut self.state, State::Idle);
-        if let State::Running { waker, .. } = before {
+        let waiter = match std::mem::replace(&mut self.state, State::Idle) {
+            State::Running { waker, .. } => Some(waker),
+            State::Paused(timer) => timer.waker(),
+            State::Idle | State::Elapsed => None,
+        };
+        if let Some(waker) = waiter {
             // The waiting task need not poll again, so the new timer is armed on its behalf.
             let polled = self.poll(&mut Context::from_waker(&waker));
             if polled.is_ready() {
@@ -163,7 +170,11 @@ impl NodeTimer {
             State::Running { waker, .. } if !waker.will_wake(context.waker()) => {
                 *waker = own_waker(context.waker());
             }
-            State::Running { .. } | State::Elapsed => {}
+            State::Running { .. } | State::Paused(_) | State::Elapsed => {}
+        }
+        if let State::Paused(timer) = &self.state {
+            ready!(timer.poll(own_waker(context.waker())));
+            self.state = State::Elapsed;
         }
         if let State::Running { sleep, .. } = &mut self.state {
             ready!(sleep.as_mut().poll(context));
@@ -174,6 +185,11 @@ impl NodeTimer {
 
     /// Returns the state that follows the first poll.
     fn arm(&self, waker: &Waker) -> State {
+        if paused::now().is_some() {
+            let timer = PausedTimer::new(self.deadline, own_waker(waker));
+            return timer.map_or(State::Elapsed, State::Paused);
+        }
+        paused::note_other_timer();
         let now = Instant::now();
         if self.deadline < now {
             return State::Elapsed;

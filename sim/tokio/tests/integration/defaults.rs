@@ -104,7 +104,7 @@ fn test_that_calls_a_fault_gets_no_others() {
 #[test]
 fn some_seeds_have_one_power_failure_of_each_host_in_turn() {
     for (seed, node) in [(5, 1), (13, 2)] {
-        let test = test().host("a", high_score).host("b", high_score);
+        let test = test().host("a", pending::<()>).host("b", pending::<()>);
         test.seeds(seed..seed + 1).run(move |world| async move {
             let plan = world.plan();
             // The rehearsal has none.
@@ -307,9 +307,34 @@ fn inconclusive_test_does_not_say_that_its_runs_passed() {
 
 #[test]
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-#[expect(clippy::disallowed_methods, reason = "the program under test does so")]
 fn read_of_the_random_device_is_real_io() {
     let server = async || std::fs::File::open("/dev/urandom").map(drop);
     let test = test().no_faults().seeds(0..1).host("server", server);
     assert_fails(test, &["/dev/urandom", "does not repeat"]);
+}
+
+#[test]
+fn server_that_never_responds_makes_the_test_inconclusive() {
+    let server = async || {
+        let listener = TcpListener::bind("0.0.0.0:80").await?;
+        while listener.accept().await.is_ok() {}
+        io::Result::Ok(())
+    };
+    let client = async || drop(timeout(SECOND * 3, submit(&["server"], 7)).await);
+    let test = test().seeds(0..8).host("server", server);
+    let parts = ["inconclusive", "a client receives data from a host"];
+    assert_fails(test.client("client", client), &parts);
+}
+
+#[test]
+fn host_that_nothing_connects_to_makes_the_test_inconclusive() {
+    let client = async || _ = submit(&["server"], 7).await;
+    let with_backend = || {
+        let test = test().seeds(0..8).host("server", high_score);
+        let test = test.host("backend", async || high_score().await);
+        test.client("client", client)
+    };
+    let name = "backend accepts a connection";
+    assert_fails(with_backend(), &["inconclusive", name]);
+    with_backend().allow_site(name).run_programs();
 }

@@ -10,8 +10,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::ctrl_c;
 use tokio::time::sleep;
 
-use crate::hosts::assert_fails;
-use crate::ownership::SECOND;
+use crate::hosts::{assert_contains, assert_fails};
+use crate::ownership::{SECOND, summary_of};
 
 fn test() -> Test {
     let test = this_test().no_faults().seeds(0..2);
@@ -81,4 +81,10 @@ fn error_that_the_shutdown_of_a_peer_causes_passes() {
     };
     let test = test().host("database", database).host("server", server);
     test.run_programs();
+}
+
+#[test]
+fn error_that_the_shutdown_of_a_peer_causes_gets_a_note() {
+    let text = summary_of("error_that_the_shutdown_of_a_peer_causes_passes");
+    assert_contains(&text, &["`server` returned an error after"]);
 }

@@ -22,6 +22,7 @@ mod default_faults;
 mod defaults;
 mod determinism;
 mod error_paths;
+mod existing;
 mod exits;
 mod expected;
 mod fault_calls;

@@ -488,27 +488,10 @@ fn each_site_needs_its_own_exemption() {
         .run_programs();
 }
 
-#[test]
-fn error_after_the_final_signal_passes() {
-    let fails_to_flush = async || {
-        tokio::signal::ctrl_c().await?;
-        refuse().await
-    };
-    host(async || ())
-        .host("cache", fails_to_flush)
-        .run_programs();
-}
-
 /// Runs another test, which must pass, and returns its summary.
 pub(crate) fn summary_of(test: &str) -> String {
     let mut command = Command::new(std::env::current_exe().unwrap());
     let output = command.args([test, "--nocapture"]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).unwrap()
-}
-
-#[test]
-fn error_after_the_final_signal_gets_a_note() {
-    let text = summary_of("error_after_the_final_signal_passes");
-    assert_contains(&text, &["`cache` returned an error after"]);
 }

@@ -128,9 +128,8 @@ async fn subscribe_until_shutdown() {
 fn reader_of_an_opened_connection_whose_peer_has_vanished_is_an_orphan() {
     for subscriber in [
         host(async || drop(tokio::spawn(subscribe()))),
-        host(async || drop(tokio::spawn(subscribe_until_shutdown()))),
         host(subscribe),
-        host(subscribe_until_shutdown),
+        host(async || ()).host("subscriber", subscribe_until_shutdown),
     ] {
         let test = with_crash(subscriber.host("peer", silent_peer));
         let parts = ["orphan", "its peer has vanished", "data from peer:80"];

@@ -22,6 +22,7 @@ use crate::run::runtime::annotate::{annotate_caller, annotate_for_snapshot};
 use crate::run::runtime::faults::fault_point;
 use crate::run::runtime::ownership::Policy;
 use crate::run::runtime::ownership::on_evidence;
+use crate::run::runtime::task::Schedule;
 use crate::run::runtime::task::current;
 use crate::run::runtime::{Shared, SimFiles};
 use crate::trace::{RunEvent, TaskId, TraceEvent};
@@ -35,6 +36,8 @@ pub(crate) struct NodeInstance {
     pub(crate) handle: NodeHandle,
     /// The ordinal of the task being polled, or 0 for none.
     pub(crate) polled: AtomicU64,
+    /// `None` if madsim chooses among its tasks.
+    pub(crate) schedule: Option<Arc<Schedule>>,
     alive: AtomicBool,
     crashed_itself: AtomicBool,
     /// Whether its main function has returned, so that tokio would drop its tasks.
@@ -64,6 +67,7 @@ const _: () = {
             shared,
             handle,
             polled,
+            schedule,
             alive,
             crashed_itself,
             returned,
@@ -78,7 +82,7 @@ const _: () = {
             clock_offset,
             has_clock_offset,
         );
-        (node, incarnation, shared, handle, atomics)
+        (node, incarnation, shared, handle, schedule, atomics)
     }
 };
 
@@ -86,13 +90,17 @@ const _: () = {
 impl std::panic::RefUnwindSafe for NodeInstance {}
 
 impl NodeInstance {
-    pub(crate) const fn new(
+    pub(crate) fn new(
         node: NodeId,
         incarnation: Incarnation,
         shared: Arc<Shared>,
         handle: NodeHandle,
     ) -> Self {
+        let seed = shared.plan.seed;
+        let order = (shared.policy.as_ref()).and_then(|policy| policy.orders.of_seed(seed));
+        let key = Key::new(seed, "schedule").with(node.0.into());
         Self {
+            schedule: order.map(|order| Schedule::new(order, key.with(incarnation.0.into()))),
             node,
             incarnation,
             shared,

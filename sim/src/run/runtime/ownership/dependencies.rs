@@ -1,6 +1,7 @@
 //! The crates that are not the project's own, according to its `Cargo.lock`.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::LazyLock;
 
 use super::Site;
@@ -9,7 +10,10 @@ use crate::check::ownership::{Author, TypeName};
 /// The crates from a registry or a Git repository. Without a lock file, all crates are the project's.
 static DEPENDENCIES: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
     let directory = std::env::current_dir().unwrap_or_default();
-    let mut files = directory.ancestors().map(|path| path.join("Cargo.lock"));
+    let nearest = directory.ancestors().map(|path| path.join("Cargo.lock"));
+    // A project may have no lock file but the one that `cargo steadfast` has written.
+    let written = std::env::var_os("STEADFAST_LOCK_FILE").map(PathBuf::from);
+    let mut files = written.into_iter().chain(nearest);
     let lock = files.find_map(|file| std::fs::read_to_string(file).ok());
     external_crates(&lock.unwrap_or_default())
 });

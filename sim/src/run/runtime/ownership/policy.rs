@@ -1,6 +1,7 @@
 //! A test's settings for findings, and the observations that its runs pass to it.
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use crate::run::invariants::program;
 use crate::run::os::SharedList;
 use crate::run::runtime::Shared;
 use crate::run::runtime::annotate::annotate_as;
+use crate::run::runtime::task::Orders;
 use crate::trace::annotation::{ProgramEvent, TaskChange};
 
 /// A message from a run to its test.
@@ -62,6 +64,9 @@ pub struct Policy {
     pub(crate) has_processes: bool,
     /// Whether it has several clients and nothing else, and has not turned off the default faults.
     pub(crate) lacks_hosts: bool,
+    /// The assertion that a host accepts a connection, for each one that must if it listens.
+    pub(crate) accept_assertions: BTreeMap<NodeId, &'static str>,
+    pub(crate) orders: Orders,
     pub(crate) syntax: Syntax,
     pub(crate) allowed: Vec<&'static str>,
     /// Each returns the message of the error in one type of `Result`.
@@ -82,6 +87,8 @@ impl Default for Policy {
             audits_states: false,
             has_processes: false,
             lacks_hosts: false,
+            accept_assertions: BTreeMap::new(),
+            orders: Orders::default(),
             syntax: Syntax::default(),
             allowed: Vec::new(),
             describers: Vec::new(),
@@ -105,6 +112,11 @@ pub(crate) enum Consequence {
 }
 
 impl Policy {
+    /// Returns `true` for a `#[tokio::test]`, which ends with its body, and may handle panics.
+    pub(crate) fn is_of_existing_test(&self) -> bool {
+        self.syntax == Syntax::Manifest
+    }
+
     pub(crate) fn allows(&self, site: &Site) -> bool {
         self.allowed.iter().any(|pattern| site.matches(pattern))
     }

@@ -201,10 +201,15 @@ impl Running {
                 )
             });
         };
-        let message = described_by_test(instance, output);
-        message.or_else(|| message_in(output)).unwrap_or_else(|| {
-            format!("{fallback}, whose message needs `.describe_errors::<T, E>()`")
-        })
+        let message = described_by_test(instance, output).or_else(|| message_in(output));
+        let policy = instance.shared.policy.as_ref();
+        match message {
+            Some(message) => message,
+            None if policy.is_some_and(|policy| policy.is_of_existing_test()) => {
+                fallback.to_owned()
+            }
+            None => format!("{fallback}, whose message needs `.describe_errors::<T, E>()`"),
+        }
     }
 
     /// Returns the message of an error inside the `Ok` or `Some` of `output`.

@@ -1,14 +1,16 @@
 //! Tasks on madsim, each with an identity, an owner and a source location.
 //!
 //! `current` tracks whose code is running, and `live_tasks` describes the tasks of a stalled run.
-//! `tokio_task` runs plain tokio code on a node.
+//! `tokio_task` runs plain tokio code on a node. `order` and `schedule` choose among the ready tasks.
 
 mod current;
 mod live_tasks;
+mod order;
+mod schedule;
 mod tokio_task;
 
 use std::collections::BTreeMap;
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::panic::{AssertUnwindSafe, Location};
 use std::pin::Pin;
 use std::sync::atomic::Ordering;
@@ -28,6 +30,9 @@ use crate::trace::TaskEvent;
 
 pub(crate) use current::{current, run_on, swap_current, wake_on};
 pub(crate) use live_tasks::{WakerId, describe_workload, io_waits, live_tasks, polled_tasks};
+pub(crate) use order::{Order, Orders};
+pub(crate) use schedule::Schedule;
+use schedule::Scheduled;
 pub use tokio_task::{Interest, SimulatedFuture, panic_is_seen, poll_host, spawn};
 
 /// A running task.
@@ -115,7 +120,7 @@ fn run<F>(
 where
     F: Future<Output = TaskEnd> + Send + Unpin + 'static,
 {
-    let task = SimTask {
+    let mut task = SimTask {
         instance: instance.clone(),
         runtime: Some(SimRuntime(instance.clone())),
         ordinal,
@@ -123,7 +128,13 @@ where
         task: Some(task),
         known_waker: WakerId::default(),
     };
-    instance.handle.spawn(task)
+    let Some(schedule) = &instance.schedule else {
+        return instance.handle.spawn(task);
+    };
+    let (mut scheduled, host) = (Scheduled::new(schedule), instance.clone());
+    instance.handle.spawn(poll_fn(move |context| {
+        scheduled.poll(&host, context, |context| Pin::new(&mut task).poll(context))
+    }))
 }
 
 /// Registers a new task, emits its spawn event and returns its ordinal.

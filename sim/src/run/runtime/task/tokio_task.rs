@@ -156,7 +156,7 @@ fn panicked(payload: &(dyn Any + Send), interest: &Weak<()>) -> TaskEnd {
         && runtime.0.is_alive()
     {
         let mut state = runtime.0.shared.lock();
-        if !state.panics.tolerates_latest() {
+        if state.panics.denies_latest() {
             let description = format!(
                 "a task of {} whose handle was dropped",
                 state.program_name(runtime.0.node)

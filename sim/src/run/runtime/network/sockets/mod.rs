@@ -18,6 +18,7 @@
 //! The types provide the `poll`-style primitives that an async runtime's sockets need.
 //! tokio programs use them through `steadfast-tokio`.
 
+mod contacts;
 mod driver;
 mod inspect;
 mod names;

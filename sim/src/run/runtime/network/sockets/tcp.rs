@@ -7,6 +7,7 @@ use std::{fmt, io};
 use nix::errno::Errno;
 use steadfast_base::runtime::Identity;
 
+use super::contacts::{on_listener, on_response};
 use super::driver::{live_host, with_kernel, with_state};
 use super::inspect::{on_read, on_use, on_write};
 use crate::run::runtime::SimRuntime;
@@ -104,6 +105,10 @@ impl TcpListener {
         let listening = with_kernel(runtime, |kernel| {
             kernel.listen(host, address, backlog, options)
         });
+        // Another machine cannot reach such a listener.
+        if !address.ip().is_loopback() {
+            on_listener(&runtime.0, false);
+        }
         listening.map(|bound| Self {
             runtime: runtime.clone(),
             local: SocketAddr::new(address.ip(), bound.port),
@@ -130,6 +135,7 @@ impl TcpListener {
             if let Some(Ok((end, _))) = accepted {
                 on_use(state, now, end);
                 on_accept(&self.runtime.0, state);
+                on_listener(&self.runtime.0, true);
             }
             accepted
         });
@@ -317,6 +323,7 @@ impl TcpStream {
                 state.with_kernel(now, wakers, |kernel| kernel.flush(self.end));
             }
             on_use(state, now, self.end);
+            on_response(&self.runtime.0, state, self.end, len);
             if state.annotator.is_some() && mode == ReadMode::Consume {
                 let host = self.runtime.node();
                 on_read_attempt(state, now, host, self.end.number, max, read.is_none());
