@@ -425,7 +425,7 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
 async fn undrain(caller: &Caller, cluster: &Cluster, node: NodeId) -> Result<bool, TestError> {
     caller.ledger.lock().drains += 1;
     caller.note(Note::Undrains(caller.topic.clone(), node));
-    match cluster.undrain(node, caller.limit).await {
+    match Cluster::undrain(cluster, node, caller.limit).await {
         Err(ChildError::BeingRemoved(_)) if caller.ledger.lock().removing == Some(node) => {
             Ok(false)
         }
