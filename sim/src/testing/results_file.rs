@@ -1,4 +1,4 @@
-//! The file in which tests tell `cargo steadfast` how they have run. It has one line of JSON for each.
+//! The file in which tests report their results to `cargo steadfast`, one line of JSON for each.
 
 use std::fs::File;
 use std::io::Write as _;

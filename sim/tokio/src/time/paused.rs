@@ -1,7 +1,7 @@
 //! The paused clock of a `#[tokio::test]`.
 //!
 //! A node's own clock advances a little with each poll, but such tests assert exact durations. As in
-//! tokio, this one stands still while tasks run, and jumps to the next timer when they all wait.
+//! tokio, this one does not advance while tasks run, and jumps to the next timer when they all wait.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
