@@ -138,7 +138,7 @@ pub(crate) fn link_entries(
                 strays.push(move_aside(&link)?);
             }
             remove(&link)?;
-            symlink(original, &link).map_err(at(&link))?;
+            write_link(original.as_std_path(), &link)?;
         }
     }
     Ok(strays)

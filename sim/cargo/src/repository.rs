@@ -35,13 +35,43 @@ pub(crate) fn mirror_repository(top: &Utf8Path, mirror: &Utf8Path) -> Result<(),
     for name in ["index", "logs"] {
         write_link(own.join(name).as_std_path(), &copy.join(name))?;
     }
-    let read = |path: Utf8PathBuf| fs::read_to_string(&path).map_err(at(&path));
     // Git does not accept a link here.
-    write(&copy.join("HEAD"), &read(own.join("HEAD"))?)?;
-    let work_tree = top.as_str().replace('\\', "\\\\").replace('"', "\\\"");
-    let settings = read(common.join("config"))?;
-    let settings = format!("{settings}\n[core]\nbare = false\nworktree = \"{work_tree}\"\n");
-    write(&copy.join("config"), &settings)
+    let head = own.join("HEAD");
+    let reference = fs::read_to_string(&head).map_err(at(&head))?;
+    write(&copy.join("HEAD"), &reference)?;
+    write(
+        &copy.join("config"),
+        &settings(top, &common.join("config"))?,
+    )
+}
+
+/// Returns the configuration of the mirror's repository. It refers to the `original` instead of copying
+/// it, because that may hold credentials, and a target directory is often cached or shared.
+fn settings(top: &Utf8Path, original: &Utf8Path) -> Result<String, Error> {
+    // Git reads the format of a repository without following includes.
+    let mut command = Command::new("git");
+    command.args(["config", "--file", original.as_str(), "--get-regexp"]);
+    command.arg(r"^(core\.repositoryformatversion|extensions\.[^.]+)$");
+    let format = command.output().map_err(at(original))?.stdout;
+
+    let mut text = format!("[include]\npath = {}\n", quoted(original.as_str()));
+    for line in String::from_utf8_lossy(&format).lines() {
+        let (name, value) = line.split_once(' ').unwrap_or((line, "true"));
+        if let Some((section, key)) = name.split_once('.') {
+            text += &format!("[{section}]\n{key} = {}\n", quoted(value));
+        }
+    }
+    text += &format!(
+        "[core]\nbare = false\nworktree = {}\n",
+        quoted(top.as_str())
+    );
+    Ok(text)
+}
+
+/// Quotes a value for git's configuration.
+fn quoted(value: &str) -> String {
+    let escaped = value.replace('\\', "\\\\").replace('"', "\\\"");
+    format!("\"{escaped}\"")
 }
 
 /// Returns the directory of the work tree `top`, and the one that it shares with the other work trees.
@@ -56,4 +86,35 @@ fn git_directories(top: &Utf8Path) -> Option<[Utf8PathBuf; 2]> {
     let text = String::from_utf8(output.stdout).ok()?;
     let folders = Vec::from_iter(text.lines().map(|folder| top.join(folder)));
     folders.try_into().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn git(directory: &Utf8Path, words: &[&str]) -> String {
+        let mut command = Command::new("git");
+        let output = command.args(words).current_dir(directory).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap().trim().to_owned()
+    }
+
+    #[test]
+    fn mirror_has_the_settings_of_the_repository_but_no_copy_of_its_credentials() {
+        const URL: &str = "https://user:secret@example.invalid/shop";
+        let temporary = tempfile::tempdir().unwrap();
+        let root = Utf8Path::from_path(temporary.path()).unwrap();
+        let (project, mirror) = (root.join("the \"shop\""), root.join("mirror"));
+        git(root, &["init", "--object-format=sha256", project.as_str()]);
+        git(&project, &["remote", "add", "origin", URL]);
+
+        mirror_repository(&project, &mirror).unwrap();
+        assert_eq!(git(&mirror, &["remote", "get-url", "origin"]), URL);
+        let format = git(&mirror, &["rev-parse", "--show-object-format"]);
+        assert_eq!(format, "sha256");
+        let work_tree = git(&mirror, &["rev-parse", "--show-toplevel"]);
+        assert_eq!(work_tree, project.canonicalize_utf8().unwrap());
+        let settings = fs::read_to_string(mirror.join(".git/config")).unwrap();
+        assert!(!settings.contains("secret"), "{settings}");
+    }
 }
