@@ -10,7 +10,7 @@
 //! | Module | Responsibility |
 //! |---|---|
 //! | `arguments` | The options of Cargo that concern this command |
-//! | `project`, `cargo` | The user's workspace and configuration, and the calls of Cargo |
+//! | `project`, `cargo`, `child` | The user's workspace and configuration, and the calls of Cargo |
 //! | `source` | The location of Steadfast's packages |
 //! | `graph`, `generated`, `members`, `pins`, `lock_file` | The pure functions that produce manifests and lock files |
 //! | `files`, `repository` | Links and atomic writes; the mirror's `.git` |
@@ -31,6 +31,7 @@ compile_error!("the simulator does not support this platform; on Windows, use WS
 
 mod arguments;
 mod cargo;
+mod child;
 mod crates;
 mod error;
 mod files;
@@ -139,7 +140,7 @@ fn forward(subcommand: &[&str], words: &[&str]) -> Result<ExitCode, Error> {
 fn run_tests(mut command: Command, arguments: &Arguments) -> Result<ExitCode, Error> {
     let file = tempfile::NamedTempFile::new().map_err(Error::Results)?;
     command.env("STEADFAST_RESULTS", file.path());
-    let status = command.status().map_err(Error::Cargo)?;
+    let status = child::run(&mut command).map_err(Error::Cargo)?;
     let text = std::fs::read_to_string(&file).map_err(Error::Results)?;
     let results = Results::parse(&text).map_err(|cause| Error::Results(cause.into()))?;
     // A failed build has no results to describe.
