@@ -147,11 +147,18 @@ async fn drive(world: World, client: Client, has_own_faults: bool) -> Checked {
         }
         Either::Left((ExitReason::Normal, _)) | Either::Right((false, _)) => {}
         // A pause can outlast a session, whose lost lock or name then stops the client.
-        Either::Left((ExitReason::Shutdown(Some(_)), _)) if has_faults => {}
+        Either::Left((ExitReason::Shutdown(Some(detail)), _)) if has_faults && is_loss(&detail) => {
+        }
         Either::Left((reason, _)) => return Err(reason.to_string().into()),
         Either::Right((true, _)) => node.kill(process),
     }
     disturbance::stop_everything(&world, process).await
+}
+
+/// Returns `true` if the detail of an exit names the loss of a lock or of a name.
+fn is_loss(detail: &str) -> bool {
+    let losses = ["no longer holds", "was lost with the session", "is held by"];
+    losses.iter().any(|loss| detail.contains(loss))
 }
 
 /// A check of the model that failed.

@@ -21,6 +21,9 @@ const SLACK: Duration = Duration::from_millis(50);
 /// Interval at which the leader is polled for.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The reason with which a store fails on a node that is no longer a member.
+const REMOVAL_ERROR: &str = "this node was removed from the cluster";
+
 actions! {
     /// A change to the membership of the store.
     pub(crate) enum Change {
@@ -93,7 +96,8 @@ impl<'a> LeaderCalls<'a> {
         };
         world.fulfill(what);
         // An earlier change can remove the node during the call. All of its requests then fail.
-        if result.is_err() && self.is_removed() {
+        let reports_removal = |error: &E| error.to_string().contains(REMOVAL_ERROR);
+        if result.as_ref().is_err_and(reports_removal) && self.is_removed() {
             return false;
         }
         self.world
