@@ -103,6 +103,7 @@ pub use crate::search::verdict::{Doubt, Evidence, assertions, doubts};
 pub use crate::search::{
     AnnotatedRun, CurvePoint, chance_after, curve, is_same_trace, steepest, try_compare,
 };
+pub use crate::testing::shell_quote;
 
 pub fn has_timed_out(outcome: &Outcome) -> bool {
     outcome.has_timed_out()

@@ -10,7 +10,7 @@
 //! | `Mutex` | `steadfast`, `steadfast-sim`, `steadfast-host`, `steadfast-scenarios` | a lock without poisoning |
 //! | `RwLock`, `register_waker`, `yield_now` | `steadfast` | part of its module `sync` |
 //! | `Outage` | `steadfast` | marks the exits that a supervisor does not count as crashes |
-//! | `panic_text` | `steadfast` | describes the panic of a process as that of a task |
+//! | `panic_text` | `steadfast`, `steadfast-sim`, `steadfast-tokio` | describe every panic in the same way |
 //!
 //! Methods cannot be moved here, so `Observer` has hidden methods with defaults, and some types have a
 //! hidden `impl` block for `steadfast`.

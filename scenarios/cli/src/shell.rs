@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+pub(crate) use steadfast_sim::__private::shell_quote;
+
 /// Returns the program path as it was invoked, quoted for use in suggested commands.
 pub(crate) fn program() -> String {
     let program = std::env::args().next();
@@ -16,12 +18,6 @@ pub(crate) fn program_name() -> String {
         || "steadfast".to_owned(),
         |name| name.to_string_lossy().into_owned(),
     )
-}
-
-/// Quotes `word` for a shell, if necessary.
-pub(crate) fn shell_quote(word: &str) -> String {
-    let quoted = shlex::Quoter::new().allow_nul(true).quote(word);
-    quoted.expect("only a NUL byte can fail").into_owned()
 }
 
 /// Returns the command line that runs `subcommand` on a capsule.
@@ -39,17 +35,4 @@ pub(crate) fn further_commands(target: &str, stem: &str) -> [String; 2] {
         format!("view as HTML: {program} trace {target} --format html --output {page}"),
         format!("compare with a passing run: {program} diff {target}"),
     ]
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn words_with_spaces_and_quotes_are_quoted() {
-        assert_eq!(shell_quote("capsules/a-1.json"), "capsules/a-1.json");
-        assert_eq!(shell_quote("my caps/a.json"), "'my caps/a.json'");
-        assert_eq!(shell_quote("it's"), r#""it's""#);
-        assert_eq!(shell_quote(""), "''");
-    }
 }

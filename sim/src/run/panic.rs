@@ -1,6 +1,5 @@
 //! Captures panics of the code under test and turns them into outcomes.
 
-use std::any::Any;
 use std::backtrace::Backtrace;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -10,6 +9,7 @@ use std::sync::{Arc, Once};
 use std::task::Poll;
 
 use nix::errno::Errno;
+use steadfast_base::__private::panic_text;
 
 use super::call_site::{portable_path, program_frames};
 use super::os::record_panic_message;
@@ -156,7 +156,7 @@ pub(crate) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Caught> {
     catch_unwind(AssertUnwindSafe(work)).map_err(|payload| {
         let last = LAST_PANIC.take();
         last.unwrap_or_else(|| Caught {
-            text: payload_text(&*payload),
+            text: panic_text(&*payload),
             place: None,
             limit: None,
         })
@@ -181,7 +181,7 @@ pub(crate) fn panic_location(location: &std::panic::Location<'_>) -> String {
 
 fn record_panic(info: &PanicHookInfo<'_>) {
     let place = info.location().map(panic_location);
-    let text = payload_text(info.payload());
+    let text = panic_text(info.payload());
     record_panic_message(&match &place {
         Some(place) => format!("{text} at {place}"),
         None => text.clone(),
@@ -223,16 +223,5 @@ pub(crate) fn unseen_panic(text: &str, task: &str) -> Outcome {
     Outcome::Panicked {
         text: format!("{text}\nin {task}"),
         place,
-    }
-}
-
-/// Returns the message of a panic payload, or a placeholder if it is not a string.
-pub(crate) fn payload_text(payload: &(dyn Any + Send)) -> String {
-    if let Some(text) = payload.downcast_ref::<&str>() {
-        (*text).to_owned()
-    } else if let Some(text) = payload.downcast_ref::<String>() {
-        text.clone()
-    } else {
-        "a panic without text".to_owned()
     }
 }

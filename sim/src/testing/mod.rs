@@ -37,4 +37,5 @@ pub use programs::ProgramEnd;
 pub use replay::{assert_passes, replay};
 pub use snapshot::Snapshot;
 pub use test::{Test, test, this_test};
+pub use test_id::shell_quote;
 pub use variables::SEED_VARIABLE;

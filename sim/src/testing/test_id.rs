@@ -34,7 +34,7 @@ impl TestId {
     pub(super) fn command(&self, seed: Option<u64>) -> String {
         let mut command = match (seed, variable(CAPSULE_VARIABLE)) {
             (Some(seed), _) => format!("{SEED_VARIABLE}={seed} "),
-            (None, Some(capsule)) => format!("{CAPSULE_VARIABLE}={} ", quoted(&capsule)),
+            (None, Some(capsule)) => format!("{CAPSULE_VARIABLE}={} ", shell_quote(&capsule)),
             (None, None) => String::new(),
         };
         match (variable(COMMAND_VARIABLE), &self.package) {
@@ -50,10 +50,10 @@ impl TestId {
         command
     }
 
-    /// Returns the name of the test function, sanitized for use in a file name.
+    /// Returns the path of the test function, sanitized for use in a file name.
     pub(super) fn file_stem(&self) -> String {
         let test = self.test.as_deref().unwrap_or("main");
-        sanitize(test.rsplit("::").next().unwrap_or(test))
+        sanitize(&test.replace("::", "-"))
     }
 
     /// Returns the directory of the source file.
@@ -68,7 +68,9 @@ impl TestId {
 }
 
 /// Quotes a word for a POSIX shell, if necessary.
-fn quoted(word: &str) -> String {
+#[must_use]
+#[expect(clippy::missing_panics_doc, reason = "NUL bytes are allowed")]
+pub fn shell_quote(word: &str) -> String {
     let quoted = shlex::Quoter::new().allow_nul(true).quote(word);
     quoted.expect("only a NUL byte can fail").into_owned()
 }
@@ -83,4 +85,32 @@ pub(super) fn sanitize(name: &str) -> String {
         }
     };
     name.chars().map(sanitize).take(100).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tests_of_one_name_in_two_modules_have_different_files() {
+        let stem = |test: &str| {
+            let id = TestId {
+                package: None,
+                test: Some(test.to_owned()),
+                source: file!(),
+            };
+            id.file_stem()
+        };
+        assert_eq!(stem("recovers"), "recovers");
+        assert_eq!(stem("orders::recovers"), "orders-recovers");
+        assert_eq!(stem("stock::recovers"), "stock-recovers");
+    }
+
+    #[test]
+    fn words_with_spaces_and_quotes_are_quoted() {
+        assert_eq!(shell_quote("capsules/a-1.json"), "capsules/a-1.json");
+        assert_eq!(shell_quote("my caps/a.json"), "'my caps/a.json'");
+        assert_eq!(shell_quote("it's"), r#""it's""#);
+        assert_eq!(shell_quote(""), "''");
+    }
 }

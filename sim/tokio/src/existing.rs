@@ -1,14 +1,15 @@
 //! The code behind `#[tokio::test]` under `cargo steadfast`.
 
-use std::any::Any;
 use std::cell::Cell;
 use std::fmt::Debug;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::process::{ExitCode, Termination};
+use std::sync::Arc;
 use std::task::Poll;
 
+use steadfast_base::__private::panic_text;
 use steadfast_sim::__private::ExistingTest;
 
 use crate::runtime::Builder;
@@ -47,24 +48,21 @@ type Judge<T> = fn(T) -> Result<(), String>;
 /// Panics if the test fails.
 #[track_caller]
 pub fn run_test<T: 'static>(options: TestOptions, body: Body<T>, judge: Judge<T>) {
-    let judged = move || -> Judged { Box::pin(async move { judge(body().await) }) };
-    run_judged(options, Box::new(judged), Box::new(judged));
+    let start = move || -> Judged { Box::pin(async move { judge(body().await) }) };
+    run_judged(options, Arc::new(start));
 }
 
 type Judged = Pin<Box<dyn Future<Output = Result<(), String>>>>;
 
 /// Implements [`run_test`] once for all tests, to keep the build short.
 #[track_caller]
-fn run_judged(
-    options: TestOptions,
-    for_seeds: Box<dyn Fn() -> Judged + Send + Sync>,
-    for_tokio: Box<dyn FnOnce() -> Judged + Send>,
-) {
+fn run_judged(options: TestOptions, start: Arc<dyn Fn() -> Judged + Send + Sync>) {
+    let start_seed = start.clone();
     let test = ExistingTest {
         is_multi_thread: options.is_multi_thread,
-        body: Box::new(move || Box::pin(on_node(options, for_seeds()))),
+        body: Box::new(move || Box::pin(on_node(options, start_seed()))),
         clock: || Box::pin(paused::drive()),
-        on_tokio: Box::new(move || on_tokio(options, for_tokio())),
+        on_tokio: Box::new(move || on_tokio(options, start())),
     };
     test.run();
 }
@@ -104,24 +102,19 @@ async fn expecting(expected: Option<&str>, mut body: Judged) -> Result<(), Strin
     let Some(expected) = expected else {
         return body.await;
     };
-    let panic =
-        poll_fn(
-            |context| match catch_unwind(AssertUnwindSafe(|| body.as_mut().poll(context))) {
-                Ok(polled) => polled.map(|_output| None),
-                Err(payload) => Poll::Ready(Some(payload)),
-            },
-        );
+    let panic = poll_fn(|context| {
+        let poll = AssertUnwindSafe(|| body.as_mut().poll(context));
+        match catch_unwind(poll) {
+            Ok(polled) => polled.map(|_output| None),
+            Err(payload) => Poll::Ready(Some(payload)),
+        }
+    });
     let payload = panic.await.ok_or("the test did not panic as expected")?;
-    match text_of(&*payload) {
-        text if text.contains(expected) => Ok(()),
-        text => Err(format!("the panic {text:?} does not contain {expected:?}")),
+    let text = panic_text(&*payload);
+    if text.contains(expected) {
+        return Ok(());
     }
-}
-
-fn text_of(payload: &dyn Any) -> &str {
-    let formatted = payload.downcast_ref::<String>().map(String::as_str);
-    let literal = payload.downcast_ref::<&str>().copied();
-    formatted.or(literal).unwrap_or_default()
+    Err(format!("the panic {text:?} does not contain {expected:?}"))
 }
 
 /// The output of a test. Its own method takes precedence over that of [`AnyTestOutput`].

@@ -8,11 +8,11 @@ use std::time::Duration;
 use nix::unistd::Pid;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use steadfast_base::__private::panic_text;
 
 use super::child::{ChildExit, ForkError, RUN_THREAD, fork, is_lone, with_current_subscriber};
 use super::threads;
 use crate::run::os::{FRAME_MAX, FrameError, PanicMessage, read_frame, write_frame};
-use crate::run::panic::payload_text;
 
 /// The stack size of a run's thread.
 pub(crate) const STACK_BYTES: usize = 8 * 1024 * 1024;
@@ -191,7 +191,7 @@ where
             })?;
         Ok(match thread.join() {
             Ok(value) => Ending::Returned(value),
-            Err(payload) => Ending::Panicked(payload_text(&*payload)),
+            Err(payload) => Ending::Panicked(panic_text(&*payload)),
         })
     })
 }
@@ -200,7 +200,7 @@ where
 pub(super) fn on_this_thread<T>(work: impl FnOnce() -> T) -> Ending<T> {
     match catch_unwind(AssertUnwindSafe(work)) {
         Ok(value) => Ending::Returned(value),
-        Err(payload) => Ending::Panicked(payload_text(&*payload)),
+        Err(payload) => Ending::Panicked(panic_text(&*payload)),
     }
 }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use pin_project_lite::pin_project;
 use steadfast_base::__private::audit::{error_in, message_in};
+use steadfast_base::__private::panic_text;
 use steadfast_base::label::Label;
 
 use super::process::{announce_thread, send_event, send_spawn};
@@ -17,7 +18,6 @@ use super::wait::{TIMER_MAX, poll_and_inspect};
 use super::{new_task, on_spawn, on_task};
 use crate::check::ownership::{EndpointId, LogLine, Site, TaskEvent, Timers};
 use crate::run::call_site::{library_path, site_place};
-use crate::run::panic::payload_text;
 use crate::run::runtime::annotate::{annotate, annotate_as, enter_subscriber};
 use crate::run::runtime::task::{WakerId, io_waits};
 use crate::run::runtime::{NodeInstance, SimRuntime, State};
@@ -223,7 +223,7 @@ impl Running {
             let counts =
                 |node| with_state(node, |state, _| state.panics.tolerates_latest()) == Some(false);
             if self.instance.as_deref().is_none_or(counts) {
-                self.end = TaskChange::Panicked(payload_text(&*payload));
+                self.end = TaskChange::Panicked(panic_text(&*payload));
             }
             resume_unwind(payload);
         }

@@ -17,11 +17,12 @@ use std::task::{Context, Poll, Waker};
 
 use pin_project_lite::pin_project;
 use send_wrapper::SendWrapper;
+use steadfast_base::__private::panic_text;
 use steadfast_base::runtime::TaskEnd;
 use tokio::task::{Id, LocalSet};
 
 use super::start_detached;
-use crate::run::panic::{payload_text, unseen_panic};
+use crate::run::panic::unseen_panic;
 use crate::run::runtime::SimRuntime;
 use crate::trace::conventions::tokio_task_name;
 
@@ -150,7 +151,7 @@ impl<F: Future> Future for SimulatedFuture<F> {
 
 /// Handles a task panic, and ends the run if no handle remains to observe it.
 fn panicked(payload: &(dyn Any + Send), interest: &Weak<()>) -> TaskEnd {
-    let text = payload_text(payload);
+    let text = panic_text(payload);
     if interest.strong_count() == 0
         && let Some(runtime) = SimRuntime::current()
         && runtime.0.is_alive()
