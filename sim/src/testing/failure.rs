@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::failure_directory::{FailureDirectory, FailureFiles};
 use super::test_id::{TestId, sanitize};
-use crate::record::Build;
+use crate::record::{Build, StallBound};
 use crate::report::{FailureReport, headline};
 use crate::run::Scenario;
 use crate::run::isolation::{Monitor, Separation, notify};
@@ -28,11 +28,25 @@ pub(super) struct Failure<'a> {
     pub(super) watchdog: Watchdog,
 }
 
+impl Failure<'_> {
+    /// Returns `true` for a `#[tokio::test]`, whose source has no place for an option or a capsule.
+    fn is_of_existing_test(&self) -> bool {
+        let policy = self.scenario.policy();
+        policy.is_some_and(|policy| policy.is_of_existing_test())
+    }
+}
+
 /// Shrinks the run, writes its files and returns the failure report. The last line is the
 /// command that reproduces the failure.
 pub(super) fn describe(failure: &Failure<'_>) -> String {
     let mut planned = failure.planned.clone();
     let mut remarks = failure.remarks.clone();
+    let has_run_out_of_time = (planned.run.report.outcome).is_stalled_on(StallBound::Safety);
+    if has_run_out_of_time && !failure.is_of_existing_test() {
+        let remedy = "if the workload needs longer, set `.duration(…)`; if it need not finish, use \
+                      `.endless()`";
+        remarks.push(remedy.to_owned());
+    }
     // A property test does its own shrinking and fails many times in the process.
     if failure.watchdog.separation == Separation::Thread {
         return failure_text(&planned, None, &remarks, &failure.command);
@@ -135,8 +149,7 @@ fn write_files(
         if let Some(replay) = replay {
             lines.extend(write_replay(&files, replay));
         }
-        // The source of a `#[tokio::test]` has no place for a capsule.
-        if (failure.scenario.policy()).is_some_and(|policy| policy.is_of_existing_test()) {
+        if failure.is_of_existing_test() {
             return Ok(lines);
         }
         lines.push(format!(

@@ -277,20 +277,16 @@ fn detail(plan: &Plan, report: &RunReport) -> Vec<String> {
     }
 }
 
-/// Explains an exceeded plan limit and how to configure it.
+/// Explains an exceeded plan limit.
 fn remedy(bound: StallBound, plan: &Plan, report: &RunReport) -> Vec<String> {
     let limits = &plan.limits;
     match bound {
         StallBound::Safety => {
-            let mut lines = vec![
-                format!(
-                    "the workload did not finish within {:?} of simulated time: plan.limits.safety",
-                    limits.safety
-                ),
-                "in a test, set it with `.duration(…)`, or use `.endless()` if the workload need \
-                 not finish"
-                    .to_owned(),
-            ];
+            let mut lines = vec![format!(
+                "the workload did not finish within {:?} of simulated time: plan.limits.safety, \
+                 plus a grace period",
+                limits.safety
+            )];
             lines.extend(obstacle(plan, report));
             lines
         }
