@@ -34,6 +34,14 @@ impl Syntax {
         }
     }
 
+    /// Returns the option that limits the real time of a run.
+    pub(crate) const fn watchdog_snippet(self) -> &'static str {
+        match self {
+            Self::Rust | Self::Manifest => "`.watchdog(…)`",
+            Self::TestFile => "--watchdog",
+        }
+    }
+
     /// Returns the setting that turns off all faults.
     pub(crate) const fn no_faults_snippet(self) -> &'static str {
         match self {

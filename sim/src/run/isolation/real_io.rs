@@ -99,6 +99,29 @@ impl Access<'_> {
     }
 }
 
+/// The part of the real machine that a forbidden call uses.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Resource {
+    Disk,
+    Network,
+    RandomDevice,
+    /// Any part, through another program.
+    #[cfg(steadfast)]
+    Machine,
+}
+
+impl fmt::Display for Resource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Disk => "disk",
+            Self::Network => "network",
+            Self::RandomDevice => "random device",
+            #[cfg(steadfast)]
+            Self::Machine => "machine",
+        })
+    }
+}
+
 /// Something that may explain a failure, but depends on the machine or on the build.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Remark {
@@ -222,16 +245,16 @@ impl Monitor {
         let resource = match access {
             _ if self.allows(access) => return true,
             Access::Read(_) | Access::Write(_) if self.has_fallback => return true,
-            Access::Address(_) | Access::Network(_) => "network",
+            Access::Address(_) | Access::Network(_) => Resource::Network,
             Access::Read(path)
                 if RANDOM_DEVICES
                     .iter()
                     .any(|device| path == Path::new(device)) =>
             {
-                "random device"
+                Resource::RandomDevice
             }
             #[cfg(steadfast)]
-            Access::Program(_) => "machine",
+            Access::Program(_) => Resource::Machine,
             // No fault affects the workload's disk. A client's libraries can still make the run
             // depend on the machine.
             Access::Read(_) | Access::Write(_)
@@ -245,7 +268,7 @@ impl Monitor {
                 if INTERFACES.iter().any(|folder| path.starts_with(folder)) && !is_data {
                     return true;
                 }
-                "disk"
+                Resource::Disk
             }
         };
         self.leave(&|| format!("it uses the real {resource} (`{function}`)"));
@@ -263,14 +286,14 @@ impl Monitor {
         };
         let mut site = frames(&backtrace);
         let crates = calling_crates(&backtrace);
-        if resource == "network" && !crates.is_empty() {
+        if resource == Resource::Network && !crates.is_empty() {
             site = format!(
                 "the call came through these crates: {}\n{site}",
                 crates.join(", ")
             );
         }
         let target = access.target();
-        let (effect, remedy) = if resource == "random device" {
+        let (effect, remedy) = if resource == Resource::RandomDevice {
             ("whose data does not repeat", "`getrandom`")
         } else {
             ("which no fault affects", TOKIO)

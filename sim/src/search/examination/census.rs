@@ -133,12 +133,9 @@ impl Examiner<'_> {
                 }
             }
         }
-        let remedy = match self.policy.syntax {
-            Syntax::Rust | Syntax::Manifest => {
-                "raise `.watchdog(…)`, or skip this check with `.no_census()`"
-            }
-            Syntax::TestFile => "raise --watchdog, or skip this check with --no-census",
-        };
+        let syntax = self.policy.syntax;
+        let (watchdog, no_census) = (syntax.watchdog_snippet(), syntax.no_census_snippet());
+        let remedy = format!("raise {watchdog}, or skip this check with {no_census}");
         result
             .doubts
             .extend(lost.map(|reason| Doubt::new(reason, remedy)));
