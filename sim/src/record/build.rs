@@ -35,15 +35,10 @@ impl Build {
     ///
     /// Returns an error if the executable cannot be read.
     pub fn current() -> io::Result<Self> {
-        let profile = if cfg!(debug_assertions) {
-            "debug"
-        } else {
-            "release"
-        };
         Ok(Self {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             target: format!("{}-{}", std::env::consts::ARCH, std::env::consts::OS),
-            profile: profile.to_owned(),
+            profile: env!("STEADFAST_PROFILE").to_owned(),
             executable: hash(File::open(Self::executable_file()?)?)?,
         })
     }

@@ -219,7 +219,7 @@ impl SharedState {
     fn abandon(record: TaskRecord) {
         if let Some(on_exit) = record.on_exit {
             let unsettled = on_exit(TaskExit::SupervisorEnded);
-            debug_assert!(unsettled.is_none(), "no failure was passed to the callback");
+            assert!(unsettled.is_none(), "no failure was passed to the callback");
         }
     }
 }
