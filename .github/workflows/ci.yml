@@ -30,7 +30,7 @@ jobs:
         uses: actions/upload-artifact@v7
         with:
           name: capsules
-          path: target/capsules
+          path: ~/.cache/steadfast-ci/target/capsules
           if-no-files-found: ignore
 
   # Checks the licenses, sources and advisories of dependencies.
