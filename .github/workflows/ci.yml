@@ -25,6 +25,8 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6
+      # Git refuses a repository of another user, and the runner's is not the container's.
+      - run: chown -R "$(id -u)" .
       - run: .ci/run
       - if: failure()
         uses: actions/upload-artifact@v7
