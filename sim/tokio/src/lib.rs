@@ -39,6 +39,8 @@ pub use tokio::*;
 #[cfg(madsim)]
 mod budget;
 #[cfg(madsim)]
+mod channel;
+#[cfg(madsim)]
 mod existing;
 #[cfg(madsim)]
 pub mod fs;
@@ -56,8 +58,6 @@ pub mod process;
 pub mod runtime;
 #[cfg(madsim)]
 pub mod signal;
-#[cfg(madsim)]
-mod sync_with_timers;
 #[cfg(madsim)]
 pub mod task;
 #[cfg(madsim)]
@@ -84,7 +84,7 @@ pub mod __private {
     pub mod whole_project {
         pub use steadfast_tokio_macros::test;
 
-        pub use crate::sync_with_timers::sync;
+        pub use crate::channel::sync;
     }
 }
 

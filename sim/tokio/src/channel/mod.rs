@@ -12,7 +12,7 @@ pub mod sync {
     pub mod mpsc {
         pub use tokio::sync::mpsc::*;
 
-        pub use crate::sync_with_timers::{OwnedPermit, Sender, WeakSender, channel};
+        pub use crate::channel::{OwnedPermit, Sender, WeakSender, channel};
     }
 }
 
