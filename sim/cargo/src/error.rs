@@ -25,6 +25,8 @@ pub(crate) enum Error {
         path: Utf8PathBuf,
         cause: toml_edit::TomlError,
     },
+    #[error("git cannot read {path}: {cause}")]
+    GitSettings { path: Utf8PathBuf, cause: String },
     #[error("cannot read Cargo's configuration: {0}")]
     Configuration(#[from] cargo_config2::Error),
     #[error("cannot load the project:\n{0}")]

@@ -52,24 +52,31 @@ fn settings(top: &Utf8Path, original: &Utf8Path) -> Result<String, Error> {
     let mut command = Command::new("git");
     command.args(["config", "--file", original.as_str(), "--get-regexp"]);
     command.arg(r"^(core\.repositoryformatversion|extensions\.[^.]+)$");
-    let format = command.output().map_err(at(original))?.stdout;
+    let output = command.output().map_err(at(original))?;
+    // The code is 1 if no name matches.
+    if !matches!(output.status.code(), Some(0 | 1)) {
+        return Err(Error::GitSettings {
+            path: original.to_owned(),
+            cause: String::from_utf8_lossy(&output.stderr).trim().to_owned(),
+        });
+    }
 
-    let mut text = format!("[include]\npath = {}\n", quoted(original.as_str()));
-    for line in String::from_utf8_lossy(&format).lines() {
+    let mut text = format!("[include]\npath = {}\n", config_value(original.as_str()));
+    for line in String::from_utf8_lossy(&output.stdout).lines() {
         let (name, value) = line.split_once(' ').unwrap_or((line, "true"));
         if let Some((section, key)) = name.split_once('.') {
-            text += &format!("[{section}]\n{key} = {}\n", quoted(value));
+            text += &format!("[{section}]\n{key} = {}\n", config_value(value));
         }
     }
     text += &format!(
         "[core]\nbare = false\nworktree = {}\n",
-        quoted(top.as_str())
+        config_value(top.as_str())
     );
     Ok(text)
 }
 
 /// Quotes a value for git's configuration.
-fn quoted(value: &str) -> String {
+fn config_value(value: &str) -> String {
     let escaped = value.replace('\\', "\\\\").replace('"', "\\\"");
     format!("\"{escaped}\"")
 }
@@ -116,5 +123,15 @@ mod tests {
         assert_eq!(work_tree, project.canonicalize_utf8().unwrap());
         let settings = fs::read_to_string(mirror.join(".git/config")).unwrap();
         assert!(!settings.contains("secret"), "{settings}");
+    }
+
+    #[test]
+    fn settings_that_git_cannot_parse_are_an_error() {
+        let temporary = tempfile::tempdir().unwrap();
+        let root = Utf8Path::from_path(temporary.path()).unwrap();
+        let original = root.join("config");
+        fs::write(&original, "[core").unwrap();
+        let error = settings(root, &original).unwrap_err();
+        assert!(matches!(error, Error::GitSettings { .. }), "{error}");
     }
 }
