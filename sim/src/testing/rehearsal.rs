@@ -12,12 +12,14 @@ use steadfast_base::runtime::NodeId;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::runs::Prepared;
+#[cfg(feature = "library")]
+use super::upgrade::deployment_count;
 use crate::record::Outcome;
 use crate::run::isolation::{RelayError, Separation, relay_with_digest};
 use crate::run::runtime::ownership::{Observation, observe_in_rehearsal};
 use crate::run::{BoxFuture, TestError, World};
 use crate::search::kept::plan_of_seed;
-use crate::sweep::{Keep, Source, Watchdog, run_isolated};
+use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 
 /// The seed of the rehearsal.
 pub(super) const SEED: u64 = 0;
@@ -28,7 +30,8 @@ pub(super) type Rehearsed = Arc<OnceLock<Rehearsal>>;
 /// What a test does if it gets no faults. The default stands for a test that could not be observed.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Rehearsal {
-    /// Whether it has faults all the same, because it calls them or adds them to its plan.
+    /// Whether it has faults all the same, because it calls them or adds them to its plan. The stops of
+    /// an upgrade are none.
     pub(super) has_own_faults: bool,
     /// Whether it has failed. Faults could hide or excuse that failure, so [`SEED`] then gets none.
     pub(super) has_failed: bool,
@@ -36,6 +39,11 @@ pub(super) struct Rehearsal {
     pub(super) workload_end: Option<Duration>,
     /// The nodes whose systems it has asked for. `None` if that may be any.
     pub(super) used_nodes: Option<BTreeSet<NodeId>>,
+}
+
+#[cfg(not(feature = "library"))]
+const fn deployment_count(_plan: &crate::plan::Plan) -> usize {
+    0
 }
 
 /// Runs the body and the clients of a test, and reports their end to a rehearsal.
@@ -84,12 +92,13 @@ impl Prepared {
                 Keep::Report,
                 watchdog.silent(),
             );
-            planned.ok().map(|planned| planned.run.report)
+            planned.ok()
         };
-        let mut report = run();
-        if (report.as_ref()).is_some_and(|report| self.policy.starts_reading_logs(&report.outcome))
-        {
-            report = run();
+        let needs_logs =
+            |planned: &PlannedRun| self.policy.starts_reading_logs(&planned.run.report.outcome);
+        let mut planned = run();
+        if planned.as_ref().is_some_and(needs_logs) {
+            planned = run();
             // The seeds may run in another process, and must start alike in both cases.
             self.policy.reads_logs.store(false, Ordering::Relaxed);
         }
@@ -98,7 +107,8 @@ impl Prepared {
         // The findings of this run must not pass for those of the seed.
         list.truncate(0).ok()?;
 
-        let report = report?;
+        let PlannedRun { plan, run } = planned?;
+        let report = run.report;
         let has_failed = report.outcome != Outcome::Passed;
         let (mut workload_end, mut used_nodes) = (None, BTreeSet::new());
         for (_, observation) in observations {
@@ -109,7 +119,7 @@ impl Prepared {
             }
         }
         Some(Rehearsal {
-            has_own_faults: !report.episodes.is_empty(),
+            has_own_faults: report.episodes.len() > deployment_count(&plan),
             has_failed,
             workload_end,
             used_nodes: (!has_failed).then_some(used_nodes),

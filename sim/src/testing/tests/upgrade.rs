@@ -15,7 +15,7 @@ use steadfast::runtime::NodeId;
 use super::broken_releases::OneRow;
 use super::{assert_contains, assert_fails, failure, idle, quick};
 use crate::fault::{Episode, Fault, Target};
-use crate::testing::Test;
+use crate::testing::{Test, this_test};
 use crate::{TestError, World};
 
 /// A counter whose releases have different versions of the state. Each reads earlier versions.
@@ -79,6 +79,21 @@ async fn count(world: World) -> Result<(), TestError> {
 fn release_that_cannot_be_rolled_back_fails_in_an_odd_seed() {
     let report = failure(|| upgrade().run(count));
     assert_contains(&report, &["seed 1: violated", "state version 2 to 1"]);
+}
+
+#[test]
+fn upgrade_has_the_default_faults_beside_its_own_stops() {
+    let test = this_test().seeds(0..2).shrink(Duration::ZERO);
+    let test = test.rolling_upgrade(|old| old, |new| new);
+    let report = test.failure(async |world| {
+        let is_deployment = |episode: &Episode| episode.fault == Fault::Stop;
+        assert!(
+            world.plan().episodes.iter().all(is_deployment),
+            "other faults"
+        );
+        Ok(())
+    });
+    assert_contains(&report, &["other faults", "these faults are the default"]);
 }
 
 #[test]

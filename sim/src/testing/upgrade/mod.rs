@@ -146,11 +146,22 @@ impl Upgrade {
     }
 }
 
+fn is_deployment(operation: &Operation) -> bool {
+    [UPGRADE, ROLL_BACK].contains(&&*operation.action)
+}
+
+/// Returns the number of deployments in a plan. Each has one episode, which stops its node.
+pub(super) fn deployment_count(plan: &Plan) -> usize {
+    let operations = plan.operations.iter();
+    operations
+        .filter(|operation| is_deployment(operation))
+        .count()
+}
+
 /// Returns the release of the last deployment to a node up to the time `at`.
 fn deployed_release(plan: &Plan, node: NodeId, at: Duration) -> Release {
     let last = plan.operations.iter().rfind(|operation| {
-        let is_deployment = [UPGRADE, ROLL_BACK].contains(&&*operation.action);
-        is_deployment && operation.node == node && operation.at <= at
+        is_deployment(operation) && operation.node == node && operation.at <= at
     });
     match last {
         Some(operation) if operation.action == UPGRADE => Release::New,
