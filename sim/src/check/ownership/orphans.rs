@@ -272,13 +272,10 @@ impl Ownership {
 
     /// Returns `true` if a task or an actor may be an orphan, or an error may never be read.
     pub(crate) fn has_suspects(&self, surroundings: &dyn Surroundings) -> bool {
-        let may_stay_unread = |(number, unread): (&u64, &Unread)| {
-            Some(*number) <= self.tasks.last_of_workload
-                && !self.tasks.awaits_join(unread)
-                && self.examines(&unread.group.site)
-        };
+        let may_stay_unread =
+            |unread: &Unread| self.tasks.is_overdue(unread) && self.examines(&unread.group.site);
         !self.suspects(surroundings).is_empty()
-            || self.tasks.unread.iter().any(may_stay_unread)
+            || self.tasks.unread.values().any(may_stay_unread)
             || (self.actors.orphans().iter()).any(|(_, site)| self.examines(site))
     }
 

@@ -422,9 +422,14 @@ impl Tasks {
 
     /// Returns `true` if a task has failed since the last round of a loop that joins the finished tasks
     /// of its site from time to time.
-    pub(super) fn awaits_join(&self, unread: &Unread) -> bool {
+    fn awaits_join(&self, unread: &Unread) -> bool {
         let history = self.sites.get(&unread.group);
         !unread.was_seen_finished && history.is_some_and(|site| site.checks > 1 && site.spawned > 1)
+    }
+
+    /// Returns `true` if an error is that of a task of the workload, and no loop is about to read it.
+    pub(super) fn is_overdue(&self, unread: &Unread) -> bool {
+        Some(unread.number) <= self.last_of_workload && !self.awaits_join(unread)
     }
 
     pub(super) fn remove_host(&mut self, host: NodeId) {
@@ -626,8 +631,8 @@ impl Ownership {
 
     /// Reports the errors that not even the shutdown of their programs has read.
     pub(crate) fn report_unread_errors(&mut self) {
-        for (number, unread) in std::mem::take(&mut self.tasks.unread) {
-            if Some(number) <= self.tasks.last_of_workload && !self.tasks.awaits_join(&unread) {
+        for unread in std::mem::take(&mut self.tasks.unread).into_values() {
+            if self.tasks.is_overdue(&unread) {
                 self.swallow(unread, Handle::Held);
             }
         }
