@@ -21,6 +21,10 @@ pub(crate) struct Actors {
     instances: BTreeMap<ProcessId, &'static str>,
     /// The path of each running process.
     paths: BTreeMap<ProcessId, Label>,
+    /// The running supervisors that are not dynamic.
+    supervisors: BTreeSet<ProcessId>,
+    /// Their running children. Unlike a task or a request, these have no caller that handles an error.
+    workers: BTreeSet<ProcessId>,
     /// The number of failures without a fault, by node and by actor type or path.
     failures: BTreeMap<(NodeId, Site), u64>,
     /// The actors that processes have spawned, by node and number.
@@ -44,6 +48,16 @@ struct Helper {
     is_referenced: bool,
     /// The time at which it was spawned, if it is counted.
     counted_since: Option<u64>,
+}
+
+/// The extent to which a process's failure is excused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Excuse {
+    /// A recent fault or a stop explains it, or the test expects failures.
+    Full,
+    /// The run has had a fault, whose effect a process may notice much later.
+    EarlierFault,
+    None,
 }
 
 /// Returns the site of an actor type. All instances of a generic type share it.
@@ -74,6 +88,10 @@ impl Actors {
         helpers.filter_map(orphan).collect()
     }
 
+    pub(crate) fn on_static_supervisor(&mut self, process: ProcessId) {
+        self.supervisors.insert(process);
+    }
+
     pub(crate) fn on_register(&mut self, process: ProcessId) {
         self.named.extend(self.instances.get(&process));
     }
@@ -81,6 +99,8 @@ impl Actors {
     pub(super) fn remove_host(&mut self, host: NodeId) {
         self.instances.retain(|process, _| process.node != host);
         self.paths.retain(|process, _| process.node != host);
+        self.supervisors.retain(|process| process.node != host);
+        self.workers.retain(|process| process.node != host);
         self.helpers.retain(|(node, _), _| *node != host);
         self.spawners.retain(|process, _| process.node != host);
     }
@@ -131,24 +151,29 @@ impl Ownership {
         }
     }
 
-    pub(crate) fn on_spawn(&mut self, process: ProcessId, path: &Label) {
+    pub(crate) fn on_spawn(&mut self, process: ProcessId, parent: Option<ProcessId>, path: &Label) {
         self.actors.paths.insert(process, path.clone());
+        if parent.is_some_and(|parent| self.actors.supervisors.contains(&parent)) {
+            self.actors.workers.insert(process);
+        }
         if self.is_repeating() {
             self.actors.repeated.insert(process);
         }
     }
 
-    /// Records the exit of a process. `is_unexplained` means that nothing excuses its failure.
+    /// Records the exit of a process.
     pub(crate) fn on_exit(
         &mut self,
         process: ProcessId,
         source: Source,
         reason: &ExitReason,
-        is_unexplained: bool,
+        excuse: Excuse,
     ) {
         let actors = &mut self.actors;
         let path = actors.paths.remove(&process).map(Site::named);
         let actor = actors.instances.remove(&process).map(actor_site);
+        let is_worker = actors.workers.remove(&process) && actor.is_none();
+        actors.supervisors.remove(&process);
         actors.repeated.remove(&process);
         // A worker that returns may only have had the job of spawning actors.
         if let Some(spawner) = actors.spawners.get_mut(&process) {
@@ -158,14 +183,14 @@ impl Ownership {
         // process: it may be a standby for a name that another node holds.
         if matches!(reason, ExitReason::Error(_))
             && reason.outage().is_none()
-            && let Some(site) = actor.or(path).filter(|_| is_unexplained)
+            && let Some(site) = actor.or(path).filter(|_| excuse != Excuse::Full)
         {
             let failures = actors
                 .failures
                 .entry((process.node, site.clone()))
                 .or_default();
             *failures += 1;
-            if *failures >= REPEATS_MIN {
+            if *failures >= REPEATS_MIN || is_worker && excuse == Excuse::None {
                 self.report(Problem::FailedProcess, &site, source, &reason.to_string());
             }
         }

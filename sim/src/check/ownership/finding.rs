@@ -186,7 +186,7 @@ impl Finding {
             Problem::FailedOperation => {
                 format!("the operation `{place}` failed {times} {UNEXPLAINED}")
             }
-            Problem::FailedProcess => format!("`{place}` keeps failing {UNEXPLAINED}"),
+            Problem::FailedProcess => format!("`{place}` failed {UNEXPLAINED}"),
             Problem::SystemError => {
                 format!("the system would have exited with an error, {UNEXPLAINED}")
             }

@@ -36,7 +36,7 @@ use steadfast_base::runtime::NodeId;
 
 use crate::trace::annotation::Source;
 
-pub(crate) use actors::actor_site;
+pub(crate) use actors::{Excuse, actor_site};
 pub(crate) use authorship::{Author, TypeName};
 pub(crate) use counts::{Counts, Group, Kind};
 pub use counts::{Holding, LastUse, Member, Resource};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use steadfast::actor::{Actor, ActorContext, ActorRef, ActorResult, ClusterActor};
 use steadfast::runtime::NodeId;
-use steadfast::supervision::{ChildSpec, ShutdownPolicy};
+use steadfast::supervision::{ChildSpec, Restart, ShutdownPolicy};
 use steadfast::{Context, SystemBuilder};
 
 use super::{SECOND, Test, assert_contains, assert_fails, failure, quick};
@@ -238,9 +238,25 @@ fn worker_that_keeps_failing_without_a_fault_fails() {
         Err::<(), _>("the importer is broken")
     };
     let test = || quick().system(move |system| system.worker("importer", flaky));
-    let parts = ["importer` keeps failing", "the importer is broken"];
+    let parts = ["importer` failed with no fault", "the importer is broken"];
     assert_fails(&parts, || test().run_programs());
     test().allow_site("importer").run_programs();
+}
+
+#[test]
+fn single_failure_of_a_worker_fails_unless_a_fault_has_preceded_it() {
+    let migrate = async |context: Context| {
+        context.sleep(30 * SECOND).await;
+        Err::<(), _>("the table is missing")
+    };
+    let test = || {
+        let worker = move || ChildSpec::worker("migration", migrate).restart(Restart::Temporary);
+        let test = quick().duration(40 * SECOND);
+        test.system(move |system| system.child(worker()))
+    };
+    let parts = ["migration` failed with no fault", "the table is missing"];
+    assert_fails(&parts, || test().run_programs());
+    test().crash("n1", SECOND..2 * SECOND).run_programs();
 }
 
 #[test]

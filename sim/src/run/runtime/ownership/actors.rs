@@ -1,11 +1,11 @@
 //! The evidence about the user's actors and workers.
 
 use steadfast_base::__private::audit::ActorEvidence;
-use steadfast_base::event::{Event, ProcessEvent, RegistryEvent};
+use steadfast_base::event::{Event, ProcessEvent, RegistryEvent, SupervisionEvent};
 use steadfast_base::runtime::NodeId;
 
 use super::{Problem, annotate_counts, report, source};
-use crate::check::ownership::actor_site;
+use crate::check::ownership::{Excuse, actor_site};
 use crate::run::runtime::{Service, Shared, State};
 
 pub(crate) fn on_evidence(state: &mut State, now: u64, node: NodeId, evidence: &ActorEvidence) {
@@ -32,22 +32,44 @@ pub(crate) fn on_evidence(state: &mut State, now: u64, node: NodeId, evidence: &
 
 /// Follows the processes of a test.
 pub(crate) fn on_event(state: &mut State, now: u64, event: &Event) {
-    if let Event::Process(ProcessEvent::Spawned { process, path, .. }) = event {
-        state.journal.ownership.on_spawn(*process, path);
+    let ownership = &mut state.journal.ownership;
+    if let Event::Process(ProcessEvent::Spawned {
+        process,
+        parent,
+        path,
+    }) = event
+    {
+        ownership.on_spawn(*process, *parent, path);
+    } else if let Event::Supervision(SupervisionEvent::SupervisorStarted {
+        supervisor,
+        dynamic: false,
+        ..
+    }) = event
+    {
+        ownership.actors.on_static_supervisor(*supervisor);
     } else if let Event::Registry(RegistryEvent::NameRegistered { process, .. }) = event {
-        state.journal.ownership.actors.on_register(*process);
+        ownership.actors.on_register(*process);
     } else if let Event::Process(ProcessEvent::Exited { process, reason }) = event {
-        let program = &state.node(process.node).program;
-        let is_unexplained = program.system.is_some()
-            && !program
-                .service
-                .as_ref()
-                .is_some_and(Service::expects_failures)
-            && !state.progress.is_stopping
-            && !state.injector.explains_error(now);
+        let excuse = excuse_of_failure(state, now, process.node);
         let source = source(state, process.node, None);
         let ownership = &mut state.journal.ownership;
-        ownership.on_exit(*process, source, reason, is_unexplained);
+        ownership.on_exit(*process, source, reason, excuse);
+    }
+}
+
+fn excuse_of_failure(state: &State, now: u64, node: NodeId) -> Excuse {
+    let program = &state.node(node).program;
+    let is_expected = (program.service.as_ref()).is_some_and(Service::expects_failures);
+    if program.system.is_none()
+        || is_expected
+        || state.progress.is_stopping
+        || state.injector.explains_error(now)
+    {
+        Excuse::Full
+    } else if state.injector.faults_since(0).next().is_some() {
+        Excuse::EarlierFault
+    } else {
+        Excuse::None
     }
 }
 
