@@ -1,5 +1,6 @@
 //! Formats a failed run as a report that fits on one screen.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::Path;
 
@@ -80,6 +81,7 @@ impl FailureReport<'_> {
         let plan = &self.planned.plan;
         let report = &self.planned.run.report;
         let mut lines = failure(plan, report);
+        lines.extend(mentioned_hosts(&report.outcome, names));
         let plan_lines = plan_lines(plan, report, names);
         let mut commands = Vec::new();
         if let Some(capsule) = self.capsule {
@@ -133,6 +135,23 @@ fn failure(plan: &Plan, report: &RunReport) -> Vec<String> {
     lines.extend(capped(&detail, lines_max, "  "));
     lines.push(format!("  {}", failure_time(report)));
     lines
+}
+
+/// Names the hosts that a checker has mentioned. It reads the trace, which has only their IDs.
+fn mentioned_hosts(outcome: &Outcome, names: &ProgramNames) -> Option<String> {
+    let Outcome::Violated(violation) = outcome else {
+        return None;
+    };
+    let words = violation.detail.split(|next: char| !next.is_alphanumeric());
+    let words = BTreeSet::from_iter(words);
+    let mut hosts = Vec::new();
+    for &node in names.hosts.keys() {
+        let (id, name) = (node.to_string(), names.node(node));
+        if words.contains(id.as_str()) && name != id {
+            hosts.push(format!("{id} is {name}"));
+        }
+    }
+    (!hosts.is_empty()).then(|| format!("  {}", hosts.join(", ")))
 }
 
 /// Returns the heading of a report and the first line of its failure, as one line.

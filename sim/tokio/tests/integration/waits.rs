@@ -92,6 +92,7 @@ fn hung_shutdown_names_the_awaited_task_and_its_wait() {
     let site = format!("waits.rs:{line}");
     let parts = [
         "not gracefully",
+        "n1 is app",
         "app is still waiting for the task from",
         &format!("{site} is still waiting for a message on a channel"),
     ];
