@@ -29,7 +29,7 @@ pub(super) enum Class {
     Leader,
     /// A write of a [`Retry`](super::retries::Retry).
     Retry,
-    /// A dropped read of a stream that the program has read again.
+    /// A dropped read of a stream or a channel that the program has read again.
     DroppedRead,
     /// A logged warning or error, a timeout, or a failed connection or task.
     Warning,

@@ -492,6 +492,7 @@ impl Focus {
             | ProgramEvent::Started => return None,
             _ if is_subject => Class::Subject,
             ProgramEvent::Truncated(_) => Class::Subject,
+            ProgramEvent::DroppedReceive { .. } => Class::DroppedRead,
             ProgramEvent::Log(log) => match log.level {
                 Level::Error | Level::Warn => Class::Warning,
                 Level::Info if mentions_leader(&log.fields.to_string()) => Class::Leader,

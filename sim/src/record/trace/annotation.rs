@@ -84,6 +84,11 @@ pub(crate) enum ProgramEvent {
         construct: String,
         read: SocketRead,
     },
+    /// The same for this number of messages of a channel, which the program then used again.
+    DroppedReceive {
+        construct: String,
+        count: usize,
+    },
     Task(TaskChange),
     Actor {
         /// The name of its Rust type.
@@ -429,6 +434,9 @@ impl Annotation {
                 write!(f, "timeout at {site} elapsed while waiting for {wait}")
             }
             ProgramEvent::DroppedRead { construct, read } => read.write_drop(f, construct, style),
+            ProgramEvent::DroppedReceive { construct, count } => {
+                write_dropped_receive(f, construct, *count)
+            }
             ProgramEvent::Task(change) => match &self.source.task {
                 Some((number, site)) => {
                     write!(f, "task {number} from {} {change}", style.name(site))
@@ -437,13 +445,9 @@ impl Annotation {
             },
             ProgramEvent::Actor {
                 name, key, step, ..
-            } if key.is_empty() => {
-                write!(f, "actor {} {}", style.name(name), OneLine(step))
-            }
-            ProgramEvent::Actor {
-                name, key, step, ..
             } => {
-                let actor = style.name(&format!("{name}/{key}"));
+                let separator = if key.is_empty() { "" } else { "/" };
+                let actor = style.name(&format!("{name}{separator}{key}"));
                 write!(f, "actor {actor} {}", OneLine(step))
             }
             ProgramEvent::StoreCall(call) => call.write(f, style),
@@ -470,6 +474,15 @@ impl Annotation {
             | ProgramEvent::Snapshot(_) => Ok(()),
         }
     }
+}
+
+fn write_dropped_receive(f: &mut fmt::Formatter<'_>, construct: &str, count: usize) -> fmt::Result {
+    let construct = OneLine(construct);
+    let noun = if count == 1 { "message" } else { "messages" };
+    write!(
+        f,
+        "{construct} has dropped a future that had received {count} {noun} from a channel"
+    )
 }
 
 impl SocketRead {

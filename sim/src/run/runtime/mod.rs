@@ -86,7 +86,7 @@ pub mod tokio_support {
     pub use super::node::asked_to_end;
     pub use super::ownership::process::RuntimeTasks;
     pub use super::ownership::{
-        Branch, TaskOwner, TimeoutStart, Tracked, join_failed, on_pending_timer, on_timer,
+        Branch, Inbox, TaskOwner, TimeoutStart, Tracked, join_failed, on_pending_timer, on_timer,
         own_waker, timed_out, track,
     };
     pub use super::task::{Interest, SimulatedFuture, panic_is_seen, poll_host, spawn};

@@ -3,6 +3,8 @@
 use std::pin::pin;
 
 use steadfast_sim::TestError;
+use tokio::__private::whole_project;
+use tokio::__private::whole_project::sync::mpsc::Receiver;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, mpsc};
@@ -61,6 +63,68 @@ fn partial_read_is_not_shown_if_it_is_resumed_or_its_stream_is_closed() {
     });
     for report in [resumed, closed] {
         assert_omits(&report, &["drops a future", "differs from the run"]);
+    }
+}
+
+/// Returns the report of a program that has two messages to forward, each of which takes two seconds.
+fn report_of_forwarding<F>(
+    forward: impl Fn(Receiver<u8>) -> F + Copy + Send + Sync + 'static,
+) -> String
+where
+    F: Future<Output = ()> + 'static,
+{
+    let app = move || async move {
+        let (sender, receiver) = whole_project::sync::mpsc::channel(2);
+        sender.try_send(1).unwrap();
+        sender.try_send(2).unwrap();
+        forward(receiver).await;
+    };
+    report(one_seed().host("app", app).client("client", fail_later))
+}
+
+async fn forward_one(receiver: &mut Receiver<u8>) {
+    receiver.recv().await;
+    sleep(2 * SECOND).await;
+}
+
+#[test]
+fn message_that_select_drops_is_shown() {
+    let line = line!() + 3;
+    let report = report_of_forwarding(async |mut receiver: Receiver<u8>| {
+        loop {
+            tokio::select! {
+                () = forward_one(&mut receiver) => {}
+                () = sleep(SECOND) => {}
+            }
+        }
+    });
+    let event = "has dropped a future that had received 1 message from a channel";
+    assert_contains(
+        &report,
+        &[&format!("`select!` at {}:{line} {event}", file!())],
+    );
+}
+
+#[test]
+fn message_is_not_shown_if_its_future_completes_or_its_channel_is_given_up() {
+    let resumed = report_of_forwarding(async |mut receiver: Receiver<u8>| {
+        loop {
+            let mut forwarding = pin!(forward_one(&mut receiver));
+            while timeout(SECOND, &mut forwarding).await.is_err() {}
+        }
+    });
+    let safe = report_of_forwarding(async |mut receiver: Receiver<u8>| {
+        loop {
+            drop(timeout(SECOND, receiver.recv()).await);
+        }
+    });
+    let given_up = report_of_forwarding(async |mut receiver: Receiver<u8>| {
+        timeout(SECOND, forward_one(&mut receiver))
+            .await
+            .unwrap_err();
+    });
+    for report in [resumed, safe, given_up] {
+        assert_omits(&report, &["dropped a future", "differs from the run"]);
     }
 }
 

@@ -175,7 +175,10 @@ const fn program_domain(event: &ProgramEvent) -> &'static str {
         | ProgramEvent::DroppedRead { .. }
         | ProgramEvent::Read { .. } => "tcp",
         ProgramEvent::TimedOut { .. } => "timeout",
-        ProgramEvent::Task(_) | ProgramEvent::Count { .. } | ProgramEvent::Snapshot(_) => "task",
+        ProgramEvent::Task(_)
+        | ProgramEvent::DroppedReceive { .. }
+        | ProgramEvent::Count { .. }
+        | ProgramEvent::Snapshot(_) => "task",
         ProgramEvent::Actor { .. } | ProgramEvent::ActorType { .. } => "actor",
         ProgramEvent::Lost { .. }
         | ProgramEvent::Survived { .. }

@@ -1,7 +1,7 @@
 //! Follows a future that `select!` or a timeout polls, and may stop polling before it completes.
 //!
 //! - If the construct owns the future, it drops it. The bytes that the future has read from a socket are
-//!   then lost, unless it has stored them elsewhere.
+//!   then lost, unless it has stored them elsewhere. So are the [messages](super::inbox) of a channel.
 //! - If the construct has borrowed the future, that keeps its [place](super::place) in a queue. Its
 //!   later drop is invisible, except that the next read of its socket may then have another size.
 //!
@@ -16,6 +16,7 @@ use std::task::{Context, Poll, Waker};
 use steadfast_base::runtime::NodeId;
 
 use super::current_task;
+use super::inbox::{RECEIVED, Received};
 use super::place::Witness;
 use super::tracked::with_state;
 use super::wait::is_probe;
@@ -51,6 +52,11 @@ struct PendingRead {
 /// Makes the branches on this thread follow their futures.
 pub(crate) fn follow_branches(verbosity: Verbosity) {
     REPLAY.set(Some(verbosity).filter(|verbosity| *verbosity != Verbosity::Behavior));
+}
+
+/// Returns `true` if the branches on this thread follow their futures.
+pub(super) fn is_following() -> bool {
+    REPLAY.get().is_some()
 }
 
 /// Notes that the running code has consumed data of a socket.
@@ -100,6 +106,7 @@ struct Followed {
     is_borrowed: bool,
     needs_witness: bool,
     read: Option<SocketRead>,
+    received: Option<Received>,
     witness: Option<Witness>,
 }
 
@@ -122,14 +129,12 @@ impl Branch {
         let Some(followed) = &mut self.0 else {
             return poll(context);
         };
-        let outer = READ.take();
+        let outer = (READ.take(), RECEIVED.take());
         let polled = match followed.waker(context.waker()) {
             Some(waker) => poll(&mut Context::from_waker(waker)),
             None => poll(context),
         };
-        let own = READ.take();
-        followed.read = merged(followed.read.take(), own.clone());
-        READ.set(merged(outer, own));
+        followed.end_poll(outer);
         if polled.is_ready() {
             self.0 = None;
         }
@@ -168,8 +173,18 @@ impl Followed {
             // A future may react to another waker. If that changes the run, the next replay has none.
             needs_witness: is_borrowed && verbosity == Verbosity::All && is_within_limit(),
             read: None,
+            received: None,
             witness: None,
         }
+    }
+
+    /// Adds what the future has consumed in a poll to its own total, and to that of the outer branch.
+    fn end_poll(&mut self, (outer_read, outer_received): (Option<SocketRead>, Option<Received>)) {
+        let (read, received) = (READ.take(), RECEIVED.take());
+        self.read = merged(self.read.take(), read.clone());
+        self.received = Received::merged(self.received, received);
+        READ.set(merged(outer_read, read));
+        RECEIVED.set(Received::merged(outer_received, received));
     }
 
     /// Returns the waker to poll the future with, unless that is the one of the `task`.
@@ -190,7 +205,8 @@ impl Followed {
             return;
         };
         let place = self.witness.and_then(Witness::leave);
-        if self.read.is_none() && place.is_none() {
+        let received = self.received.filter(|_| !self.is_borrowed);
+        if self.read.is_none() && received.is_none() && place.is_none() {
             return;
         }
         with_state(&runtime.0, |state, now| {
@@ -198,6 +214,9 @@ impl Followed {
             let construct = format!("{} at {site}", self.construct);
             if let Some((task, place)) = current_task().zip(place) {
                 (runtime.0.shared.inspections.places).add(task, construct.clone(), place);
+            }
+            if let Some(received) = received {
+                received.on_drop(construct.clone());
             }
             let Some(read) = self.read else { return };
             if !self.is_borrowed {

@@ -6,6 +6,7 @@
 //! | `process` | the reports of those wrappers from an operating-system process |
 //! | `wait` | the operations that a task is waiting for |
 //! | `branch`, `place` | the futures that `select!` or a timeout drops; those that it leaves in a queue |
+//! | `inbox` | the messages that such a future has received |
 //! | `callers` | the program's code for which a library has spawned a task |
 //! | `dependencies` | the crates that are not the project's own |
 //! | `actors` | the evidence about actors |
@@ -18,6 +19,7 @@ mod callers;
 mod census;
 pub(crate) mod census_run;
 mod dependencies;
+mod inbox;
 mod place;
 mod policy;
 pub(crate) mod process;
@@ -40,6 +42,7 @@ pub(crate) use branch::on_read_attempt;
 pub(super) use branch::{follow_branches, on_read};
 pub(super) use callers::Callers;
 pub use census::Census;
+pub use inbox::Inbox;
 pub(crate) use place::task_waker;
 pub use policy::Policy;
 pub(crate) use policy::{
