@@ -20,7 +20,7 @@ use crate::run::runtime::ownership::track_program;
 use crate::run::runtime::tokio_support::{Interest, panic_is_seen, spawn};
 use crate::run::runtime::{RestartPolicy, SimRuntime, name_main_task, run_program};
 use crate::run::{BoxFuture, TestError};
-use crate::sockets::name_host;
+use crate::sockets::{ACCEPTS, name_host};
 
 /// The return type of a program: `()` or a `Result`.
 #[diagnostic::on_unimplemented(
@@ -132,7 +132,7 @@ impl Programs {
         let assertion = |host: &Program| {
             let is_alike = |other: &&Program| host.code.is_some() && other.code == host.code;
             let first = self.hosts.iter().find(is_alike).unwrap_or(host);
-            &*format!("{} accepts a connection", first.name).leak()
+            &*format!("{}{ACCEPTS}", first.name).leak()
         };
         nodes.zip(self.hosts.iter().map(assertion)).collect()
     }
@@ -322,8 +322,8 @@ impl Test {
     /// - If an actor's message or reply cannot be decoded, the run fails, even if the actor was
     ///   local. The first 64 MiB of messages are checked. It also fails if one is too large to cross
     ///   nodes, or must cross them and cannot be encoded.
-    /// - If a worker or an actor returns an error three times on one node, with no fault on any node
-    ///   to explain it, the run fails.
+    /// - If a worker returns an error before the first fault, the run fails. It also fails if any process,
+    ///   such as an actor, returns an error three times on one node, with no recent fault to explain it.
     ///
     /// The report names the [site](Self::allow_site) that accepts such an error, such as `system`.
     ///

@@ -84,6 +84,7 @@ pub(crate) enum Command {
     /// - the checks of leaks and swallowed errors could not decide, or a client failed
     ///   during a disk error;
     /// - a selector never named a host;
+    /// - clients without a history tried to connect, but never reached a host;
     /// - no operation of a client ever succeeded, or no write did;
     /// - no read ever observed a key that a client had written (or that `setup` had, if
     ///   the clients only read). If there is a `check`, only its reads count, and only

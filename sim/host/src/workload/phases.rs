@@ -17,13 +17,15 @@ use steadfast_sim::fault::Episode;
 use super::history::{Judgement, Role, Tally};
 use super::interrupted::next_start;
 use super::output::HISTORY;
-use super::progress::{Progress, Violation, incarnation};
+use super::progress::{Contact, Progress, Violation, incarnation};
 use super::readiness::{Startup, await_hosts};
 use super::rollout::{self, Upgrade};
 use super::selector::Selector;
 use super::{census, models, repetition};
 use crate::{Process, invariants, platform};
-use steadfast_sim::__private::assertions::{ACKNOWLEDGED, OBSERVED, OVERLAPPED, UNIQUE, WRITTEN};
+use steadfast_sim::__private::assertions::{
+    ACKNOWLEDGED, OBSERVED, OVERLAPPED, REACHED, UNIQUE, WRITTEN,
+};
 
 /// The names of the programs that a workload has at most once.
 pub(super) const SCHEDULE: &str = "workload";
@@ -390,6 +392,12 @@ impl Schedule {
     /// Rejects a history that would pass without having tested anything.
     fn judge_history(&self, runtime: &SimRuntime, tally: &Tally) -> Result<(), String> {
         let Some(judgement) = self.judgement else {
+            // Without a history, only their sockets show whether the clients have done anything.
+            if let Some(contact) = Progress::with(runtime, |progress| progress.contact)
+                && !self.hosts.is_empty()
+            {
+                host::sometimes(runtime, REACHED, contact == Contact::Made);
+            }
             return Ok(());
         };
         if let Some(name) = (self.recorded.iter()).find(|name| !tally.invokers.contains(*name)) {

@@ -31,6 +31,8 @@ pub(super) struct Progress {
     pub(super) nodes: BTreeMap<&'static str, NodeId>,
     /// The last incarnation in which each host has printed the text that marks it as ready.
     pub(super) announced: BTreeMap<&'static str, u32>,
+    /// The furthest that any client has got on its way to a host.
+    pub(super) contact: Option<Contact>,
     pub(super) has_setup_started: bool,
     pub(super) have_faults_ended: bool,
     /// The time at which a host last started again, or failed.
@@ -42,6 +44,15 @@ pub(super) struct Progress {
     /// The messages of the reachability assertions.
     pub(super) assertions: BTreeSet<&'static str>,
     pub(super) bytes_printed: usize,
+}
+
+/// A step of a program towards another one, in the order in which they occur.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Contact {
+    /// It has looked up an unknown name, or has begun a TCP handshake.
+    Attempted,
+    /// It has sent data on a TCP connection, or has received data other than a DNS response.
+    Made,
 }
 
 impl Progress {

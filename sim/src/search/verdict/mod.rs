@@ -9,8 +9,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use self::assertions::{DESCRIPTIONS, OF_SCHEDULE};
+use self::assertions::{DESCRIPTIONS, OF_SCHEDULE, REACHED};
 use crate::record::Syntax;
+use crate::sockets::{ACCEPTS, RESPONDS};
 
 /// The start of the library's own assertions. A test need not reach every case of the library.
 const OF_LIBRARY: &str = "steadfast.";
@@ -104,20 +105,30 @@ pub fn doubts(evidence: Evidence) -> Vec<Doubt> {
         doubts.push(Doubt::new("no fault had an effect in any run", remedy));
     }
     never_held.retain(|name| !name.starts_with(OF_LIBRARY));
-    for name in never_held {
-        let remedy = if name.contains(OF_SCHEDULE) {
-            "let the fault overlap with the clients, at a time when its target exists".to_owned()
-        } else {
-            format!(
-                "run more seeds, or let the workload reach it; {}",
-                syntax.allow_site(&name)
-            )
-        };
-        let reason = format!("the assertion {name:?} held in no run");
-        doubts.push(Doubt::new(reason, remedy));
-    }
+    doubts.extend(never_held.iter().map(|name| doubt_on(name, syntax)));
     doubts.extend(unchecked);
     doubts
+}
+
+/// Returns the doubt about an assertion that has held in no run.
+fn doubt_on(name: &str, syntax: Syntax) -> Doubt {
+    let exemption = syntax.allow_site(name);
+    let missed_contact = match name.strip_suffix(ACCEPTS) {
+        Some(host) => Some(format!("{host} listens, but never got a connection")),
+        None if name == RESPONDS => Some("no client ever got data from a host".to_owned()),
+        None if name == REACHED => Some("no client reached a host in any run".to_owned()),
+        None => None,
+    };
+    if let Some(reason) = missed_contact {
+        let remedy = format!("check the names and ports, and the programs' errors; {exemption}");
+        return Doubt::new(reason, remedy);
+    }
+    let remedy = if name.contains(OF_SCHEDULE) {
+        "let the fault overlap with the clients, at a time when its target exists".to_owned()
+    } else {
+        format!("run more seeds, or let the workload reach it; {exemption}")
+    };
+    Doubt::new(format!("the assertion {name:?} held in no run"), remedy)
 }
 
 #[cfg(test)]

@@ -335,6 +335,7 @@ fn host_that_nothing_connects_to_makes_the_test_inconclusive() {
         test.client("client", client)
     };
     let name = "backend accepts a connection";
-    assert_fails(with_backend(), &["inconclusive", name]);
+    let reason = "backend listens, but never got a connection";
+    assert_fails(with_backend(), &["inconclusive", reason, name]);
     with_backend().allow_site(name).run_programs();
 }

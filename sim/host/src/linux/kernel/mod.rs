@@ -83,7 +83,7 @@ use self::program::{Executable, Program};
 use self::signal::ProcessSignals;
 use self::thread::Thread;
 use self::time::Timer;
-use crate::workload::report_unrunnable;
+use crate::workload::{Contact, report_unrunnable};
 
 pub(super) use self::dependencies::Dependencies;
 pub(super) use self::metadata::is_special;
@@ -213,6 +213,13 @@ impl Kernel {
     /// Records a note of the program in the trace.
     fn note(&self, text: &str) {
         self.program.console.note(self, text);
+    }
+
+    /// Notes a step of the program towards another one, if it is part of a workload.
+    fn on_contact(&self, contact: Contact) {
+        if let Some(reader) = &self.program.process.reader {
+            reader.on_contact(&self.runtime, contact);
+        }
     }
 
     fn wake_main_thread(&self) {

@@ -8,6 +8,7 @@ use steadfast_sim::__private::host::{addresses, host_names};
 use steadfast_sim::sockets::lookup;
 
 use super::Kernel;
+use crate::workload::Contact;
 
 /// The address of the DNS server.
 pub(super) const ADDRESS: SocketAddr =
@@ -70,6 +71,7 @@ pub(super) fn respond(kernel: &Kernel, query: &[u8]) -> Option<Vec<u8>> {
             if is_for_ipv4 {
                 kernel.note(&error.to_string());
             }
+            kernel.on_contact(Contact::Attempted);
             *response.rcode_mut() = RCODE::NameError;
         }
     }

@@ -16,6 +16,7 @@ use super::identity::USER;
 use super::thread::Thread;
 use super::{Exit, Kernel, census, report, time};
 use crate::platform::memory::structure;
+use crate::workload::Reader;
 
 const DEFAULT: u64 = libc::SIG_DFL as u64;
 const IGNORE: u64 = libc::SIG_IGN as u64;
@@ -322,13 +323,27 @@ fn deliver(call: Call<'_>, info: Info) -> Outcome<()> {
             report::leave_core_file(call);
         }
         census::on_fatal_signal(call.kernel, info);
-        call.kernel.end(Exit::Signal(info.signal));
+        call.kernel.end(exit_by(call.kernel, info.signal));
         return Err(Failure::Ended);
     }
     if enter_handler(call, info.signal, &info.bytes()).is_err() {
         return report::fault(call, Signal::SIGSEGV);
     }
     Ok(())
+}
+
+/// Returns the exit of a process that a signal has killed.
+///
+/// Any command of a pipeline can fail the check of a test file. A command has not failed if its reader,
+/// such as `grep -q`, needs no more input. No option of the shell makes that distinction.
+fn exit_by(kernel: &Kernel, signal: i32) -> Exit {
+    let process = &kernel.program.process;
+    let is_check =
+        process.is_from_test_file && process.reader.as_ref().is_some_and(Reader::is_of_check);
+    if is_check && signal == libc::SIGPIPE && kernel.record.has_broken_pipe.get() {
+        return Exit::Code(0);
+    }
+    Exit::Signal(signal)
 }
 
 /// Enters the handler of a signal that the CPU has raised. Returns `false` if that is impossible.

@@ -8,7 +8,6 @@ use nix::errno::Errno;
 use nix::libc;
 use steadfast_sim::__private::host::addresses;
 
-use super::Kernel;
 use super::address::Address;
 use super::call::{Call, Failure, NOW, Outcome, fail, unsupported};
 use super::descriptor::{Description, Events, Object};
@@ -19,6 +18,8 @@ use super::options::Options;
 use super::pipe::Pipe;
 use super::tcp::Tcp;
 use super::udp::Udp;
+use super::{Kernel, resolver};
+use crate::workload::Contact;
 
 /// The default of `net.core.somaxconn`.
 const BACKLOG_MAX: u32 = 4_096;
@@ -104,6 +105,9 @@ impl Socket {
             Protocol::Tcp(tcp) => tcp.read(kernel, context, max, peeks).map_ok(Received::from),
             Protocol::Udp(udp) => {
                 let read = udp.read(context, peeks);
+                if matches!(&read, Poll::Ready(Ok((_, from))) if *from != resolver::ADDRESS) {
+                    kernel.on_contact(Contact::Made);
+                }
                 read.map_ok(|(bytes, from)| datagram(bytes, self.in_family(from)))
             }
             Protocol::Local(local) => {

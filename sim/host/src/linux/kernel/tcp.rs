@@ -17,6 +17,7 @@ use super::call::{Outcome, fail};
 use super::descriptor::Events;
 use super::options::Options;
 use super::socket::{check_route, explained};
+use crate::workload::Contact;
 
 /// The addresses of a machine that are bound with `SO_REUSEPORT`.
 #[derive(Default)]
@@ -135,6 +136,7 @@ impl Tcp {
             State::Stream(_) if self.handshake.get() != Handshake::Reported => return Ok(false),
             State::Stream(_) | State::Listening(_) => return fail(Errno::EISCONN),
         }
+        kernel.on_contact(Contact::Attempted);
         check_route(kernel, self.local(), to)?;
         let stream = explained(
             kernel,
@@ -236,6 +238,9 @@ impl Tcp {
             Poll::Pending if self.is_input_shut.get() => 0,
             Poll::Pending => return Poll::Pending,
         };
+        if len > 0 {
+            kernel.on_contact(Contact::Made);
+        }
         if !peeks && len < max && self.available(context) > 0 {
             self.short_reads.update(|count| count + 1);
             kernel.pollers.wake();
@@ -256,11 +261,12 @@ impl Tcp {
             stream.poll_write(context, &[bytes])
         });
         let written = written.ok_or(Errno::EPIPE)?;
-        if matches!(written, Poll::Ready(Ok(_)))
-            && self.with_stream(|stream| stream.watch(context).writable) == Some(false)
-        {
-            self.filling_writes.update(|count| count + 1);
-            kernel.pollers.wake();
+        if matches!(written, Poll::Ready(Ok(_))) {
+            kernel.on_contact(Contact::Made);
+            if self.with_stream(|stream| stream.watch(context).writable) == Some(false) {
+                self.filling_writes.update(|count| count + 1);
+                kernel.pollers.wake();
+            }
         }
         written.map_err(Into::into)
     }

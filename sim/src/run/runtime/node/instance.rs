@@ -305,8 +305,7 @@ impl Observer for SimRuntime {
     fn sometimes(&self, name: &'static str, condition: bool) {
         if self.0.is_alive() {
             let shared = &self.0.shared;
-            // An assertion that the test allows need not hold in any run.
-            let is_allowed = |policy: &Arc<Policy>| policy.allowed.contains(&name);
+            let is_allowed = |policy: &Arc<Policy>| policy.allows_assertion(name);
             if condition || !shared.policy.as_ref().is_some_and(is_allowed) {
                 record_assertion(name, condition);
             }

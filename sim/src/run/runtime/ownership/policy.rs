@@ -126,6 +126,11 @@ impl Policy {
         self.allows(&Site::named(name))
     }
 
+    /// Returns `true` if the test allows a reachability assertion, which then need not hold in any run.
+    pub(crate) fn allows_assertion(&self, name: &str) -> bool {
+        self.allowed.contains(&name)
+    }
+
     /// Returns `true` if a failed run must be repeated with its logs, which later runs then read.
     pub(crate) fn starts_reading_logs(&self, outcome: &Outcome) -> bool {
         matches!(outcome, Outcome::Violated(violation) if violation.invariant == program::NO_SWALLOWED_ERROR)

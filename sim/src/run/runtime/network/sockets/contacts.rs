@@ -8,7 +8,10 @@ use crate::run::runtime::network::stack::packet::EndpointId;
 use crate::run::runtime::{NodeInstance, State};
 
 /// The assertion of every test whose clients read from its hosts.
-const RESPONDS: &str = "a client receives data from a host";
+pub(crate) const RESPONDS: &str = "a client receives data from a host";
+
+/// The end of the assertion about a host that listens. Its name precedes it.
+pub(crate) const ACCEPTS: &str = " accepts a connection";
 
 /// Notes that a host listens, or that it has accepted a connection.
 pub(super) fn on_listener(instance: &NodeInstance, has_accepted: bool) {
@@ -33,7 +36,7 @@ pub(super) fn on_response(instance: &NodeInstance, state: &State, id: EndpointId
 }
 
 fn evaluate(instance: &NodeInstance, name: &'static str, holds: bool) {
-    if !(instance.shared.policy.as_ref()).is_some_and(|policy| policy.allowed.contains(&name)) {
+    if !(instance.shared.policy.as_ref()).is_some_and(|policy| policy.allows_assertion(name)) {
         record_assertion(name, holds);
     }
 }

@@ -30,6 +30,7 @@ mod udp;
 
 pub use crate::run::runtime::network::stack::address::address;
 pub use crate::run::runtime::network::stack::settings::SocketSettings;
+pub(crate) use contacts::{ACCEPTS, RESPONDS};
 pub(crate) use inspect::{connection_peer, socket_waits};
 pub use names::lookup;
 pub(crate) use names::name_host;
