@@ -4,7 +4,7 @@
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     link_libc_functions();
-    // `cfg!(debug_assertions)` cannot tell the profile, because debug builds turn them off for this package.
+    // `cfg!(debug_assertions)` does not indicate the profile: debug builds turn them off for this package.
     let profile = std::env::var_os("PROFILE").expect("Cargo sets PROFILE");
     println!("cargo::rustc-env=STEADFAST_PROFILE={}", profile.display());
     // Cargo passes every `--cfg` of the package to its build script.

@@ -20,11 +20,11 @@ use serde::{Deserialize, Serialize};
 
 use super::failure::describe;
 use super::results_file::{self, Entry};
-use super::runs::{Checks, Prepared, Runs};
+use super::runs::{Checks, Prepared, Runs, expect_relayed};
 use super::summary::inconclusive;
 use super::test::this_test;
 use super::variables::{named_capsule, named_seed, named_seeds, variable};
-use super::ways::{Purpose, RunOptions, Way, boxed};
+use super::ways::{Purpose, RunOptions, SEEDS, Way, boxed};
 use crate::record::{Origin, Outcome};
 use crate::run::BoxFuture;
 use crate::run::isolation::{
@@ -39,9 +39,6 @@ const EXPLORE_VARIABLE: &str = "STEADFAST_EXPLORE";
 
 /// The one in which it passes the allowed sites of each package, as JSON.
 const ALLOWED_VARIABLE: &str = "STEADFAST_ALLOW_SITES";
-
-/// The seeds of a test, unless its time runs out first.
-const SEEDS: Range<u64> = 0..100;
 
 /// The CPU time after which a test starts no further seed. Unlike the elapsed time, it does not depend
 /// on the other tests.
@@ -162,7 +159,7 @@ impl Way for WithFallback {
             watchdog: Some(Watchdog::new(RUN_MAX)),
         });
         assume_one_case();
-        match relayed(|separation| runs.explore(separation)) {
+        match expect_relayed(relay(|separation| runs.explore(separation))) {
             Exploration::Decided { runs, report } => {
                 results_file::record(&Entry::Simulated { runs });
                 if let Some(report) = report {
@@ -182,7 +179,7 @@ impl Way for WithFallback {
                 if !is_echo() && passes_in_time(on_tokio) {
                     return note_test_on_tokio("it passes on tokio, but in no simulated run");
                 }
-                let report = relayed(|_| Ok(runs.report(*planned)));
+                let report = expect_relayed(relay(|_| Ok(runs.report(*planned))));
                 results_file::record(&Entry::Simulated { runs: 1 });
                 panic!("\n{report}\n");
             }
@@ -195,18 +192,6 @@ fn time_of_runs() -> Duration {
     let usage = getrusage(UsageWho::RUSAGE_CHILDREN).expect("the argument is valid");
     let total = (usage.user_time() + usage.system_time()).num_microseconds();
     Duration::from_micros(total.unsigned_abs())
-}
-
-#[track_caller]
-fn relayed<T>(work: impl FnOnce(Separation) -> Result<T, String>) -> T
-where
-    T: Serialize + serde::de::DeserializeOwned + Send,
-{
-    match relay(work) {
-        Ok(Ok(output)) => output,
-        Ok(Err(error)) => panic!("a seed could not be run: {error}"),
-        Err(error) => panic!("the seeds could not be run: {error}"),
-    }
 }
 
 /// Runs a test on a thread that is left behind if it hangs.

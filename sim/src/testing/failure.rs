@@ -28,12 +28,26 @@ pub(super) struct Failure<'a> {
     pub(super) watchdog: Watchdog,
 }
 
-impl Failure<'_> {
-    /// Returns `true` for a `#[tokio::test]`, whose source has no place for an option or a capsule.
-    fn is_of_existing_test(&self) -> bool {
-        let policy = self.scenario.policy();
-        policy.is_some_and(|policy| policy.is_of_existing_test())
-    }
+/// Returns `true` for a `#[tokio::test]`, whose source has no place for an option or a capsule.
+fn is_existing_test(scenario: &dyn Scenario) -> bool {
+    let policy = scenario.policy();
+    policy.is_some_and(|policy| policy.is_of_existing_test())
+}
+
+/// Returns the options that help if a phase of a run has not finished in time.
+pub(super) fn stall_remedy(scenario: &dyn Scenario, planned: &PlannedRun) -> Option<String> {
+    let outcome = &planned.run.report.outcome;
+    let remedy = if is_existing_test(scenario) {
+        return None;
+    } else if outcome.is_stalled_on(StallBound::Safety) {
+        "if the workload needs longer, set `.duration(…)`; if it need not finish, use `.endless()`"
+    } else if outcome.is_stalled_on(StallBound::Liveness) {
+        "`settle` counts towards that time; if it needs longer, set \
+         `.plan(|plan| plan.limits.liveness = …)`"
+    } else {
+        return None;
+    };
+    Some(remedy.to_owned())
 }
 
 /// Shrinks the run, writes its files and returns the failure report. The last line is the
@@ -41,12 +55,7 @@ impl Failure<'_> {
 pub(super) fn describe(failure: &Failure<'_>) -> String {
     let mut planned = failure.planned.clone();
     let mut remarks = failure.remarks.clone();
-    let has_run_out_of_time = (planned.run.report.outcome).is_stalled_on(StallBound::Safety);
-    if has_run_out_of_time && !failure.is_of_existing_test() {
-        let remedy = "if the workload needs longer, set `.duration(…)`; if it need not finish, use \
-                      `.endless()`";
-        remarks.push(remedy.to_owned());
-    }
+    remarks.extend(stall_remedy(failure.scenario, &planned));
     // A property test does its own shrinking and fails many times in the process.
     if failure.watchdog.separation == Separation::Thread {
         return failure_text(&planned, None, &remarks, &failure.command);
@@ -149,7 +158,7 @@ fn write_files(
         if let Some(replay) = replay {
             lines.extend(write_replay(&files, replay));
         }
-        if failure.is_of_existing_test() {
+        if is_existing_test(failure.scenario) {
             return Ok(lines);
         }
         lines.push(format!(

@@ -4,7 +4,7 @@ use std::panic::{Location, resume_unwind};
 
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::failure::failure_text;
+use super::failure::{failure_text, stall_remedy};
 use super::summary::{inconclusive, note};
 use super::test_id::TestId;
 use crate::plan::Plan;
@@ -91,7 +91,11 @@ fn assert_run_passes(scenario: &dyn Scenario, stored: &StoredRun) {
             inconclusive(scenario.name(), &doubts)
         }
         Replayed::Unreached(text) => text,
-        Replayed::Failed { planned, remarks } => {
+        Replayed::Failed {
+            planned,
+            mut remarks,
+        } => {
+            remarks.extend(stall_remedy(scenario, &planned));
             failure_text(&planned, None, &remarks, &id.command(None))
         }
     };

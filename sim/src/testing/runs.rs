@@ -123,6 +123,17 @@ impl TestResult {
     }
 }
 
+/// Returns the output of the process that has run a test's seeds, and panics if there is none.
+#[track_caller]
+pub(super) fn expect_relayed<T>(result: Result<Result<T, String>, RelayError>) -> T {
+    match result {
+        Ok(Ok(output)) => output,
+        Ok(Err(error)) => panic!("a seed could not be run: {error}"),
+        Err(error @ RelayError::OtherCase { .. }) => panic!("{error}"),
+        Err(error) => panic!("the seeds could not be run: {error}"),
+    }
+}
+
 impl Runs {
     /// Calls `run` in a process that can fork, checks determinism if requested, and prints the summary.
     /// Returns the output of a test that has passed, and panics if it has failed or is inconclusive.
@@ -136,8 +147,8 @@ impl Runs {
             run(self.watchdog.with_separation(separation))
         });
         results_file::record(&results_file::Entry::OfSimulator);
-        match result {
-            Ok(Ok(TestResult::Passed(summary, output))) => {
+        match expect_relayed(result) {
+            TestResult::Passed(summary, output) => {
                 // The report of a run that is killed again says more, so this comes second.
                 if let Err(undecided) = undecided {
                     panic!("{undecided}");
@@ -152,13 +163,10 @@ impl Runs {
             }
             // Skip the panic hook: proptest prints the message of the minimal case, and the
             // intermediate ones are noise.
-            Ok(Ok(TestResult::Failed(text))) if case_generator() == Some(PROPTEST) => {
+            TestResult::Failed(text) if case_generator() == Some(PROPTEST) => {
                 resume_unwind(Box::new(format!("\n{text}\n")))
             }
-            Ok(Ok(TestResult::Failed(text))) => panic!("\n{text}\n"),
-            Ok(Err(error)) => panic!("a seed could not be run: {error}"),
-            Err(error @ RelayError::OtherCase { .. }) => panic!("{error}"),
-            Err(error) => panic!("the seeds could not be run: {error}"),
+            TestResult::Failed(text) => panic!("\n{text}\n"),
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::determinism;
-use super::runs::{Checks, Prepared};
+use super::runs::{Checks, Prepared, expect_relayed};
 use super::summary::note;
 use super::variables::{SEED_VARIABLE, named_capsule, named_seed, named_seeds};
 use crate::run::isolation::relay_with_digest;
@@ -16,7 +16,7 @@ use crate::trace::render::Domains;
 use crate::trace::{Digest, StableTrace};
 
 /// The default seeds.
-const SEEDS: Range<u64> = 0..100;
+pub(super) const SEEDS: Range<u64> = 0..100;
 
 /// The workload that runs outside the nodes.
 pub(super) type Drive = dyn Fn(World) -> BoxFuture<'static, Result<(), TestError>> + Send + Sync;
@@ -185,11 +185,7 @@ impl Way for Digests {
             })
             .collect()
         });
-        let digests = match digests {
-            Ok(Ok(digests)) => digests,
-            Ok(Err(error)) => panic!("a seed could not be run: {error}"),
-            Err(error) => panic!("the seeds could not be run: {error}"),
-        };
+        let digests = expect_relayed(digests);
         if let Err(undecided) = determinism::check_determinism(&runs) {
             panic!("{undecided}");
         }

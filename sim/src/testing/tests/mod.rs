@@ -34,7 +34,7 @@ use crate::plan::Plan;
 use crate::report::LINES_MAX;
 use crate::run::{TestError, World};
 use crate::trace::fixture::{CRASH, on_node};
-use crate::{Simulated as _, assert_trace_snapshot};
+use crate::{ScenarioBuilder, Simulated as _, assert_passes, assert_trace_snapshot};
 
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 
@@ -247,6 +247,16 @@ fn unfinished_test_body_fails_and_names_the_limit() {
 }
 
 #[test]
+fn stalled_plan_of_a_scenario_names_the_remedy() {
+    let scenario = ScenarioBuilder::new("hangs", "its body never returns")
+        .drive_must_end(true)
+        .drive(|_| std::future::pending())
+        .build();
+    let text = failure(|| assert_passes(&*scenario, &Plan::new("hangs", 0, 1)));
+    assert_contains(&text, &["plus a grace period", ".duration("]);
+}
+
+#[test]
 fn fixed_stored_run_gets_the_full_duration() {
     let mut plan = Plan::new("repaired", 0, 3);
     plan.limits.safety = Duration::from_millis(100);
@@ -292,7 +302,7 @@ fn endless_test_body_may_outlast_the_run() {
 fn nodes_that_do_not_settle_fail_and_name_the_limit() {
     let torn = test("torn").no_faults().duration(SECOND);
     let text = failure(|| torn.settle(|_| std::future::pending()).run_programs());
-    let parts = ["had not converged", "after 30s", "plan.limits.liveness"];
+    let parts = ["had not converged", "after 30s", "`settle` counts"];
     assert_contains(&text, &parts);
 }
 

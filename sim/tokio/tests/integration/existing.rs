@@ -153,6 +153,21 @@ fn body_that_also_fails_on_tokio_fails() {
 }
 
 #[test]
+fn stall_recommends_no_option_of_other_tests() {
+    // Only the simulated body hangs, and only in some seeds.
+    let body: Body = || {
+        Box::pin(async {
+            if turns().await.chars().nth(1) != Some('a') && SimRuntime::current().is_some() {
+                pending::<()>().await;
+            }
+        })
+    };
+    let report = failure(|| run(true, body));
+    assert_contains(&report, &["the workload did not finish"]);
+    assert!(!report.contains(".duration("), "{report}");
+}
+
+#[test]
 fn order_that_only_several_threads_allow_fails() {
     let body: Body = || Box::pin(async { assert_eq!(turns().await.chars().nth(1), Some('a')) });
     assert_contains(&failure(|| run(true, body)), &["STEADFAST_SEED="]);
