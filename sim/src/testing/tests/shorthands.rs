@@ -97,6 +97,7 @@ fn incidents_of_one_node_remain_after_its_crash() {
             NodeId(2) => system.worker("reporter", reporter),
             NodeId(_) => system,
         })
+        .allow_site("reporter")
         .crash("n2", TIME)
         .run(|world| async move {
             assert_eq!(world.incidents(), []);
