@@ -322,8 +322,9 @@ impl Test {
     /// - If an actor's message or reply cannot be decoded, the run fails, even if the actor was
     ///   local. The first 64 MiB of messages are checked. It also fails if one is too large to cross
     ///   nodes, or must cross them and cannot be encoded.
-    /// - If a worker returns an error before the first fault, the run fails. It also fails if any process,
-    ///   such as an actor, returns an error three times on one node, with no recent fault to explain it.
+    /// - If a worker returns an error before the first fault, the run fails, unless it is that of a
+    ///   snapshot. It also fails if any process, such as an actor, returns an error three times on one
+    ///   node, with no recent fault to explain it.
     ///
     /// The report names the [site](Self::allow_site) that accepts such an error, such as `system`.
     ///

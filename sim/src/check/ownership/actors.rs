@@ -55,8 +55,9 @@ struct Helper {
 pub(crate) enum Excuse {
     /// A recent fault or a stop explains it, or the test expects failures.
     Full,
-    /// The run has had a fault, whose effect a process may notice much later.
-    EarlierFault,
+    /// Only a repeated one counts. A process may notice the effect of an earlier fault much later, and a
+    /// snapshot shows the failure by itself.
+    Partial,
     None,
 }
 

@@ -9,8 +9,8 @@ use crate::fault::Fault;
 use crate::run::injector::AFTERMATH;
 use crate::run::runtime::ownership::{Problem, Site, report};
 use crate::run::runtime::{
-    FailsRun, ManagedSystem, NodeInstance, Processes, Recovered, Shared, State, SystemStop,
-    begin_stop, program_failed, stop_in_time,
+    FailsRun, ManagedSystem, NodeInstance, Processes, Recovered, Service, Shared, State,
+    SystemStop, begin_stop, program_failed, stop_in_time,
 };
 
 /// Returns the timeout of a node's stop: that of the plan, or its system's if that is shorter.
@@ -19,10 +19,7 @@ pub(super) fn stop_limit(instance: &NodeInstance) -> Duration {
     let state = instance.shared.lock();
     let program = &state.node(instance.node).program;
     // A snapshot must not depend on the system's limit.
-    let is_snapshot = program
-        .service
-        .as_ref()
-        .is_some_and(|service| service.recovered == Recovered::Immediately);
+    let is_snapshot = (program.service.as_ref()).is_some_and(Service::is_of_snapshot);
     match &program.system {
         Some(system) if !is_snapshot => limit.min(system.stop_limit()),
         Some(_) | None => limit,
@@ -81,7 +78,7 @@ pub(super) fn handle_failure(
     let service = program.service.as_mut()?;
     let is_expected = service.restart.is_some_and(|policy| !policy.is_default);
     // A snapshot shows no stop or restart of a system, but fails like any other run.
-    if service.recovered == Recovered::Immediately && (had_fault || is_expected) {
+    if service.is_of_snapshot() && (had_fault || is_expected) {
         return None;
     }
     program.has_given_up = true;

@@ -61,6 +61,11 @@ impl Service {
     pub(crate) fn expects_failures(&self) -> bool {
         self.may_fail || self.restart.is_some_and(|policy| !policy.is_default)
     }
+
+    /// Returns `true` if its system runs for a snapshot. Only that does not wait for a system to recover.
+    pub(crate) fn is_of_snapshot(&self) -> bool {
+        self.recovered == Recovered::Immediately
+    }
 }
 
 /// A node's system, which the simulator runs as `SystemBuilder::run` would. Its methods must be

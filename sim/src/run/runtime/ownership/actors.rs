@@ -59,15 +59,17 @@ pub(crate) fn on_event(state: &mut State, now: u64, event: &Event) {
 
 fn excuse_of_failure(state: &State, now: u64, node: NodeId) -> Excuse {
     let program = &state.node(node).program;
-    let is_expected = (program.service.as_ref()).is_some_and(Service::expects_failures);
+    let service = program.service.as_ref();
+    let is_expected = service.is_some_and(Service::expects_failures);
+    let is_snapshot = service.is_some_and(Service::is_of_snapshot);
     if program.system.is_none()
         || is_expected
         || state.progress.is_stopping
         || state.injector.explains_error(now)
     {
         Excuse::Full
-    } else if state.injector.faults_since(0).next().is_some() {
-        Excuse::EarlierFault
+    } else if is_snapshot || state.injector.faults_since(0).next().is_some() {
+        Excuse::Partial
     } else {
         Excuse::None
     }
