@@ -90,7 +90,7 @@ fn helper_of_a_failed_worker_stops_after_its_messages() {
         helper.send(Job::Work).await?;
         Err("the first start fails".into())
     }
-    let test = one_run("failed_worker", 10).nodes(1);
+    let test = one_run("failed_worker", 10).nodes(1).allow_site("worker");
     let test = test.system(|builder| builder.worker("worker", worker));
     test.run_first(async |world, _| {
         assert_eq!(logged(&world).await, ["work", "work", "stop"]);

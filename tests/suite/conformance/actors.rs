@@ -224,6 +224,7 @@ fn io_and_anyhow_errors_of_workers_are_reported() {
         let workers = [io, anyhow].map(|spec| spec.restart(Restart::Temporary));
         workers.into_iter().fold(builder, SystemBuilder::child)
     });
+    let test = test.allow_site("app/io").allow_site("app/anyhow");
     test.run_systems(async |_, all| {
         assert!(has_incident(&all[0], "the disk is gone").await);
         assert!(has_incident(&all[0], "cannot connect: no route").await);

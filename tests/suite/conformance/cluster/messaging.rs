@@ -114,6 +114,7 @@ fn invalid_messages_are_rejected_and_the_receiver_keeps_running() {
 fn local_and_remote_receivers_give_the_same_results() {
     three_nodes("same_results", messaging)
         .allow_site("system")
+        .allow_site("app/rejects")
         .run(async |world| {
             let cluster = connected_cluster(&world).await?;
             for node in [1, 2] {
