@@ -51,7 +51,7 @@ pub(super) struct Progress {
 pub(crate) enum Contact {
     /// It has looked up an unknown name, or has begun a TCP handshake.
     Attempted,
-    /// It has sent data on a TCP connection, or has received data other than a DNS response.
+    /// Its `connect` has succeeded, or it has sent TCP data, or has received data other than DNS.
     Made,
 }
 
