@@ -247,6 +247,7 @@ fn crash_loops_and_explicit_limits_end_the_supervisor() {
     cluster(2)
         .system(replicated)
         .allow_site("app/nested/buggy")
+        .allow_site("app/nested/local")
         .allow_site("app/nested/remote")
         .run(|world| async move {
             let (first, second) = (world.system(NodeId(1)).await, world.system(NodeId(2)).await);
