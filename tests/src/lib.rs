@@ -83,8 +83,8 @@ struct TestingUpgrades;
 struct Tokio;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/simulated-disk.md")]
-struct SimulatedDisk;
+#[doc = include_str!("../../docs/simulated-machines.md")]
+struct SimulatedMachines;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/simulated-network.md")]

@@ -141,7 +141,7 @@ with a stale read. A file that reuses an appended or enqueued value is rejected.
 For the first four models, the verdict is linearizable, not linearizable (with a
 witness) or unknown (a search limit was reached). For the others, it is valid, invalid
 (with each anomaly) or unknown (the history could hide an anomaly); see
-docs/history-models.md. If the file cannot be read, the command prints the line and
+docs/histories.md. If the file cannot be read, the command prints the line and
 the reason.
 
 A history could hide an anomaly if no write was acknowledged, no transaction read

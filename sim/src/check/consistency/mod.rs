@@ -2,7 +2,7 @@
 //!
 //! [`ListAppend`] checks transactions against an [`Isolation`] level, and [`Queue`] checks messages
 //! against a [`Delivery`] guarantee. Both need unique values, and take about linear time. The manual
-//! page `docs/history-models.md` describes the operations, and `steadfast check --help` defines the
+//! page `docs/histories.md` describes the operations, and `steadfast check --help` defines the
 //! anomalies.
 //!
 //! To check a history that a test records itself with `HistoryRecorder::of_world(&world, "jobs")`,
