@@ -7,6 +7,19 @@
 //!
 //! Build scripts run in the mirror, and tests in the project.
 //!
+//! # The project's settings
+//!
+//! | Subject | Handling |
+//! |---|---|
+//! | Flags | Those of `RUSTFLAGS` or `.cargo/config.toml` are kept, as are a compiler wrapper and a runner. The flags do not apply to build scripts and macros, which use the real tokio. |
+//! | `[patch]` | It applies. A fork of tokio becomes the tokio underneath the simulator, if it is recent enough. |
+//! | `--offline`, vendored sources | They need the simulator's dependencies too. The error has the command that adds them. |
+//! | Features | The dependencies that the simulator shares with the project have the features of `--workspace --all-features`, so that no selection builds it again. Features that change results, such as `preserve_order`, stay as selected. |
+//! | Other files | The mirror covers the repository, or without one the workspace. The entries beside a manifest are links there. A file that exists only in the mirror causes a warning. |
+//! | nextest | `cargo steadfast nextest run` also prints the output of passing tests, which has their summaries. Its JUnit report is below the mirror's `target`. |
+//!
+//! # Modules
+//!
 //! | Module | Responsibility |
 //! |---|---|
 //! | `arguments` | The options of Cargo that concern this command |

@@ -55,6 +55,24 @@ pub(crate) enum Command {
     Run(run::RunArguments),
     /// Test programs in any language under faults, as described by a TOML file
     ///
+    /// A command with shell syntax runs in `/bin/sh -e`, which stops at the first failure.
+    /// As usual, the shell ignores a failure before `&&`, after `!`, in a `$(...)` that is
+    /// an argument, and before the last command of a pipeline. The command of `check` runs
+    /// in bash if it has a pipeline, so that any command of the pipeline can fail it. That
+    /// does not apply within a script or a shell that `check` starts, nor to a command that
+    /// SIGPIPE ends, as before `grep -q`. Background processes end with their program, so
+    /// wait for each with its own `wait $pid`. A `wait` without arguments ignores their
+    /// failures, and is allowed only in the `command` of a host.
+    ///
+    /// A stop sends SIGTERM, or SIGINT to a program that handles only that. A program that
+    /// handles neither is killed. The run fails if the host aborts, which a shell reports as
+    /// exit code 134, or if it does not exit within `timeout` once the faults have ended.
+    /// With `restart_on_failure`, a host may abort during a `stop` fault. Other exit codes
+    /// are accepted, and those of a server's child processes are ignored. If the host is a
+    /// shell, the shell is killed and each of its running commands is stopped. A shell with
+    /// a `trap` for TERM or, in bash, EXIT receives the signal along with its commands, and
+    /// must wait for them itself.
+    ///
     /// Besides a violation of its model, a run with a history fails if:
     ///
     /// - a client prints no operation although it has a `history`, or a host prints one;
@@ -112,6 +130,30 @@ pub(crate) enum Command {
     ///
     /// The capsule of a failure passes only if nearby runs pass too. A replay exits with 14 if
     /// it misses an assertion in its `reaches`, or if its pass is weak evidence.
+    ///
+    /// If the stored run passes, the replay tries the following runs, as a test does. It stops at
+    /// the first one that fails, and writes a capsule for it. It starts with the plan before
+    /// shrinking, and the plan that the test now generates for the seed. Five other task schedules
+    /// follow, with the generated faults up to 100 ms later. Next are runs in which a fault follows
+    /// the same event as in the recording, or a neighbouring occurrence of it. Last are up to 300
+    /// runs with other random decisions, of which a rarer bug gets more.
+    ///
+    /// The following messages mean that a pass is weak evidence.
+    ///
+    /// `these events no longer occur`: Record the failure again or, if the change is intended,
+    /// delete the events from the capsule's `origin.depends_on`.
+    ///
+    /// `its bug may remain`: The bug was too rare for this search, or was recorded without
+    /// shrinking. Check the fix with more seeds, and then delete `origin.nearby`.
+    ///
+    /// `the capsule has other ...`: The test's hosts, nodes or scheduled faults have changed.
+    /// Record the failure again.
+    ///
+    /// `a scheduled fault may now miss the bug`: The program's timing has changed. Move the fault
+    /// to the time in the message.
+    ///
+    /// `fails in another way`: A nearby run failed differently, or with a fault outside the test's
+    /// times. Check whether your program must survive it.
     #[command(after_help = ExitCode::HELP)]
     Replay(replay::ReplayArguments),
     /// Shrink a failing run and write a minimized capsule and a regression test.

@@ -87,7 +87,7 @@ type AddChecker = Box<dyn FnOnce(Test) -> Test>;
 ///
 /// A run fails if a host exits, if another program fails, if an assertion of an Antithesis SDK
 /// fails, if the history that the programs print violates the model, or if the system
-/// [stops serving](Self::allow_unavailability). `docs/test-file-reference.md` has the details.
+/// [stops serving](Self::allow_unavailability). `docs/test-files.md` has the details.
 ///
 /// As in a test file, many faults of a `Swarm` are aimed: they start right after a disk
 /// operation or a reply. The test's scheduled faults can name a host, a
@@ -229,6 +229,45 @@ impl Workload {
     /// By default, each kind of operation in the history must succeed again after the faults. Unless
     /// the history shows that, the clients run again after the check, and the run fails if such
     /// operations keep failing.
+    ///
+    /// # Kinds of operation
+    ///
+    /// Each `op` is a separate kind, as are a queue's acknowledgements and read-only transactions.
+    /// A key that has worked, and then fails repeatedly while others work, must recover too. A host
+    /// that has refused the clients from the start, as a follower may, is not checked.
+    ///
+    /// # The repetition
+    ///
+    /// The clients run again in rounds, for at most the [duration](Self::duration) plus the
+    /// [timeout](Self::timeout). Their operations are not added to the history, and their
+    /// assertions and exit codes are ignored.
+    ///
+    /// | The repeated operations of a kind | Verdict |
+    /// |---|---|
+    /// | Succeed with an effect | The run passes, unless there is a partial outage. |
+    /// | Keep failing, or get no response within the timeout | The run fails. A `dequeue` that returns null while a message waits has failed. |
+    /// | Succeed without an effect, as a resent value or a refused `cas` or `acquire` does | The run passes if none fails in that round. If the history has no failure, one resent value is enough. |
+    /// | Are not sent, or have only excused failures | The run is inconclusive if the last such operation in the history failed without an excuse. Otherwise it passes, and the summary notes if no run has shown the recovery. |
+    ///
+    /// These failures are excused, because a correct system can have them:
+    ///
+    /// - A `fail` or `info` for a value that the system already has. Once a client has resent a
+    ///   value, the exits and assertions of hosts are ignored too.
+    /// - A timeout of a receive from an empty queue.
+    /// - A `fail` of `cas`, `acquire` or `release`, unless the clients print refusals as `ok` with
+    ///   `false`.
+    ///
+    /// Clients may have no reason to send some operations, such as the `release` of a free lock.
+    /// Such a kind need not be repeated if it failed before the hosts recovered and other kinds
+    /// succeed.
+    ///
+    /// # Partial outages
+    ///
+    /// To rule out a partial outage, a kind must succeed as many times in a row as at the start of
+    /// the run, up to 100, or for a whole round. Otherwise Fisher's exact test compares its failure
+    /// rates at the start and in the repetition. The run fails if a constant rate, as from
+    /// conflicts, would explain the counts with a probability under one in a million. Finding one
+    /// dead shard of two takes about 25 initial successes, and one of eight about 120.
     pub const fn allow_unavailability(mut self) -> Self {
         self.allows_unavailability = true;
         self

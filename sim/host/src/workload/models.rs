@@ -41,7 +41,7 @@ impl Workload {
     ///
     /// It reads `/steadfast/history.json`, and prints `true` or `false` as its last word. The run fails
     /// unless that is `true` and the program succeeds. The manual page
-    /// `docs/test-file-reference.md` specifies the file.
+    /// `docs/histories.md` specifies the file.
     pub fn checker(mut self, process: Process) -> Self {
         self.checker = Some(process);
         let unchanged = |test: Test| test;

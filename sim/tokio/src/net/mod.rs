@@ -8,6 +8,13 @@
 //! `set_reuseaddr(true)`, it fails while a closed connection on that port is in `TIME_WAIT`.
 //! `TcpListener::bind` sets that option, as in tokio.
 //!
+//! Socket operations and elapsed timers consume tokio's cooperative budget, so a task yields after
+//! 128 of them even if none has to wait.
+//!
+//! The socket defaults of the real machine do not apply. `std::net::ToSocketAddrs` resolves
+//! simulated hosts on Linux with glibc. A lookup of a name that no host has fails, unless the test
+//! passes that name to `allow_real_io`.
+//!
 //! # File descriptors
 //!
 //! On Linux with glibc, `as_fd` and `into_std` give a simulated socket a descriptor that counts
