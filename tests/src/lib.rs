@@ -35,14 +35,6 @@ struct FirstSteps;
 struct Actors;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/actor-timers.md")]
-struct ActorTimers;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/actor-messages.md")]
-struct ActorMessages;
-
-#[cfg(doctest)]
 #[doc = include_str!("../../docs/actor-states.md")]
 struct ActorStates;
 
@@ -71,12 +63,12 @@ struct Testing;
 struct Faults;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/linearizability.md")]
-struct Linearizability;
+#[doc = include_str!("../../docs/histories.md")]
+struct Histories;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/testing-upgrades.md")]
-struct TestingUpgrades;
+#[doc = include_str!("../../docs/failures.md")]
+struct Failures;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/tokio.md")]
@@ -87,24 +79,12 @@ struct Tokio;
 struct SimulatedMachines;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/simulated-network.md")]
-struct SimulatedNetwork;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/monitoring.md")]
-struct Monitoring;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/snapshots.md")]
-struct Snapshots;
+#[doc = include_str!("../../docs/metrics.md")]
+struct Metrics;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/process-hosts.md")]
 struct ProcessHosts;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/test-files.md")]
-struct TestFiles;
 
 #[cfg(doctest)]
 #[doc = include_str!("fragments.md")]

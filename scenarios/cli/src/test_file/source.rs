@@ -19,8 +19,7 @@ const LEN_MAX: u64 = 1 << 20;
 const QUOTED_MAX: usize = 120;
 
 /// The hint for a mistake whose message is enough.
-pub(super) const MANUAL: &str =
-    "docs/test-file-reference.md and docs/test-file-faults.md describe every key";
+pub(super) const MANUAL: &str = "docs/test-file-reference.md describes every key";
 
 pub(super) const RAISE_DURATION: &str = "raise `duration` in [workload]";
 
