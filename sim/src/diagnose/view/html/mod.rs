@@ -5,7 +5,8 @@
 //! into the page only as text, so names may contain any characters.
 //!
 //! The scripts draw on a canvas and need no network access. They use no charting library,
-//! because those cannot draw lanes with messages between them.
+//! because those cannot draw lanes with messages between them. The selection, the filter and the
+//! view are one state, in `page/state.js`, from which the other scripts draw the page.
 
 mod census;
 pub(super) mod data;
@@ -33,10 +34,21 @@ const PARTS: [(&str, Part); 3] = [
         "/* SCRIPT */",
         Part::Text(concat!(
             include_str!("page/trace.js"),
+            include_str!("page/dom.js"),
+            include_str!("page/filter.js"),
+            include_str!("page/view.js"),
+            include_str!("page/failure.js"),
+            include_str!("page/state.js"),
+            include_str!("page/address.js"),
             include_str!("page/layout.js"),
             include_str!("page/diagram.js"),
             include_str!("page/pointer.js"),
+            include_str!("page/tip.js"),
             include_str!("page/list.js"),
+            include_str!("page/detail.js"),
+            include_str!("page/summary.js"),
+            include_str!("page/toolbar.js"),
+            include_str!("page/keys.js"),
             include_str!("page/census.js"),
             include_str!("page/latency.js"),
             include_str!("page/main.js"),

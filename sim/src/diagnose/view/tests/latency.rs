@@ -31,7 +31,7 @@ const result = {
   points: points.map(({ y, operation }) => [operation.bar.outcome, levelAt(y)]),
   clicked: points.map(({ x, y }) => {
     send("click", x + 1, y + 1);
-    return trace.record[diagram.chosen];
+    return trace.record[store.selected];
   }),
 };
 diagram.paint();
@@ -74,7 +74,7 @@ fn number_of_shapes_is_bounded_by_the_size_of_the_page() {
     let script = r#"
 let bars = 0;
 diagram.paintBar = () => { bars += 1; };
-diagram.showAll();
+store.showAll();
 diagram.paint();
 const result = [latency.operations.length, latency.points.length, bars, diagram.width];
 "#;

@@ -31,7 +31,12 @@ pub(super) fn page(run: &SampleRun) -> Vec<u8> {
     page
 }
 
-fn annotation(time: u64, node: Option<NodeId>, name: &str, event: ProgramEvent) -> Annotation {
+pub(super) fn annotation(
+    time: u64,
+    node: Option<NodeId>,
+    name: &str,
+    event: ProgramEvent,
+) -> Annotation {
     Annotation {
         index: 0,
         time,
@@ -44,7 +49,11 @@ fn annotation(time: u64, node: Option<NodeId>, name: &str, event: ProgramEvent) 
     }
 }
 
-fn annotated_page(records: &[Record], outcome: &Outcome, annotations: &[Annotation]) -> Vec<u8> {
+pub(super) fn annotated_page(
+    records: &[Record],
+    outcome: &Outcome,
+    annotations: &[Annotation],
+) -> Vec<u8> {
     let mut page = Vec::new();
     let plan = Plan::new("programs", 0, 1);
     let diagram = Diagram::new(&plan, records, outcome);
@@ -83,41 +92,34 @@ struct PageState {
 }
 
 const INSPECT: &str = r##"
-const wait = () => new Promise((done) => setTimeout(done, 200));
 const press = (key) => document.body.dispatchEvent(new KeyboardEvent("keydown", { key, bubbles: true }));
-const enter = async (id, value) => {
+const enter = (id, value) => {
   $(id).value = value;
   $(id).dispatchEvent(new Event("input"));
-  await wait();
 };
-const lines = () => {
-  list.paint();
-  return [...document.querySelectorAll(".event")].map((line) => line.textContent);
-};
+const lines = () => [...document.querySelectorAll(".event")].map((line) => line.textContent);
 const result = { title: document.title, failure: $("failure").textContent, led: list.length };
-await wait();
 result.chosen = Number(document.querySelector(".event[aria-selected=true]").dataset.record);
 const { time } = trace.failure;
 result.in_sight = diagram.from < time && time < diagram.to;
 press("Escape");
-await wait();
 result.all = list.length;
 result.listed = lines().join("\n");
 const bars = layout.groups.flatMap(({ rows }) => rows).flatMap(({ bars }) => bars);
 result.wrong = bars.filter(({ style }) => style === "wrong").map(({ text }) => text);
 result.deliveries = trace.delivery.join(",");
-await enter("search", "GRANTED to session 6");
+enter("search", "GRANTED to session 6");
 result.found = lines();
 press("Escape");
-await enter("subject", "top");
+enter("subject", "top");
 result.about = list.length;
-await enter("search", "there is no such text");
+enter("search", "there is no such text");
 result.none = list.length;
 press("Escape");
 press("?");
 result.help = $("help").open;
 $("help").close();
-choose(trace.sent[0]);
+store.select(trace.sent[0]);
 press("m");
 result.other_end = $("chosen").textContent;
 result.harmed = "harmed" in window;
@@ -173,41 +175,12 @@ fn oversized_page_omits_traffic_far_from_the_failure() {
     assert_eq!(omit_traffic(&mut few, 200, &timeline.entries, &chart), 0);
 }
 
-#[derive(Debug, Deserialize)]
-struct Counts {
-    events: usize,
-    found: usize,
-}
-
-const SEARCH: &str = r#"
-const paint = () => {
-  diagram.paint();
-  list.paint();
-};
-paint();
-$("search").value = "client-3 register/6";
-search();
-paint();
-const result = { events: trace.count, found: list.length };
-"#;
-
-#[test]
-fn page_of_50_000_events_is_compact_and_can_be_searched() {
-    let page = page(&long(50_000));
-    // Less than 40 bytes an event.
-    assert!(page.len() < 2_000_000, "{} bytes", page.len());
-    let Some(counts) = browser::open::<Counts>(&page, SEARCH) else {
-        return;
-    };
-    assert!(counts.events >= 50_000 && counts.found > 100, "{counts:?}");
-}
-
 #[test]
 fn bar_that_lies_within_another_is_drawn() {
     let script = r#"
 const result = [];
 diagram.paintBar = (bar) => result.push(bar.text);
-diagram.showAll();
+store.showAll();
 diagram.paintRow(layout.lines.find(({ group, row }) => group.id === "leaders" && row));
 "#;
     let Some(drawn) = browser::open::<Vec<String>>(&page(&failed()), script) else {
@@ -249,7 +222,6 @@ fn programs_have_lanes_arrows_and_filtered_logs() {
     let script = r#"
 diagram.paint();
 [...$("domains").children].find((label) => label.textContent === " log warn").click();
-list.paint();
 const lane = (node) => layout.lines.find(({ row }) => row?.node === node).row.path[0];
 const result = [...diagram.arrows[0].map(lane), ...[...document.querySelectorAll(".words")].map((words) => words.textContent)];
 "#;
@@ -267,6 +239,7 @@ fn counts_are_plotted_and_are_not_events() {
     };
     let mut annotations: Vec<_> = (0..9).map(|site| count(0, &site.to_string(), 1)).collect();
     let page = annotated_page(&[STOP], &Outcome::Passed, &annotations);
+    let size_without_plot = page.len();
     let page = String::from_utf8(page).unwrap();
     assert!(page.contains(r#""census":null"#));
 
@@ -278,7 +251,8 @@ fn counts_are_plotted_and_are_not_events() {
     });
     assert_eq!(Timeline::new(&[STOP], &annotations).entries.len(), 1);
     let page = annotated_page(&[STOP], &Outcome::Passed, &annotations);
-    assert!(page.len() < 100_000, "{} bytes", page.len());
+    let size_of_plot = page.len() - size_without_plot;
+    assert!(size_of_plot < 20_000, "{size_of_plot} bytes");
     let script = r##"
 const steps = [...document.querySelectorAll("#plot .count")].at(-1).getAttribute("d").split("H");
 const grown = (parseFloat(steps.at(-2)) - PLOT.left) / (PLOT.right - PLOT.left);

@@ -6,7 +6,35 @@ const TICK_DISTANCE_MIN = 44;
 const TICKS = [["ms", 1e6, 1, 10, 100], ["s", 1e9, 1, 10], ["min", 6e10, 1, 10], ["h", 3.6e12, 1, 6], ["d", 8.64e13, 1, 10]]
   .flatMap(([unit, size, ...counts]) => counts.map((count) => [count * size, `${count} ${unit}`]));
 
-function showCensus({ unit, end, lines, omitted }) {
+function showCensus(census) {
+  listSites(census);
+  const times = new Set(census.lines.flatMap(({ points }) => points.map(([time]) => time)));
+  if (times.size > 1) {
+    plotCounts(census);
+  } else {
+    // A single sample has no course over time to plot.
+    const [time] = times;
+    $("census-axis").textContent = `by site, at ${clock(time)}`;
+    $("plot").remove();
+  }
+  // In a narrow window, the list needs the space.
+  $("census").open = innerWidth >= NARROW;
+  $("census").hidden = false;
+}
+
+function listSites({ lines, omitted }) {
+  for (const [number, { host, site, last, peak }] of lines.entries()) {
+    const mark = element("span", { className: "mark" });
+    mark.style.background = `var(--node-${number})`;
+    const count = peak > last ? `${last} (peak ${peak})` : last;
+    $("sites").append(element("li", {}, mark, `${count} on ${host}: ${site}`));
+  }
+  if (omitted > 0) {
+    $("sites").append(element("li", {}, `… ${omitted} more`));
+  }
+}
+
+function plotCounts({ unit, end, lines }) {
   const { left, right, top, bottom } = PLOT;
   const highest = Math.max(...lines.map(({ peak }) => peak));
   const x = (time) => left + ((right - left) * Math.log1p(time / unit)) / Math.log1p(end / unit);
@@ -30,16 +58,11 @@ function showCensus({ unit, end, lines, omitted }) {
     }
   }
   // The first line is drawn last, on top of the others.
-  for (const [number, { host, site, last, peak, points }] of [...lines.entries()].reverse()) {
-    const color = `var(--node-${number})`;
+  for (const [number, { points }] of [...lines.entries()].reverse()) {
+    // A line starts at its first sample, because the count of a process is unknown before it.
+    const [[firstTime]] = points;
     const steps = points.map(([time, count]) => `H${x(time)}V${y(count)}`).join("");
-    add("path", { class: "count", d: `M${left} ${bottom}${steps}H${right}`, style: `stroke: ${color}` });
-    const mark = element("span", { className: "mark" });
-    mark.style.background = color;
-    $("sites").prepend(element("li", {}, mark, `${last}${peak > last ? ` (peak ${peak})` : ""} on ${host}: ${site}`));
+    const path = `M${x(firstTime)} ${bottom}${steps}H${right}`;
+    add("path", { class: "count", d: path, style: `stroke: var(--node-${number})` });
   }
-  if (omitted > 0) {
-    $("sites").append(element("li", {}, `… ${omitted} more`));
-  }
-  $("census").hidden = false;
 }

@@ -4,27 +4,26 @@ const AXIS = 40;
 const OVERVIEW = 12;
 const NARROW = 700;
 const HUES = 8;
-const WINDOW_MIN = 100;
 // The space that a label needs beside its bar.
 const LABEL_MIN = 50;
 // With fewer messages, arrows have heads at every zoom level.
 const SPARSE_MAX = 500;
+// The distance within which the pointer selects the dot of an event, and the arrow of a message.
+const DOT_REACH = 7;
+const ARROW_REACH = 4;
+// The space between the cross of a crash and a label.
+const CRASH_GAP = 9;
 
 class Diagram {
-  constructor(canvas, trace, layout, { choose, hover }) {
+  constructor(canvas, store, layout) {
     this.canvas = canvas;
     this.context = canvas.getContext("2d");
-    this.trace = trace;
+    this.store = store;
+    this.trace = store.trace;
     this.layout = layout;
-    this.choose = choose;
-    this.hover = hover;
     this.onPaint = () => {};
-    this.from = 0;
-    this.to = Math.max(trace.end * 1.02, 1);
     this.scroll = 0;
-    this.chosen = -1;
-    this.matches = null;
-    this.led = new Set(trace.why);
+    this.arrows = Array.from(this.trace.sent, (_, message) => this.link(message));
     this.draw = onNextFrame(() => this.paint());
     this.readColors();
     matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => {
@@ -37,6 +36,15 @@ class Diagram {
     }).observe(canvas.parentElement);
     this.resize();
     listen(this);
+    store.subscribe(this.draw);
+  }
+
+  get from() {
+    return this.store.state.view.from;
+  }
+
+  get to() {
+    return this.store.state.view.to;
   }
 
   readColors() {
@@ -74,46 +82,10 @@ class Diagram {
     return top + AXIS - this.scroll;
   }
 
-  // Shows a time range, clamped to slightly more than the whole run.
-  show(from, to) {
-    const { end } = this.trace;
-    const length = Math.min(Math.max(to - from, WINDOW_MIN), Math.max(end * 1.4, WINDOW_MIN));
-    const first = -0.02 * length;
-    const last = Math.max(first, end - 0.6 * length);
-    this.from = Math.min(Math.max((from + to - length) / 2, first), last);
-    this.to = this.from + length;
-    this.draw();
-  }
-
-  showAll() {
-    this.show(0, this.trace.end * 1.02);
-  }
-
-  zoom(factor, x = (this.gutter + this.width) / 2) {
-    const time = this.timeAt(x);
-    this.show(time - (time - this.from) * factor, time + (this.to - time) * factor);
-  }
-
-  pan(part) {
-    const distance = (this.to - this.from) * part;
-    this.show(this.from + distance, this.to + distance);
-  }
-
   scrollTo(scroll) {
     const last = Math.max(0, this.layout.height + AXIS - this.height);
     this.scroll = Math.min(Math.max(scroll, 0), last);
     this.draw();
-  }
-
-  // Pans to a time if it is not visible.
-  reveal(time) {
-    const margin = (this.to - this.from) * 0.05;
-    if (time < this.from + margin || time > this.to - margin) {
-      const half = (this.to - this.from) / 2;
-      this.show(time - half, time + half);
-    } else {
-      this.draw();
-    }
   }
 
   hue(node) {
@@ -135,6 +107,7 @@ class Diagram {
     this.visible().forEach((line) => line.row && this.paintRow(line));
     this.paintMessages();
     this.paintWrong();
+    this.paintCrashLabels();
     this.paintEvents();
     this.paintMoments();
     context.restore();
@@ -257,9 +230,30 @@ class Diagram {
     }
     if (bar.style === "bad") {
       this.cross(to, middle, 5, colors.bad);
-      this.label(bar.end, to + 9, middle - 11, colors.bad);
     } else {
       context.fillRect(to - 1, middle - 6, 2, 12);
+    }
+  }
+
+  // Labels each crash in the space before the next one. The labels are drawn after the messages, on
+  // a plain background, because dense arrows would make them unreadable.
+  paintCrashLabels() {
+    const { context, colors } = this;
+    for (const line of this.visible().filter(({ group, row }) => row && group.id === "nodes")) {
+      const y = this.y(line.top) + LANE / 2 - 13;
+      const crashes = line.row.bars.filter(({ style, end }) => style === "bad" && end !== "");
+      for (const [number, crash] of crashes.entries()) {
+        const next = crashes[number + 1];
+        const left = this.x(crash.to) + CRASH_GAP;
+        const right = next ? Math.min(this.x(next.to), this.width) : this.width;
+        if (left < this.gutter || right - left < LABEL_MIN) {
+          continue;
+        }
+        const text = fitted(context, crash.end, right - left);
+        context.fillStyle = colors.ground;
+        context.fillRect(left - 2, y - 7, context.measureText(text).width + 4, 13);
+        this.label(text, left, y, colors.bad);
+      }
     }
   }
 
@@ -373,7 +367,6 @@ class Diagram {
   }
 
   paintMessages() {
-    this.arrows ??= Array.from(this.trace.sent, (_, message) => this.link(message));
     const { context, colors, trace } = this;
     const styles = [
       ["", colors.quiet, 1, []],
@@ -430,8 +423,9 @@ class Diagram {
   }
 
   isMatch(message) {
-    const { matches, trace } = this;
-    return !matches || matches.has(trace.sent[message]) || matches.has(trace.ended[message]);
+    const { listing } = this.store;
+    const { sent, ended } = this.trace;
+    return !listing.filtersDiagram || listing.has(sent[message]) || listing.has(ended[message]);
   }
 
   // Returns an arrow in pixels, or undefined if it is off screen. Lost messages stop short.
@@ -465,30 +459,49 @@ class Diagram {
     context.fill();
   }
 
-  // Draws a marker on the lane for each event other than message events.
-  paintEvents() {
-    const { context, trace, matches, layout, colors } = this;
-    const last = new Map();
-    for (let event = 0; event < trace.count; event += 1) {
+  // Returns whether an event has a large dot: it matches the filter, or else is related to the failure.
+  isHighlighted(event) {
+    const { listing } = this.store;
+    return listing.filtersDiagram ? listing.has(event) : this.trace.related.has(event);
+  }
+
+  // Returns whether an event has a small dot. The events of a message have its arrow instead.
+  isPlain(event) {
+    return !this.store.listing.filtersDiagram && this.trace.messageOf[event] === NONE;
+  }
+
+  // Calls `visit(event, x, y)` for each event in a time range that has a visible lane and a dot.
+  // Drawing and pointing both use it, so that the pointer finds only dots that are drawn.
+  forEachDot(from, to, hasDot, visit) {
+    const { trace, layout } = this;
+    for (let event = lowerBound(trace.time, from); event < trace.count && trace.time[event] <= to; event += 1) {
       const lane = layout.lanes.get(trace.node[event]);
-      const time = trace.time[event];
-      if (!lane || time < this.from || time > this.to) {
-        continue;
+      if (lane && hasDot(event)) {
+        visit(event, this.x(trace.time[event]), this.y(lane.middle));
       }
-      const isMatch = matches ? matches.has(event) : this.led.has(event);
-      if (!isMatch && (matches || trace.messageOf[event] >= 0)) {
-        continue;
-      }
-      const x = Math.round(this.x(time));
-      if (last.get(lane) === x && !isMatch) {
-        continue;
-      }
-      last.set(lane, x);
-      context.fillStyle = isMatch ? colors.match : this.hue(trace.node[event]);
-      context.beginPath();
-      context.arc(x, this.y(lane.middle), isMatch ? 4 : 2.5, 0, 7);
-      context.fill();
     }
+  }
+
+  paintEvents() {
+    this.paintDots((event) => this.isPlain(event), 2.5, (event) => this.hue(this.trace.node[event]));
+    this.paintDots((event) => this.isHighlighted(event), 4, () => this.colors.match);
+  }
+
+  paintDots(hasDot, radius, colorOf) {
+    const { context } = this;
+    // The column of the last dot at each height. Dots on the same pixel are drawn once.
+    const lastColumn = new Map();
+    this.forEachDot(this.from, this.to, hasDot, (event, x, y) => {
+      const column = Math.round(x);
+      if (lastColumn.get(y) === column) {
+        return;
+      }
+      lastColumn.set(y, column);
+      context.fillStyle = colorOf(event);
+      context.beginPath();
+      context.arc(column, y, radius, 0, 2 * Math.PI);
+      context.fill();
+    });
   }
 
   // Highlights the failure and the selected event.
@@ -508,14 +521,15 @@ class Diagram {
     if (trace.failure) {
       vertical(trace.failure.time, colors.bad, [5, 3]);
     }
-    if (this.chosen < 0) {
+    const { selected } = this.store;
+    if (selected === NONE) {
       return;
     }
-    if (trace.time[this.chosen] !== trace.failure?.time) {
-      vertical(trace.time[this.chosen], colors.accent, []);
+    if (trace.time[selected] !== trace.failure?.time) {
+      vertical(trace.time[selected], colors.accent, []);
     }
-    const message = trace.messageOf[this.chosen];
-    const line = message < 0 ? undefined : this.lineOf(message);
+    const message = trace.messageOf[selected];
+    const line = message === NONE ? undefined : this.lineOf(message);
     if (line) {
       context.strokeStyle = colors.accent;
       context.lineWidth = 2.5;
@@ -622,7 +636,11 @@ class Diagram {
       return bars.length > 0 ? { bar: bars.at(-1), row: line.row } : undefined;
     }
     const event = this.nearestEvent(x, y);
-    return event >= 0 ? { event } : this.laneBar(x, line);
+    if (event !== NONE) {
+      return { event };
+    }
+    // Under a filter, a click that misses a dot must not select the hidden start of the node.
+    return this.store.listing.filtersDiagram ? undefined : this.laneBar(x, line);
   }
 
   laneBar(x, line) {
@@ -630,26 +648,41 @@ class Diagram {
     return bar ? { bar, row: line.row } : undefined;
   }
 
+  // Returns the event at a position, or NONE. The order is that of the layers, from the top.
   nearestEvent(x, y) {
-    const { trace, layout } = this;
-    let [nearest, best] = [-1, 7];
-    const [from, to] = [this.timeAt(x - 7), this.timeAt(x + 7)];
-    for (let event = 0; event < trace.count; event += 1) {
-      const lane = layout.lanes.get(trace.node[event]);
-      if (lane && trace.time[event] >= from && trace.time[event] <= to && trace.messageOf[event] < 0) {
-        const distance = Math.hypot(this.x(trace.time[event]) - x, this.y(lane.middle) - y);
-        if (distance < best) {
-          [nearest, best] = [event, distance];
-        }
-      }
+    const highlighted = this.nearestDot(x, y, (event) => this.isHighlighted(event));
+    if (highlighted !== NONE) {
+      return highlighted;
     }
-    for (let message = 0; nearest < 0 && message < trace.delivery.length; message += 1) {
-      const line = this.isMatch(message) ? this.lineOf(message) : undefined;
-      if (line && distanceTo(line, x, y) < 4) {
-        nearest = trace.sent[message];
+    const plain = this.nearestDot(x, y, (event) => this.isPlain(event));
+    return plain !== NONE ? plain : this.eventOfArrowAt(x, y);
+  }
+
+  nearestDot(x, y, hasDot) {
+    let nearest = NONE;
+    let shortest = DOT_REACH;
+    this.forEachDot(this.timeAt(x - DOT_REACH), this.timeAt(x + DOT_REACH), hasDot, (event, dotX, dotY) => {
+      const distance = Math.hypot(dotX - x, dotY - y);
+      if (distance < shortest) {
+        nearest = event;
+        shortest = distance;
       }
-    }
+    });
     return nearest;
+  }
+
+  // Returns the send event of the message at a position, or its end if only that is listed.
+  eventOfArrowAt(x, y) {
+    const { sent, ended } = this.trace;
+    const { listing } = this.store;
+    for (let message = 0; message < sent.length; message += 1) {
+      const line = this.isMatch(message) ? this.lineOf(message) : undefined;
+      if (line && distanceTo(line, x, y) < ARROW_REACH) {
+        const isOnlyEndListed = !listing.has(sent[message]) && listing.has(ended[message]);
+        return isOnlyEndListed ? ended[message] : sent[message];
+      }
+    }
+    return NONE;
   }
 }
 

@@ -192,14 +192,15 @@ class LatencyPlot {
   // Marks the diagram's range and the selected operation. They are elements, so that panning does
   // not repaint the operations.
   placeOverlays() {
-    const { from, to, chosen, trace } = this.diagram;
+    const { from, to, trace } = this.diagram;
+    const { selected } = this.diagram.store;
     const span = this.span(from, to);
     $("latency-range").hidden = !span;
     if (span) {
       Object.assign($("latency-range").style, { left: `${span[0]}px`, width: `${span[1]}px`, top: `${this.bottom + 1}px` });
     }
-    const record = trace.record[chosen];
-    const isRecord = chosen >= 0 && trace.eventOf(record) === chosen;
+    const record = trace.record[selected];
+    const isRecord = selected !== NONE && trace.isRecord(selected);
     const operation = isRecord && this.operations.findLast(({ bar }) => bar.record === record || bar.toRecord === record);
     $("latency-chosen").hidden = !operation;
     if (operation) {
@@ -235,13 +236,13 @@ class LatencyPlot {
       const { left, top } = diagram.canvas.getBoundingClientRect();
       const item = found(event);
       canvas.style.cursor = item ? "pointer" : "";
-      diagram.hover(item, event.clientX - left, event.clientY - top);
+      showTip(diagram.trace, item, event.clientX - left, event.clientY - top);
     });
-    canvas.addEventListener("pointerleave", () => diagram.hover(undefined));
+    canvas.addEventListener("pointerleave", hideTip);
     canvas.addEventListener("click", (event) => {
       const item = found(event);
       if (item) {
-        diagram.choose(item);
+        selectFound(diagram.store, item);
       }
     });
   }
@@ -260,7 +261,7 @@ function barsOf(layout, group) {
 // Returns the plot, or undefined if the page has no operations.
 function showLatency(diagram) {
   const { trace, layout } = diagram;
-  const isOnPage = ({ bar }) => !trace.selected || trace.record[trace.eventOf(bar.record)] === bar.record;
+  const isOnPage = ({ bar }) => !trace.selected || trace.findRecord(bar.record) !== NONE;
   const operations = barsOf(layout, "clients").filter(isOnPage);
   return operations.length > 0 ? new LatencyPlot(operations, diagram) : undefined;
 }

@@ -6,50 +6,38 @@ const HEIGHT_MAX = 8_000_000;
 const LINES_MORE = 10;
 // Lists of at most this many events are rendered whole, so that long lines can wrap.
 const WRAPPED_MAX = 64;
+// The digits of a time below a millisecond, which a narrow window omits.
+const FINE_DIGITS = 6;
 
 class EventList {
-  constructor(box, trace, choose) {
+  constructor(box, store) {
     this.box = box;
     this.all = box.firstElementChild;
-    this.trace = trace;
-    this.choose = choose;
-    this.chosen = -1;
-    this.draw = onNextFrame(() => this.paint());
-    box.addEventListener("scroll", this.draw);
-    new ResizeObserver(this.draw).observe(box);
-    this.show(null);
-  }
-
-  // Shows the given events, or all events.
-  show(events) {
-    this.events = events;
-    this.length = events ? events.length : this.trace.count;
-    this.height = Math.min(this.length * LINE, HEIGHT_MAX);
-    this.isWrapped = this.length <= WRAPPED_MAX;
-    this.all.classList.toggle("wrapped", this.isWrapped);
-    this.all.style.height = this.isWrapped ? "" : `${this.height}px`;
-    this.draw();
-  }
-
-  event(line) {
-    return this.events ? this.events[line] : line;
-  }
-
-  // Returns the line of an event, or of the next listed event.
-  lineOf(event) {
-    if (!this.events) {
-      return event;
-    }
-    let [low, high] = [0, this.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (this.events[middle] < event) {
-        low = middle + 1;
-      } else {
-        high = middle;
+    this.store = store;
+    this.trace = store.trace;
+    box.addEventListener("scroll", onNextFrame(() => {
+      if (!this.isWrapped) {
+        this.paint();
       }
-    }
-    return Math.min(low, this.length - 1);
+    }));
+    new ResizeObserver(() => this.draw()).observe(box);
+    store.subscribe((state, previous) => {
+      if (state.selection !== previous.selection || state.filter !== previous.filter) {
+        this.draw();
+      }
+    });
+  }
+
+  get length() {
+    return this.store.listing.length;
+  }
+
+  get height() {
+    return Math.min(this.length * LINE, HEIGHT_MAX);
+  }
+
+  get isWrapped() {
+    return this.length <= WRAPPED_MAX;
   }
 
   // Scroll distance per line. Less than the line height if the list exceeds the height limit.
@@ -58,24 +46,31 @@ class EventList {
     return hidden <= 0 ? LINE : (LINE * (this.height - this.box.clientHeight)) / hidden;
   }
 
-  select(event) {
-    this.chosen = event;
+  // Draws the list, scrolled to the selection, or to its place if the filter hides it.
+  draw() {
+    const { listing, selected } = this.store;
+    const line = Math.min(listing.lineOf(selected), this.length - 1);
+    this.all.classList.toggle("wrapped", this.isWrapped);
+    this.all.style.height = this.isWrapped ? "" : `${this.height}px`;
     if (this.isWrapped) {
       this.paint();
-      this.all.children[this.lineOf(event)]?.scrollIntoView({ block: "nearest" });
+      this.all.children[line]?.scrollIntoView({ block: "nearest" });
       return;
     }
-    const top = this.lineOf(event) * this.step;
     const { scrollTop, clientHeight } = this.box;
-    if (top < scrollTop + LINE || top > scrollTop + clientHeight - 2 * LINE) {
-      this.box.scrollTop = top - clientHeight / 2;
+    // The distance of the line from the top of the box, in pixels.
+    const top = (line - scrollTop / this.step) * LINE;
+    if (top < 0 || top + LINE > clientHeight) {
+      const linesAbove = (clientHeight - LINE) / 2 / LINE;
+      this.box.scrollTop = (line - linesAbove) * this.step;
     }
-    this.draw();
+    this.paint();
   }
 
   paint() {
+    const { events } = this.store.listing;
     if (this.isWrapped) {
-      this.all.replaceChildren(...Array.from({ length: this.length }, (_, line) => this.line(this.event(line))));
+      this.all.replaceChildren(...events.map((event) => this.line(event)));
       return;
     }
     const first = Math.max(0, Math.floor(this.box.scrollTop / this.step) - LINES_MORE);
@@ -83,7 +78,7 @@ class EventList {
     const offset = this.box.scrollTop - (this.box.scrollTop / this.step) * LINE;
     const lines = [];
     for (let line = first; line < Math.min(first + count, this.length); line += 1) {
-      const made = this.line(this.event(line));
+      const made = this.line(events[line]);
       made.style.top = `${line * LINE + offset}px`;
       lines.push(made);
     }
@@ -94,22 +89,26 @@ class EventList {
     const { trace } = this;
     const made = element("div", { className: `event ${trace.domain(event)}` });
     made.setAttribute("role", "option");
-    made.setAttribute("aria-selected", event === this.chosen);
-    // An event of a program has no number of its own, and shares that of the next record.
-    const isRecord = trace.eventOf(trace.record[event]) === event;
-    made.classList.toggle("failed", isRecord && trace.failure?.record === trace.record[event]);
+    made.setAttribute("aria-selected", event === this.store.selected);
+    made.classList.toggle("failed", event === trace.failureEvent);
     made.dataset.record = trace.record[event];
     const place = element("span", { className: "place", textContent: trace.place(event) });
     place.style.color = trace.node[event] ? `var(--node-${(trace.node[event] - 1) % HUES})` : "";
     made.append(
-      element("span", { className: "record", textContent: isRecord ? trace.record[event] : "" }),
-      element("span", { className: "time", textContent: clock(trace.time[event]) }),
+      element("span", { className: "record", textContent: trace.isRecord(event) ? trace.record[event] : "" }),
+      timeOf(trace, event),
       place,
       element("span", { className: "words" }, ...wordsOf(trace, event)),
     );
-    made.addEventListener("click", () => this.choose(event));
+    made.addEventListener("click", () => this.store.select(event));
     return made;
   }
+}
+
+function timeOf(trace, event) {
+  const digits = clock(trace.time[event]).replace("s", "");
+  const fine = element("span", { className: "fine", textContent: digits.slice(-FINE_DIGITS) });
+  return element("span", { className: "time" }, digits.slice(0, -FINE_DIGITS), fine, "s");
 }
 
 // Renders the text of an event, with names highlighted.

@@ -1,7 +1,7 @@
 // Mouse, pen and touch input on the diagram.
 
 function listen(diagram) {
-  const { canvas, layout } = diagram;
+  const { canvas, layout, store } = diagram;
   const fingers = new Map();
   let moved = 0;
   const place = (event) => {
@@ -13,9 +13,9 @@ function listen(diagram) {
     event.preventDefault();
     const [x] = place(event);
     if (event.ctrlKey || event.metaKey) {
-      diagram.zoom(Math.exp(event.deltaY * 0.002), x);
+      store.zoom(Math.exp(event.deltaY * 0.002), diagram.timeAt(x));
     } else if (event.shiftKey || Math.abs(event.deltaX) > Math.abs(event.deltaY)) {
-      diagram.pan((event.deltaX || event.deltaY) / diagram.width);
+      store.pan((event.deltaX || event.deltaY) / diagram.width);
     } else {
       diagram.scrollTo(diagram.scroll + event.deltaY);
     }
@@ -34,7 +34,7 @@ function listen(diagram) {
     if (!before) {
       const found = diagram.find(x, y);
       canvas.style.cursor = found || isFold(x, y) ? "pointer" : "";
-      diagram.hover(found, x, y);
+      showTip(store.trace, found, x, y);
       return;
     }
     if (toOverview(event)) {
@@ -44,9 +44,9 @@ function listen(diagram) {
     fingers.set(event.pointerId, [x, y]);
     moved += Math.abs(x - before[0]) + Math.abs(y - before[1]);
     if (fingers.size === 2) {
-      diagram.zoom(distance / Math.max(spread(fingers), 1), x);
+      store.zoom(distance / Math.max(spread(fingers), 1), diagram.timeAt(x));
     } else {
-      diagram.pan((before[0] - x) / (diagram.width - diagram.gutter));
+      store.pan((before[0] - x) / (diagram.width - diagram.gutter));
       diagram.scrollTo(diagram.scroll + before[1] - y);
     }
   });
@@ -64,12 +64,12 @@ function listen(diagram) {
     }
     const found = diagram.find(x, y);
     if (found) {
-      diagram.choose(found);
+      selectFound(store, found);
     }
   });
   canvas.addEventListener("pointercancel", (event) => fingers.delete(event.pointerId));
-  canvas.addEventListener("pointerleave", () => diagram.hover(undefined));
-  canvas.addEventListener("dblclick", (event) => diagram.zoom(0.4, place(event)[0]));
+  canvas.addEventListener("pointerleave", hideTip);
+  canvas.addEventListener("dblclick", (event) => store.zoom(0.4, diagram.timeAt(place(event)[0])));
 
   // Returns whether a click at this position collapses or expands something.
   function isFold(x, y) {
@@ -84,9 +84,17 @@ function listen(diagram) {
       return false;
     }
     const time = ((x - diagram.gutter) / (diagram.width - diagram.gutter)) * diagram.trace.end;
-    const half = (diagram.to - diagram.from) / 2;
-    diagram.show(time - half, time + half);
+    store.centerOn(time);
     return true;
+  }
+}
+
+// Selects an event that the pointer found, or the first record of a bar.
+function selectFound(store, { event, bar }) {
+  if (bar) {
+    store.selectRecord(bar.record);
+  } else {
+    store.select(event);
   }
 }
 
