@@ -10,9 +10,18 @@ use serde::de::DeserializeOwned;
 
 const PROGRAMS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 
+/// Sizes of the window, as the width and the height in pixels.
+pub(super) const WIDE: &str = "1400,900";
+pub(super) const NARROW: &str = "500,900";
+
 /// Opens a page with a script appended and returns its `result`, or `None` if there is no
 /// browser. Scripts may wait, because time is virtual.
 pub(super) fn open<R: DeserializeOwned>(page: &[u8], script: &str) -> Option<R> {
+    open_in(WIDE, page, script)
+}
+
+/// Like [`open`], in a window of the given size.
+pub(super) fn open_in<R: DeserializeOwned>(window: &str, page: &[u8], script: &str) -> Option<R> {
     let program = browser()?;
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("page.html");
@@ -28,7 +37,8 @@ pub(super) fn open<R: DeserializeOwned>(page: &[u8], script: &str) -> Option<R> 
     // The sandbox is unavailable to root, as in CI. The only page is ours.
     command.args(["--headless", "--no-sandbox", "--disable-gpu"]);
     command.args(["--disable-background-networking", "--no-first-run"]);
-    command.args(["--window-size=1400,900", "--enable-logging=stderr"]);
+    command.arg("--enable-logging=stderr");
+    command.arg(format!("--window-size={window}"));
     command.arg(format!("--user-data-dir={}", folder.path().display()));
     command.arg("--virtual-time-budget=5000");
     let output = command

@@ -4,5 +4,6 @@ mod browser;
 mod charts;
 mod fixture;
 mod formats;
+mod interaction;
 mod latency;
 mod pages;
