@@ -158,7 +158,7 @@ impl Script {
         self.misbehaves || self.was_slow || handlers.flatten().any(is_slow)
     }
 
-    /// Returns whether it keeps to the limits in `docs/lifecycle.md` and `docs/actors.md`.
+    /// Returns whether it keeps to the limits in `docs/stopping.md` and `docs/actors.md`.
     fn is_healthy(&self, bounds: Bounds) -> bool {
         let handlers = || self.messages.iter().chain([&self.start, &self.stop]);
         let mut longest = Duration::ZERO;
