@@ -44,5 +44,5 @@ pub use host::Host;
 pub(crate) use json::Objects;
 pub(crate) use output::{ASSERTIONS, JSON_LINE_MAX, Reader, Stream, parts};
 pub(crate) use phases::report_abort;
-pub(crate) use progress::Contact;
+pub(crate) use progress::{Contact, Contacts};
 pub use step::Client;

@@ -9,7 +9,7 @@ use super::assertion::{self, Assertion};
 use super::history::{Event, Judgement, QUOTED_MAX, Role, is_event, qualify_process};
 use super::interrupted::is_interrupted;
 use super::json::{self, Objects};
-use super::progress::{Contact, Progress, Violation, incarnation};
+use super::progress::{Contacts, Progress, Violation, incarnation};
 use super::{repetition, selector};
 use crate::invariants;
 
@@ -79,13 +79,9 @@ impl Reader {
         tail.drain(..tail.len().saturating_sub(text.len()));
     }
 
-    /// Notes a step of the program towards another one.
-    pub(crate) fn on_contact(&self, runtime: &SimRuntime, contact: Contact) {
-        if self.role == Role::Client {
-            Progress::with(runtime, |progress| {
-                progress.contact = progress.contact.max(Some(contact));
-            });
-        }
+    /// Returns the record of the program's contacts, if it is a client.
+    pub(crate) fn contacts(&self, runtime: &SimRuntime) -> Option<Contacts> {
+        (self.role == Role::Client).then(|| Contacts(runtime.clone()))
     }
 
     /// Returns `true` if it reads the output of a workload's check.

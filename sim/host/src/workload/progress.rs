@@ -51,8 +51,19 @@ pub(super) struct Progress {
 pub(crate) enum Contact {
     /// It has looked up an unknown name, or has begun a TCP handshake.
     Attempted,
-    /// Its `connect` has succeeded, or it has sent TCP data, or has received data other than DNS.
+    /// That handshake has completed, or it has received a datagram other than of DNS.
     Made,
+}
+
+/// The record of a client's contacts.
+pub(crate) struct Contacts(pub(super) SimRuntime);
+
+impl Contacts {
+    pub(crate) fn note(&self, contact: Contact) {
+        Progress::with(&self.0, |progress| {
+            progress.contact = progress.contact.max(Some(contact));
+        });
+    }
 }
 
 impl Progress {

@@ -3,7 +3,7 @@
 /// Holds if the clients work.
 pub const ACKNOWLEDGED: &str = "an operation of a client succeeds";
 /// Holds if clients without a history, which may ignore their errors, have the right addresses.
-pub const REACHED: &str = "a client exchanges data with a host";
+pub const REACHED: &str = "a client reaches a host";
 /// Holds if a lost write could be noticed.
 pub const OBSERVED: &str = "a read succeeds after a write";
 /// Holds if there is something to lose.

@@ -17,7 +17,7 @@ use crate::invariants;
 use crate::platform::tracer::{Tracee, start_ticks};
 
 /// The ID of the parent of a first process and of orphans.
-const INIT: i32 = 1;
+pub(super) const INIT: i32 = 1;
 
 /// The maximum number of processes on a machine, including those that await their parents.
 pub(super) const PROCESSES_MAX: usize = 1_000;

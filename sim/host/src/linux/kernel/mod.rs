@@ -83,7 +83,7 @@ use self::program::{Executable, Program};
 use self::signal::ProcessSignals;
 use self::thread::Thread;
 use self::time::Timer;
-use crate::workload::{Contact, report_unrunnable};
+use crate::workload::{Contact, Contacts, report_unrunnable};
 
 pub(super) use self::dependencies::Dependencies;
 pub(super) use self::metadata::is_special;
@@ -215,10 +215,16 @@ impl Kernel {
         self.program.console.note(self, text);
     }
 
-    /// Notes a step of the program towards another one, if it is part of a workload.
+    /// Returns the record of the program's contacts, if it is the client of a workload.
+    fn contacts(&self) -> Option<Contacts> {
+        let reader = self.program.process.reader.as_ref()?;
+        reader.contacts(&self.runtime)
+    }
+
+    /// Notes a step of such a client towards a host.
     fn on_contact(&self, contact: Contact) {
-        if let Some(reader) = &self.program.process.reader {
-            reader.on_contact(&self.runtime, contact);
+        if let Some(contacts) = self.contacts() {
+            contacts.note(contact);
         }
     }
 

@@ -11,6 +11,7 @@ use nix::sys::signal::Signal;
 
 use super::call::{Call, Failure, Outcome, fail, never_restarted, unsupported};
 use super::descriptor::{Events, Object};
+use super::family::INIT;
 use super::frame::{self, AlternateStack, Handler, RED_ZONE};
 use super::identity::USER;
 use super::thread::Thread;
@@ -340,7 +341,9 @@ fn exit_by(kernel: &Kernel, signal: i32) -> Exit {
     let process = &kernel.program.process;
     let is_check =
         process.is_from_test_file && process.reader.as_ref().is_some_and(Reader::is_of_check);
-    if is_check && signal == libc::SIGPIPE && kernel.record.has_broken_pipe.get() {
+    // The check's own process is in no pipeline, and has not completed the check.
+    let may_be_in_pipeline = is_check && kernel.family.parent.get() != INIT;
+    if may_be_in_pipeline && signal == libc::SIGPIPE && kernel.record.has_broken_pipe.get() {
         return Exit::Code(0);
     }
     Exit::Signal(signal)

@@ -328,7 +328,7 @@ pub(super) async fn connect(call: Call<'_>, descriptor: i32, address: u64, len: 
             fail(Errno::EALREADY)
         }
         Err(Failure::Errno(Errno::EAGAIN)) => fail(Errno::EINPROGRESS),
-        connected => connected.inspect(|_| kernel.on_contact(Contact::Made)),
+        connected => connected,
     }
 }
 

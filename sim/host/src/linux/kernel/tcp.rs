@@ -17,7 +17,7 @@ use super::call::{Outcome, fail};
 use super::descriptor::Events;
 use super::options::Options;
 use super::socket::{check_route, explained};
-use crate::workload::Contact;
+use crate::workload::{Contact, Contacts};
 
 /// The addresses of a machine that are bound with `SO_REUSEPORT`.
 #[derive(Default)]
@@ -37,6 +37,8 @@ pub(super) struct Tcp {
     port: RefCell<Option<Rc<Port>>>,
     handshake: Cell<Handshake>,
     is_accepted: bool,
+    /// Present if a client has opened it, which may never use it.
+    contacts: RefCell<Option<Contacts>>,
     /// The address of its last `connect`, which outlasts the connection.
     target: Cell<Option<SocketAddr>>,
     is_input_shut: Cell<bool>,
@@ -137,6 +139,7 @@ impl Tcp {
             State::Stream(_) | State::Listening(_) => return fail(Errno::EISCONN),
         }
         kernel.on_contact(Contact::Attempted);
+        self.contacts.replace(kernel.contacts());
         check_route(kernel, self.local(), to)?;
         let stream = explained(
             kernel,
@@ -155,7 +158,7 @@ impl Tcp {
             State::Unconnected | State::Listening(_) => Err(Errno::ECONNABORTED.into()),
         };
         if connected.is_ok() {
-            self.handshake.set(Handshake::Reported);
+            self.establish(Handshake::Reported);
         } else {
             self.handshake.set(Handshake::Pending);
             self.state.take();
@@ -206,7 +209,7 @@ impl Tcp {
             // This records the connection in the trace.
             let connected = stream.poll_connected(context);
             if connected.is_ready() {
-                self.handshake.set(Handshake::Completed);
+                self.establish(Handshake::Completed);
             }
         }
         ready
@@ -238,9 +241,6 @@ impl Tcp {
             Poll::Pending if self.is_input_shut.get() => 0,
             Poll::Pending => return Poll::Pending,
         };
-        if len > 0 {
-            kernel.on_contact(Contact::Made);
-        }
         if !peeks && len < max && self.available(context) > 0 {
             self.short_reads.update(|count| count + 1);
             kernel.pollers.wake();
@@ -261,12 +261,11 @@ impl Tcp {
             stream.poll_write(context, &[bytes])
         });
         let written = written.ok_or(Errno::EPIPE)?;
-        if matches!(written, Poll::Ready(Ok(_))) {
-            kernel.on_contact(Contact::Made);
-            if self.with_stream(|stream| stream.watch(context).writable) == Some(false) {
-                self.filling_writes.update(|count| count + 1);
-                kernel.pollers.wake();
-            }
+        if matches!(written, Poll::Ready(Ok(_)))
+            && self.with_stream(|stream| stream.watch(context).writable) == Some(false)
+        {
+            self.filling_writes.update(|count| count + 1);
+            kernel.pollers.wake();
         }
         written.map_err(Into::into)
     }
@@ -288,6 +287,14 @@ impl Tcp {
     }
 
     /// Returns whether the handshake is known to have completed.
+    /// Records the end of the handshake.
+    fn establish(&self, handshake: Handshake) {
+        self.handshake.set(handshake);
+        if let Some(contacts) = self.contacts.take() {
+            contacts.note(Contact::Made);
+        }
+    }
+
     fn is_established(&self) -> bool {
         self.handshake.get() != Handshake::Pending
     }
