@@ -16,7 +16,7 @@ use std::task::{Context, Poll, Waker};
 use steadfast_base::runtime::NodeId;
 
 use super::current_task;
-use super::inbox::{RECEIVED, Received};
+use super::inbox::Received;
 use super::place::Witness;
 use super::tracked::with_state;
 use super::wait::is_probe;
@@ -31,14 +31,49 @@ thread_local! {
     /// The verbosity of the replay on this thread, if it is one.
     static REPLAY: Cell<Option<Verbosity>> = const { Cell::new(None) };
 
-    /// The data that the innermost branch has read in its current poll.
-    static READ: Cell<Option<SocketRead>> = const { Cell::new(None) };
+    /// The input that the innermost branch has consumed in its current poll.
+    static CONSUMED: RefCell<Consumed> = const { RefCell::new(Consumed::NONE) };
 
     /// The pending read of each TCP endpoint, by the endpoint's number.
     static PENDING: RefCell<BTreeMap<u64, PendingRead>> = const { RefCell::new(BTreeMap::new()) };
 
     static WITNESSES: RefCell<BTreeMap<&'static Location<'static>, u32>> =
         const { RefCell::new(BTreeMap::new()) };
+}
+
+/// The input that a future has consumed. Of several sockets or channels, only the last is kept.
+#[derive(Debug, Clone)]
+struct Consumed {
+    read: Option<SocketRead>,
+    received: Option<Received>,
+}
+
+impl Consumed {
+    const NONE: Self = Self {
+        read: None,
+        received: None,
+    };
+
+    fn add_read(&mut self, mut read: SocketRead) {
+        let earlier = (self.read.take()).filter(|earlier| earlier.endpoint == read.endpoint);
+        read.len += earlier.map_or(0, |earlier| earlier.len);
+        self.read = Some(read);
+    }
+
+    fn add_received(&mut self, mut received: Received) {
+        let earlier = (self.received).filter(|earlier| earlier.channel == received.channel);
+        received.count += earlier.map_or(0, |earlier| earlier.count);
+        self.received = Some(received);
+    }
+
+    fn add(&mut self, later: Self) {
+        if let Some(read) = later.read {
+            self.add_read(read);
+        }
+        if let Some(received) = later.received {
+            self.add_received(received);
+        }
+    }
 }
 
 /// A read of a socket that has found no data.
@@ -61,7 +96,12 @@ pub(super) fn is_following() -> bool {
 
 /// Notes that the running code has consumed data of a socket.
 pub(crate) fn on_read(read: SocketRead) {
-    READ.set(merged(READ.take(), Some(read)));
+    CONSUMED.with_borrow_mut(|consumed| consumed.add_read(read));
+}
+
+/// Notes that the running code has taken messages from a channel.
+pub(super) fn on_received(received: Received) {
+    CONSUMED.with_borrow_mut(|consumed| consumed.add_received(received));
 }
 
 /// Notes an attempt to read at most `max` bytes from an endpoint. A future that is resumed repeats its
@@ -85,16 +125,6 @@ pub(crate) fn on_read_attempt(
     }
 }
 
-/// Adds up two reads. Of several sockets, only the last is kept.
-fn merged(earlier: Option<SocketRead>, later: Option<SocketRead>) -> Option<SocketRead> {
-    let Some(mut later) = later else {
-        return earlier;
-    };
-    let same = earlier.filter(|earlier| earlier.endpoint == later.endpoint);
-    later.len += same.map_or(0, |earlier| earlier.len);
-    Some(later)
-}
-
 /// The observer of one future of a `select!` or a timeout.
 #[derive(Debug)]
 pub struct Branch(Option<AssertUnwindSafe<Box<Followed>>>);
@@ -105,8 +135,7 @@ struct Followed {
     location: &'static Location<'static>,
     is_borrowed: bool,
     needs_witness: bool,
-    read: Option<SocketRead>,
-    received: Option<Received>,
+    consumed: Consumed,
     witness: Option<Witness>,
 }
 
@@ -129,7 +158,7 @@ impl Branch {
         let Some(followed) = &mut self.0 else {
             return poll(context);
         };
-        let outer = (READ.take(), RECEIVED.take());
+        let outer = CONSUMED.replace(Consumed::NONE);
         let polled = match followed.waker(context.waker()) {
             Some(waker) => poll(&mut Context::from_waker(waker)),
             None => poll(context),
@@ -172,19 +201,16 @@ impl Followed {
             is_borrowed,
             // A future may react to another waker. If that changes the run, the next replay has none.
             needs_witness: is_borrowed && verbosity == Verbosity::All && is_within_limit(),
-            read: None,
-            received: None,
+            consumed: Consumed::NONE,
             witness: None,
         }
     }
 
     /// Adds what the future has consumed in a poll to its own total, and to that of the outer branch.
-    fn end_poll(&mut self, (outer_read, outer_received): (Option<SocketRead>, Option<Received>)) {
-        let (read, received) = (READ.take(), RECEIVED.take());
-        self.read = merged(self.read.take(), read.clone());
-        self.received = Received::merged(self.received, received);
-        READ.set(merged(outer_read, read));
-        RECEIVED.set(Received::merged(outer_received, received));
+    fn end_poll(&mut self, outer: Consumed) {
+        let consumed = CONSUMED.replace(outer);
+        self.consumed.add(consumed.clone());
+        CONSUMED.with_borrow_mut(|outer| outer.add(consumed));
     }
 
     /// Returns the waker to poll the future with, unless that is the one of the `task`.
@@ -205,8 +231,9 @@ impl Followed {
             return;
         };
         let place = self.witness.and_then(Witness::leave);
-        let received = self.received.filter(|_| !self.is_borrowed);
-        if self.read.is_none() && received.is_none() && place.is_none() {
+        let Consumed { read, received } = self.consumed;
+        let received = received.filter(|_| !self.is_borrowed);
+        if read.is_none() && received.is_none() && place.is_none() {
             return;
         }
         with_state(&runtime.0, |state, now| {
@@ -218,7 +245,7 @@ impl Followed {
             if let Some(received) = received {
                 received.on_drop(construct.clone());
             }
-            let Some(read) = self.read else { return };
+            let Some(read) = read else { return };
             if !self.is_borrowed {
                 let event = ProgramEvent::DroppedRead { construct, read };
                 return annotate(state, now, runtime.0.node, || event);

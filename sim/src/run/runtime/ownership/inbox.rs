@@ -3,18 +3,15 @@
 //! They may be lost if it is dropped. That matters only if the program continues to use the channel, so
 //! the drop is annotated at the next attempt to receive.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::branch::is_following;
+use super::branch::{is_following, on_received};
 use crate::run::runtime::{SimRuntime, annotate_node};
 use crate::trace::annotation::ProgramEvent;
 
 thread_local! {
-    /// The messages that the innermost branch has received in its current poll.
-    pub(super) static RECEIVED: Cell<Option<Received>> = const { Cell::new(None) };
-
     /// The last drop for each channel, until the channel is used again.
     static DROPPED: RefCell<BTreeMap<u64, ProgramEvent>> = const { RefCell::new(BTreeMap::new()) };
 }
@@ -46,29 +43,20 @@ impl Inbox {
         {
             annotate_node(&runtime, || event);
         }
-        let received = (count > 0).then_some(Received { channel, count });
-        RECEIVED.set(Received::merged(RECEIVED.get(), received));
+        if count > 0 {
+            on_received(Received { channel, count });
+        }
     }
 }
 
 /// A number of messages from one channel.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Received {
-    channel: u64,
-    count: usize,
+    pub(super) channel: u64,
+    pub(super) count: usize,
 }
 
 impl Received {
-    /// Adds up two of them. Of several channels, only the last is kept.
-    pub(super) fn merged(earlier: Option<Self>, later: Option<Self>) -> Option<Self> {
-        let Some(mut later) = later else {
-            return earlier;
-        };
-        let same = earlier.filter(|earlier| earlier.channel == later.channel);
-        later.count += same.map_or(0, |earlier| earlier.count);
-        Some(later)
-    }
-
     /// Notes that `construct` has dropped the future that received them.
     pub(super) fn on_drop(self, construct: String) {
         let Self { channel, count } = self;
