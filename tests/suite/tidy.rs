@@ -155,6 +155,7 @@ const CORE_LAYERS: &[&str] = &[
 const SIM_LAYERS: &[&str] = &[
     "sync",
     "plan/key",
+    "plan/order",
     "plan/topology",
     "plan/fault",
     "plan/event",

@@ -8,6 +8,7 @@ use steadfast_base::runtime::NodeId;
 
 use super::event::{EventKind, KindSet};
 use super::fault::{Episode, Fault, Start, split_event};
+use super::order::Order;
 use super::topology::Topology;
 
 /// The complete input of a run. A plan is plain data that can be printed, stored, edited
@@ -44,6 +45,9 @@ pub struct Plan {
     pub seed: u64,
     /// The seed of the task scheduler, independent of `seed`.
     pub scheduler_seed: u64,
+    /// The order in which the ready tasks of each node run.
+    #[serde(default)]
+    pub order: Order,
     /// The nodes and the fault-free network between them.
     pub topology: Topology,
     /// The operations of the workload, in ascending order of time.
@@ -144,6 +148,7 @@ impl Plan {
             scenario: scenario.into(),
             seed,
             scheduler_seed: seed,
+            order: Order::Uniform,
             topology: Topology::new(nodes),
             operations: Vec::new(),
             episodes: Vec::new(),

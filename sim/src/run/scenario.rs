@@ -14,7 +14,7 @@ use super::runtime::{Processes, SimRuntime};
 use super::world::World;
 use crate::Simulated as _;
 use crate::check::{Checker, standard};
-use crate::plan::{Plan, Premises};
+use crate::plan::{Order, Plan, Premises};
 
 /// A boxed future that can be sent between threads.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -246,7 +246,8 @@ impl ScenarioBuilder {
     }
 
     /// Sets the function that fills in the plan for a seed: nodes, operations, faults and
-    /// limits. All randomness must derive from the plan's seed.
+    /// limits. All randomness must derive from the plan's seed. The plan already has the
+    /// [`Order`] of that seed.
     pub fn plan(mut self, complete: impl Fn(&mut Plan) + Send + Sync + 'static) -> Self {
         self.0.plan = Box::new(complete);
         self
@@ -429,6 +430,7 @@ impl Scenario for ClosureScenario {
 
     fn plan(&self, seed: u64) -> Plan {
         let mut plan = Plan::new(self.name, seed, 3);
+        plan.order = Order::of_seed(seed);
         (self.plan)(&mut plan);
         plan
     }

@@ -25,13 +25,14 @@ use super::summary::inconclusive;
 use super::test::this_test;
 use super::variables::{named_capsule, named_seed, named_seeds, variable};
 use super::ways::{Purpose, RunOptions, SEEDS, Way, boxed};
+use crate::plan::Order;
 use crate::record::{Origin, Outcome};
 use crate::run::BoxFuture;
 use crate::run::isolation::{
     IsolationError, Separation, assume_one_case, is_echo, relay, test_name,
 };
 use crate::run::panic::mentions_limit;
-use crate::run::runtime::{Order, Orders, SimRuntime};
+use crate::run::runtime::SimRuntime;
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 
 /// The environment variable that `cargo steadfast` sets for `--explore`.
@@ -64,6 +65,47 @@ const TOKIO_MAX: Duration = Duration::from_secs(60);
 
 type Body = Pin<Box<dyn Future<Output = Result<(), String>>>>;
 
+/// The orders that the seeds of a test have. They change with every seed, because a slow test has few.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Orders {
+    /// That of tokio's `current_thread` runtime.
+    CurrentThread,
+    /// That, and in three of four seeds another one.
+    BeyondCurrentThread,
+    /// Those of a runtime with several threads.
+    MultiThread,
+}
+
+impl Orders {
+    const fn of_seed(self, seed: u64) -> Order {
+        use Order::{FirstIn, RankedTasks, RankedWakeUps, Stalling, Uniform};
+        let cycle: &[Order] = match self {
+            Self::CurrentThread => &[FirstIn],
+            Self::BeyondCurrentThread => &[FirstIn, RankedWakeUps, RankedTasks, Uniform],
+            // A test that relies on the order of its spawns passes at least under `FirstIn`.
+            Self::MultiThread => &[
+                Uniform,
+                RankedWakeUps,
+                RankedTasks,
+                Stalling,
+                FirstIn,
+                RankedWakeUps,
+                RankedTasks,
+                Stalling,
+            ],
+        };
+        cycle[(seed % cycle.len() as u64) as usize]
+    }
+
+    /// Returns the CPU time after which a test starts no further seed.
+    const fn budget(self) -> Duration {
+        match self {
+            Self::CurrentThread | Self::BeyondCurrentThread => BUDGET,
+            Self::MultiThread => MULTI_THREAD_BUDGET,
+        }
+    }
+}
+
 /// A `#[tokio::test]`.
 pub struct ExistingTest {
     /// Whether its runtime has several threads.
@@ -92,18 +134,19 @@ impl ExistingTest {
         } = self;
         let mut test = this_test().nodes(1).no_faults().no_census();
         test.policy.allowed = allowed_sites();
-        test.policy.orders = match (is_multi_thread, variable(EXPLORE_VARIABLE)) {
+        let orders = match (is_multi_thread, variable(EXPLORE_VARIABLE)) {
             (true, _) => Orders::MultiThread,
             (false, Some(_)) => Orders::BeyondCurrentThread,
             (false, None) => Orders::CurrentThread,
         };
         let test = test.duration(DURATION);
+        let test = test.plan(move |plan| plan.order = orders.of_seed(plan.seed));
         let test = test.client("test", move || with_final_verdict(body()));
         let drive = boxed(move |_| async move {
             clock().await;
             Ok(())
         });
-        test.execute(WithFallback(on_tokio), drive);
+        test.execute(WithFallback { orders, on_tokio }, drive);
     }
 }
 
@@ -140,7 +183,10 @@ enum Exploration {
 }
 
 /// Explores the seeds, and then calls the function that runs the test on tokio.
-struct WithFallback(Box<dyn FnOnce() + Send>);
+struct WithFallback {
+    orders: Orders,
+    on_tokio: Box<dyn FnOnce() + Send>,
+}
 
 impl Way for WithFallback {
     type Output = ();
@@ -148,7 +194,7 @@ impl Way for WithFallback {
     const PURPOSE: Purpose = Purpose::ExistingTest;
 
     fn run(self, test: Prepared, _defaults: RunOptions) {
-        let Self(on_tokio) = self;
+        let Self { orders, on_tokio } = self;
         let runs = test.into_runs(Checks {
             stored: Vec::new(),
             seeds: None,
@@ -159,7 +205,7 @@ impl Way for WithFallback {
             watchdog: Some(Watchdog::new(RUN_MAX)),
         });
         assume_one_case();
-        match expect_relayed(relay(|separation| runs.explore(separation))) {
+        match expect_relayed(relay(|separation| runs.explore(orders, separation))) {
             Exploration::Decided { runs, report } => {
                 results_file::record(&Entry::Simulated { runs });
                 if let Some(report) = report {
@@ -179,7 +225,7 @@ impl Way for WithFallback {
                 if !is_echo() && passes_in_time(on_tokio) {
                     return note_test_on_tokio("it passes on tokio, but in no simulated run");
                 }
-                let report = expect_relayed(relay(|_| Ok(runs.report(*planned))));
+                let report = expect_relayed(relay(|_| Ok(runs.report(orders, *planned))));
                 results_file::record(&Entry::Simulated { runs: 1 });
                 panic!("\n{report}\n");
             }
@@ -217,7 +263,7 @@ enum Attempt {
 }
 
 impl Runs {
-    fn explore(&self, separation: Separation) -> Result<Exploration, String> {
+    fn explore(&self, orders: Orders, separation: Separation) -> Result<Exploration, String> {
         if separation == Separation::Thread {
             let reason = "its harness cannot run it in a process of its own";
             return Ok(Exploration::Unsupported(reason.to_owned()));
@@ -227,8 +273,7 @@ impl Runs {
         let named = capsule.map(|stored| stored.plan.seed..stored.plan.seed.saturating_add(1));
         let (seeds, budget) = match named.or_else(named_seeds) {
             Some(seeds) => (seeds, Duration::MAX),
-            None if self.test.policy.orders == Orders::MultiThread => (SEEDS, MULTI_THREAD_BUDGET),
-            None => (SEEDS, BUDGET),
+            None => (SEEDS, orders.budget()),
         };
         let start = time_of_runs();
         let mut runs = 0;
@@ -244,7 +289,7 @@ impl Runs {
             };
             runs += 1;
             if let Some(planned) = failed {
-                let report = Some(self.report(*planned));
+                let report = Some(self.report(orders, *planned));
                 return Ok(Exploration::Decided { runs, report });
             }
             if time_of_runs() - start >= budget {
@@ -319,10 +364,10 @@ impl Runs {
         })
     }
 
-    fn report(&self, planned: PlannedRun) -> String {
-        let (orders, seed) = (self.test.policy.orders, planned.plan.seed);
+    fn report(&self, orders: Orders, planned: PlannedRun) -> String {
+        let (order, seed) = (planned.plan.order, planned.plan.seed);
         let mut failure = self.failure(planned, Some(seed), self.watchdog);
-        if orders == Orders::BeyondCurrentThread && orders.of_seed(seed) != Some(Order::FirstIn) {
+        if orders == Orders::BeyondCurrentThread && order != Order::FirstIn {
             let remark = "in this run, the order of the tasks is not that of `current_thread`";
             failure.remarks.push(remark.to_owned());
         }

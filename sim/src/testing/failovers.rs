@@ -1,6 +1,5 @@
 //! Detects a crash test that ends before any failover, and so cannot observe a lost state.
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use steadfast_base::__private::audit::{ActorFact, Evidence, UpgradeEvidence};
@@ -9,6 +8,7 @@ use steadfast_base::label::Label;
 use steadfast_base::runtime::NodeId;
 
 use super::takeovers;
+use super::workloads::{self, ActorAssertions};
 use crate::check::framework::checker_metadata;
 use crate::check::{Checker, Findings};
 use crate::record::Syntax;
@@ -16,19 +16,6 @@ use crate::run::os::record_assertion;
 use crate::run::runtime::ownership::Policy;
 use crate::search::verdict::Doubt;
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
-
-thread_local! {
-    /// Whether the body, the clients or the liveness check of the run on this thread are running.
-    static HAS_WORKLOAD: Cell<bool> = const { Cell::new(false) };
-}
-
-/// Runs a part of the test that can observe a failover.
-pub(super) async fn as_workload<T>(work: impl Future<Output = T>) -> T {
-    HAS_WORKLOAD.set(true);
-    let result = work.await;
-    HAS_WORKLOAD.set(false);
-    result
-}
 
 /// Something that a node holds under a session.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,7 +43,7 @@ pub(super) fn doubt(assertion: &str, policy: &Policy) -> Option<Doubt> {
         LOCK => "no lock was granted again after its holder had crashed".to_owned(),
         LEADERSHIP => "no leader was elected after its predecessor had crashed".to_owned(),
         _ => format!(
-            "no actor of the type {:?} was restarted after its node had crashed",
+            "no actor of the type {:?} handled a message after its node had crashed",
             assertion.strip_prefix(ACTOR)?
         ),
     };
@@ -74,18 +61,14 @@ pub(super) struct Failovers {
     holders: BTreeMap<Resource, NodeId>,
     /// The resources of crashed nodes, and whether the workload was running at the crash.
     interrupted: BTreeMap<Resource, bool>,
-    /// The assertions of the actor types.
-    assertions: BTreeMap<&'static str, &'static str>,
+    assertions: ActorAssertions,
     is_healed: bool,
 }
 
 impl Failovers {
     fn assertion(&mut self, resource: &Resource) -> &'static str {
         match resource {
-            Resource::Actor(name, _) => self
-                .assertions
-                .entry(name)
-                .or_insert_with(|| format!("{ACTOR}{name}").leak()),
+            Resource::Actor(name, _) => self.assertions.name(ACTOR, name),
             Resource::Lock(_) => LOCK,
             Resource::Leadership(_) => LEADERSHIP,
         }
@@ -94,7 +77,7 @@ impl Failovers {
     fn acquire(&mut self, resource: Resource, node: NodeId) {
         if let Some(had_workload) = self.interrupted.get(&resource) {
             // Without a workload, the nodes and the checkers make the test's assertions.
-            let is_observed = HAS_WORKLOAD.get() || !had_workload && !self.is_healed;
+            let is_observed = workloads::is_running() || !had_workload && !self.is_healed;
             record_assertion(self.assertion(&resource), is_observed);
         }
         self.holders.insert(resource, node);
@@ -113,7 +96,7 @@ impl Failovers {
             record_assertion(self.assertion(resource), false);
             self.interrupted
                 .entry(resource.clone())
-                .or_insert(HAS_WORKLOAD.get());
+                .or_insert(workloads::is_running());
         }
     }
 
@@ -151,30 +134,22 @@ impl Checker for Failovers {
                     phase: Phase::Liveness,
                 }),
                 _,
-            ) => {
-                self.is_healed = true;
-                // An endless workload has been dropped.
-                HAS_WORKLOAD.set(false);
-            }
+            ) => self.is_healed = true,
             _ => {}
         }
     }
 
     fn audit(&mut self, _: u64, evidence: &Evidence) {
-        let Evidence::Upgrade(UpgradeEvidence::Actor {
+        // An actor has nothing to lose before its first message, and only a message can show a loss.
+        if let Evidence::Upgrade(UpgradeEvidence::Actor {
             node,
             actor_type,
             key,
-            fact: fact @ (ActorFact::Started | ActorFact::Handled),
+            fact: ActorFact::Handled,
             ..
         }) = evidence
-        else {
-            return;
-        };
-        // An actor has nothing to lose before its first message.
-        let actor = Resource::Actor(actor_type, key.clone());
-        if matches!(fact, ActorFact::Handled) || self.interrupted.contains_key(&actor) {
-            self.acquire(actor, *node);
+        {
+            self.acquire(Resource::Actor(actor_type, key.clone()), *node);
         }
     }
 }

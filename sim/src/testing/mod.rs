@@ -30,6 +30,7 @@ mod tests;
 mod upgrade;
 mod variables;
 mod ways;
+mod workloads;
 
 pub use clients::{Client, ClientCall, Clients, NotDone};
 pub use existing::{ExistingTest, note_test_on_tokio};

@@ -17,7 +17,7 @@ use super::test::Test;
 use crate::fault::Target;
 use crate::run::runtime::calls::ProgramMachines;
 use crate::run::runtime::ownership::track_program;
-use crate::run::runtime::tokio_support::{Interest, panic_is_seen, spawn};
+use crate::run::runtime::tokio_support::{Interest, Thread, panic_is_seen, spawn};
 use crate::run::runtime::{RestartPolicy, SimRuntime, name_main_task, run_program};
 use crate::run::{BoxFuture, TestError};
 use crate::sockets::{ACCEPTS, name_host};
@@ -129,12 +129,13 @@ impl Programs {
     /// a standby may never be needed.
     pub(super) fn accept_assertions(&self) -> BTreeMap<NodeId, &'static str> {
         let nodes = (self.nodes_before_hosts() + 1..).map(NodeId);
-        let assertion = |host: &Program| {
-            let is_alike = |other: &&Program| host.code.is_some() && other.code == host.code;
-            let first = self.hosts.iter().find(is_alike).unwrap_or(host);
-            &*format!("{}{ACCEPTS}", first.name).leak()
-        };
-        nodes.zip(self.hosts.iter().map(assertion)).collect()
+        let assertion = |host: &Program| &*format!("{}{ACCEPTS}", host.name).leak();
+        let mut assertions = BTreeMap::from_iter(nodes.zip(self.hosts.iter().map(assertion)));
+        for replicas in self.alike_hosts() {
+            let shared = assertions[&replicas[0]];
+            assertions.extend(replicas.into_iter().map(|node| (node, shared)));
+        }
+        assertions
     }
 
     /// Returns a function that names a node after its program, if it has one, and returns a
@@ -199,7 +200,14 @@ fn run_client(client: Program) -> BoxFuture<'static, Result<(), TestError>> {
         let interest = Interest::default();
         let start = |set: &tokio::task::LocalSet, main| set.spawn_local(main);
         let main = track_program(&runtime, Some(name.into()), main());
-        let handle = spawn(&runtime, &interest, main, start, JoinHandle::id);
+        let handle = spawn(
+            &runtime,
+            Thread::Main,
+            &interest,
+            main,
+            start,
+            JoinHandle::id,
+        );
         name_main_task(&runtime, name.into());
         let _guard = AbortOnDrop(handle.abort_handle());
         match handle.await {

@@ -21,6 +21,7 @@ use super::summary::{IDLE_FAULTS, Summary, inconclusive};
 use super::test_id::TestId;
 use super::variables::named_seed;
 use super::ways::Purpose;
+use super::workloads;
 use crate::fault::Episode;
 use crate::record::{Outcome, Syntax};
 use crate::run::Scenario;
@@ -353,6 +354,9 @@ impl Runs {
         summary.may_idle = policy.allows_name(IDLE_FAULTS);
         summary.missed_failovers = (summary.never_held.iter())
             .filter_map(|assertion| failovers::doubt(assertion, policy))
+            .collect();
+        summary.missed_workloads = (summary.never_held.iter())
+            .filter_map(|assertion| workloads::doubt(assertion, policy))
             .collect();
         summary.scheduled = self
             .test

@@ -17,7 +17,7 @@ use super::takeovers::Takeovers;
 #[cfg(feature = "library")]
 use super::upgrade::Upgrade;
 use crate::fault::{Episode, Fault, Swarm};
-use crate::plan::{Key, Limits, Plan, Premises};
+use crate::plan::{Key, Limits, Order, Plan, Premises};
 use crate::record::Syntax;
 use crate::run::ScenarioBuilder;
 use crate::search::kept::plans_of;
@@ -287,6 +287,10 @@ impl Specification {
         plan.topology.nodes = self.nodes;
         if let Some(duration) = self.duration {
             plan.limits.safety = duration;
+        }
+        // A snapshot shows the usual course of events, whatever its seed.
+        if settings.is_snapshot {
+            plan.order = Order::Uniform;
         }
         if let Some(draw) = &settings.faults {
             plan.episodes = draw(plan.seed);

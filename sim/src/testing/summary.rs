@@ -66,6 +66,8 @@ pub(super) struct Summary {
     pub(super) never_held: Vec<String>,
     /// The failovers that the workload has never met.
     pub(super) missed_failovers: Vec<Doubt>,
+    /// The requests that have never succeeded, and a body that the faults have never met.
+    pub(super) missed_workloads: Vec<Doubt>,
 }
 
 impl Summary {
@@ -146,9 +148,15 @@ impl Summary {
         } else {
             (self.planned, self.missed_faults())
         };
+        let mut failed = self.failed_operations();
+        // Without faults, a test has no reason to ignore an error, and may well expect one. The doubts
+        // about clients are more precise, because they have the last error.
+        if failed.is_empty() && self.planned > 0 {
+            failed.clone_from(&self.missed_workloads);
+        }
         let missed = [
             missed_faults,
-            self.failed_operations(),
+            failed,
             self.missed_failovers.clone(),
             unchecked,
         ];

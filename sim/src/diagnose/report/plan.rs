@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use crate::fault::{Aim, Choice, Episode, Start, Target, Trigger};
-use crate::plan::{Limits, Plan, Topology};
+use crate::plan::{Limits, Order, Plan, Topology};
 use crate::trace::annotation::ProgramNames;
 use crate::trace::render::{describe_parameters, describe_target, rounded};
 
@@ -49,6 +49,9 @@ pub(crate) fn describe_run(plan: &Plan, names: &ProgramNames, shows_duration: bo
             &mut text,
             &format!("at most {} records", limits.records_max),
         );
+    }
+    if plan.order != Order::Uniform {
+        append(&mut text, &plan.order.to_string());
     }
     if plan.scheduler_seed != plan.seed {
         append(

@@ -29,6 +29,9 @@ pub(crate) fn is_tokio_task(name: &str) -> bool {
     name == TOKIO_TASK
 }
 
+/// The supervisor of the user's workers in a `System`.
+pub(crate) const APPLICATION: &str = "app";
+
 /// The parent of cluster actors and singletons.
 pub(crate) const CLUSTER_CHILDREN: &str = "system/cluster/children/";
 

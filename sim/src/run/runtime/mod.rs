@@ -79,7 +79,7 @@ pub(crate) use processes::{Processes, stop_in_time};
 pub(crate) use releases::{FailedCall, Failures, Handler, Release, ReleaseLog, Results};
 pub(crate) use shared::Shared;
 pub(crate) use state::{State, nanoseconds};
-pub(crate) use task::{Order, Orders, WakerId, polled_tasks, run_on, start_detached};
+pub(crate) use task::{WakerId, polled_tasks, run_on, start_detached};
 
 /// Support for running plain tokio code on a node.
 pub mod tokio_support {
@@ -89,6 +89,6 @@ pub mod tokio_support {
         Branch, Inbox, TaskOwner, TimeoutStart, Tracked, join_failed, on_pending_timer, on_timer,
         own_waker, timed_out, track,
     };
-    pub use super::task::{Interest, SimulatedFuture, panic_is_seen, poll_host, spawn};
+    pub use super::task::{Interest, SimulatedFuture, Thread, panic_is_seen, poll_host, spawn};
     pub use crate::run::call_site::portable_path;
 }

@@ -6,7 +6,7 @@ use steadfast_base::runtime::NodeId;
 
 use super::{fewer_nodes, simpler};
 use crate::fault::{Aim, Choice, Episode, Start};
-use crate::plan::{Operation, Plan};
+use crate::plan::{Operation, Order, Plan};
 use crate::record::{Outcome, RunReport, StallBound};
 use crate::sweep::PlannedRun;
 
@@ -83,12 +83,18 @@ fn with_safety(plan: &Plan, length: Duration) -> Option<Plan> {
     })
 }
 
-/// Returns the plan with the default scheduler seed, which equals the plan's seed.
+/// Returns the plan with the default scheduler seed, which equals the plan's seed, and the plan with the
+/// default order.
 pub(super) fn with_default_scheduler(plan: &Plan) -> Vec<Plan> {
-    vec![Plan {
+    let with_default_seed = Plan {
         scheduler_seed: plan.seed,
         ..plan.clone()
-    }]
+    };
+    let with_default_order = Plan {
+        order: Order::Uniform,
+        ..plan.clone()
+    };
+    vec![with_default_seed, with_default_order]
 }
 
 /// Returns plans with fewer nodes.

@@ -18,7 +18,6 @@ use steadfast_base::runtime::NodeId;
 #[cfg(feature = "library")]
 use super::actors;
 use super::clients::{ClientWorkload, Clients};
-use super::failovers::as_workload;
 use super::programs::Programs;
 #[cfg(feature = "library")]
 use super::recommended::Recommendation;
@@ -28,6 +27,7 @@ use super::specification::Settings;
 #[cfg(feature = "library")]
 use super::systems::{Configure, start};
 use super::ways::RunOptions;
+use super::workloads::as_workload;
 use crate::check::Checker;
 use crate::fault::{Episode, Fault, Swarm};
 use crate::plan::Plan;
@@ -68,6 +68,10 @@ type ClientsFn = dyn FnOnce(u32) -> ClientWorkload;
 ///   leak, at real I/O, if a planned stop loses work, and if its first seed does not repeat.
 /// - It is *inconclusive* if its faults never met its workload, an operation of its clients or a
 ///   reachability assertion never succeeded, or a check could not run. The message says what to change.
+///
+/// In a test with faults, the requests to each type of cluster actor and those for locks count as
+/// operations, whichever code makes them. `.allow_site("failed requests")` exempts them. The requests to
+/// a store and to local actors do not count, so assert that some of those succeed.
 ///
 /// # Examples
 ///
@@ -414,7 +418,7 @@ impl Test {
     }
 
     /// Sets a function that modifies each seed's plan after it has been generated, for
-    /// example its limits, delays or operations.
+    /// example its limits, delays, operations or [order of tasks](crate::Order).
     pub fn plan(mut self, change: impl Fn(&mut Plan) + Send + Sync + 'static) -> Self {
         self.set_once("`plan`");
         self.settings.change = Some(Box::new(change));

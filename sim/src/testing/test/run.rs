@@ -11,7 +11,7 @@ use crate::run::runtime::ownership::Policy;
 use crate::run::runtime::{FileSystem, SimRuntime};
 use crate::run::{BoxFuture, Scenario, ScenarioBuilder, SharedList, TestError, World};
 use crate::search::verdict::Doubt;
-use crate::testing::failovers::{self, Failovers, as_workload};
+use crate::testing::failovers::{self, Failovers};
 use crate::testing::programs::{Programs, both};
 use crate::testing::recommended::{Recommendation, Replicas};
 use crate::testing::rehearsal::{Rehearsal, timed};
@@ -22,6 +22,7 @@ use crate::testing::specification::Settings;
 use crate::testing::summary::inconclusive;
 use crate::testing::test_id::TestId;
 use crate::testing::ways::{Digests, Drive, Purpose, RunOptions, TestFile, Verdict, Way, boxed};
+use crate::testing::workloads::{Workloads, as_workload};
 use crate::trace::Digest;
 
 impl Test {
@@ -134,7 +135,7 @@ impl Test {
             location,
             mut scenario,
             mut settings,
-            given: _,
+            given,
             mut programs,
             mut services,
             mut policy,
@@ -173,6 +174,14 @@ impl Test {
         }
         recommend(&mut settings, &mut policy, &programs, &services);
         let (recommendation, rehearsal) = (settings.recommendation, settings.rehearsal.clone());
+        if purpose == Purpose::Verdict {
+            let has_only_body = matches!(services.boot, Boot::System)
+                && programs.nodes() == 0
+                && programs.clients().is_none()
+                && !given.contains(&"`settle`");
+            let needs_overlap = has_only_body && recommendation != Recommendation::None;
+            scenario = scenario.checker(move || Workloads::new(needs_overlap));
+        }
         // Without a client's traffic, the recommended faults would have nothing to disturb.
         if recommendation != Recommendation::None && !services.has_processes {
             policy.accept_assertions = programs.accept_assertions();

@@ -302,7 +302,12 @@ fn endless_test_body_may_outlast_the_run() {
 fn nodes_that_do_not_settle_fail_and_name_the_limit() {
     let torn = test("torn").no_faults().duration(SECOND);
     let text = failure(|| torn.settle(|_| std::future::pending()).run_programs());
-    let parts = ["had not converged", "after 30s", "`settle` counts"];
+    let parts = [
+        "had not converged",
+        "after 30s",
+        "plan.limits.liveness",
+        "`settle` counts",
+    ];
     assert_contains(&text, &parts);
 }
 

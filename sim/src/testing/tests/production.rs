@@ -11,7 +11,7 @@ use steadfast::{Context, SystemBuilder};
 
 use super::{SECOND, Test, assert_contains, assert_fails, failure, quick};
 use crate::check::linearizability::Register;
-use crate::testing::Clients;
+use crate::testing::{Clients, this_test};
 
 async fn importer(context: Context) -> Result<(), &'static str> {
     context.sleep(SECOND / 10).await;
@@ -333,4 +333,66 @@ fn setting_that_would_replace_another_is_refused() {
     assert_fails(&["sets `settle` twice"], || {
         drop(test.settle(async |_| Ok(())));
     });
+}
+
+/// Returns a test with the default faults, and just enough seeds for them to have an effect.
+fn with_default_faults() -> Test {
+    this_test().seeds(0..2).shrink(Duration::ZERO)
+}
+
+#[test]
+fn body_whose_calls_all_fail_is_inconclusive() {
+    let run = |test: Test| {
+        test.system(SystemBuilder::raft).run(|world| async move {
+            let till = world.system(NodeId(1)).await.actor::<Till>("a")?;
+            for _ in 0..3 {
+                drop(world.within(20 * SECOND, till.call(Request::Add)).await);
+            }
+            Ok(())
+        });
+    };
+    let parts = ["inconclusive", "no request to an actor of the type"];
+    assert_fails(&parts, || run(with_default_faults()));
+    run(with_default_faults().allow_site("failed requests"));
+    run(with_default_faults().no_faults());
+}
+
+#[test]
+fn worker_that_never_gets_its_lock_is_inconclusive() {
+    async fn impatient(context: Context) -> ActorResult {
+        loop {
+            drop(context.system()?.lock("printer", Duration::ZERO).await);
+            context.sleep(SECOND).await;
+        }
+    }
+    let test = with_default_faults().system(|system| system.store().worker("clerk", impatient));
+    let parts = ["inconclusive", "no request for a lock succeeded"];
+    assert_fails(&parts, || test.run_programs());
+}
+
+#[test]
+fn system_without_a_worker_or_a_body_is_inconclusive() {
+    let parts = ["inconclusive", "no fault ever met the workload"];
+    let empty = with_default_faults().system(|system| system);
+    assert_fails(&parts, || empty.run_programs());
+    let worker = |_: Context| pending::<ActorResult>();
+    let busy = with_default_faults().system(move |system| system.worker("idler", worker));
+    busy.run_programs();
+}
+
+#[test]
+fn restart_of_an_actor_that_no_message_follows_is_no_failover() {
+    let test = quick().nodes(3).duration(40 * SECOND);
+    let test = ["n1", "n2", "n3"]
+        .into_iter()
+        .fold(test, |test, node| test.crash(node, 5 * SECOND..6 * SECOND));
+    let run = || {
+        test.system(SystemBuilder::actors::<Till>)
+            .run(|world| async move {
+                let till = world.system(NodeId(1)).await.actor::<Till>("a")?;
+                assert!(till.call(Request::Add).await?.is_ok());
+                Ok(())
+            });
+    };
+    assert_fails(&["inconclusive", "never met a failover"], run);
 }

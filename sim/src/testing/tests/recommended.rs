@@ -304,3 +304,13 @@ fn faults_that_cannot_outlast_a_session_are_inconclusive() {
         .run_programs();
     pausing("long", SECOND * 3).run_programs();
 }
+
+#[test]
+fn each_order_of_tasks_meets_each_turn_of_the_faults() {
+    let plans = plans(test("orders").no_faults(), 64);
+    let orders = BTreeSet::from_iter(plans.iter().map(|plan| {
+        let turn = plan.seed % 16;
+        (plan.order.to_string(), turn)
+    }));
+    assert_eq!(orders.len(), 64);
+}

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 
 use steadfast_base::__private::audit::inner_error_in;
 use steadfast_sim::__private::isolation::leave_simulation;
-use steadfast_sim::__private::tokio::{self as simulated, Interest, TaskOwner, Tracked};
+use steadfast_sim::__private::tokio::{self as simulated, Interest, TaskOwner, Thread, Tracked};
 use steadfast_sim::SimRuntime;
 use tokio::runtime::Handle;
 use tokio::task::JoinError;
@@ -125,6 +125,15 @@ where
     JoinHandle::tracked(runtime.spawn_blocking(work), None, owner)
 }
 
+/// Returns the thread on which tokio would run a task that the running code spawns.
+pub(super) fn thread_of_tasks() -> Thread {
+    if is_current_thread() {
+        Thread::Main
+    } else {
+        Thread::Worker
+    }
+}
+
 /// Spawns a future that reports name after the type `Code`.
 #[track_caller]
 fn spawn_as<Code, F: Future + 'static>(node: &SimRuntime, future: F) -> JoinHandle<F::Output> {
@@ -132,6 +141,7 @@ fn spawn_as<Code, F: Future + 'static>(node: &SimRuntime, future: F) -> JoinHand
     let interest = Interest::default();
     let task = simulated::spawn(
         node,
+        thread_of_tasks(),
         &interest,
         future,
         |set, future| set.spawn_local(future),

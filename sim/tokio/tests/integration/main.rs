@@ -40,6 +40,7 @@ mod node_limits;
 mod ownership;
 mod release_build;
 mod reports;
+mod schedules;
 mod selects;
 mod socket_states;
 mod split_segments;

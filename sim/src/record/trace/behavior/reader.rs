@@ -16,12 +16,9 @@ use super::retries::{Retries, Worker};
 use crate::trace::annotation::{
     ActorAction, ActorStep, Annotation, Log, ProgramEvent, SnapshotEvent, Source,
 };
-use crate::trace::conventions::{CLUSTER_CHILDREN, user_path};
+use crate::trace::conventions::{APPLICATION, CLUSTER_CHILDREN, user_path};
 use crate::trace::subject::{subject, without_counters};
 use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
-
-/// The path of a `System`'s top-level supervisor.
-const APPLICATION: &str = "app";
 
 /// Returns `NAME/key` if a cluster actor has performed the step. Unlike the name of its Rust type,
 /// `NAME` is unique, and is also the name of its `process` section.

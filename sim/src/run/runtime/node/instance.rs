@@ -96,11 +96,10 @@ impl NodeInstance {
         shared: Arc<Shared>,
         handle: NodeHandle,
     ) -> Self {
-        let seed = shared.plan.seed;
-        let order = (shared.policy.as_ref()).and_then(|policy| policy.orders.of_seed(seed));
-        let key = Key::new(seed, "schedule").with(node.0.into());
+        let key = Key::new(shared.plan.scheduler_seed, "schedule");
+        let key = key.with(node.0.into()).with(incarnation.0.into());
         Self {
-            schedule: order.map(|order| Schedule::new(order, key.with(incarnation.0.into()))),
+            schedule: Schedule::new(shared.plan.order, key),
             node,
             incarnation,
             shared,

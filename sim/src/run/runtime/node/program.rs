@@ -17,7 +17,7 @@ use crate::run::panic::catch_poll;
 use crate::run::runtime::network::stack::kernel::Exit;
 use crate::run::runtime::ownership::{on_host_error, source, task_waker, track_program};
 use crate::run::runtime::state::DeadIncarnation;
-use crate::run::runtime::task::{Interest, spawn, wake_on};
+use crate::run::runtime::task::{Interest, Thread, spawn, wake_on};
 use crate::run::runtime::{QueuedEvent, State, nanoseconds};
 use crate::trace::{NodeEvent, TaskEvent, TraceEvent};
 
@@ -147,6 +147,7 @@ pub(crate) fn run_program(
     // Dropping the handle detaches the task.
     drop(spawn(
         runtime,
+        Thread::Main,
         &Interest::default(),
         track_program(runtime, Some(task_name.clone()), program),
         |set, program| set.spawn_local(program),

@@ -17,7 +17,6 @@ use crate::run::invariants::program;
 use crate::run::os::SharedList;
 use crate::run::runtime::Shared;
 use crate::run::runtime::annotate::annotate_as;
-use crate::run::runtime::task::Orders;
 use crate::trace::annotation::{ProgramEvent, TaskChange};
 
 /// A message from a run to its test.
@@ -66,7 +65,6 @@ pub struct Policy {
     pub(crate) lacks_hosts: bool,
     /// The assertion that a host accepts a connection, for each one that must if it listens.
     pub(crate) accept_assertions: BTreeMap<NodeId, &'static str>,
-    pub(crate) orders: Orders,
     pub(crate) syntax: Syntax,
     pub(crate) allowed: Vec<&'static str>,
     /// Each returns the message of the error in one type of `Result`.
@@ -88,7 +86,6 @@ impl Default for Policy {
             has_processes: false,
             lacks_hosts: false,
             accept_assertions: BTreeMap::new(),
-            orders: Orders::default(),
             syntax: Syntax::default(),
             allowed: Vec::new(),
             describers: Vec::new(),

@@ -1,11 +1,13 @@
 //! Tasks on madsim, each with an identity, an owner and a source location.
 //!
 //! `current` tracks whose code is running, and `live_tasks` describes the tasks of a stalled run.
-//! `tokio_task` runs plain tokio code on a node. `order` and `schedule` choose among the ready tasks.
+//! `tokio_task` runs plain tokio code on a node. `order` and `schedule` choose among the ready tasks,
+//! and `preemption` switches between them within a poll.
 
 mod current;
 mod live_tasks;
 mod order;
+mod preemption;
 mod schedule;
 mod tokio_task;
 
@@ -30,10 +32,9 @@ use crate::trace::TaskEvent;
 
 pub(crate) use current::{current, run_on, swap_current, wake_on};
 pub(crate) use live_tasks::{WakerId, describe_workload, io_waits, live_tasks, polled_tasks};
-pub(crate) use order::{Order, Orders};
 pub(crate) use schedule::Schedule;
 use schedule::Scheduled;
-pub use tokio_task::{Interest, SimulatedFuture, panic_is_seen, poll_host, spawn};
+pub use tokio_task::{Interest, SimulatedFuture, Thread, panic_is_seen, poll_host, spawn};
 
 /// A running task.
 #[derive(Debug, Clone)]

@@ -1,9 +1,10 @@
-//! The orders in which the ready tasks of a host can run. They are pure: `schedule` applies them.
+//! The choices of each [`Order`] but the uniform one. They are pure: `schedule` applies them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::plan::Key;
+use super::preemption::Preemptions;
+use crate::plan::{Key, Order};
 
 /// The polls after which tokio's `current_thread` runtime returns to the future that it blocks on.
 const EVENT_INTERVAL: u32 = 61;
@@ -12,7 +13,7 @@ const EVENT_INTERVAL: u32 = 61;
 /// is unknown. The largest also bounds the time for which a loop of `yield_now` can starve a task.
 const PERIODS: [u64; 6] = [2, 4, 8, 16, 64, 256];
 
-/// The number of stalls in a run. More would add up to delays that no test should expect.
+/// The number of stalls in one second. More would add up to delays that no test should expect.
 const STALLS_MAX: u32 = 3;
 
 /// The longest stall, which is about one time slice of Linux.
@@ -23,48 +24,6 @@ const MAIN: u64 = 0;
 
 /// Random ranks are below this one, and those of demoted tasks above it.
 const DEMOTED: u64 = 1 << 63;
-
-/// The orders that the seeds of a test have.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Orders {
-    /// Each ready task is equally likely to be next.
-    #[default]
-    Uniform,
-    /// That of tokio's `current_thread` runtime.
-    CurrentThread,
-    /// That, and in three of four seeds another one.
-    BeyondCurrentThread,
-    /// Those of a runtime with several threads.
-    MultiThread,
-}
-
-impl Orders {
-    /// Returns the order of a seed, or `None` for the uniform choice, which madsim makes by itself.
-    pub(crate) const fn of_seed(self, seed: u64) -> Option<Order> {
-        match (self, seed % 4) {
-            // A test that relies on the order of its spawns then passes at least in these seeds.
-            (Self::MultiThread, _) if seed % 8 == 4 => Some(Order::FirstIn),
-            (Self::Uniform, _) | (Self::MultiThread, 0) | (Self::BeyondCurrentThread, 3) => None,
-            (Self::CurrentThread, _) | (Self::BeyondCurrentThread, 0) => Some(Order::FirstIn),
-            (_, 1) => Some(Order::RankedWakeUps),
-            (_, 2) => Some(Order::RankedTasks),
-            (_, _) => Some(Order::Stalling),
-        }
-    }
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Order {
-    /// First in, first out. The main task and those that yield wait for the end of a round.
-    FirstIn,
-    /// Each wake-up gets a random rank, as in partial order sampling (POS).
-    RankedWakeUps,
-    /// Each task gets a random rank, and rarely drops to the last, as in probabilistic concurrency
-    /// testing (PCT). One task can thus get far ahead of another.
-    RankedTasks,
-    /// Like `RankedWakeUps`, and time sometimes passes while a task is ready.
-    Stalling,
-}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Status {
@@ -101,6 +60,8 @@ pub(super) struct RunQueue {
     /// Under [`Order::FirstIn`], the tasks that wait for the end of the round, and its polls so far.
     deferred: Vec<u64>,
     round: u32,
+    /// The second of the last stall, and the number of stalls in it.
+    stall_second: u64,
     stalls: u32,
 }
 
@@ -119,6 +80,7 @@ impl RunQueue {
             sequence: DEMOTED,
             deferred: Vec::new(),
             round: 0,
+            stall_second: 0,
             stalls: 0,
         }
     }
@@ -153,6 +115,7 @@ impl RunQueue {
         let rank = match self.order {
             Order::FirstIn => self.next_in_sequence(),
             Order::RankedWakeUps | Order::Stalling => self.draw(DEMOTED),
+            Order::Uniform => unreachable!("madsim makes the uniform choice"),
             Order::RankedTasks => self.tasks[&number].rank,
         };
         self.enqueue(number, rank);
@@ -173,21 +136,41 @@ impl RunQueue {
         self.turn
     }
 
-    /// Begins the poll of the chosen task. Returns a delay if it is to stall instead.
-    pub(super) fn begin_poll(&mut self, number: u64) -> Option<Duration> {
+    /// Begins the poll of the chosen task at the time `now`. Returns a delay if it is to stall instead.
+    pub(super) fn begin_poll(&mut self, number: u64, now: Duration) -> Option<Duration> {
         assert_eq!(self.turn, Some(number), "only the chosen task runs");
         self.set_status(number, Status::Running);
         if self.draw(self.period) != 0 {
             return None;
         }
-        if self.order == Order::RankedTasks {
-            let last = self.next_in_sequence();
-            self.tasks.entry(number).and_modify(|task| task.rank = last);
-        } else if self.order == Order::Stalling && self.stalls < STALLS_MAX {
-            self.stalls += 1;
-            return Some(Duration::from_nanos(self.draw(STALL_MAX.as_nanos() as u64)));
+        match self.order {
+            Order::RankedTasks => {
+                let last = self.next_in_sequence();
+                self.tasks.entry(number).and_modify(|task| task.rank = last);
+                None
+            }
+            Order::Stalling => self.stall(now),
+            Order::Uniform | Order::RankedWakeUps | Order::FirstIn => None,
         }
-        None
+    }
+
+    /// Returns the length of a stall, unless this second has had enough.
+    fn stall(&mut self, now: Duration) -> Option<Duration> {
+        if self.stall_second != now.as_secs() {
+            self.stall_second = now.as_secs();
+            self.stalls = 0;
+        }
+        if self.stalls == STALLS_MAX {
+            return None;
+        }
+        self.stalls += 1;
+        Some(Duration::from_nanos(self.draw(STALL_MAX.as_nanos() as u64)))
+    }
+
+    /// Returns the preemptions of a new task that could run in parallel with others, if it has any.
+    pub(super) fn preemptions(&self) -> Option<Preemptions> {
+        let key = self.key.with_text("preemptions").with(self.added);
+        (self.order != Order::FirstIn).then(|| Preemptions::new(key))
     }
 
     pub(super) fn end_poll(&mut self, number: u64) {
@@ -243,7 +226,7 @@ mod tests {
         }
         let mut poll = || {
             let number = queue.choose().unwrap();
-            queue.begin_poll(number);
+            queue.begin_poll(number, Duration::ZERO);
             queue.wake(number);
             queue.end_poll(number);
             number
@@ -254,6 +237,24 @@ mod tests {
     #[test]
     fn round_begins_with_the_main_task_and_reverses_those_that_have_yielded() {
         assert_eq!(polls(Order::FirstIn, 0, 8), [1, 2, 0, 2, 1, 0, 1, 2]);
+    }
+
+    #[test]
+    fn each_second_has_its_own_three_stalls() {
+        let mut queue = RunQueue::new(Order::Stalling, Key::new(0, "order"));
+        let number = queue.add();
+        for second in 0..3 {
+            let mut poll = || {
+                queue.choose();
+                let stall = queue.begin_poll(number, Duration::from_secs(second));
+                queue.wake(number);
+                queue.end_poll(number);
+                stall
+            };
+            let stalls = Vec::from_iter((0..10_000).filter_map(|_| poll()));
+            assert_eq!(stalls.len(), 3);
+            assert!(stalls.iter().all(|stall| *stall < STALL_MAX));
+        }
     }
 
     #[test]

@@ -6,12 +6,14 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Wake, Waker, ready};
+use std::time::Duration;
 
 use steadfast_base::__private::Mutex;
 use steadfast_base::runtime::{BoxFuture, Clock as _};
 
-use super::order::{Order, RunQueue};
-use crate::plan::Key;
+use super::order::RunQueue;
+use super::preemption::Preemptions;
+use crate::plan::{Key, Order};
 use crate::run::runtime::{NodeInstance, SimRuntime};
 
 /// The schedule of one incarnation.
@@ -24,11 +26,21 @@ struct Tasks {
 }
 
 impl Schedule {
-    pub(crate) fn new(order: Order, key: Key) -> Arc<Self> {
-        Arc::new(Self(Mutex::new(Tasks {
+    /// Returns `None` for the uniform choice, which madsim makes by itself.
+    pub(crate) fn new(order: Order, key: Key) -> Option<Arc<Self>> {
+        if order == Order::Uniform {
+            return None;
+        }
+        let tasks = Tasks {
             queue: RunQueue::new(order, key),
             wakers: BTreeMap::new(),
-        })))
+        };
+        Some(Arc::new(Self(Mutex::new(tasks))))
+    }
+
+    /// Returns the preemptions of the next task, which could run in parallel with others.
+    pub(super) fn preemptions(&self) -> Option<Preemptions> {
+        self.0.lock().queue.preemptions()
     }
 
     /// Changes the queue, and then makes madsim poll the task whose turn it is.
@@ -100,7 +112,8 @@ impl Scheduled {
             self.schedule.pass_turn(|_| {});
             return Poll::Pending;
         }
-        let delay = tasks.queue.begin_poll(number);
+        let now = Duration::from_nanos(instance.shared.now());
+        let delay = tasks.queue.begin_poll(number, now);
         drop(tasks);
         if let Some(delay) = delay {
             self.stall = Some(Box::pin(SimRuntime(instance.clone()).sleep(delay)));

@@ -21,6 +21,7 @@ use steadfast_base::__private::panic_text;
 use steadfast_base::runtime::TaskEnd;
 use tokio::task::{Id, LocalSet};
 
+use super::preemption::{Preemptions, limit_budget};
 use super::start_detached;
 use crate::run::panic::unseen_panic;
 use crate::run::runtime::SimRuntime;
@@ -35,6 +36,15 @@ thread_local! {
 /// A token held by every handle that can observe a task's result.
 pub type Interest = Arc<()>;
 
+/// The thread on which tokio would run a task.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Thread {
+    /// The one that blocks on the runtime.
+    Main,
+    /// One of several workers, beside which the other tasks run in parallel.
+    Worker,
+}
+
 /// Spawns a task on a node. `spawn` must add the future to the set with one of tokio's
 /// functions and return the handle.
 ///
@@ -43,6 +53,7 @@ pub type Interest = Arc<()>;
 #[track_caller]
 pub fn spawn<F: Future, H>(
     runtime: &SimRuntime,
+    thread: Thread,
     interest: &Interest,
     future: F,
     spawn: impl FnOnce(&LocalSet, SimulatedFuture<F>) -> H,
@@ -54,8 +65,13 @@ pub fn spawn<F: Future, H>(
         end: RefCell::new(None),
     });
     let set = LocalSet::new();
+    let preemptions = match (thread, &runtime.0.schedule) {
+        (Thread::Worker, Some(schedule)) => schedule.preemptions(),
+        (Thread::Main, _) | (_, None) => None,
+    };
     let future = SimulatedFuture {
         future,
+        preemptions,
         interest: Arc::downgrade(interest),
         shared: shared.clone(),
     };
@@ -117,6 +133,7 @@ pin_project! {
     pub struct SimulatedFuture<F> {
         #[pin]
         future: F,
+        preemptions: Option<Preemptions>,
         interest: Weak<()>,
         shared: Rc<Shared>,
     }
@@ -134,6 +151,9 @@ impl<F: Future> Future for SimulatedFuture<F> {
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
         let this = self.project();
         this.shared.inner.get_or_init(|| context.waker().clone());
+        if let Some(units) = this.preemptions.as_mut().and_then(Preemptions::next_budget) {
+            limit_budget(units);
+        }
         let polled = {
             let outer = this.shared.outer.borrow();
             let mut context = Context::from_waker(&outer);

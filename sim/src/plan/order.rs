@@ -1,0 +1,56 @@
+//! The orders in which the ready tasks of a node can run.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// The number of consecutive seeds with the same order. The recommended faults repeat their kinds with
+/// this period, so each order meets each kind.
+const SEEDS_PER_ORDER: u64 = 16;
+
+/// The order in which the ready tasks of each node run. Seeds take turns among the first four.
+///
+/// Under the two ranked orders and under `Stalling`, a task from `tokio::spawn` may also have to yield
+/// at an operation of tokio that is ready, as if its cooperative budget had run out.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Order {
+    /// Each ready task is equally likely to be next.
+    #[default]
+    Uniform,
+    /// Each wake-up gets a random rank, as in partial order sampling (POS).
+    RankedWakeUps,
+    /// Each task gets a random rank, and rarely drops to the last, as in probabilistic concurrency
+    /// testing (PCT). One task can thus get far ahead of another.
+    RankedTasks,
+    /// Like `RankedWakeUps`, but a ready task is delayed by up to 3 ms, at most three times a second on
+    /// each node.
+    Stalling,
+    /// The order of tokio's `current_thread` runtime: first in, first out. The main task and those that
+    /// yield wait for the end of a round.
+    FirstIn,
+}
+
+impl Order {
+    /// Returns the order of the plans that are generated for a seed.
+    pub(crate) const fn of_seed(seed: u64) -> Self {
+        match seed / SEEDS_PER_ORDER % 4 {
+            0 => Self::Uniform,
+            1 => Self::RankedWakeUps,
+            2 => Self::RankedTasks,
+            _ => Self::Stalling,
+        }
+    }
+}
+
+impl fmt::Display for Order {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Uniform => "uniform task order",
+            Self::RankedWakeUps => "POS task order",
+            Self::RankedTasks => "PCT task order",
+            Self::Stalling => "task stalls of up to 3ms",
+            Self::FirstIn => "FIFO task order",
+        })
+    }
+}

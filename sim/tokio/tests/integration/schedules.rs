@@ -1,0 +1,134 @@
+//! Races that need a particular order of tasks, and orders that no runtime allows.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use steadfast_sim::{Order, Test, TestError, this_test};
+use tokio::__private::{TestOptions, run_test};
+use tokio::sync::Mutex;
+use tokio::task::{LocalSet, spawn_local, yield_now};
+use tokio::time::{sleep, timeout};
+
+use crate::hosts::{assert_contains, assert_fails, failure};
+
+/// Returns a test with the default seeds, whose only client runs `program`.
+fn with_client<F: Future<Output = ()> + 'static>(program: fn() -> F) -> Test {
+    this_test().client("client", move || async move {
+        program().await;
+        Ok::<_, TestError>(())
+    })
+}
+
+/// Checks and takes a seat in two sections of a lock that nothing else holds for long.
+async fn book(seats: Arc<Mutex<i32>>) {
+    let is_free = *seats.lock().await > 0;
+    if is_free {
+        *seats.lock().await -= 1;
+    }
+}
+
+async fn book_in_two_tasks() {
+    let seats = Arc::new(Mutex::new(1));
+    for buyer in [(); 2].map(|()| tokio::spawn(book(seats.clone()))) {
+        buyer.await.unwrap();
+    }
+    assert_eq!(*seats.lock().await, 0, "overbooked");
+}
+
+#[test]
+fn other_task_runs_between_two_ready_locks() {
+    assert_fails(with_client(book_in_two_tasks), &["overbooked"]);
+}
+
+#[test]
+fn existing_test_has_that_race_only_with_several_threads() {
+    let run = |is_multi_thread| {
+        let options = TestOptions {
+            is_multi_thread,
+            worker_threads: None,
+            start_paused: false,
+            expected_panic: None,
+        };
+        run_test(options, || Box::pin(book_in_two_tasks()), Ok);
+    };
+    run(false);
+    assert_contains(&failure(|| run(true)), &["overbooked", "STEADFAST_SEED="]);
+}
+
+#[test]
+fn local_tasks_do_not_run_in_parallel() {
+    let program = || async {
+        let seats = Arc::new(Mutex::new(1));
+        let booking = async {
+            for buyer in [(); 2].map(|()| spawn_local(book(seats.clone()))) {
+                buyer.await.unwrap();
+            }
+        };
+        LocalSet::new().run_until(booking).await;
+        assert_eq!(*seats.lock().await, 0);
+    };
+    with_client(program).run_programs();
+}
+
+#[test]
+fn switch_does_not_make_a_ready_branch_lose() {
+    async fn task() {
+        let lock = Mutex::new(());
+        for _ in 0..10 {
+            yield_now().await;
+            tokio::select! {
+                biased;
+                guard = lock.lock() => drop(guard),
+                () = async {} => panic!("the lock is free"),
+            }
+        }
+    }
+    with_client(|| async { tokio::spawn(task()).await.unwrap() }).run_programs();
+}
+
+/// Spawns a task that sets a flag, and returns the flag.
+fn spawn_setter() -> Arc<AtomicBool> {
+    let flag = Arc::new(AtomicBool::new(false));
+    let own = flag.clone();
+    tokio::spawn(async move { own.store(true, Ordering::SeqCst) });
+    flag
+}
+
+#[test]
+fn task_can_start_long_after_its_spawn() {
+    let program = || async {
+        let is_started = spawn_setter();
+        for _ in 0..30 {
+            yield_now().await;
+        }
+        assert!(is_started.load(Ordering::SeqCst), "it has not started");
+    };
+    assert_fails(with_client(program), &["it has not started", "task order"]);
+}
+
+#[test]
+fn sleep_is_no_join_unless_the_test_chooses_another_order() {
+    let program = || async {
+        let is_done = spawn_setter();
+        sleep(Duration::from_millis(1)).await;
+        assert!(is_done.load(Ordering::SeqCst), "it has not run");
+    };
+    assert_fails(with_client(program), &["it has not run", "task stalls"]);
+    let uniform = with_client(program).plan(|plan| plan.order = Order::Uniform);
+    uniform.run_programs();
+}
+
+#[test]
+fn switch_does_not_make_a_timeout_elapse() {
+    let program = || async {
+        let task = tokio::spawn(async {
+            let lock = Mutex::new(());
+            for _ in 0..10 {
+                drop(timeout(Duration::from_secs(1), lock.lock()).await.unwrap());
+            }
+        });
+        task.await.unwrap();
+    };
+    with_client(program).run_programs();
+}
