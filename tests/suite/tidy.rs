@@ -184,6 +184,7 @@ const SIM_LAYERS: &[&str] = &[
     "run/disk",
     "run/runtime/network/stack",
     "run/runtime",
+    "run/calls",
     "run/world",
     "run/scenario",
     "run/history_recorder",

@@ -10,6 +10,7 @@
 //! | `injector` | the state of each fault episode, without side effects |
 //! | `disk` | the state of disks, without side effects |
 //! | `runtime` | simulated nodes with their tasks and clocks, the network, and the interfaces to disks |
+//! | `calls` | the assertion that a call of a test's body succeeds |
 //! | `world`, `scenario`, `history_recorder` | the API that workloads are written against |
 //! | `isolation` | running a closure in its own process; detection of real I/O |
 //! | `phases`, `host_support` | the entry points of `steadfast-host` |
@@ -18,6 +19,7 @@
 //! | `etcd` | a simulated etcd cluster |
 
 mod call_site;
+pub(crate) mod calls;
 mod disk;
 mod driver;
 #[cfg(feature = "library")]

@@ -12,6 +12,7 @@ use steadfast::process::Node;
 use steadfast_base::label::Label;
 use steadfast_base::runtime::{Incarnation, NodeId};
 
+use super::calls;
 use super::incident::{Incident, Incidents};
 use super::runtime::{Census, Processes, Shared, nanoseconds};
 use crate::check::{LedgerEntry, Obligation};
@@ -132,17 +133,24 @@ impl World {
     /// Use this for every call into a node from outside: a crashed node never responds, and
     /// timeouts on its own clock never fire.
     ///
+    /// A test with the recommended faults is inconclusive if its calls return a `Result`, but none of
+    /// them ever returns `Ok`.
+    ///
     /// # Cancel safety
     ///
     /// Dropping the future drops the call.
     pub async fn within<T>(&self, limit: Duration, call: impl Future<Output = T>) -> Option<T> {
         let mut call = pin!(call);
         let mut timeout = pin!(self.sleep(limit));
-        std::future::poll_fn(|context| match call.as_mut().poll(context) {
+        let output = std::future::poll_fn(|context| match call.as_mut().poll(context) {
             Poll::Ready(result) => Poll::Ready(Some(result)),
             Poll::Pending => timeout.as_mut().poll(context).map(|()| None),
         })
-        .await
+        .await;
+        if self.shared.policy.is_some() {
+            calls::record(output.as_ref());
+        }
+        output
     }
 
     /// Returns the process tree of the node's current incarnation, or `None` if the node is

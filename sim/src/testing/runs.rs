@@ -356,7 +356,7 @@ impl Runs {
             .filter_map(|assertion| failovers::doubt(assertion, policy))
             .collect();
         summary.missed_workloads = (summary.never_held.iter())
-            .filter_map(|assertion| workloads::doubt(assertion, policy))
+            .filter_map(|assertion| workloads::doubt(assertion, policy, self.test.recommendation))
             .collect();
         summary.scheduled = self
             .test

@@ -8,10 +8,12 @@ use std::collections::BTreeMap;
 use steadfast_base::__private::audit::{ActorFact, Evidence, UpgradeEvidence};
 use steadfast_base::event::{CoordinationEvent, Event, LockEvent, ProcessEvent};
 
+use super::recommended::Recommendation;
 use super::summary::IDLE_FAULTS;
 use crate::check::framework::checker_metadata;
 use crate::check::{Checker, Findings};
 use crate::record::Syntax;
+use crate::run::calls;
 use crate::run::os::record_assertion;
 use crate::run::runtime::ownership::Policy;
 use crate::search::verdict::Doubt;
@@ -47,12 +49,19 @@ const OVERLAPPED: &str = "steadfast.workload.overlap";
 const SITE: &str = "failed requests";
 
 /// Returns the doubt for one of these assertions that has held in no run, unless the test allows it.
-pub(super) fn doubt(assertion: &str, policy: &Policy) -> Option<Doubt> {
+pub(super) fn doubt(assertion: &str, policy: &Policy, faults: Recommendation) -> Option<Doubt> {
     let (site, reason) = match assertion {
         OVERLAPPED => (
             IDLE_FAULTS,
             "no fault ever met the workload: the system has no worker, and the body ends before any \
              fault takes effect\n  add a worker, or keep the body calling the system while the faults last"
+                .to_owned(),
+        ),
+        // With faults of its own, a test may well expect that each of these calls fails.
+        calls::SUCCEEDS if faults == Recommendation::None => return None,
+        calls::SUCCEEDS => (
+            SITE,
+            "no call in `World::within` succeeded in any run\n  print the errors that the test ignores"
                 .to_owned(),
         ),
         GRANTED => (

@@ -69,9 +69,9 @@ type ClientsFn = dyn FnOnce(u32) -> ClientWorkload;
 /// - It is *inconclusive* if its faults never met its workload, an operation of its clients or a
 ///   reachability assertion never succeeded, or a check could not run. The message says what to change.
 ///
-/// In a test with faults, the requests to each type of cluster actor and those for locks count as
-/// operations, whichever code makes them. `.allow_site("failed requests")` exempts them. The requests to
-/// a store and to local actors do not count, so assert that some of those succeed.
+/// In a test with faults, the requests to each type of cluster actor count as an operation, and so do
+/// those for locks, whichever code makes them. With the recommended faults, all calls in
+/// [`World::within`] together are another one. `.allow_site("failed requests")` exempts these.
 ///
 /// # Examples
 ///

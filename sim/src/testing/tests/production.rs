@@ -343,18 +343,38 @@ fn with_default_faults() -> Test {
 #[test]
 fn body_whose_calls_all_fail_is_inconclusive() {
     let run = |test: Test| {
-        test.system(SystemBuilder::raft).run(|world| async move {
-            let till = world.system(NodeId(1)).await.actor::<Till>("a")?;
-            for _ in 0..3 {
-                drop(world.within(20 * SECOND, till.call(Request::Add)).await);
+        test.system(|system| system).run(|world| async move {
+            while world.time() < 30 * SECOND {
+                let call = async { ActorResult::Ok(world.system(NodeId(1)).await.store()?) };
+                drop(world.within(SECOND, call).await);
+                world.sleep(SECOND).await;
             }
             Ok(())
         });
     };
-    let parts = ["inconclusive", "no request to an actor of the type"];
+    let parts = ["inconclusive", "no call in `World::within` succeeded"];
     assert_fails(&parts, || run(with_default_faults()));
     run(with_default_faults().allow_site("failed requests"));
     run(with_default_faults().no_faults());
+}
+
+#[test]
+fn worker_that_calls_an_unregistered_actor_is_inconclusive() {
+    async fn customer(context: Context) -> ActorResult {
+        let till = context.system()?.actor::<Till>("a")?;
+        loop {
+            drop(till.call(Request::Add).await);
+            context.sleep(SECOND).await;
+        }
+    }
+    let service = |system: SystemBuilder| system.actors::<Mailroom>().worker("customer", customer);
+    let parts = [
+        "inconclusive",
+        "no request to an actor of the type \"till\"",
+    ];
+    assert_fails(&parts, || {
+        with_default_faults().system(service).run_programs()
+    });
 }
 
 #[test]
