@@ -116,7 +116,7 @@ dist:
     .ci/dist
 
 # Run the checks that a change must pass.
-ready: check test (sim "--seeds" "2..12")
+ready: check test (sim "--seeds" "12..22")
 
 # Build the manual as a book in `target/book`, and check its links (needs mdbook).
 book:
