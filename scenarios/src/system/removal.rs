@@ -11,10 +11,10 @@ use steadfast_sim::World;
 
 use super::caller::CALL_MAX;
 use super::disturbances::Cause;
-use super::driver::{POLL_INTERVAL, PROPAGATION};
+use super::driver::{POLL_INTERVAL, PROPAGATION, members};
 use super::ledger::Ledger;
 use super::node::Main;
-use super::notes::Note;
+use super::notes::{Note, Topic};
 use super::roles::Roles;
 use super::settings::Settings;
 use super::variations::Variation;
@@ -81,8 +81,32 @@ async fn try_each_node(world: &World, node: NodeId, change: &Change, rng: &mut R
         if let Some(Ok(())) = world.within(PROPAGATION * 2, attempt).await {
             return true;
         }
+        world
+            .within(PROPAGATION * 2, make_room(world, &system, node))
+            .await;
     }
     false
+}
+
+/// Undrains the other members if the workload has drained them all. The children of `node` would have
+/// nowhere to go, so its removal would be refused for good.
+async fn make_room(world: &World, system: &System, node: NodeId) {
+    let Ok(cluster) = system.cluster() else {
+        return;
+    };
+    let mut others = members(world);
+    others.retain(|other| *other != node);
+    if !others.iter().all(|other| cluster.drained().contains(other)) {
+        return;
+    }
+    for other in others {
+        world.shared_state::<Mutex<Ledger>>().lock().drains += 1;
+        world.fact(Note::Undrains(Topic::Drain(other), other));
+        // The next attempt repeats an undrain that has failed.
+        if cluster.undrain(other, PROPAGATION).await.is_ok() {
+            world.fact(Note::Undrained(Topic::Drain(other)));
+        }
+    }
 }
 
 async fn request(

@@ -13,7 +13,7 @@ use steadfast::runtime::{BoxFuture, NodeId};
 use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 use steadfast_sim::check::builtin::Claims;
 use steadfast_sim::check::{Checker, standard};
-use steadfast_sim::{ScenarioBuilder, TestError, World};
+use steadfast_sim::{Order, ScenarioBuilder, TestError, World};
 
 use super::attribution::Attributed;
 use super::disturbance;
@@ -119,6 +119,10 @@ fn boxed_builder(
         .plan(move |plan| {
             plan.topology.nodes = nodes;
             plan.limits.safety = LONG / 2;
+            // A step has exactly one correct result only if a ready task runs at once.
+            if plan.order == Order::Stalling {
+                plan.order = Order::RankedWakeUps;
+            }
             let mut rng = Rng::new(plan.seed, name);
             plan.operations = rng.operations(operations, ms(1_000), nodes, &actions, 1 << 20);
             if !has_own_faults {

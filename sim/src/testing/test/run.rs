@@ -31,7 +31,7 @@ impl Test {
     /// test ends (see [`duration`](Self::duration) and [`endless`](Self::endless)), or if a
     /// standard checker reports a violation.
     ///
-    /// If [`SEED_VARIABLE`](crate::SEED_VARIABLE) is set, runs only that seed.
+    /// If [`SEED_VARIABLE`](crate::SEED_VARIABLE) is set, runs only its seed or its range of seeds.
     ///
     /// # Panics
     ///
