@@ -159,7 +159,7 @@ mod testing;
 
 pub use diagnose::explain::{Explanation, explain};
 pub use diagnose::{report, view};
-pub use plan::{Key, Limits, Operation, Order, Plan, PlanError, Topology};
+pub use plan::{Key, Limits, Operation, Order, Plan, PlanError, Preemption, Topology};
 pub use record::{Build, EpisodeReport, Outcome, Run, RunReport, StallBound, Violation, trace};
 #[cfg(feature = "library")]
 pub use run::etcd;

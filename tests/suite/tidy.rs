@@ -197,6 +197,7 @@ const SIM_LAYERS: &[&str] = &[
     "run/etcd",
     "search/capsule",
     "search/comparison",
+    "search/confirmation",
     "search/coverage",
     "search/sweep",
     "search/verdict",

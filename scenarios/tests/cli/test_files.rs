@@ -14,6 +14,7 @@ transcripts! {
     failure_of_any_program_fails_the_run,
     any_command_of_a_pipeline_fails_the_check,
     clients_without_a_history_that_reach_no_host_are_inconclusive,
+    client_that_only_connects_without_blocking_reaches_its_host,
     clients_that_end_before_every_fault_are_inconclusive,
     host_that_exits_after_a_crash_fails_the_run_unless_it_is_restarted,
     host_may_exit_with_any_code_when_it_is_stopped,

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::ser::SerializeStruct as _;
+use serde::{Deserialize, Serialize, Serializer};
 use steadfast_base::label::Label;
 use steadfast_base::runtime::NodeId;
 
 use super::event::{EventKind, KindSet};
 use super::fault::{Episode, Fault, Start, split_event};
-use super::order::Order;
+use super::order::{Order, Preemption};
 use super::topology::Topology;
 
 /// The complete input of a run. A plan is plain data that can be printed, stored, edited
@@ -36,7 +37,7 @@ use super::topology::Topology;
 /// plan.topology.nodes = 2;
 /// assert!(plan.validate().is_err());
 /// ```
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Plan {
     /// The scenario's name.
@@ -48,6 +49,9 @@ pub struct Plan {
     /// The order in which the ready tasks of each node run.
     #[serde(default)]
     pub order: Order,
+    /// Whether they can also switch at operations that are ready.
+    #[serde(default)]
+    pub preemption: Preemption,
     /// The nodes and the fault-free network between them.
     pub topology: Topology,
     /// The operations of the workload, in ascending order of time.
@@ -56,6 +60,43 @@ pub struct Plan {
     pub episodes: Vec<Episode>,
     /// The time and size limits of the run.
     pub limits: Limits,
+}
+
+// A file omits the default order and preemption, so that a plan of an earlier release is written as it
+// was read. `skip_serializing_if` would also omit them from postcard, which cannot decode that.
+impl Serialize for Plan {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self {
+            scenario,
+            seed,
+            scheduler_seed,
+            order,
+            preemption,
+            topology,
+            operations,
+            episodes,
+            limits,
+        } = self;
+        let is_positional = !serializer.is_human_readable();
+        let has_order = is_positional || *order != Order::default();
+        let has_preemption = is_positional || *preemption != Preemption::default();
+        let len = 7 + usize::from(has_order) + usize::from(has_preemption);
+        let mut fields = serializer.serialize_struct("Plan", len)?;
+        fields.serialize_field("scenario", scenario)?;
+        fields.serialize_field("seed", seed)?;
+        fields.serialize_field("scheduler_seed", scheduler_seed)?;
+        if has_order {
+            fields.serialize_field("order", order)?;
+        }
+        if has_preemption {
+            fields.serialize_field("preemption", preemption)?;
+        }
+        fields.serialize_field("topology", topology)?;
+        fields.serialize_field("operations", operations)?;
+        fields.serialize_field("episodes", episodes)?;
+        fields.serialize_field("limits", limits)?;
+        fields.end()
+    }
 }
 
 /// One step of a scenario's workload. The scenario defines the meaning of the action.
@@ -149,6 +190,7 @@ impl Plan {
             seed,
             scheduler_seed: seed,
             order: Order::Uniform,
+            preemption: Preemption::Never,
             topology: Topology::new(nodes),
             operations: Vec::new(),
             episodes: Vec::new(),

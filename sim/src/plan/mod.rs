@@ -20,6 +20,6 @@ mod topology;
 
 pub use definition::{Limits, Operation, Plan, PlanError};
 pub use key::Key;
-pub use order::Order;
+pub use order::{Order, Preemption};
 pub use premises::Premises;
 pub use topology::Topology;

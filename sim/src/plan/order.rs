@@ -1,4 +1,4 @@
-//! The orders in which the ready tasks of a node can run.
+//! The orders in which the ready tasks of a node can run, and the points at which they can switch.
 
 use std::fmt;
 
@@ -9,9 +9,6 @@ use serde::{Deserialize, Serialize};
 const SEEDS_PER_ORDER: u64 = 16;
 
 /// The order in which the ready tasks of each node run. Seeds take turns among the first four.
-///
-/// Under the two ranked orders and under `Stalling`, a task from `tokio::spawn` may also have to yield
-/// at an operation of tokio that is ready, as if its cooperative budget had run out.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Order {
@@ -53,4 +50,19 @@ impl fmt::Display for Order {
             Self::FirstIn => "FIFO task order",
         })
     }
+}
+
+/// Whether a task from `tokio::spawn` can lose its turn at an operation of tokio that is ready, as it
+/// could to a task on another thread. It then yields as if its cooperative budget had run out.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Preemption {
+    /// It runs until it must wait.
+    #[default]
+    Never,
+    /// It yields at some of these operations, and other tasks may run before it continues.
+    Switching,
+    /// It yields at all of them, and continues at once. A run that fails only like this has code that
+    /// notices the yield itself, as `now_or_never` does.
+    InPlace,
 }

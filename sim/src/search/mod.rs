@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `capsule` | files that replay one run |
 //! | `comparison` | repeating a failed run to check that it is deterministic |
+//! | `confirmation` | the check that a failure under preemption needs a real race |
 //! | `coverage` | the protocol phases that faults hit, and the events that occur |
 //! | `sweep` | parallel runs over many seeds |
 //! | `verdict` | whether a test without a failed run has passed or is inconclusive |
@@ -18,6 +19,7 @@
 mod annotated;
 pub(crate) mod capsule;
 mod comparison;
+pub(crate) mod confirmation;
 pub mod coverage;
 mod curve;
 pub(crate) mod examination;

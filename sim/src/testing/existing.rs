@@ -25,7 +25,7 @@ use super::summary::inconclusive;
 use super::test::this_test;
 use super::variables::{named_capsule, named_seed, named_seeds, variable};
 use super::ways::{Purpose, RunOptions, SEEDS, Way, boxed};
-use crate::plan::Order;
+use crate::plan::{Order, Plan, Preemption};
 use crate::record::{Origin, Outcome};
 use crate::run::BoxFuture;
 use crate::run::isolation::{
@@ -33,6 +33,7 @@ use crate::run::isolation::{
 };
 use crate::run::panic::mentions_limit;
 use crate::run::runtime::SimRuntime;
+use crate::search::confirmation::confirm;
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 
 /// The environment variable that `cargo steadfast` sets for `--explore`.
@@ -97,6 +98,13 @@ impl Orders {
         cycle[(seed % cycle.len() as u64) as usize]
     }
 
+    fn add_to(self, plan: &mut Plan) {
+        plan.order = self.of_seed(plan.seed);
+        if self == Self::MultiThread && !matches!(plan.order, Order::Uniform | Order::FirstIn) {
+            plan.preemption = Preemption::Switching;
+        }
+    }
+
     /// Returns the CPU time after which a test starts no further seed.
     const fn budget(self) -> Duration {
         match self {
@@ -140,7 +148,7 @@ impl ExistingTest {
             (false, None) => Orders::CurrentThread,
         };
         let test = test.duration(DURATION);
-        let test = test.plan(move |plan| plan.order = orders.of_seed(plan.seed));
+        let test = test.plan(move |plan| orders.add_to(plan));
         let test = test.client("test", move || with_final_verdict(body()));
         let drive = boxed(move |_| async move {
             clock().await;
@@ -320,13 +328,30 @@ impl Runs {
     }
 
     fn attempt(&self, seed: u64, is_silent: bool) -> Result<Attempt, String> {
+        let has_passed = |attempt: &Attempt| matches!(attempt, Attempt::Passed);
+        let plan = self.test.scenario.plan(seed);
+        let attempt = self.attempt_plan(&plan, is_silent)?;
+        if has_passed(&attempt) {
+            return Ok(attempt);
+        }
+        // A yield can also block a thread, which is a limit of only that run.
+        let repeat = |plan: &Plan| {
+            self.test.monitor.take_remarks();
+            let attempt = self.attempt_plan(plan, true);
+            self.test.monitor.take_remarks();
+            attempt
+        };
+        confirm(&plan, attempt, repeat, has_passed)
+    }
+
+    fn attempt_plan(&self, plan: &Plan, is_silent: bool) -> Result<Attempt, String> {
         let watchdog = Watchdog {
             is_silent,
             ..self.watchdog
         };
         let planned = run_isolated(
             &*self.test.scenario,
-            Source::Seed(seed),
+            Source::Plan(plan),
             Keep::Report,
             watchdog,
         );
@@ -343,12 +368,12 @@ impl Runs {
             Err(error) => return Err(error.to_string()),
         };
         if self.needs_logs(&planned) {
-            return self.attempt(seed, true);
+            return self.attempt_plan(plan, true);
         }
         let outcome = &planned.run.report.outcome;
         Ok(match outcome {
             Outcome::Passed => Attempt::Passed,
-            _ if outcome.has_timed_out() && seed == SEEDS.start => {
+            _ if outcome.has_timed_out() && plan.seed == SEEDS.start => {
                 Attempt::Unsupported(format!("a simulated run takes over {RUN_MAX:?}"))
             }
             _ if mentions_limit(&format!("{outcome:?}")) => {

@@ -23,6 +23,7 @@ use super::variables::named_seed;
 use super::ways::Purpose;
 use super::workloads;
 use crate::fault::Episode;
+use crate::plan::Plan;
 use crate::record::{Outcome, Syntax};
 use crate::run::Scenario;
 use crate::run::isolation::{
@@ -32,11 +33,14 @@ use crate::run::os::OperationLog;
 use crate::run::runtime::check_std_clocks;
 use crate::run::runtime::ownership::{Policy, Site, is_orphan};
 use crate::search::capsule::StoredRun;
+use crate::search::confirmation::confirm;
 use crate::search::examination::{DETERMINISM, Examiner, first_findings, for_census};
 use crate::search::kept::{Replayed, plan_of_seed, replay_stored};
 use crate::search::verdict::Doubt;
 use crate::shrink::PlanSize;
-use crate::sweep::{PlannedRun, Reachability, Seeds, Source, Sweep, Watchdog, run_seed};
+use crate::sweep::{
+    Keep, PlannedRun, Reachability, Seeds, Source, Sweep, Watchdog, run_isolated, run_seed,
+};
 
 /// The maximum number of findings that the report of another failure mentions.
 const FINDINGS_MAX: usize = 2;
@@ -430,7 +434,7 @@ impl Runs {
     pub(super) fn run_all(&self, separation: Separation) -> Result<Vec<PlannedRun>, String> {
         let watchdog = self.watchdog.with_separation(separation);
         let mut all = Vec::new();
-        self.run_seeds(watchdog, |planned| {
+        self.run_seeds(self.checks.seeds, watchdog, |planned| {
             all.push(planned);
             ControlFlow::Continue(())
         })?;
@@ -445,32 +449,65 @@ impl Runs {
         mut log: Option<OperationLog>,
         summary: &mut Summary,
     ) -> Result<Option<PlannedRun>, String> {
-        let mut failed = None;
-        let mut on_run = |planned: PlannedRun| {
-            summary.add(&planned.run.report);
-            summary.first_digest = summary.first_digest.or(planned.run.report.known_digest());
-            summary.add_scheduled(&self.test.scheduled, &planned);
-            summary.add_counts(log.as_mut().and_then(|log| log.take(planned.plan.seed)));
-            if planned.run.report.outcome == Outcome::Passed {
-                return ControlFlow::Continue(());
+        let mut seeds = self.checks.seeds;
+        loop {
+            let mut failed = None;
+            let mut on_run = |planned: PlannedRun| {
+                summary.add(&planned.run.report);
+                summary.first_digest = summary.first_digest.or(planned.run.report.known_digest());
+                summary.add_scheduled(&self.test.scheduled, &planned);
+                summary.add_counts(log.as_mut().and_then(|log| log.take(planned.plan.seed)));
+                if planned.run.report.outcome == Outcome::Passed {
+                    return ControlFlow::Continue(());
+                }
+                failed = Some(planned);
+                ControlFlow::Break(())
+            };
+            match traced {
+                Some(planned) => _ = on_run(planned.clone()),
+                None => self.run_seeds(seeds, watchdog, on_run)?,
             }
-            failed = Some(planned);
-            ControlFlow::Break(())
-        };
-        match traced {
-            Some(planned) => _ = on_run(planned.clone()),
-            None => self.run_seeds(watchdog, on_run)?,
+            let Some(failed) = failed else {
+                return Ok(None);
+            };
+            let deciding = self.confirm(failed, watchdog)?;
+            if deciding.run.report.outcome != Outcome::Passed {
+                return Ok(Some(deciding));
+            }
+            let seed = deciding.plan.seed;
+            summary.unpreempted += 1;
+            seeds = seeds.and_then(|seeds| Seeds::new(seed + 1..seeds.range().end).ok());
         }
-        Ok(failed)
+    }
+
+    /// Returns the run that decides the verdict on a seed whose own run has failed.
+    fn confirm(&self, failed: PlannedRun, watchdog: Watchdog) -> Result<PlannedRun, String> {
+        // No comparison of runs means anything if they do not repeat.
+        if matches!(failed.run.report.outcome, Outcome::Diverged { .. }) {
+            return Ok(failed);
+        }
+        let scenario = &*self.test.scenario;
+        let run = |plan: &Plan| {
+            run_isolated(
+                scenario,
+                Source::Plan(plan),
+                Keep::Report,
+                watchdog.silent(),
+            )
+        };
+        let has_passed = |planned: &PlannedRun| planned.run.report.outcome == Outcome::Passed;
+        let plan = failed.plan.clone();
+        confirm(&plan, failed, run, has_passed).map_err(|error| error.to_string())
     }
 
     /// Runs the seeds and passes each run to `on_run` in seed order.
     fn run_seeds(
         &self,
+        seeds: Option<Seeds>,
         watchdog: Watchdog,
         mut on_run: impl FnMut(PlannedRun) -> ControlFlow<()>,
     ) -> Result<(), String> {
-        let Some(seeds) = self.checks.seeds else {
+        let Some(seeds) = seeds else {
             return Ok(());
         };
         // The default is also cargo's number of parallel tests.

@@ -17,7 +17,7 @@ use super::takeovers::Takeovers;
 #[cfg(feature = "library")]
 use super::upgrade::Upgrade;
 use crate::fault::{Episode, Fault, Swarm};
-use crate::plan::{Key, Limits, Order, Plan, Premises};
+use crate::plan::{Key, Limits, Order, Plan, Preemption, Premises};
 use crate::record::Syntax;
 use crate::run::ScenarioBuilder;
 use crate::search::kept::plans_of;
@@ -57,6 +57,8 @@ pub(super) struct Settings {
     pub(super) operations: Option<OperationMix>,
     pub(super) recommendation: Recommendation,
     pub(super) rehearsal: Rehearsed,
+    /// Whether it has hosts or clients that run on the simulated tokio, and can be preempted.
+    pub(super) has_tokio_programs: bool,
     /// Whether a run ends with its workload.
     pub(super) ends_early: bool,
     /// Whether the workload is that of `run_actor`, which must outlast a failover.
@@ -291,6 +293,9 @@ impl Specification {
         // A snapshot shows the usual course of events, whatever its seed.
         if settings.is_snapshot {
             plan.order = Order::Uniform;
+        }
+        if settings.has_tokio_programs && plan.order != Order::Uniform {
+            plan.preemption = Preemption::Switching;
         }
         if let Some(draw) = &settings.faults {
             plan.episodes = draw(plan.seed);

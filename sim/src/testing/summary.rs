@@ -27,6 +27,8 @@ pub(super) const IDLE_FAULTS: &str = "idle faults";
 pub(super) struct Summary {
     name: String,
     runs: u64,
+    /// The number of seeds that have passed only without preemption, because the test notices yields.
+    pub(super) unpreempted: u64,
     /// The digest of the first seed.
     pub(super) first_digest: Option<Digest>,
     messages: u64,
@@ -296,6 +298,13 @@ impl fmt::Display for Summary {
         write!(f, "\n{}", describe_left_out(self.planned_faults.iter()))?;
         for line in self.describe_printed().iter().chain(&self.notes) {
             write!(f, "\n{line}")?;
+        }
+        if self.unpreempted > 0 {
+            write!(
+                f,
+                "\nseeds without task switches at ready operations, which the test notices: {}",
+                self.unpreempted
+            )?;
         }
         // Only these faults hit moments. A `RunReport` has just the names of its faults.
         let hitting = [Fault::Crash { wipe_disk: false }, Fault::Kill];

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use crate::fault::{Aim, Choice, Episode, Start, Target, Trigger};
-use crate::plan::{Limits, Order, Plan, Topology};
+use crate::plan::{Limits, Order, Plan, Preemption, Topology};
 use crate::trace::annotation::ProgramNames;
 use crate::trace::render::{describe_parameters, describe_target, rounded};
 
@@ -52,6 +52,11 @@ pub(crate) fn describe_run(plan: &Plan, names: &ProgramNames, shows_duration: bo
     }
     if plan.order != Order::Uniform {
         append(&mut text, &plan.order.to_string());
+    }
+    match plan.preemption {
+        Preemption::Never => {}
+        Preemption::Switching => append(&mut text, "task switches at ready operations"),
+        Preemption::InPlace => append(&mut text, "yields at ready operations"),
     }
     if plan.scheduler_seed != plan.seed {
         append(

@@ -169,6 +169,10 @@ impl Test {
         settings.is_snapshot = purpose == Purpose::Snapshot;
         services.is_snapshot = settings.is_snapshot;
         settings.ends_early = ends_early;
+        let has_programs = programs.nodes() > 0 || programs.client_count() > 0;
+        // Only a verdict confirms the failures of preempted runs.
+        settings.has_tokio_programs =
+            has_programs && !services.has_processes && purpose == Purpose::Verdict;
         if !policy.allows_name(failovers::SITE) {
             settings.replicas = replicas(&programs, &services, settings.cluster.unwrap_or(nodes));
         }

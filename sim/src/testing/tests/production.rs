@@ -345,7 +345,7 @@ fn body_whose_calls_all_fail_is_inconclusive() {
     let run = |test: Test| {
         test.system(|system| system).run(|world| async move {
             while world.time() < 30 * SECOND {
-                let call = async { ActorResult::Ok(world.system(NodeId(1)).await.store()?) };
+                let call = async { world.system(NodeId(1)).await.store().map(drop) };
                 drop(world.within(SECOND, call).await);
                 world.sleep(SECOND).await;
             }

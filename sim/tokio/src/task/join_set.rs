@@ -14,7 +14,7 @@ use super::LocalSet;
 use super::branch::enclosing_macro;
 use super::join_handle::mark_observed;
 use super::local_context::check_spawn_local;
-use super::spawn::{thread_of_tasks, track, track_blocking};
+use super::spawn::{track, track_blocking};
 use crate::runtime::{Handle, Kind};
 
 /// A collection of tasks that are joined in completion order. Dropping it aborts them.
@@ -150,7 +150,7 @@ impl<T: 'static> JoinSet<T> {
         let (task, owner) = collected(track::<Code, _>(Some(node), task));
         let handle = simulated::spawn(
             node,
-            thread_of_tasks(),
+            simulated::Thread::Worker,
             &self.interest,
             task,
             |set, task| tasks.spawn_local_on(task, set),

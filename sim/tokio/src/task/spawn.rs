@@ -125,15 +125,6 @@ where
     JoinHandle::tracked(runtime.spawn_blocking(work), None, owner)
 }
 
-/// Returns the thread on which tokio would run a task that the running code spawns.
-pub(super) fn thread_of_tasks() -> Thread {
-    if is_current_thread() {
-        Thread::Main
-    } else {
-        Thread::Worker
-    }
-}
-
 /// Spawns a future that reports name after the type `Code`.
 #[track_caller]
 fn spawn_as<Code, F: Future + 'static>(node: &SimRuntime, future: F) -> JoinHandle<F::Output> {
@@ -141,7 +132,7 @@ fn spawn_as<Code, F: Future + 'static>(node: &SimRuntime, future: F) -> JoinHand
     let interest = Interest::default();
     let task = simulated::spawn(
         node,
-        thread_of_tasks(),
+        Thread::Worker,
         &interest,
         future,
         |set, future| set.spawn_local(future),

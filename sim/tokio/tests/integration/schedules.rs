@@ -1,7 +1,9 @@
 //! Races that need a particular order of tasks, and orders that no runtime allows.
 
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use steadfast_sim::{Order, Test, TestError, this_test};
@@ -38,22 +40,50 @@ async fn book_in_two_tasks() {
 
 #[test]
 fn other_task_runs_between_two_ready_locks() {
-    assert_fails(with_client(book_in_two_tasks), &["overbooked"]);
+    let parts = ["overbooked", "task switches at ready operations"];
+    assert_fails(with_client(book_in_two_tasks), &parts);
+}
+
+/// Runs a body as a `#[tokio::test]`.
+fn run_existing(is_multi_thread: bool, body: fn() -> Pin<Box<dyn Future<Output = ()>>>) {
+    let options = TestOptions {
+        is_multi_thread,
+        worker_threads: None,
+        start_paused: false,
+        expected_panic: None,
+    };
+    run_test(options, body, Ok);
 }
 
 #[test]
 fn existing_test_has_that_race_only_with_several_threads() {
-    let run = |is_multi_thread| {
-        let options = TestOptions {
-            is_multi_thread,
-            worker_threads: None,
-            start_paused: false,
-            expected_panic: None,
-        };
-        run_test(options, || Box::pin(book_in_two_tasks()), Ok);
-    };
+    let run = |is_multi_thread| run_existing(is_multi_thread, || Box::pin(book_in_two_tasks()));
     run(false);
     assert_contains(&failure(|| run(true)), &["overbooked", "STEADFAST_SEED="]);
+}
+
+/// Asserts in a task that two free locks are ready at once, as they are on tokio.
+async fn take_free_locks_at_once() {
+    let task = tokio::spawn(async {
+        let lock = Mutex::new(());
+        let twice = async {
+            drop(lock.lock().await);
+            drop(lock.lock().await);
+        };
+        let polled = pin!(twice).poll(&mut Context::from_waker(Waker::noop()));
+        assert!(polled.is_ready());
+    });
+    task.await.unwrap();
+}
+
+#[test]
+fn test_that_notices_a_yield_passes() {
+    with_client(take_free_locks_at_once).run_programs();
+}
+
+#[test]
+fn existing_test_that_notices_a_yield_passes() {
+    run_existing(true, || Box::pin(take_free_locks_at_once()));
 }
 
 #[test]

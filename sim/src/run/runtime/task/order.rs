@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::preemption::Preemptions;
 use crate::plan::{Key, Order};
 
 /// The polls after which tokio's `current_thread` runtime returns to the future that it blocks on.
@@ -165,12 +164,6 @@ impl RunQueue {
         }
         self.stalls += 1;
         Some(Duration::from_nanos(self.draw(STALL_MAX.as_nanos() as u64)))
-    }
-
-    /// Returns the preemptions of a new task that could run in parallel with others, if it has any.
-    pub(super) fn preemptions(&self) -> Option<Preemptions> {
-        let key = self.key.with_text("preemptions").with(self.added);
-        (self.order != Order::FirstIn).then(|| Preemptions::new(key))
     }
 
     pub(super) fn end_poll(&mut self, number: u64) {

@@ -2,21 +2,22 @@
 //!
 //! On a runtime with several threads, another task can run between any two operations of a poll. A
 //! simulated node has one thread, so the task must yield for that. It does when its cooperative budget
-//! has run out, and so some polls begin with little or none. tokio's own tasks do too, because one that
-//! runs right after its waker inherits the rest of that task's budget, which is at least one unit.
+//! has run out, and so some polls begin with little or none.
 //!
 //! A lock is acquired before the budget is checked, so its task yields while holding it. The others then
 //! queue up, and get the lock before that task can take it again.
 //!
-//! Rejected: wrappers of `tokio::sync` that yield before each acquisition. Their types would differ from
-//! tokio's, and unlike an exhausted budget, their yield would make `select!` and `timeout` cancel a future
-//! that is ready.
+//! Unlike a thread that loses its core, a task can notice that it yields. `search::confirmation` discards
+//! the failures that follow from this.
+//!
+//! Rejected: wrappers of `tokio::sync` that yield before each acquisition. A task could notice that too,
+//! and their types would differ from tokio's.
 
 use std::task::{Context, Poll, Waker};
 
-use tokio::task::coop;
+use tokio::task::coop::{self, RestoreOnPending};
 
-use crate::plan::Key;
+use crate::plan::{Key, Preemption};
 
 /// The number of a task's first polls, in which most races are decided.
 const EARLY_POLLS: u64 = 8;
@@ -28,17 +29,61 @@ const LATE_PERIOD: u64 = 16;
 /// The largest of the small budgets.
 const UNITS_MAX: u64 = 3;
 
+/// The number of operations that one poll completes in place, which is the size of tokio's budget.
+const IN_PLACE_MAX: usize = 128;
+
+/// Polls one task, and makes it yield as its plan requires.
+#[derive(Debug)]
+pub(super) struct Preemptor {
+    preemption: Preemption,
+    budgets: Budgets,
+}
+
+impl Preemptor {
+    pub(super) const fn new(preemption: Preemption, key: Key) -> Self {
+        let budgets = Budgets::new(key);
+        Self {
+            preemption,
+            budgets,
+        }
+    }
+
+    /// Calls `poll`, which must run within a task of tokio.
+    pub(super) fn poll<T>(&mut self, mut poll: impl FnMut() -> Poll<T>) -> Poll<T> {
+        match self.preemption {
+            Preemption::Never => poll(),
+            Preemption::Switching => {
+                let _limit = self.budgets.next_budget().map(limit_budget);
+                poll()
+            }
+            Preemption::InPlace => poll_in_place(poll),
+        }
+    }
+}
+
+/// Polls without a budget, and then with one unit for as long as the task uses it.
+fn poll_in_place<T>(mut poll: impl FnMut() -> Poll<T>) -> Poll<T> {
+    for completed in 0..=IN_PLACE_MAX {
+        let _limit = limit_budget(completed.min(1));
+        let polled = poll();
+        if polled.is_ready() || coop::has_budget_remaining() {
+            return polled;
+        }
+    }
+    Poll::Pending
+}
+
 /// Decides which polls of one task have a small budget.
 #[derive(Debug)]
-pub(super) struct Preemptions {
+struct Budgets {
     key: Key,
     polls: u64,
     /// Whether the previous poll had one.
     was_limited: bool,
 }
 
-impl Preemptions {
-    pub(super) const fn new(key: Key) -> Self {
+impl Budgets {
+    const fn new(key: Key) -> Self {
         Self {
             key,
             polls: 0,
@@ -47,7 +92,7 @@ impl Preemptions {
     }
 
     /// Returns the number of operations after which the next poll must yield, if it is limited.
-    pub(super) fn next_budget(&mut self) -> Option<usize> {
+    fn next_budget(&mut self) -> Option<usize> {
         self.polls += 1;
         let key = self.key.with(self.polls);
         let period = if self.polls <= EARLY_POLLS {
@@ -63,9 +108,11 @@ impl Preemptions {
     }
 }
 
-/// Consumes the cooperative budget of the running task, except for `units`.
-pub(super) fn limit_budget(units: usize) {
-    // tokio does not expose the size of a budget, only that it fits into a byte.
+/// Consumes the cooperative budget of the running task, except for `units`. Returns a guard that
+/// restores it.
+fn limit_budget(units: usize) -> Option<RestoreOnPending> {
+    // tokio does not expose the size of a budget, only that it fits into a byte. Dropping a unit that has
+    // made no progress restores the budget from before it was taken.
     let context = &mut Context::from_waker(Waker::noop());
     let mut taken = Vec::new();
     while taken.len() < usize::from(u8::MAX)
@@ -74,11 +121,13 @@ pub(super) fn limit_budget(units: usize) {
     {
         taken.push(unit);
     }
-    let mut returned = taken.split_off(taken.len().saturating_sub(units));
-    taken.iter().for_each(coop::RestoreOnPending::made_progress);
-    // Dropping a unit restores the budget from before it was taken, so the oldest must be last.
-    returned.reverse();
-    drop(returned);
+    for _ in 0..units {
+        drop(taken.pop());
+    }
+    let mut taken = taken.into_iter();
+    let first = taken.next();
+    taken.for_each(|unit| unit.made_progress());
+    first
 }
 
 #[cfg(test)]
@@ -91,12 +140,14 @@ mod tests {
         let runtime = runtime.unwrap();
         for units in 0..=3 {
             let completed = runtime.block_on(async {
-                limit_budget(units);
+                let limit = limit_budget(units);
                 let mut completed = 0;
                 while coop::has_budget_remaining() {
                     coop::consume_budget().await;
                     completed += 1;
                 }
+                drop(limit);
+                assert!(coop::has_budget_remaining());
                 completed
             });
             assert_eq!(completed, units);
@@ -105,8 +156,8 @@ mod tests {
 
     #[test]
     fn poll_after_a_limited_one_can_make_progress() {
-        let mut preemptions = Preemptions::new(Key::new(0, "preemptions"));
-        let budgets = Vec::from_iter((0..10_000).map(|_| preemptions.next_budget()));
+        let mut task = Budgets::new(Key::new(0, "preemptions"));
+        let budgets = Vec::from_iter((0..10_000).map(|_| task.next_budget()));
         assert!(budgets.contains(&Some(0)) && budgets.contains(&Some(3)));
         for [earlier, later] in budgets.array_windows() {
             assert!(earlier.is_none() || *later != Some(0));

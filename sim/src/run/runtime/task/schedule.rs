@@ -12,7 +12,6 @@ use steadfast_base::__private::Mutex;
 use steadfast_base::runtime::{BoxFuture, Clock as _};
 
 use super::order::RunQueue;
-use super::preemption::Preemptions;
 use crate::plan::{Key, Order};
 use crate::run::runtime::{NodeInstance, SimRuntime};
 
@@ -36,11 +35,6 @@ impl Schedule {
             wakers: BTreeMap::new(),
         };
         Some(Arc::new(Self(Mutex::new(tasks))))
-    }
-
-    /// Returns the preemptions of the next task, which could run in parallel with others.
-    pub(super) fn preemptions(&self) -> Option<Preemptions> {
-        self.0.lock().queue.preemptions()
     }
 
     /// Changes the queue, and then makes madsim poll the task whose turn it is.

@@ -21,8 +21,9 @@ use steadfast_base::__private::panic_text;
 use steadfast_base::runtime::TaskEnd;
 use tokio::task::{Id, LocalSet};
 
-use super::preemption::{Preemptions, limit_budget};
+use super::preemption::Preemptor;
 use super::start_detached;
+use crate::plan::{Key, Preemption};
 use crate::run::panic::unseen_panic;
 use crate::run::runtime::SimRuntime;
 use crate::trace::conventions::tokio_task_name;
@@ -65,13 +66,9 @@ pub fn spawn<F: Future, H>(
         end: RefCell::new(None),
     });
     let set = LocalSet::new();
-    let preemptions = match (thread, &runtime.0.schedule) {
-        (Thread::Worker, Some(schedule)) => schedule.preemptions(),
-        (Thread::Main, _) | (_, None) => None,
-    };
     let future = SimulatedFuture {
         future,
-        preemptions,
+        preemptor: preemptor(runtime, thread),
         interest: Arc::downgrade(interest),
         shared: shared.clone(),
     };
@@ -82,6 +79,17 @@ pub fn spawn<F: Future, H>(
     let name = tokio_task_name();
     start_detached(&runtime.0, name, Location::caller(), task, is_seen);
     handle
+}
+
+/// Returns the preemptor of the node's next task.
+fn preemptor(runtime: &SimRuntime, thread: Thread) -> Preemptor {
+    let shared = &runtime.0.shared;
+    let preemption = match thread {
+        Thread::Main => Preemption::Never,
+        Thread::Worker => shared.plan.preemption,
+    };
+    let key = Key::new(shared.plan.scheduler_seed, "preemptions");
+    Preemptor::new(preemption, key.with(shared.lock().tasks))
 }
 
 /// Marks a task's panic as observed.
@@ -133,7 +141,7 @@ pin_project! {
     pub struct SimulatedFuture<F> {
         #[pin]
         future: F,
-        preemptions: Option<Preemptions>,
+        preemptor: Preemptor,
         interest: Weak<()>,
         shared: Rc<Shared>,
     }
@@ -149,15 +157,13 @@ impl<F: Future> Future for SimulatedFuture<F> {
     type Output = F::Output;
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
-        let this = self.project();
+        let mut this = self.project();
         this.shared.inner.get_or_init(|| context.waker().clone());
-        if let Some(units) = this.preemptions.as_mut().and_then(Preemptions::next_budget) {
-            limit_budget(units);
-        }
         let polled = {
             let outer = this.shared.outer.borrow();
             let mut context = Context::from_waker(&outer);
-            catch_unwind(AssertUnwindSafe(|| this.future.poll(&mut context)))
+            let poll = || this.future.as_mut().poll(&mut context);
+            catch_unwind(AssertUnwindSafe(|| this.preemptor.poll(poll)))
         };
         let end = match &polled {
             Ok(Poll::Pending) => return Poll::Pending,
