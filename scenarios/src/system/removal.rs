@@ -81,6 +81,7 @@ async fn try_each_node(world: &World, node: NodeId, change: &Change, rng: &mut R
         if let Some(Ok(())) = world.within(PROPAGATION * 2, attempt).await {
             return true;
         }
+        // Discarded: the next attempt repeats what this one has not done.
         world
             .within(PROPAGATION * 2, make_room(world, &system, node))
             .await;
@@ -102,7 +103,6 @@ async fn make_room(world: &World, system: &System, node: NodeId) {
     for other in others {
         world.shared_state::<Mutex<Ledger>>().lock().drains += 1;
         world.fact(Note::Undrains(Topic::Drain(other), other));
-        // The next attempt repeats an undrain that has failed.
         if cluster.undrain(other, PROPAGATION).await.is_ok() {
             world.fact(Note::Undrained(Topic::Drain(other)));
         }

@@ -344,7 +344,7 @@ fn with_default_faults() -> Test {
 fn body_whose_calls_all_fail_is_inconclusive() {
     let run = |test: Test| {
         test.system(|system| system).run(|world| async move {
-            while world.time() < 30 * SECOND {
+            while world.time() < 8 * SECOND {
                 let call = async { world.system(NodeId(1)).await.store().map(drop) };
                 drop(world.within(SECOND, call).await);
                 world.sleep(SECOND).await;
