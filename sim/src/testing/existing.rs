@@ -72,7 +72,7 @@ enum Orders {
     /// That of tokio's `current_thread` runtime.
     CurrentThread,
     /// That, and in three of four seeds another one.
-    BeyondCurrentThread,
+    Explored,
     /// Those of a runtime with several threads.
     MultiThread,
 }
@@ -82,7 +82,7 @@ impl Orders {
         use Order::{FirstIn, RankedTasks, RankedWakeUps, Stalling, Uniform};
         let cycle: &[Order] = match self {
             Self::CurrentThread => &[FirstIn],
-            Self::BeyondCurrentThread => &[FirstIn, RankedWakeUps, RankedTasks, Uniform],
+            Self::Explored => &[FirstIn, RankedWakeUps, RankedTasks, Uniform],
             // A test that relies on the order of its spawns passes at least under `FirstIn`.
             Self::MultiThread => &[
                 Uniform,
@@ -108,7 +108,7 @@ impl Orders {
     /// Returns the CPU time after which a test starts no further seed.
     const fn budget(self) -> Duration {
         match self {
-            Self::CurrentThread | Self::BeyondCurrentThread => BUDGET,
+            Self::CurrentThread | Self::Explored => BUDGET,
             Self::MultiThread => MULTI_THREAD_BUDGET,
         }
     }
@@ -144,7 +144,7 @@ impl ExistingTest {
         test.policy.allowed = allowed_sites();
         let orders = match (is_multi_thread, variable(EXPLORE_VARIABLE)) {
             (true, _) => Orders::MultiThread,
-            (false, Some(_)) => Orders::BeyondCurrentThread,
+            (false, Some(_)) => Orders::Explored,
             (false, None) => Orders::CurrentThread,
         };
         let test = test.duration(DURATION);
@@ -392,7 +392,7 @@ impl Runs {
     fn report(&self, orders: Orders, planned: PlannedRun) -> String {
         let (order, seed) = (planned.plan.order, planned.plan.seed);
         let mut failure = self.failure(planned, Some(seed), self.watchdog);
-        if orders == Orders::BeyondCurrentThread && order != Order::FirstIn {
+        if orders == Orders::Explored && order != Order::FirstIn {
             let remark = "in this run, the order of the tasks is not that of `current_thread`";
             failure.remarks.push(remark.to_owned());
         }

@@ -57,8 +57,8 @@ pub(super) struct Settings {
     pub(super) operations: Option<OperationMix>,
     pub(super) recommendation: Recommendation,
     pub(super) rehearsal: Rehearsed,
-    /// Whether it has hosts or clients that run on the simulated tokio, and can be preempted.
-    pub(super) has_tokio_programs: bool,
+    /// Whether the tasks of its hosts and clients are preempted in some seeds.
+    pub(super) is_preempted: bool,
     /// Whether a run ends with its workload.
     pub(super) ends_early: bool,
     /// Whether the workload is that of `run_actor`, which must outlast a failover.
@@ -85,6 +85,14 @@ impl Settings {
             operation.node.0 += nodes;
         }
         nodes
+    }
+
+    /// Returns the kinds and starts of the faults that the test has scheduled by name.
+    pub(super) fn scheduled_starts(&self) -> Vec<(&'static str, Duration)> {
+        let scheduled = self.scheduled.iter();
+        scheduled
+            .map(|fault| (fault.fault.word(), fault.time.start))
+            .collect()
     }
 
     /// Returns `true` if the test draws random faults of its own.
@@ -294,7 +302,7 @@ impl Specification {
         if settings.is_snapshot {
             plan.order = Order::Uniform;
         }
-        if settings.has_tokio_programs && plan.order != Order::Uniform {
+        if settings.is_preempted && plan.order != Order::Uniform {
             plan.preemption = Preemption::Switching;
         }
         if let Some(draw) = &settings.faults {

@@ -165,37 +165,26 @@ impl Test {
             .ends_with_drive(ends_early)
             .drive(move |world| as_workload(timed(world.clone(), drive(world))));
         let monitor = Monitor::new(real_io, purpose == Purpose::ExistingTest);
-        scenario = purpose.adapt(scenario, &mut policy, &monitor);
         settings.is_snapshot = purpose == Purpose::Snapshot;
         services.is_snapshot = settings.is_snapshot;
         settings.ends_early = ends_early;
-        let has_programs = programs.nodes() > 0 || programs.client_count() > 0;
-        // Only a verdict confirms the failures of preempted runs.
-        settings.has_tokio_programs =
-            has_programs && !services.has_processes && purpose == Purpose::Verdict;
+        settings.is_preempted = purpose.preempts(&programs, &services);
         if !policy.allows_name(failovers::SITE) {
             settings.replicas = replicas(&programs, &services, settings.cluster.unwrap_or(nodes));
         }
         recommend(&mut settings, &mut policy, &programs, &services);
         let (recommendation, rehearsal) = (settings.recommendation, settings.rehearsal.clone());
-        if purpose == Purpose::Verdict {
-            let has_only_body = matches!(services.boot, Boot::System)
-                && programs.nodes() == 0
-                && programs.clients().is_none()
-                && !given.contains(&"`settle`");
-            let needs_overlap = has_only_body && recommendation != Recommendation::None;
-            scenario = scenario.checker(move || Workloads::new(needs_overlap));
-        }
+        let has_faults = recommendation != Recommendation::None;
         // Without a client's traffic, the recommended faults would have nothing to disturb.
-        if recommendation != Recommendation::None && !services.has_processes {
+        if has_faults && !services.has_processes {
             policy.accept_assertions = programs.accept_assertions();
         }
+        let needs_overlap = has_faults && has_only_body(&programs, &services, &given);
+        scenario = purpose.adapt(scenario, &mut policy, &monitor, needs_overlap);
         policy.observations = SharedList::new().ok();
         policy.has_processes = services.has_processes;
         let policy = Arc::new(policy);
-        let scheduled = settings.scheduled.iter();
-        let scheduled =
-            Vec::from_iter(scheduled.map(|fault| (fault.fault.word(), fault.time.start)));
+        let scheduled = settings.scheduled_starts();
         scenario = with_plans(scenario, name, settings, &hosts, &services, &policy);
         scenario = with_nodes(scenario, nodes, &programs, services, file_system, &monitor);
         let test = Prepared {
@@ -216,16 +205,33 @@ impl Test {
     }
 }
 
+/// Returns `true` if a test has a system, and no other code that uses it but its body.
+fn has_only_body(programs: &Programs, services: &Services, given: &[&str]) -> bool {
+    matches!(services.boot, Boot::System)
+        && programs.nodes() == 0
+        && programs.client_count() == 0
+        && !given.contains(&"`settle`")
+}
+
 impl Purpose {
+    /// Returns `true` if the test has tasks to preempt. Only a verdict confirms the failures of such runs.
+    fn preempts(self, programs: &Programs, services: &Services) -> bool {
+        let has_programs = programs.nodes() > 0 || programs.client_count() > 0;
+        self == Self::Verdict && has_programs && !services.has_processes
+    }
+
     /// Adds the checks that only this purpose has, and removes those that it lacks.
     fn adapt(
         self,
         scenario: ScenarioBuilder,
         policy: &mut Policy,
         monitor: &Arc<Monitor>,
+        needs_overlap: bool,
     ) -> ScenarioBuilder {
         match self {
-            Self::Verdict => scenario.checker(Failovers::default),
+            Self::Verdict => scenario
+                .checker(Failovers::default)
+                .checker(move || Workloads::new(needs_overlap)),
             Self::Digests | Self::Snapshot => scenario,
             Self::ExistingTest => {
                 policy.syntax = Syntax::Manifest;
