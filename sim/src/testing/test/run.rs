@@ -174,12 +174,8 @@ impl Test {
         }
         recommend(&mut settings, &mut policy, &programs, &services);
         let (recommendation, rehearsal) = (settings.recommendation, settings.rehearsal.clone());
-        let has_faults = recommendation != Recommendation::None;
-        // Without a client's traffic, the recommended faults would have nothing to disturb.
-        if has_faults && !services.has_processes {
-            policy.accept_assertions = programs.accept_assertions();
-        }
-        let needs_overlap = has_faults && has_only_body(&programs, &services, &given);
+        let needs_overlap =
+            recommendation != Recommendation::None && has_only_body(&programs, &services, &given);
         scenario = purpose.adapt(scenario, &mut policy, &monitor, needs_overlap);
         policy.observations = SharedList::new().ok();
         policy.has_processes = services.has_processes;
@@ -248,7 +244,7 @@ impl Purpose {
     }
 }
 
-/// Decides whether a test has the recommended faults, and whether they need a rehearsal.
+/// Decides whether a test has the recommended faults, what they must meet, and whether they need a rehearsal.
 fn recommend(
     settings: &mut Settings,
     policy: &mut Policy,
@@ -263,6 +259,10 @@ fn recommend(
     if has_only_clients && settings.recommendation == Recommendation::Default {
         settings.recommendation = Recommendation::None;
         policy.lacks_hosts = programs.client_count() > 1;
+    }
+    // Without a client's traffic, the recommended faults would have nothing to disturb.
+    if settings.recommendation != Recommendation::None && !services.has_processes {
+        policy.accept_assertions = programs.accept_assertions();
     }
     // A workload that controls the faults starts them together with its clients.
     if settings.recommendation == Recommendation::None || services.controls_faults {
