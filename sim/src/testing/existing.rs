@@ -341,6 +341,10 @@ impl Runs {
             self.test.monitor.take_remarks();
             attempt
         };
+        if matches!(attempt, Attempt::Unsupported(_)) && plan.preemption == Preemption::Switching {
+            let preemption = Preemption::Never;
+            return repeat(&Plan { preemption, ..plan });
+        }
         confirm(&plan, attempt, repeat, has_passed)
     }
 

@@ -373,7 +373,7 @@ fn worker_that_calls_an_unregistered_actor_is_inconclusive() {
         "no request to an actor of the type \"till\"",
     ];
     assert_fails(&parts, || {
-        with_default_faults().system(service).run_programs()
+        with_default_faults().system(service).run_programs();
     });
 }
 

@@ -31,6 +31,8 @@ async fn book(seats: Arc<Mutex<i32>>) {
 }
 
 async fn book_in_two_tasks() {
+    // A task that waits must not keep the race from being confirmed.
+    tokio::spawn(sleep(Duration::from_secs(1))).await.unwrap();
     let seats = Arc::new(Mutex::new(1));
     for buyer in [(); 2].map(|()| tokio::spawn(book(seats.clone()))) {
         buyer.await.unwrap();

@@ -37,6 +37,8 @@ const IN_PLACE_MAX: usize = 128;
 pub(super) struct Preemptor {
     preemption: Preemption,
     budgets: Budgets,
+    /// Whether the last poll in place has yielded, and so has woken the task.
+    has_yielded: bool,
 }
 
 impl Preemptor {
@@ -45,6 +47,7 @@ impl Preemptor {
         Self {
             preemption,
             budgets,
+            has_yielded: false,
         }
     }
 
@@ -56,21 +59,25 @@ impl Preemptor {
                 let _limit = self.budgets.next_budget().map(limit_budget);
                 poll()
             }
-            Preemption::InPlace => poll_in_place(poll),
+            Preemption::InPlace => self.poll_in_place(poll),
         }
     }
-}
 
-/// Polls without a budget, and then with one unit for as long as the task uses it.
-fn poll_in_place<T>(mut poll: impl FnMut() -> Poll<T>) -> Poll<T> {
-    for completed in 0..=IN_PLACE_MAX {
-        let _limit = limit_budget(completed.min(1));
-        let polled = poll();
-        if polled.is_ready() || coop::has_budget_remaining() {
-            return polled;
+    /// Polls without a budget, and then with one unit for as long as the task uses it.
+    fn poll_in_place<T>(&mut self, mut poll: impl FnMut() -> Poll<T>) -> Poll<T> {
+        // If the poll that a yield causes yielded too, a task that waits would never sleep.
+        let mut units = usize::from(std::mem::take(&mut self.has_yielded));
+        for _ in 0..IN_PLACE_MAX {
+            let _limit = limit_budget(units);
+            let polled = poll();
+            if polled.is_ready() || coop::has_budget_remaining() {
+                return polled;
+            }
+            self.has_yielded = true;
+            units = 1;
         }
+        Poll::Pending
     }
-    Poll::Pending
 }
 
 /// Decides which polls of one task have a small budget.
