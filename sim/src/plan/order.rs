@@ -38,6 +38,15 @@ impl Order {
             _ => Self::Stalling,
         }
     }
+
+    /// Returns the preemption of the generated plans with this order, if their tasks run in parallel.
+    pub(crate) const fn preemption(self) -> Preemption {
+        match self {
+            Self::RankedWakeUps | Self::RankedTasks => Preemption::Switching,
+            // A stall after a yield would let a timeout cancel operations that are ready.
+            Self::Uniform | Self::Stalling | Self::FirstIn => Preemption::Never,
+        }
+    }
 }
 
 impl fmt::Display for Order {

@@ -100,8 +100,8 @@ impl Orders {
 
     fn add_to(self, plan: &mut Plan) {
         plan.order = self.of_seed(plan.seed);
-        if self == Self::MultiThread && !matches!(plan.order, Order::Uniform | Order::FirstIn) {
-            plan.preemption = Preemption::Switching;
+        if self == Self::MultiThread {
+            plan.preemption = plan.order.preemption();
         }
     }
 

@@ -17,7 +17,7 @@ use super::takeovers::Takeovers;
 #[cfg(feature = "library")]
 use super::upgrade::Upgrade;
 use crate::fault::{Episode, Fault, Swarm};
-use crate::plan::{Key, Limits, Order, Plan, Preemption, Premises};
+use crate::plan::{Key, Limits, Order, Plan, Premises};
 use crate::record::Syntax;
 use crate::run::ScenarioBuilder;
 use crate::search::kept::plans_of;
@@ -302,8 +302,8 @@ impl Specification {
         if settings.is_snapshot {
             plan.order = Order::Uniform;
         }
-        if settings.is_preempted && plan.order != Order::Uniform {
-            plan.preemption = Preemption::Switching;
+        if settings.is_preempted {
+            plan.preemption = plan.order.preemption();
         }
         if let Some(draw) = &settings.faults {
             plan.episodes = draw(plan.seed);
