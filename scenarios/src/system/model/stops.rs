@@ -1,5 +1,5 @@
-//! The order, duration and result of the stop of a random application, as `docs/stopping.md` and
-//! `docs/stopping.md` define them.
+//! The order, duration and result of the stop of a random application, as `docs/stopping.md` defines
+//! them.
 
 use std::future::pending;
 use std::pin::pin;
