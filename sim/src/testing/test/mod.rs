@@ -645,7 +645,8 @@ impl Test {
     ///
     /// ```
     /// # use steadfast::SystemBuilder;
-    /// # fn service(system: SystemBuilder) -> SystemBuilder { system }
+    /// # async fn work(_: steadfast::Context) { std::future::pending().await }
+    /// # fn service(system: SystemBuilder) -> SystemBuilder { system.worker("work", work) }
     /// let test = steadfast_sim::test("same").seeds(0..3).system(service);
     /// test.check_determinism().run(|_world| async { Ok(()) });
     /// ```
