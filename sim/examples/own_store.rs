@@ -99,7 +99,7 @@ fn main() {
     test("own_store")
         .boot(app)
         .swarm(Swarm::of(FaultKind::MESSAGES))
-        // The flaw is a rare race between messages, which the other orders of tasks do not favour.
+        // The flaw is a rare race between messages, and its test needs a seed of the uniform order.
         .plan(|plan| plan.order = steadfast_sim::Order::Uniform)
         .run_clients(clients);
 }

@@ -286,7 +286,6 @@ impl Tcp {
         Ok(0)
     }
 
-    /// Returns whether the handshake is known to have completed.
     /// Records the end of the handshake.
     fn establish(&self, handshake: Handshake) {
         self.handshake.set(handshake);
@@ -295,6 +294,7 @@ impl Tcp {
         }
     }
 
+    /// Returns whether the handshake is known to have completed.
     fn is_established(&self) -> bool {
         self.handshake.get() != Handshake::Pending
     }
