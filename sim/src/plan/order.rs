@@ -61,7 +61,7 @@ impl fmt::Display for Order {
     }
 }
 
-/// Whether a task from `tokio::spawn` can lose its turn at an operation of tokio that is ready, as it
+/// Whether a task of a host or a client can lose its turn at an operation of tokio that is ready, as it
 /// could to a task on another thread. It then yields as if its cooperative budget had run out.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

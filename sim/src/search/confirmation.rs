@@ -5,9 +5,28 @@
 //! failure also occurs if no other task runs during the yield, and a race does not.
 
 use crate::plan::{Plan, Preemption};
+use crate::record::{Outcome, PlannedRun};
+use crate::run::isolation::IsolationError;
+use crate::run::{Keep, Scenario, Source, Watchdog, run_isolated};
 
 /// The number of schedules in which a test must tolerate yields. It may notice one only in some of them.
 const CONTROLS: u64 = 8;
+
+/// Returns the run that decides the verdict on the plan of `planned`, as [`confirm`] selects it.
+pub(crate) fn deciding_run(
+    scenario: &dyn Scenario,
+    planned: PlannedRun,
+    watchdog: Watchdog,
+) -> Result<PlannedRun, IsolationError> {
+    // No comparison of runs means anything if they do not repeat.
+    if let Outcome::Passed | Outcome::Diverged { .. } = planned.run.report.outcome {
+        return Ok(planned);
+    }
+    let watchdog = watchdog.silent();
+    let run = |plan: &Plan| run_isolated(scenario, Source::Plan(plan), Keep::Report, watchdog);
+    let has_passed = |planned: &PlannedRun| planned.run.report.outcome == Outcome::Passed;
+    confirm(&planned.plan.clone(), planned, run, has_passed)
+}
 
 /// Returns the run that decides the verdict on a `plan` whose own run has `failed`. That is the run
 /// without preemption, unless the failure needs another task to run during a yield.
@@ -20,10 +39,7 @@ pub(crate) fn confirm<R, E>(
     if plan.preemption != Preemption::Switching {
         return Ok(failed);
     }
-    let plain = run(&Plan {
-        preemption: Preemption::Never,
-        ..plan.clone()
-    })?;
+    let plain = run(&without_preemption(plan))?;
     if !has_passed(&plain) {
         return Ok(plain);
     }
@@ -38,6 +54,13 @@ pub(crate) fn confirm<R, E>(
         }
     }
     Ok(failed)
+}
+
+pub(crate) fn without_preemption(plan: &Plan) -> Plan {
+    Plan {
+        preemption: Preemption::Never,
+        ..plan.clone()
+    }
 }
 
 #[cfg(test)]

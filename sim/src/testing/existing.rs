@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use super::failure::describe;
 use super::results_file::{self, Entry};
 use super::runs::{Checks, Prepared, Runs, expect_relayed};
-use super::summary::inconclusive;
+use super::summary::{inconclusive, note};
 use super::test::this_test;
 use super::variables::{named_capsule, named_seed, named_seeds, variable};
 use super::ways::{Purpose, RunOptions, SEEDS, Way, boxed};
@@ -33,7 +33,7 @@ use crate::run::isolation::{
 };
 use crate::run::panic::mentions_limit;
 use crate::run::runtime::SimRuntime;
-use crate::search::confirmation::confirm;
+use crate::search::confirmation::{confirm, without_preemption};
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 
 /// The environment variable that `cargo steadfast` sets for `--explore`.
@@ -221,11 +221,15 @@ impl Way for WithFallback {
                 }
                 // The user is replaying a failure of the simulator.
                 if named_seed().is_none() {
+                    note("the simulated runs have passed; what follows is the run on tokio");
                     on_tokio();
                 }
             }
             Exploration::Unsupported(reason) => {
                 note_test_on_tokio(&reason);
+                note(&format!(
+                    "what follows is the run on tokio, because {reason}"
+                ));
                 on_tokio();
             }
             Exploration::NeverPasses(planned) => {
@@ -342,8 +346,7 @@ impl Runs {
             attempt
         };
         if matches!(attempt, Attempt::Unsupported(_)) && plan.preemption == Preemption::Switching {
-            let preemption = Preemption::Never;
-            return repeat(&Plan { preemption, ..plan });
+            return repeat(&without_preemption(&plan));
         }
         confirm(&plan, attempt, repeat, has_passed)
     }

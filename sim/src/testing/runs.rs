@@ -23,7 +23,6 @@ use super::variables::named_seed;
 use super::ways::Purpose;
 use super::workloads;
 use crate::fault::Episode;
-use crate::plan::Plan;
 use crate::record::{Outcome, Syntax};
 use crate::run::Scenario;
 use crate::run::isolation::{
@@ -33,14 +32,12 @@ use crate::run::os::OperationLog;
 use crate::run::runtime::check_std_clocks;
 use crate::run::runtime::ownership::{Policy, Site, is_orphan};
 use crate::search::capsule::StoredRun;
-use crate::search::confirmation::confirm;
+use crate::search::confirmation::deciding_run;
 use crate::search::examination::{DETERMINISM, Examiner, first_findings, for_census};
 use crate::search::kept::{Replayed, plan_of_seed, replay_stored};
 use crate::search::verdict::Doubt;
 use crate::shrink::PlanSize;
-use crate::sweep::{
-    Keep, PlannedRun, Reachability, Seeds, Source, Sweep, Watchdog, run_isolated, run_seed,
-};
+use crate::sweep::{PlannedRun, Reachability, Seeds, Source, Sweep, Watchdog, run_seed};
 
 /// The maximum number of findings that the report of another failure mentions.
 const FINDINGS_MAX: usize = 2;
@@ -470,7 +467,8 @@ impl Runs {
             let Some(failed) = failed else {
                 return Ok(None);
             };
-            let deciding = self.confirm(failed, watchdog)?;
+            let deciding = deciding_run(&*self.test.scenario, failed, watchdog);
+            let deciding = deciding.map_err(|error| error.to_string())?;
             if deciding.run.report.outcome != Outcome::Passed {
                 return Ok(Some(deciding));
             }
@@ -478,26 +476,6 @@ impl Runs {
             summary.unpreempted += 1;
             seeds = seeds.and_then(|seeds| Seeds::new(seed + 1..seeds.range().end).ok());
         }
-    }
-
-    /// Returns the run that decides the verdict on a seed whose own run has failed.
-    fn confirm(&self, failed: PlannedRun, watchdog: Watchdog) -> Result<PlannedRun, String> {
-        // No comparison of runs means anything if they do not repeat.
-        if matches!(failed.run.report.outcome, Outcome::Diverged { .. }) {
-            return Ok(failed);
-        }
-        let scenario = &*self.test.scenario;
-        let run = |plan: &Plan| {
-            run_isolated(
-                scenario,
-                Source::Plan(plan),
-                Keep::Report,
-                watchdog.silent(),
-            )
-        };
-        let has_passed = |planned: &PlannedRun| planned.run.report.outcome == Outcome::Passed;
-        let plan = failed.plan.clone();
-        confirm(&plan, failed, run, has_passed).map_err(|error| error.to_string())
     }
 
     /// Runs the seeds and passes each run to `on_run` in seed order.

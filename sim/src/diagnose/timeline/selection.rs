@@ -468,7 +468,8 @@ impl Focus {
                     | TaskChange::Waiting(_)
                     | TaskChange::Blocked(_)
                     | TaskChange::Unpolled(_)
-                    | TaskChange::Reported => {}
+                    | TaskChange::Reported
+                    | TaskChange::Preempted => {}
                 }
             } else if let Entry::Record(record) = entry
                 && record.event == TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop })
@@ -520,7 +521,9 @@ impl Focus {
             ) => Class::Warning,
             ProgramEvent::Wrote { .. } if annotation.source.node.is_none() => Class::Request,
             ProgramEvent::Wrote { .. } | ProgramEvent::Datagram { .. } => Class::Traffic,
-            ProgramEvent::Survived { .. } => Class::Info,
+            ProgramEvent::Survived { .. } | ProgramEvent::Task(TaskChange::Preempted) => {
+                Class::Info
+            }
             // No program expects these files to survive a crash.
             ProgramEvent::Lost { path, .. } if path.starts_with("/dev/shm/") => return None,
             ProgramEvent::Lost { path, .. } if path.starts_with("/tmp/") => Class::Debug,

@@ -311,6 +311,8 @@ pub(crate) enum TaskChange {
     Unpolled(String),
     /// It is the first task of the finding that fails the run.
     Reported,
+    /// It yields at an operation of tokio, as if its thread had lost its core.
+    Preempted,
 }
 
 /// An event of `tracing`.
@@ -563,6 +565,7 @@ impl fmt::Display for TaskChange {
             }
             Self::Unpolled(state) => write!(f, "has a future that {}", OneLine(state)),
             Self::Reported => f.write_str("is reported"),
+            Self::Preempted => f.write_str("loses its turn at an operation of tokio"),
         }
     }
 }

@@ -89,6 +89,8 @@ pub mod tokio_support {
         Branch, Inbox, TaskOwner, TimeoutStart, Tracked, join_failed, on_pending_timer, on_timer,
         own_waker, timed_out, track,
     };
-    pub use super::task::{Interest, SimulatedFuture, Thread, panic_is_seen, poll_host, spawn};
+    pub use super::task::{
+        Interest, SimulatedFuture, Thread, is_preempted, panic_is_seen, poll_host, spawn,
+    };
     pub use crate::run::call_site::portable_path;
 }

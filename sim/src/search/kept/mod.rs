@@ -17,6 +17,7 @@ pub(crate) use self::generated::{plan_of_seed, plans_of};
 use self::neighbourhood::{DELAYS, Neighbour, Neighbourhood};
 use super::capsule::{FailureRate, StoredRun, preconditions, signature};
 use super::comparison::repeat_failure;
+use super::confirmation::deciding_run;
 use super::verdict::Doubt;
 use super::work::Budget;
 use crate::plan::{Operation, Plan};
@@ -73,6 +74,7 @@ pub fn replay_stored(
     if extend(scenario, &mut plan, &first.run.report.outcome) {
         (first, held) = run_reaching(scenario, &plan, watchdog)?;
     }
+    let first = deciding_run(scenario, first, watchdog)?;
     let failed = |planned: PlannedRun, variant: Option<String>| {
         let remark = variant.map(|variant| format!("the stored plan passes, but {variant} fails"));
         let source = Source::Plan(&planned.plan);
@@ -219,6 +221,7 @@ impl Search<'_> {
         if extend(self.scenario, &mut plan, &planned.run.report.outcome) {
             planned = self.near.run(&plan, Keep::Report)?;
         }
+        let planned = deciding_run(self.scenario, planned, self.near.watchdog)?;
         if planned.run.report.outcome != Outcome::Passed {
             return Ok(Some(planned));
         }

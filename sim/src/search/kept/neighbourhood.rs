@@ -32,7 +32,7 @@ pub(super) type Neighbour = (Plan, String);
 
 pub(super) struct Neighbourhood<'a> {
     scenario: &'a dyn Scenario,
-    watchdog: Watchdog,
+    pub(super) watchdog: Watchdog,
     plan: &'a Plan,
     anchors: &'a [Anchor],
     premises: Option<Premises>,

@@ -11,7 +11,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use pin_project_lite::pin_project;
-use steadfast_sim::__private::tokio::{Branch, TimeoutStart, timed_out};
+use steadfast_sim::__private::tokio::{Branch, TimeoutStart, is_preempted, timed_out};
 use tokio::task::coop;
 
 use super::{Instant, Sleep, sleep, sleep_until};
@@ -86,6 +86,11 @@ impl<T: Future> Future for Timeout<T> {
         let polled = (this.branch).poll(context, |context| this.future.poll(context));
         if let Poll::Ready(output) = polled {
             return Poll::Ready(Ok(output));
+        }
+        // On a real runtime, the future would have gone on, and might have completed in this poll.
+        if is_preempted() {
+            context.waker().wake_by_ref();
+            return Poll::Pending;
         }
         if had_budget && !coop::has_budget_remaining() {
             // The timeout must fire even if the future exhausts the task's cooperative budget.

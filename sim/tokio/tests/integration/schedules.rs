@@ -12,7 +12,7 @@ use tokio::sync::Mutex;
 use tokio::task::{LocalSet, spawn_local, yield_now};
 use tokio::time::{sleep, timeout};
 
-use crate::hosts::{assert_contains, assert_fails, failure};
+use crate::hosts::{assert_contains, assert_fails, failure, report};
 
 /// Returns a test with the default seeds, whose only client runs `program`.
 fn with_client<F: Future<Output = ()> + 'static>(program: fn() -> F) -> Test {
@@ -42,8 +42,36 @@ async fn book_in_two_tasks() {
 
 #[test]
 fn other_task_runs_between_two_ready_locks() {
-    let parts = ["overbooked", "task switches at ready operations"];
+    let parts = [
+        "overbooked",
+        "task switches at ready operations",
+        "loses its turn at an operation of tokio",
+    ];
     assert_fails(with_client(book_in_two_tasks), &parts);
+}
+
+/// Books in the body, while a task takes the last seat in one section.
+async fn book_beside_a_task() {
+    let seats = Arc::new(Mutex::new(1));
+    let own = seats.clone();
+    let closing = tokio::spawn(async move { *own.lock().await = 0 });
+    book(seats.clone()).await;
+    closing.await.unwrap();
+    assert_eq!(*seats.lock().await, 0, "overbooked");
+}
+
+#[test]
+fn task_runs_between_two_ready_locks_of_the_body() {
+    assert_fails(with_client(book_beside_a_task), &["overbooked"]);
+}
+
+#[test]
+fn body_that_notices_a_yield_hides_no_race_of_its_tasks() {
+    let program = || async {
+        assert_free_locks_are_ready();
+        book_in_two_tasks().await;
+    };
+    assert_fails(with_client(program), &["overbooked"]);
 }
 
 /// Runs a body as a `#[tokio::test]`.
@@ -64,17 +92,19 @@ fn existing_test_has_that_race_only_with_several_threads() {
     assert_contains(&failure(|| run(true)), &["overbooked", "STEADFAST_SEED="]);
 }
 
-/// Asserts in a task that two free locks are ready at once, as they are on tokio.
+/// Asserts that two free locks are ready at once, as they are on tokio.
+fn assert_free_locks_are_ready() {
+    let lock = Mutex::new(());
+    let twice = async {
+        drop(lock.lock().await);
+        drop(lock.lock().await);
+    };
+    let polled = pin!(twice).poll(&mut Context::from_waker(Waker::noop()));
+    assert!(polled.is_ready());
+}
+
 async fn take_free_locks_at_once() {
-    let task = tokio::spawn(async {
-        let lock = Mutex::new(());
-        let twice = async {
-            drop(lock.lock().await);
-            drop(lock.lock().await);
-        };
-        let polled = pin!(twice).poll(&mut Context::from_waker(Waker::noop()));
-        assert!(polled.is_ready());
-    });
+    let task = tokio::spawn(async { assert_free_locks_are_ready() });
     task.await.unwrap();
 }
 
@@ -86,6 +116,21 @@ fn test_that_notices_a_yield_passes() {
 #[test]
 fn existing_test_that_notices_a_yield_passes() {
     run_existing(true, || Box::pin(take_free_locks_at_once()));
+}
+
+#[test]
+fn kept_race_passes_after_a_fix_that_notices_a_yield() {
+    let report = report(with_client(book_in_two_tasks));
+    let path = report
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("capsule: "));
+    let capsule = std::fs::read_to_string(path.expect(&report)).unwrap();
+    let fixed = with_client(|| async {
+        for _ in 0..4 {
+            take_free_locks_at_once().await;
+        }
+    });
+    fixed.seeds(0..1).replay(&capsule).run_programs();
 }
 
 #[test]
@@ -157,7 +202,11 @@ fn switch_does_not_make_a_timeout_elapse() {
         let task = tokio::spawn(async {
             let lock = Mutex::new(());
             for _ in 0..10 {
-                drop(timeout(Duration::from_secs(1), lock.lock()).await.unwrap());
+                let twice = async {
+                    drop(lock.lock().await);
+                    drop(lock.lock().await);
+                };
+                timeout(Duration::ZERO, twice).await.unwrap();
             }
         });
         task.await.unwrap();

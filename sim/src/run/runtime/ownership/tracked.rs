@@ -15,11 +15,11 @@ use steadfast_base::label::Label;
 
 use super::process::{announce_thread, send_event, send_spawn};
 use super::wait::{TIMER_MAX, poll_and_inspect};
-use super::{new_task, on_spawn, on_task};
+use super::{annotate_task, new_task, on_spawn, on_task};
 use crate::check::ownership::{EndpointId, LogLine, Site, TaskEvent, Timers};
 use crate::run::call_site::{library_path, site_place};
 use crate::run::runtime::annotate::{annotate, annotate_as, enter_subscriber};
-use crate::run::runtime::task::{WakerId, io_waits};
+use crate::run::runtime::task::{WakerId, io_waits, is_preempted};
 use crate::run::runtime::{NodeInstance, SimRuntime, State};
 use crate::trace::annotation::{ProgramEvent, TaskChange};
 
@@ -229,6 +229,15 @@ impl Running {
         }
     }
 
+    /// Shows in a report that other tasks may run before this one continues.
+    fn annotate_preemption(&self) {
+        if let Some(instance) = &self.instance {
+            with_state(instance, |state, now| {
+                annotate_task(state, now, self.number, &TaskChange::Preempted);
+            });
+        }
+    }
+
     /// Polls the task through `poll`. It is not generic, because every spawned future has its own type.
     fn poll(&mut self, waker: &Waker, poll: &mut dyn FnMut(&Waker)) {
         let number = self.number;
@@ -321,6 +330,8 @@ impl<F: Future<Output: 'static>> Future for Tracked<F> {
             let error = error.or_else(|| running.nested_error(output));
             running.end = error.map_or(TaskChange::Returned, TaskChange::Failed);
             *this.running = None;
+        } else if is_preempted() {
+            running.annotate_preemption();
         }
         polled
     }

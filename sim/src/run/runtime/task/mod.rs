@@ -32,6 +32,7 @@ use crate::trace::TaskEvent;
 
 pub(crate) use current::{current, run_on, swap_current, wake_on};
 pub(crate) use live_tasks::{WakerId, describe_workload, io_waits, live_tasks, polled_tasks};
+pub use preemption::is_preempted;
 pub(crate) use schedule::Schedule;
 use schedule::Scheduled;
 pub use tokio_task::{Interest, SimulatedFuture, Thread, panic_is_seen, poll_host, spawn};

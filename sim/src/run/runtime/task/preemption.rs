@@ -13,6 +13,7 @@
 //! Rejected: wrappers of `tokio::sync` that yield before each acquisition. A task could notice that too,
 //! and their types would differ from tokio's.
 
+use std::cell::Cell;
 use std::task::{Context, Poll, Waker};
 
 use tokio::task::coop::{self, RestoreOnPending};
@@ -31,6 +32,38 @@ const UNITS_MAX: u64 = 3;
 
 /// The number of operations that one poll completes in place, which is the size of tokio's budget.
 const IN_PLACE_MAX: usize = 128;
+
+thread_local! {
+    /// Whether the running poll has a small budget, after which other tasks may run.
+    static IS_SWITCHING: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Returns `true` if the running task must yield only because it is preempted. On a real runtime, it
+/// would still have a budget.
+#[must_use]
+pub fn is_preempted() -> bool {
+    IS_SWITCHING.get() && !coop::has_budget_remaining()
+}
+
+/// The small budget of one poll. Dropping it restores the task's own.
+struct Switch {
+    _limit: Option<RestoreOnPending>,
+}
+
+impl Switch {
+    fn after(units: usize) -> Self {
+        IS_SWITCHING.set(true);
+        Self {
+            _limit: limit_budget(units),
+        }
+    }
+}
+
+impl Drop for Switch {
+    fn drop(&mut self) {
+        IS_SWITCHING.set(false);
+    }
+}
 
 /// Polls one task, and makes it yield as its plan requires.
 #[derive(Debug)]
@@ -56,7 +89,7 @@ impl Preemptor {
         match self.preemption {
             Preemption::Never => poll(),
             Preemption::Switching => {
-                let _limit = self.budgets.next_budget().map(limit_budget);
+                let _switch = self.budgets.next_budget().map(Switch::after);
                 poll()
             }
             Preemption::InPlace => self.poll_in_place(poll),

@@ -81,15 +81,18 @@ pub fn spawn<F: Future, H>(
     handle
 }
 
-/// Returns the preemptor of the node's next task.
-fn preemptor(runtime: &SimRuntime, thread: Thread) -> Preemptor {
+/// Returns the preemptor of the node's next task, if that can lose its turn.
+fn preemptor(runtime: &SimRuntime, thread: Thread) -> Option<Preemptor> {
     let shared = &runtime.0.shared;
-    let preemption = match thread {
-        Thread::Main => Preemption::Never,
-        Thread::Worker => shared.plan.preemption,
-    };
+    let preemption = shared.plan.preemption;
+    // A test's body often asserts that a future is ready, and so notices a yield. The failures of such a
+    // run do not count, so the other tasks also need runs in which only they are preempted.
+    let spares_main = Key::new(shared.plan.seed, "preemption of main").below(2) == 0;
+    if preemption == Preemption::Never || thread == Thread::Main && spares_main {
+        return None;
+    }
     let key = Key::new(shared.plan.scheduler_seed, "preemptions");
-    Preemptor::new(preemption, key.with(shared.lock().tasks))
+    Some(Preemptor::new(preemption, key.with(shared.lock().tasks)))
 }
 
 /// Marks a task's panic as observed.
@@ -141,7 +144,7 @@ pin_project! {
     pub struct SimulatedFuture<F> {
         #[pin]
         future: F,
-        preemptor: Preemptor,
+        preemptor: Option<Preemptor>,
         interest: Weak<()>,
         shared: Rc<Shared>,
     }
@@ -162,8 +165,11 @@ impl<F: Future> Future for SimulatedFuture<F> {
         let polled = {
             let outer = this.shared.outer.borrow();
             let mut context = Context::from_waker(&outer);
-            let poll = || this.future.as_mut().poll(&mut context);
-            catch_unwind(AssertUnwindSafe(|| this.preemptor.poll(poll)))
+            let mut poll = || this.future.as_mut().poll(&mut context);
+            catch_unwind(AssertUnwindSafe(|| match this.preemptor {
+                Some(preemptor) => preemptor.poll(poll),
+                None => poll(),
+            }))
         };
         let end = match &polled {
             Ok(Poll::Pending) => return Poll::Pending,
