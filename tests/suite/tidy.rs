@@ -621,6 +621,7 @@ const BANS: &[Ban] = &[
             "sim/src/run/runtime/ownership/place.rs",
             "sim/src/run/runtime/ownership/process.rs",
             "sim/src/run/runtime/ownership/wait.rs",
+            "sim/src/testing/scratch.rs",
             "sim/tokio/src/unsafe_api.rs",
             SELF,
         ],

@@ -12,6 +12,8 @@ enum Entry {
     /// It is a `#[tokio::test]` that has run in the simulator.
     Simulated {
         runs: u64,
+        /// The number of those that have passed only without task switches.
+        discarded: u64,
     },
     OnTokio {
         reason: String,
@@ -32,6 +34,8 @@ pub(crate) struct Results {
     existing: usize,
     /// The runs of the latter.
     runs: u64,
+    /// Those of them that notice task switches.
+    noticing: Vec<String>,
     /// The tests on tokio, by reason.
     on_tokio: BTreeMap<String, Vec<String>>,
 }
@@ -52,7 +56,8 @@ impl Results {
         for ((_, test), entry) in tests {
             match entry {
                 Entry::OfSimulator => results.of_simulator += 1,
-                Entry::Simulated { runs } => {
+                Entry::Simulated { runs, discarded } => {
+                    results.noticing.extend((discarded > 0).then_some(test));
                     results.existing += 1;
                     results.runs += runs;
                 }
@@ -72,6 +77,11 @@ impl Results {
         for (reason, tests) in self.on_tokio.iter().filter(|_| with_reasons) {
             lines.push(format!("on tokio, because {reason}:"));
             lines.extend(tests.iter().map(|test| format!("  {test}")));
+        }
+        if !self.noticing.is_empty() {
+            let heading = "tests that notice a task switch, so that no race at one is found:";
+            lines.push(heading.to_owned());
+            lines.extend(self.noticing.iter().map(|test| format!("  {test}")));
         }
         if has_passed && self.existing > 0 && self.of_simulator == 0 {
             let advice = "A `#[tokio::test]` has no faults. `cargo steadfast init` writes a first \
@@ -100,13 +110,15 @@ mod tests {
         let text = r#"
             {"program": "a", "test": "cases", "entry": "OfSimulator"}
             {"program": "a", "test": "cases", "entry": "OfSimulator"}
-            {"program": "b", "test": "cases", "entry": {"Simulated": {"runs": 40}}}
+            {"program": "b", "test": "cases", "entry": {"Simulated": {"runs": 40, "discarded": 3}}}
             {"program": "b", "test": "x", "entry": {"OnTokio": {"reason": "it blocks"}}}
             {"program": "b", "test": "y", "entry": {"OnTokio": {"reason": "it blocks"}}}"#;
         let expected = [
             "on tokio, because it blocks:",
             "  x",
             "  y",
+            "tests that notice a task switch, so that no race at one is found:",
+            "  cases",
             "2 simulated, 2 on tokio; seeds per `#[tokio::test]`: 40",
         ];
         assert_eq!(Results::parse(text).unwrap().describe(true, true), expected);

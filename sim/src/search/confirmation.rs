@@ -39,7 +39,10 @@ pub(crate) fn confirm<R, E>(
     if plan.preemption != Preemption::Switching {
         return Ok(failed);
     }
-    let plain = run(&without_preemption(plan))?;
+    let plain = run(&Plan {
+        preemption: Preemption::Never,
+        ..plan.clone()
+    })?;
     if !has_passed(&plain) {
         return Ok(plain);
     }
@@ -54,13 +57,6 @@ pub(crate) fn confirm<R, E>(
         }
     }
     Ok(failed)
-}
-
-pub(crate) fn without_preemption(plan: &Plan) -> Plan {
-    Plan {
-        preemption: Preemption::Never,
-        ..plan.clone()
-    }
 }
 
 #[cfg(test)]

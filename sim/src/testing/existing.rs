@@ -19,13 +19,14 @@ use nix::sys::time::TimeValLike as _;
 use serde::{Deserialize, Serialize};
 
 use super::failure::describe;
-use super::results_file::{self, Entry};
+use super::results_file::{self, Entry, RunCounts};
 use super::runs::{Checks, Prepared, Runs, expect_relayed};
+use super::scratch::Scratch;
 use super::summary::{inconclusive, note};
 use super::test::this_test;
 use super::variables::{named_capsule, named_seed, named_seeds, variable};
 use super::ways::{Purpose, RunOptions, SEEDS, Way, boxed};
-use crate::plan::{Order, Plan, Preemption};
+use crate::plan::{Order, Plan};
 use crate::record::{Origin, Outcome};
 use crate::run::BoxFuture;
 use crate::run::isolation::{
@@ -33,7 +34,8 @@ use crate::run::isolation::{
 };
 use crate::run::panic::mentions_limit;
 use crate::run::runtime::SimRuntime;
-use crate::search::confirmation::{confirm, without_preemption};
+use crate::run::runtime::ownership::end_test;
+use crate::search::confirmation::confirm;
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 
 /// The environment variable that `cargo steadfast` sets for `--explore`.
@@ -73,7 +75,9 @@ enum Orders {
     CurrentThread,
     /// That, and in three of four seeds another one.
     Explored,
-    /// Those of a runtime with several threads.
+    /// Those of a runtime with one worker beside the body. No task interrupts another.
+    OneWorker,
+    /// Those of a runtime with several workers.
     MultiThread,
 }
 
@@ -84,7 +88,7 @@ impl Orders {
             Self::CurrentThread => &[FirstIn],
             Self::Explored => &[FirstIn, RankedWakeUps, RankedTasks, Uniform],
             // A test that relies on the order of its spawns passes at least under `FirstIn`.
-            Self::MultiThread => &[
+            Self::OneWorker | Self::MultiThread => &[
                 Uniform,
                 RankedWakeUps,
                 RankedTasks,
@@ -105,11 +109,17 @@ impl Orders {
         }
     }
 
+    /// Returns `true` if the body would have a thread of its own.
+    const fn has_workers(self) -> bool {
+        matches!(self, Self::OneWorker | Self::MultiThread)
+    }
+
     /// Returns the CPU time after which a test starts no further seed.
     const fn budget(self) -> Duration {
-        match self {
-            Self::CurrentThread | Self::Explored => BUDGET,
-            Self::MultiThread => MULTI_THREAD_BUDGET,
+        if self.has_workers() {
+            MULTI_THREAD_BUDGET
+        } else {
+            BUDGET
         }
     }
 }
@@ -118,6 +128,8 @@ impl Orders {
 pub struct ExistingTest {
     /// Whether its runtime has several threads.
     pub is_multi_thread: bool,
+    /// The number of its workers, if it chooses one.
+    pub worker_threads: Option<usize>,
     /// Starts its body on a node.
     pub body: Box<dyn Fn() -> Body + Send + Sync>,
     /// Starts the driver of its paused clock, which is no task. That ends with the body.
@@ -136,6 +148,7 @@ impl ExistingTest {
     pub fn run(self) {
         let Self {
             is_multi_thread,
+            worker_threads,
             body,
             clock,
             on_tokio,
@@ -143,18 +156,26 @@ impl ExistingTest {
         let mut test = this_test().nodes(1).no_faults().no_census();
         test.policy.allowed = allowed_sites();
         let orders = match (is_multi_thread, variable(EXPLORE_VARIABLE)) {
+            (true, _) if worker_threads == Some(1) => Orders::OneWorker,
             (true, _) => Orders::MultiThread,
             (false, Some(_)) => Orders::Explored,
             (false, None) => Orders::CurrentThread,
         };
         let test = test.duration(DURATION);
         let test = test.plan(move |plan| orders.add_to(plan));
-        let test = test.client("test", move || with_final_verdict(body()));
+        let scratch = Scratch::default();
+        let own = scratch.clone();
+        let test = test.client("test", move || run_body(body(), own.clone()));
         let drive = boxed(move |_| async move {
             clock().await;
             Ok(())
         });
-        test.execute(WithFallback { orders, on_tokio }, drive);
+        let way = WithFallback {
+            orders,
+            scratch,
+            on_tokio,
+        };
+        test.execute(way, drive);
     }
 }
 
@@ -171,19 +192,34 @@ fn allowed_sites() -> Vec<&'static str> {
     Vec::from_iter(own.into_iter().flatten().map(|site| &*site.leak()))
 }
 
-/// Ignores all that happens after the body has returned, because tokio would poll no task again.
-async fn with_final_verdict(body: Body) -> Result<(), String> {
+/// Runs the body, and fixes the verdict when that returns or panics.
+async fn run_body(body: Body, scratch: Scratch) -> Result<(), String> {
+    scratch.enter();
+    let guard = EndOnPanic(SimRuntime::current().expect("a client runs on a node"));
     let result = body.await;
-    let runtime = SimRuntime::current().expect("a client runs on a node");
-    runtime.0.shared.lock().journal.ownership.close();
+    end_test(&guard.0);
     result
+}
+
+/// Without it, a task that the body's panic has disconnected could be reported instead of that panic.
+struct EndOnPanic(SimRuntime);
+
+impl Drop for EndOnPanic {
+    fn drop(&mut self) {
+        if thread::panicking() {
+            end_test(&self.0);
+        }
+    }
 }
 
 /// The result of the simulated runs.
 #[derive(Serialize, Deserialize)]
 enum Exploration {
-    /// This number of runs has given a verdict. Unless they have passed, there is a report.
-    Decided { runs: u64, report: Option<String> },
+    /// The runs have given a verdict. Unless they have passed, there is a report.
+    Decided {
+        counts: RunCounts,
+        report: Option<String>,
+    },
     /// A run has reached a limit of the simulator, for this reason.
     Unsupported(String),
     /// The body has failed in this run, and in all others that were tried.
@@ -193,6 +229,7 @@ enum Exploration {
 /// Explores the seeds, and then calls the function that runs the test on tokio.
 struct WithFallback {
     orders: Orders,
+    scratch: Scratch,
     on_tokio: Box<dyn FnOnce() + Send>,
 }
 
@@ -202,7 +239,11 @@ impl Way for WithFallback {
     const PURPOSE: Purpose = Purpose::ExistingTest;
 
     fn run(self, test: Prepared, _defaults: RunOptions) {
-        let Self { orders, on_tokio } = self;
+        let Self {
+            orders,
+            scratch,
+            on_tokio,
+        } = self;
         let runs = test.into_runs(Checks {
             stored: Vec::new(),
             seeds: None,
@@ -213,9 +254,10 @@ impl Way for WithFallback {
             watchdog: Some(Watchdog::new(RUN_MAX)),
         });
         assume_one_case();
-        match expect_relayed(relay(|separation| runs.explore(orders, separation))) {
-            Exploration::Decided { runs, report } => {
-                results_file::record(&Entry::Simulated { runs });
+        let explore = |separation| scratch.provide(|| runs.explore(orders, separation));
+        match expect_relayed(relay(explore)) {
+            Exploration::Decided { counts, report } => {
+                results_file::record(&Entry::Simulated(counts));
                 if let Some(report) = report {
                     panic!("\n{report}\n");
                 }
@@ -237,8 +279,13 @@ impl Way for WithFallback {
                 if !is_echo() && passes_in_time(on_tokio) {
                     return note_test_on_tokio("it passes on tokio, but in no simulated run");
                 }
-                let report = expect_relayed(relay(|_| Ok(runs.report(orders, *planned))));
-                results_file::record(&Entry::Simulated { runs: 1 });
+                let describe = |_| scratch.provide(|| Ok(runs.report(orders, *planned)));
+                let report = expect_relayed(relay(describe));
+                let counts = RunCounts {
+                    runs: 1,
+                    discarded: 0,
+                };
+                results_file::record(&Entry::Simulated(counts));
                 panic!("\n{report}\n");
             }
         }
@@ -268,6 +315,8 @@ fn passes_in_time(test: Box<dyn FnOnce() + Send>) -> bool {
 /// The result of one run.
 enum Attempt {
     Passed,
+    /// It has passed only without task switches, which the test notices.
+    Discarded,
     /// An error or a panic of a task was lost.
     Lost(Box<PlannedRun>),
     BodyFailed(Box<PlannedRun>),
@@ -288,25 +337,36 @@ impl Runs {
             None => (SEEDS, orders.budget()),
         };
         let start = time_of_runs();
-        let mut runs = 0;
+        let mut counts = RunCounts::default();
+        let mut first_limit = None;
         for seed in seeds {
+            let is_first = counts.runs == 0;
+            counts.runs += 1;
             // One run shows what the test prints.
-            let failed = match self.attempt(seed, runs > 0)? {
-                Attempt::Passed => None,
-                Attempt::Unsupported(reason) => return Ok(Exploration::Unsupported(reason)),
-                Attempt::BodyFailed(planned) if runs == 0 && !self.can_pass(seed)? => {
+            match self.attempt(orders, seed, !is_first)? {
+                Attempt::Passed => {}
+                Attempt::Discarded => counts.discarded += 1,
+                Attempt::Unsupported(reason) if is_first => {
+                    return Ok(Exploration::Unsupported(reason));
+                }
+                // Only some paths reach this limit, and another one may fail.
+                Attempt::Unsupported(reason) => {
+                    first_limit.get_or_insert_with(|| format!("in seed {seed}, {reason}"));
+                }
+                Attempt::BodyFailed(planned) if is_first && !self.can_pass(orders, seed)? => {
                     return Ok(Exploration::NeverPasses(planned));
                 }
-                Attempt::BodyFailed(planned) | Attempt::Lost(planned) => Some(planned),
-            };
-            runs += 1;
-            if let Some(planned) = failed {
-                let report = Some(self.report(orders, *planned));
-                return Ok(Exploration::Decided { runs, report });
+                Attempt::BodyFailed(planned) | Attempt::Lost(planned) => {
+                    let report = Some(self.report(orders, *planned));
+                    return Ok(Exploration::Decided { counts, report });
+                }
             }
             if time_of_runs() - start >= budget {
                 break;
             }
+        }
+        if let Some(reason) = first_limit {
+            return Ok(Exploration::Unsupported(reason));
         }
         let no_further_runs = (SEEDS.start, None);
         let examined = self.examine(self.watchdog, |examiner| {
@@ -314,14 +374,15 @@ impl Runs {
         })?;
         let doubts = examined.doubts;
         let report = (!doubts.is_empty()).then(|| inconclusive(scenario.name(), &doubts));
-        Ok(Exploration::Decided { runs, report })
+        Ok(Exploration::Decided { counts, report })
     }
 
     /// Returns `true` if the body passes with another seed than `failed`.
-    fn can_pass(&self, failed: u64) -> Result<bool, String> {
+    fn can_pass(&self, orders: Orders, failed: u64) -> Result<bool, String> {
         let start = time_of_runs();
         for seed in PROBES.filter(|seed| *seed != failed) {
-            if let Attempt::Passed | Attempt::Lost(_) = self.attempt(seed, true)? {
+            let attempt = self.attempt(orders, seed, true)?;
+            if let Attempt::Passed | Attempt::Discarded | Attempt::Lost(_) = attempt {
                 return Ok(true);
             }
             if time_of_runs() - start >= PROBING_MAX {
@@ -331,42 +392,35 @@ impl Runs {
         Ok(false)
     }
 
-    fn attempt(&self, seed: u64, is_silent: bool) -> Result<Attempt, String> {
-        let has_passed = |attempt: &Attempt| matches!(attempt, Attempt::Passed);
+    /// Runs a seed, and confirms its failure.
+    fn attempt(&self, orders: Orders, seed: u64, is_silent: bool) -> Result<Attempt, String> {
         let plan = self.test.scenario.plan(seed);
-        let attempt = self.attempt_plan(&plan, is_silent)?;
-        if has_passed(&attempt) {
+        let attempt = self.attempt_plan(orders, &plan, is_silent)?;
+        if let Attempt::Passed | Attempt::Unsupported(_) = attempt {
             return Ok(attempt);
         }
-        // A yield can also block a thread, which is a limit of only that run.
-        let repeat = |plan: &Plan| {
-            self.test.monitor.take_remarks();
-            let attempt = self.attempt_plan(plan, true);
-            self.test.monitor.take_remarks();
-            attempt
-        };
-        if matches!(attempt, Attempt::Unsupported(_)) && plan.preemption == Preemption::Switching {
-            return repeat(&without_preemption(&plan));
+        let repeat = |plan: &Plan| self.attempt_plan(orders, plan, true);
+        let has_passed = |attempt: &Attempt| matches!(attempt, Attempt::Passed);
+        let deciding = confirm(&plan, attempt, repeat, has_passed)?;
+        if has_passed(&deciding) {
+            return Ok(Attempt::Discarded);
         }
-        confirm(&plan, attempt, repeat, has_passed)
+        Ok(deciding)
     }
 
-    fn attempt_plan(&self, plan: &Plan, is_silent: bool) -> Result<Attempt, String> {
+    fn attempt_plan(
+        &self,
+        orders: Orders,
+        plan: &Plan,
+        is_silent: bool,
+    ) -> Result<Attempt, String> {
         let watchdog = Watchdog {
             is_silent,
             ..self.watchdog
         };
-        let planned = run_isolated(
-            &*self.test.scenario,
-            Source::Plan(plan),
-            Keep::Report,
-            watchdog,
-        );
-        let mut remarks = self.test.monitor.remarks().into_iter();
-        if let Some(limit) = remarks.find(|remark| remark.is_limit) {
-            return Ok(Attempt::Unsupported(limit.text));
-        }
-        let planned = match planned {
+        self.test.monitor.take_remarks();
+        let scenario = &*self.test.scenario;
+        let planned = match run_isolated(scenario, Source::Plan(plan), Keep::Report, watchdog) {
             Ok(planned) => Box::new(planned),
             // A test can send such a signal to its own process.
             Err(error @ IsolationError::Killed { .. }) => {
@@ -375,25 +429,31 @@ impl Runs {
             Err(error) => return Err(error.to_string()),
         };
         if self.needs_logs(&planned) {
-            return self.attempt_plan(plan, true);
+            return self.attempt_plan(orders, plan, true);
         }
         let outcome = &planned.run.report.outcome;
-        Ok(match outcome {
-            Outcome::Passed => Attempt::Passed,
-            _ if outcome.has_timed_out() && plan.seed == SEEDS.start => {
-                Attempt::Unsupported(format!("a simulated run takes over {RUN_MAX:?}"))
-            }
-            _ if mentions_limit(&format!("{outcome:?}")) => {
-                Attempt::Unsupported("it needs the reactor of a real runtime".to_owned())
-            }
-            Outcome::Violated(violation) if violation.origin() == Some(Origin::Program) => {
-                Attempt::Lost(planned)
-            }
-            Outcome::Violated(_)
-            | Outcome::Stalled { .. }
-            | Outcome::Diverged { .. }
-            | Outcome::Panicked { .. } => Attempt::BodyFailed(planned),
-        })
+        if mentions_limit(&format!("{outcome:?}")) {
+            let reason = "it needs the reactor of a real runtime";
+            return Ok(Attempt::Unsupported(reason.to_owned()));
+        }
+        // The run has lost this before it has reached any limit, or it would have ended there.
+        if matches!(outcome, Outcome::Violated(violation) if violation.origin() == Some(Origin::Program))
+        {
+            return Ok(Attempt::Lost(planned));
+        }
+        let mut remarks = self.test.monitor.remarks().into_iter();
+        if let Some(limit) = remarks.find(|remark| remark.is_limit) {
+            return Ok(Attempt::Unsupported(limit.text));
+        }
+        // A correct test can spin until another thread sets a flag.
+        if outcome.has_timed_out() && (plan.seed == SEEDS.start || orders.has_workers()) {
+            let reason = format!("a simulated run takes over {RUN_MAX:?}");
+            return Ok(Attempt::Unsupported(reason));
+        }
+        if *outcome == Outcome::Passed {
+            return Ok(Attempt::Passed);
+        }
+        Ok(Attempt::BodyFailed(planned))
     }
 
     fn report(&self, orders: Orders, planned: PlannedRun) -> String {

@@ -15,6 +15,7 @@ mod replay;
 mod results_file;
 mod runs;
 mod scheduled;
+mod scratch;
 mod services;
 mod snapshot;
 mod specification;

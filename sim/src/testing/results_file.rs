@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::Write as _;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::variables::variable;
 use crate::run::isolation::{is_echo, test_name};
@@ -17,9 +17,17 @@ pub(super) enum Entry<'a> {
     /// It was written for the simulator.
     OfSimulator,
     /// It is a `#[tokio::test]` that has run in the simulator.
-    Simulated { runs: u64 },
+    Simulated(RunCounts),
     /// It is one that could not.
     OnTokio { reason: &'a str },
+}
+
+/// The simulated runs of a `#[tokio::test]`.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct RunCounts {
+    pub(super) runs: u64,
+    /// The number of those that have passed only without task switches.
+    pub(super) discarded: u64,
 }
 
 /// Records the calling test, if the command has started it.

@@ -16,12 +16,18 @@ use crate::runtime::Builder;
 use crate::time::paused;
 
 thread_local! {
-    /// Whether the run on this thread is that of a test with a `current_thread` runtime.
-    static IS_CURRENT_THREAD: Cell<bool> = const { Cell::new(false) };
+    /// The attributes of the test whose run is on this thread.
+    static OPTIONS: Cell<Option<TestOptions>> = const { Cell::new(None) };
 }
 
+/// Returns `true` in a simulated run of a `#[tokio::test]`.
+pub(crate) fn is_existing_test() -> bool {
+    OPTIONS.get().is_some()
+}
+
+/// Returns `true` if that test has a `current_thread` runtime.
 pub(crate) fn is_current_thread() -> bool {
-    IS_CURRENT_THREAD.get()
+    (OPTIONS.get()).is_some_and(|options| !options.is_multi_thread)
 }
 
 /// The attributes of a test.
@@ -57,9 +63,14 @@ type Judged = Pin<Box<dyn Future<Output = Result<(), String>>>>;
 /// Implements [`run_test`] once for all tests, to keep the build short.
 #[track_caller]
 fn run_judged(options: TestOptions, start: Arc<dyn Fn() -> Judged + Send + Sync>) {
+    assert!(
+        cfg!(feature = "test-util") || !options.start_paused,
+        "`start_paused` needs tokio's feature `test-util`"
+    );
     let start_seed = start.clone();
     let test = ExistingTest {
         is_multi_thread: options.is_multi_thread,
+        worker_threads: options.worker_threads,
         body: Box::new(move || Box::pin(on_node(options, start_seed()))),
         clock: || Box::pin(paused::drive()),
         on_tokio: Box::new(move || on_tokio(options, start())),
@@ -68,7 +79,7 @@ fn run_judged(options: TestOptions, start: Arc<dyn Fn() -> Judged + Send + Sync>
 }
 
 async fn on_node(options: TestOptions, body: Judged) -> Result<(), String> {
-    IS_CURRENT_THREAD.set(!options.is_multi_thread);
+    OPTIONS.set(Some(options));
     if options.start_paused {
         paused::pause();
     }

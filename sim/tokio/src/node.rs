@@ -1,12 +1,21 @@
 //! Queries about the simulated node that the caller runs on.
 
 use std::io;
+use std::net::SocketAddr;
 use std::panic::Location;
+use std::time::Duration;
 
+use steadfast_base::runtime::Clock as _;
+use steadfast_sim::__private::Socket;
 use steadfast_sim::__private::host::hint;
 use steadfast_sim::__private::isolation::leave_simulation;
 use steadfast_sim::__private::tokio::portable_path;
 use steadfast_sim::SimRuntime;
+
+use crate::existing::is_existing_test;
+
+/// The time within which a server that is ready to run binds its port, even if it stalls.
+const BIND_DELAY_MAX: Duration = Duration::from_millis(5);
 
 /// Returns `true` on a simulated node.
 pub(crate) fn is_simulated() -> bool {
@@ -19,11 +28,33 @@ pub(crate) fn node_with_disk() -> Option<SimRuntime> {
     SimRuntime::current()
 }
 
-/// Passes on the error of a connection or a lookup. On a real machine, a `#[tokio::test]` might have
-/// reached a server that it has not started itself.
-pub(crate) fn unreached(error: io::Error) -> io::Error {
+/// Ends the run of a `#[tokio::test]` whose connection or lookup has failed. On a real machine, it might
+/// have reached a server that it has not started itself.
+pub(crate) fn leave_for_other_server() {
     leave_simulation(|| "it connects to an address that it does not serve".to_owned());
-    error
+}
+
+/// Handles a failed connection. A `#[tokio::test]` stays in the simulator if the port is its own, so
+/// that a client which is too early or too late fails as it would on tokio.
+pub(crate) async fn expect_own_server(socket: &Socket, address: SocketAddr) {
+    /// Decides when it is dropped, so also if a timeout cancels the wait.
+    struct Decision<'a>(&'a Socket, SocketAddr);
+
+    impl Drop for Decision<'_> {
+        fn drop(&mut self) {
+            if !self.0.is_own_address(self.1) {
+                leave_for_other_server();
+            }
+        }
+    }
+
+    let _decision = Decision(socket, address);
+    if is_existing_test()
+        && !socket.is_own_address(address)
+        && let Some(runtime) = SimRuntime::current()
+    {
+        runtime.sleep(BIND_DELAY_MAX).await;
+    }
 }
 
 /// A call of an operation that the simulator does not implement. An `async fn` cannot track its

@@ -30,7 +30,7 @@ mod tasks;
 mod tests;
 mod waits;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use steadfast_base::runtime::NodeId;
 
@@ -70,8 +70,8 @@ pub(crate) struct Ownership {
     /// The patterns of the sites that the test allows. Scenarios have no list, and no findings.
     pub(crate) allowed: Option<Vec<&'static str>>,
     found: BTreeMap<(Problem, Site), Finding>,
-    /// Whether later findings do not count.
-    is_closed: bool,
+    /// Once later findings no longer count, the tasks whose earlier panics may still be lost.
+    open_panics: Option<BTreeSet<u64>>,
 }
 
 impl Ownership {
@@ -89,11 +89,17 @@ impl Ownership {
             .is_some_and(|allowed| !allowed.iter().any(|pattern| site.matches(pattern)))
     }
 
-    /// Counts an occurrence of a problem.
+    /// Counts an occurrence of a problem, unless the findings are [closed](Self::close).
     pub(crate) fn report(&mut self, problem: Problem, site: &Site, source: Source, detail: &str) {
+        if self.open_panics.is_none() {
+            self.count(problem, site, source, detail);
+        }
+    }
+
+    fn count(&mut self, problem: Problem, site: &Site, source: Source, detail: &str) {
         // Repeated requests may cause errors in a correct program, but should kill no child.
         let counts = self.census_run.is_none() || problem == Problem::KilledChild;
-        if self.examines(site) && counts && !self.is_closed {
+        if self.examines(site) && counts {
             let new = || Finding::new(problem, site.clone(), source, detail);
             let entry = self.found.entry((problem, site.clone()));
             entry.or_insert_with(new).count += 1;
@@ -108,10 +114,15 @@ impl Ownership {
         }
     }
 
-    /// Keeps the findings so far, and ignores all later ones.
+    /// Keeps the findings so far, and ignores all later ones, except the loss of an earlier panic.
     pub(crate) fn close(&mut self) {
         self.flush_swallowed(0);
-        self.is_closed = true;
+        self.open_panics = Some(self.tasks.unread_panics());
+    }
+
+    /// Returns `true` if a panic was still unread when the findings were closed.
+    pub(crate) fn has_open_panics(&self) -> bool {
+        (self.open_panics.as_ref()).is_some_and(|open| !open.is_empty())
     }
 
     pub(crate) fn take_findings(&mut self) -> impl Iterator<Item = Finding> + use<> {

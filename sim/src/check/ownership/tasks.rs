@@ -229,6 +229,12 @@ pub(super) struct Unread {
     is_of_dependency: bool,
 }
 
+impl Unread {
+    fn is_panic(&self) -> bool {
+        self.problem == Problem::SwallowedPanic
+    }
+}
+
 /// The tasks that one site has spawned on one incarnation.
 #[derive(Default)]
 pub(super) struct SiteHistory {
@@ -279,8 +285,10 @@ pub(crate) struct Tasks {
     /// The last accepted connection that an untracked task, such as one of axum, used on each host.
     library_links: BTreeMap<NodeId, Link>,
     joins: Joins,
-    /// The time of the last poll in which a task's error was read.
+    /// The time of the last poll in which a task's error or panic was read.
     error_read_at: Option<u64>,
+    /// The same for a panic alone.
+    panic_read_at: Option<u64>,
     /// The first task of each host that failed before the final signal, and was joined after it.
     joined_at_exit: BTreeMap<NodeId, Unread>,
 }
@@ -401,7 +409,7 @@ impl Tasks {
     /// Accepts the error of a task that its `select!` has just cancelled. Had the task been slower, it
     /// would have had no result.
     fn aborted(&mut self, now: u64, number: u64) {
-        let is_error = |unread: &Unread| unread.problem != Problem::SwallowedPanic;
+        let is_error = |unread: &Unread| !unread.is_panic();
         if self.joins.has_lost_select(now, number) && self.unread.get(&number).is_some_and(is_error)
         {
             self.unread.remove(&number);
@@ -430,6 +438,12 @@ impl Tasks {
     /// Returns `true` if an error is that of a task of the workload, and no loop is about to read it.
     pub(super) fn is_overdue(&self, unread: &Unread) -> bool {
         Some(unread.number) <= self.last_of_workload && !self.awaits_join(unread)
+    }
+
+    /// Returns the tasks that have panicked, and whose handles are still held.
+    pub(super) fn unread_panics(&self) -> BTreeSet<u64> {
+        let panics = self.unread.values().filter(|unread| unread.is_panic());
+        panics.map(|unread| unread.number).collect()
     }
 
     pub(super) fn remove_host(&mut self, host: NodeId) {
@@ -599,12 +613,18 @@ impl Ownership {
             task.is_secondary = is_secondary || follows_error && was_next;
             return Some(());
         };
+        // A test that expects an error does not thereby expect a panic.
+        let is_panic = unread.is_panic();
+        let is_excused = follows_error && (!is_panic || tasks.panic_read_at == Some(now));
         match dropped {
-            Some(_) if is_secondary && unread.problem != Problem::SwallowedPanic => {}
+            Some(_) if is_secondary && !is_panic => {}
             _ if tasks.is_stopping && tasks.awaits_join(&unread) => {}
-            Some(handle) if !follows_error => self.swallow(unread, handle),
+            Some(handle) if !is_excused => self.swallow(unread, handle),
             Some(_) | None => {
                 tasks.error_read_at = Some(now);
+                if is_panic {
+                    tasks.panic_read_at = Some(now);
+                }
                 if tasks.is_stopping {
                     let host = unread.group.host;
                     tasks.joined_at_exit.entry(host).or_insert(unread);
@@ -690,7 +710,11 @@ impl Ownership {
         while self.tasks.swallowed.len() > kept
             && let Some(lost) = self.tasks.swallowed.pop_front()
         {
-            self.report(lost.problem, &lost.group.site, lost.source, &lost.message);
+            let is_open =
+                (self.open_panics.as_ref()).is_none_or(|open| open.contains(&lost.number));
+            if is_open {
+                self.count(lost.problem, &lost.group.site, lost.source, &lost.message);
+            }
         }
     }
 }

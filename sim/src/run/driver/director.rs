@@ -153,7 +153,7 @@ impl<'a> Director<'a> {
         self.boot().await?;
         self.safety().await?;
         if is_existing_test {
-            return self.stop().await;
+            return self.stop_existing_test().await;
         }
         self.liveness().await?;
         self.recovery().await?;

@@ -15,6 +15,9 @@ const JOB_EVENTS: u64 = 20_000;
 /// The maximum number of tasks per site whose waits are determined, each in about a millisecond.
 const INSPECTED_MAX: usize = 1_000;
 
+/// The time after the body of a `#[tokio::test]` within which a task must read an earlier panic.
+const PANIC_UNREAD_MAX: Duration = Duration::from_secs(10);
+
 impl Director<'_> {
     /// Stops the run of a test.
     pub(super) async fn stop_test(&self, policy: &Policy) -> Result<(), Aborted> {
@@ -26,6 +29,16 @@ impl Director<'_> {
         self.stop().await?;
         self.shared.lock().journal.ownership.report_unread_errors();
         Ok(())
+    }
+
+    /// Stops the run of a `#[tokio::test]`, whose body has returned.
+    pub(super) async fn stop_existing_test(&self) -> Result<(), Aborted> {
+        self.shared.lock().journal.ownership.tasks.end_workload();
+        if self.query(|checker, _| checker.has_open_panics()) {
+            self.sleep(PANIC_UNREAD_MAX).await?;
+            self.shared.lock().journal.ownership.report_unread_errors();
+        }
+        self.stop().await
     }
 
     async fn linger(&self) -> Result<(), Aborted> {

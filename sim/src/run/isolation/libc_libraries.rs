@@ -8,7 +8,7 @@
 
 use std::cell::Cell;
 use std::ffi::{CStr, c_int, c_long, c_void};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::ptr::null_mut;
 use std::sync::atomic::AtomicPtr;
 
@@ -191,8 +191,18 @@ wrap!(
 wrap!(
     unlinkat(at: c_int, path: Text, flags: c_int) -> c_int,
     -1,
-    path_of(path).map(Write)
+    path_of(path)
+        .map(|path| path_at(at, path))
+        .as_deref()
+        .map(Write)
 );
+
+/// Resolves a path against an open directory. `remove_dir_all` passes only the names of the entries.
+fn path_at(directory: c_int, path: &Path) -> PathBuf {
+    // The working directory has no such link, and its paths stay relative.
+    let link = Path::new("/proc/self/fd").join(directory.to_string());
+    link.read_link().unwrap_or_default().join(path)
+}
 
 unsafe extern "C" {
     fn canonicalize_file_name(path: Text) -> Pointer;

@@ -15,6 +15,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
+use std::{env, thread};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -24,8 +25,8 @@ use super::child::exit_now;
 use super::hints::Hints;
 use crate::run::call_site::{calling_crates, program_frames};
 use crate::run::invariants;
-use crate::run::os::SharedList;
-use crate::run::runtime::ownership::current_task;
+use crate::run::os::{SharedList, is_stopping_thread};
+use crate::run::runtime::ownership::{current_task, has_failed};
 use crate::run::runtime::{SimRuntime, violate};
 
 /// The directories that hold the machine's interfaces rather than data.
@@ -93,10 +94,18 @@ impl Access<'_> {
     fn is_covered_by(self, allowed: &str) -> bool {
         let is_same_ip =
             matches!(self, Self::Address(address) if allowed.parse() == Ok(address.ip()));
-        let target = PathBuf::from(self.target());
-        let stays_inside = |rest: &Path| rest.components().all(|part| part != Component::ParentDir);
-        is_same_ip || target.strip_prefix(allowed).is_ok_and(stays_inside)
+        is_same_ip || is_within(Path::new(&self.target()), Path::new(allowed))
     }
+}
+
+fn is_within(path: &Path, folder: &Path) -> bool {
+    let stays_inside = |rest: &Path| rest.components().all(|part| part != Component::ParentDir);
+    path.strip_prefix(folder).is_ok_and(stays_inside)
+}
+
+fn is_interface(path: &Path) -> bool {
+    let is_data = path.starts_with("/dev/shm");
+    INTERFACES.iter().any(|folder| path.starts_with(folder)) && !is_data
 }
 
 /// The part of the real machine that a forbidden call uses.
@@ -141,8 +150,8 @@ impl fmt::Display for Remark {
 /// The allowed real I/O and the remarks of one test, shared by the processes of its runs.
 pub(crate) struct Monitor {
     allowed: Vec<String>,
-    /// Whether the test can run on tokio instead. It then has the real disk, and its run ends at the first
-    /// call that the simulator does not support.
+    /// Whether the test can run on tokio instead. It can then read the real disk and write to its
+    /// temporary directory, and its run ends at the first call that the simulator does not support.
     has_fallback: bool,
     /// Like `installed`, it is `None` if no file could be created.
     remarks: Option<SharedList<Remark>>,
@@ -220,8 +229,10 @@ impl Monitor {
 
     /// Ends the run's process, if the test can run on tokio instead. The code under test might handle an
     /// error and take another path, or wait forever.
-    fn leave(&self, reason: &dyn Fn() -> String) {
-        if self.has_fallback {
+    ///
+    /// A run that is failing goes on instead, because tokio may not show that failure.
+    fn leave(&self, runtime: &SimRuntime, reason: &dyn Fn() -> String) {
+        if self.has_fallback && !thread::panicking() && !has_failed(&runtime.0.shared) {
             self.remark_once("on tokio", true, reason);
             exit_now(0);
         }
@@ -244,7 +255,15 @@ impl Monitor {
         };
         let resource = match access {
             _ if self.allows(access) => return true,
-            Access::Read(_) | Access::Write(_) if self.has_fallback => return true,
+            Access::Read(_) if self.has_fallback => return true,
+            Access::Write(path) if self.has_fallback => {
+                // Another file would outlast the run, and no static lock would keep other tests from it.
+                if !is_within(path, &env::temp_dir()) && !is_interface(path) {
+                    let reason = "it writes to a file outside the temporary directory";
+                    self.leave(&runtime, &|| reason.to_owned());
+                }
+                return true;
+            }
             Access::Address(_) | Access::Network(_) => Resource::Network,
             Access::Read(path)
                 if RANDOM_DEVICES
@@ -263,49 +282,51 @@ impl Monitor {
                 return true;
             }
             Access::Read(path) if is_system_file(path) => return true,
-            Access::Read(path) | Access::Write(path) => {
-                let is_data = path.starts_with("/dev/shm");
-                if INTERFACES.iter().any(|folder| path.starts_with(folder)) && !is_data {
-                    return true;
-                }
-                Resource::Disk
-            }
+            Access::Read(path) | Access::Write(path) if is_interface(path) => return true,
+            Access::Read(_) | Access::Write(_) => Resource::Disk,
         };
-        self.leave(&|| format!("it uses the real {resource} (`{function}`)"));
+        self.leave(&runtime, &|| {
+            format!("it uses the real {resource} (`{function}`)")
+        });
         let caller = if node == workload {
             "the workload".to_owned()
         } else {
             node.to_string()
         };
-        let backtrace = Backtrace::force_capture().to_string();
-        // The frames of libraries would displace the program's.
-        let frames = if cfg!(steadfast) {
-            program_frames
-        } else {
-            call_site
-        };
-        let mut site = frames(&backtrace);
-        let crates = calling_crates(&backtrace);
-        if resource == Resource::Network && !crates.is_empty() {
-            site = format!(
-                "the call came through these crates: {}\n{site}",
-                crates.join(", ")
-            );
-        }
-        let target = access.target();
-        let (effect, remedy) = if resource == Resource::RandomDevice {
-            ("whose data does not repeat", "`getrandom`")
-        } else {
-            ("which no fault affects", TOKIO)
-        };
-        let detail = format!(
-            "{caller} used the real {resource}, {effect}: `{function}` of {target:?}\n\
-             {site}\nuse {remedy} for it, run the program on a process host (`steadfast-host`), or \
-             accept it with `.allow_real_io({target:?})`"
-        );
+        let detail = describe_use(&caller, resource, function, access);
         violate(&runtime, invariants::host::NO_REAL_IO, detail);
         false
     }
+}
+
+/// Describes a forbidden call that the running code is making, and its remedy.
+fn describe_use(caller: &str, resource: Resource, function: &str, access: Access<'_>) -> String {
+    let backtrace = Backtrace::force_capture().to_string();
+    // The frames of libraries would displace the program's.
+    let frames = if cfg!(steadfast) {
+        program_frames
+    } else {
+        call_site
+    };
+    let mut site = frames(&backtrace);
+    let crates = calling_crates(&backtrace);
+    if resource == Resource::Network && !crates.is_empty() {
+        site = format!(
+            "the call came through these crates: {}\n{site}",
+            crates.join(", ")
+        );
+    }
+    let target = access.target();
+    let (effect, remedy) = if resource == Resource::RandomDevice {
+        ("whose data does not repeat", "`getrandom`")
+    } else {
+        ("which no fault affects", TOKIO)
+    };
+    format!(
+        "{caller} used the real {resource}, {effect}: `{function}` of {target:?}\n\
+         {site}\nuse {remedy} for it, run the program on a process host (`steadfast-host`), or \
+         accept it with `.allow_real_io({target:?})`"
+    )
 }
 
 /// Returns the entries of a list, or none if it is missing or cannot be read.
@@ -321,7 +342,7 @@ fn is_system_file(path: &Path) -> bool {
         path.starts_with(executable.as_os_str().as_encoded_bytes())
     };
     SYSTEM_FILES.iter().any(|known| path.starts_with(known))
-        || std::env::current_exe().is_ok_and(is_executable)
+        || env::current_exe().is_ok_and(is_executable)
 }
 
 fn with_monitor<T>(work: impl FnOnce(&Monitor) -> T) -> Option<T> {
@@ -373,11 +394,17 @@ pub(super) fn limit_reached(topic: &str, text: impl FnOnce() -> String) {
 
 /// If a node runs a `#[tokio::test]`, ends the run, so that the test runs on tokio instead.
 pub fn leave_simulation(reason: impl Fn() -> String) {
+    // The watchdog's signal handler sleeps on this thread.
+    if is_stopping_thread() {
+        return;
+    }
     with_monitor(|monitor| {
         // Code under test never runs under the lock.
-        let is_under_test = |runtime: SimRuntime| runtime.0.shared.try_lock().is_some();
-        if monitor.has_fallback && SimRuntime::current().is_some_and(is_under_test) {
-            monitor.leave(&reason);
+        if monitor.has_fallback
+            && let Some(runtime) = SimRuntime::current()
+            && runtime.0.shared.try_lock().is_some()
+        {
+            monitor.leave(&runtime, &reason);
         }
     });
 }

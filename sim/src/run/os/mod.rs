@@ -29,5 +29,5 @@ pub(crate) use reachability::{held_assertions, record_assertion};
 pub(crate) use shared_file::SharedList;
 pub(crate) use stat::Stat;
 pub use stopwatch::Stopwatch;
-pub(crate) use stuck_thread::StoppableThread;
+pub(crate) use stuck_thread::{StoppableThread, is_stopping_thread};
 pub(crate) use usage::Usage;

@@ -47,6 +47,11 @@ fn advance(from: Stage, to: Stage) -> bool {
         .is_ok()
 }
 
+/// Returns `true` while the signal handler may be running.
+pub(crate) fn is_stopping_thread() -> bool {
+    STAGE.load(SeqCst) != Stage::Running as u8
+}
+
 /// A thread that another one can stop. It must not exit while this value exists.
 pub(crate) struct StoppableThread(usize);
 

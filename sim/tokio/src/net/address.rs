@@ -32,7 +32,7 @@ pub(super) mod sealed {
 
 use sealed::{Target, ToTarget};
 
-use crate::node::unreached;
+use crate::node::leave_for_other_server;
 
 impl<T: ToTarget + ?Sized> ToTarget for &T {
     fn to_target(&self) -> io::Result<Target> {
@@ -129,7 +129,7 @@ pub(super) fn resolve<T: ToSocketAddrs>(
         };
         if let Some(runtime) = SimRuntime::current() {
             let hosts = sockets::lookup(&runtime, &name)
-                .map_err(unreached)?
+                .inspect_err(|_| leave_for_other_server())?
                 .into_iter();
             Ok(hosts.map(|host| SocketAddr::new(host, port)).collect())
         } else {

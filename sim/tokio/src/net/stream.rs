@@ -17,7 +17,7 @@ use super::address::{ToSocketAddrs, resolve};
 use super::split::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, WriteHalf};
 use super::{at_once, no_address};
 use crate::budget::with_budget;
-use crate::node::unreached;
+use crate::node::expect_own_server;
 
 /// A TCP connection; see [`tokio::net::TcpStream`].
 #[derive(Debug)]
@@ -52,9 +52,14 @@ impl TcpStream {
 
     pub(super) async fn connect_simulated(socket: OwnedSocket, to: SocketAddr) -> io::Result<Self> {
         socket.expect_nonblocking();
-        socket.connect(to).map_err(unreached)?;
-        let connected = coop::cooperative(poll_fn(|context| socket.poll_connected(context)));
-        connected.await.map_err(unreached)?;
+        let connecting = async {
+            socket.connect(to)?;
+            coop::cooperative(poll_fn(|context| socket.poll_connected(context))).await
+        };
+        if let Err(error) = connecting.await {
+            expect_own_server(&socket, to).await;
+            return Err(error);
+        }
         Ok(Self(Simulated(socket)))
     }
 

@@ -4,6 +4,7 @@ use std::future::pending;
 use std::io;
 use std::pin::Pin;
 use std::process::Command;
+use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast_sim::SimRuntime;
@@ -13,7 +14,9 @@ use tokio::__private::{TestOptions, run_test};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::task::yield_now;
+use tokio::sync::Mutex;
+use tokio::task::coop::has_budget_remaining;
+use tokio::task::{JoinSet, yield_now};
 use tokio::time::{Instant, advance, sleep, timeout};
 
 use crate::hosts::{assert_contains, failure};
@@ -64,6 +67,15 @@ async fn simulated_sockets_connect_through_the_loopback_interface() -> io::Resul
     let server = tokio::spawn(async move { listener.accept().await?.0.write_u8(7).await });
     assert_eq!(TcpStream::connect(address).await?.read_u8().await?, 7);
     server.await?
+}
+
+#[tokio_test]
+async fn simulated_server_refuses_connections_after_its_stop() -> io::Result<()> {
+    // On tokio, no other test binds this address, and so none can get the port.
+    let address = TcpListener::bind("127.0.0.83:0").await?.local_addr()?;
+    let refusal = TcpStream::connect(address).await.unwrap_err();
+    assert_eq!(refusal.kind(), io::ErrorKind::ConnectionRefused);
+    Ok(())
 }
 
 #[tokio_test(start_paused = true)]
@@ -145,6 +157,166 @@ fn lost_panic_fails() {
     assert_contains(&failure(|| run(false, body)), &["unnoticed"]);
 }
 
+/// Asserts that a test fails because of the panic of [`unnoticed`].
+#[track_caller]
+fn assert_loses_panic(body: Body) {
+    assert_contains(&failure(|| run(false, body)), &["swallowed", "unnoticed"]);
+}
+
+async fn unnoticed() {
+    yield_now().await;
+    panic!("unnoticed");
+}
+
+#[test]
+fn expected_error_excuses_no_panic() {
+    assert_loses_panic(|| {
+        Box::pin(async {
+            let _server = tokio::spawn(unnoticed());
+            sleep(MS).await;
+            let request =
+                tokio::spawn(async { io::Result::<()>::Err(io::Error::other("refused")) });
+            request.await.unwrap().unwrap_err();
+        })
+    });
+}
+
+#[test]
+fn panic_that_a_running_server_never_reads_fails() {
+    assert_loses_panic(|| {
+        Box::pin(async {
+            tokio::spawn(async {
+                let mut handlers = JoinSet::new();
+                handlers.spawn(unnoticed());
+                pending::<()>().await;
+            });
+            sleep(MS).await;
+        })
+    });
+}
+
+#[tokio_test]
+async fn simulated_panic_that_a_running_server_reads_later_passes() {
+    tokio::spawn(async {
+        let handler = tokio::spawn(unnoticed());
+        sleep(20 * MS).await;
+        handler.await.unwrap_err();
+    });
+    sleep(MS).await;
+}
+
+#[test]
+fn panic_before_a_limit_fails() {
+    assert_loses_panic(|| {
+        Box::pin(async {
+            tokio::spawn(unnoticed());
+            sleep(MS).await;
+            drop(tokio::fs::read("Cargo.toml").await);
+        })
+    });
+}
+
+#[test]
+fn panic_of_an_aborted_tasks_destructor_fails() {
+    struct Mock;
+
+    impl Drop for Mock {
+        fn drop(&mut self) {
+            panic!("an expectation is unmet");
+        }
+    }
+
+    let body: Body = || {
+        Box::pin(async {
+            let task = tokio::spawn(async {
+                let _mock = Mock;
+                pending::<()>().await;
+            });
+            sleep(MS).await;
+            task.abort();
+            sleep(MS).await;
+        })
+    };
+    assert_contains(
+        &failure(|| run(false, body)),
+        &["a destructor has panicked"],
+    );
+}
+
+#[test]
+fn limit_in_one_seed_hides_no_failure_in_another() {
+    // Only the seeds with task switches reach the limit, and only the later ones with stalls fail.
+    let body: Body = || {
+        Box::pin(async {
+            for _ in 0..30 {
+                let task = tokio::spawn(async {
+                    if !has_budget_remaining() {
+                        drop(tokio::fs::read("Cargo.toml").await);
+                    }
+                });
+                sleep(MS).await;
+                assert!(task.is_finished(), "it has stalled");
+            }
+        })
+    };
+    let parts = ["it has stalled", "STEADFAST_SEED="];
+    assert_contains(&failure(|| run(true, body)), &parts);
+}
+
+#[test]
+fn client_that_connects_before_its_server_listens_fails() {
+    const ADDRESS: &str = "127.0.0.84:7123";
+    let body: Body = || {
+        Box::pin(async {
+            tokio::spawn(async {
+                let _listener = TcpListener::bind(ADDRESS).await.unwrap();
+                pending::<()>().await;
+            });
+            sleep(MS).await;
+            TcpStream::connect(ADDRESS).await.unwrap();
+        })
+    };
+    let parts = ["ConnectionRefused", "STEADFAST_SEED="];
+    assert_contains(&failure(|| run(true, body)), &parts);
+}
+
+#[tokio_test]
+async fn simulated_task_is_not_polled_after_the_body_has_returned() {
+    let (_open, closed) = tokio::sync::oneshot::channel::<()>();
+    tokio::spawn(async {
+        closed.await.unwrap_err();
+        std::process::exit(3)
+    });
+    sleep(MS).await;
+}
+
+#[tokio_test(flavor = "multi_thread", worker_threads = 1)]
+async fn simulated_tasks_of_one_worker_do_not_interrupt_each_other() {
+    let count = Arc::new(Mutex::new(0));
+    let add = |count: Arc<Mutex<u32>>| async move {
+        let before = *count.lock().await;
+        *count.lock().await = before + 1;
+    };
+    for task in [(); 2].map(|()| tokio::spawn(add(count.clone()))) {
+        task.await.unwrap();
+    }
+    assert_eq!(*count.lock().await, 2);
+}
+
+#[tokio_test]
+async fn simulated_run_has_an_empty_temporary_directory() -> io::Result<()> {
+    if SimRuntime::current().is_some() {
+        std::fs::create_dir(std::env::temp_dir().join("steadfast-left-behind"))?;
+    }
+    Ok(())
+}
+
+#[tokio_test]
+async fn on_tokio_because_it_writes_outside_the_temporary_directory() -> io::Result<()> {
+    let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/written-by-an-existing-test");
+    std::fs::write(path, "text")
+}
+
 #[test]
 fn body_that_also_fails_on_tokio_fails() {
     let body: Body = || Box::pin(async { assert_eq!(1 + 1, 3, "the sums differ") });
@@ -204,7 +376,7 @@ async fn on_tokio_because_it_passes_only_there() {
 /// A test that fails in the simulator can still pass on tokio, so only its record shows the difference.
 #[test]
 fn each_test_runs_where_its_name_says() {
-    for (prefix, entry, count) in [("simulated_", "Simulated", 7), ("on_tokio_", "OnTokio", 4)] {
+    for (prefix, entry, count) in [("simulated_", "Simulated", 12), ("on_tokio_", "OnTokio", 5)] {
         let results = tempfile::NamedTempFile::new().unwrap();
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.arg(format!("existing::{prefix}"));

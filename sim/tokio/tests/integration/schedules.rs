@@ -125,12 +125,14 @@ fn kept_race_passes_after_a_fix_that_notices_a_yield() {
         .lines()
         .find_map(|line| line.trim().strip_prefix("capsule: "));
     let capsule = std::fs::read_to_string(path.expect(&report)).unwrap();
+    let capsule: serde_json::Value = serde_json::from_str(&capsule).unwrap();
+    let plan = capsule["plan"].to_string();
     let fixed = with_client(|| async {
         for _ in 0..4 {
             take_free_locks_at_once().await;
         }
     });
-    fixed.seeds(0..1).replay(&capsule).run_programs();
+    fixed.seeds(0..1).replay(&plan).run_programs();
 }
 
 #[test]

@@ -46,13 +46,13 @@ pub use inbox::Inbox;
 pub(crate) use place::task_waker;
 pub use policy::Policy;
 pub(crate) use policy::{
-    Consequence, Observation, conclude_findings, is_orphan, observe, observe_in_rehearsal,
-    observe_pass,
+    Consequence, Observation, conclude_findings, has_failed, is_orphan, observe,
+    observe_in_rehearsal, observe_pass,
 };
 pub use tracked::{
     TaskOwner, TimeoutStart, Tracked, join_failed, on_pending_timer, on_timer, timed_out, track,
 };
-pub(crate) use tracked::{current_task, track_program};
+pub(crate) use tracked::{current_task, end_test, track_program};
 pub(super) use tracked::{is_repeated_use, on_warning};
 pub(super) use wait::Inspections;
 pub use wait::own_waker;

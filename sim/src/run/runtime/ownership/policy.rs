@@ -231,3 +231,10 @@ pub(crate) fn conclude_findings(shared: &Shared, now: u64) {
         observe(shared, Observation::Finding(finding));
     }
 }
+
+/// Concludes the findings so far, and returns `true` if the run has failed.
+pub(crate) fn has_failed(shared: &Shared) -> bool {
+    conclude_findings(shared, shared.now());
+    let state = shared.lock();
+    (state.journal.outcome()).is_some_and(|outcome| *outcome != Outcome::Passed)
+}

@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, Location, catch_unwind, resume_unwind};
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
+use std::thread;
 use std::time::Duration;
 
 use pin_project_lite::pin_project;
@@ -15,7 +16,7 @@ use steadfast_base::label::Label;
 
 use super::process::{announce_thread, send_event, send_spawn};
 use super::wait::{TIMER_MAX, poll_and_inspect};
-use super::{annotate_task, new_task, on_spawn, on_task};
+use super::{new_task, on_spawn, on_task};
 use crate::check::ownership::{EndpointId, LogLine, Site, TaskEvent, Timers};
 use crate::run::call_site::{library_path, site_place};
 use crate::run::runtime::annotate::{annotate, annotate_as, enter_subscriber};
@@ -117,6 +118,21 @@ fn send(instance: Option<&NodeInstance>, number: u64, event: TaskEvent) {
     with_state(instance, |state, now| on_task(state, now, number, event));
 }
 
+thread_local! {
+    /// Whether the run on this thread is that of a `#[tokio::test]` whose verdict is fixed.
+    static HAS_TEST_ENDED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Records the end of the body of a `#[tokio::test]`, after which tokio would poll no task. They go on
+/// only if one has panicked, to show whether its owner reads that panic.
+pub(crate) fn end_test(runtime: &SimRuntime) {
+    with_state(&runtime.0, |state, _| {
+        let ownership = &mut state.journal.ownership;
+        ownership.close();
+        HAS_TEST_ENDED.set(!ownership.has_open_panics());
+    });
+}
+
 /// A function that finds an error within an `Ok` output.
 type InnerError = fn(&dyn Any) -> Option<String>;
 
@@ -134,6 +150,8 @@ struct Running {
     code: &'static str,
     /// Whether a library has spawned the task, so that its callers are recorded.
     has_callers: bool,
+    /// Whether its future has begun to drop at a time when the thread was not unwinding.
+    is_dropping: bool,
 }
 
 impl Running {
@@ -148,6 +166,7 @@ impl Running {
             inner_error: |_| None,
             code: "",
             has_callers: false,
+            is_dropping: false,
         }
     }
 
@@ -217,12 +236,17 @@ impl Running {
         (self.inner_error)(output).or_else(|| described_by_test(self.instance.as_deref()?, output))
     }
 
+    /// Returns `false` if the test allows the latest panic.
+    fn counts_latest_panic(&self) -> bool {
+        let counts =
+            |node| with_state(node, |state, _| state.panics.tolerates_latest()) == Some(false);
+        self.instance.as_deref().is_none_or(counts)
+    }
+
     /// Like [`poll`](Self::poll), and records a panic as the task's error.
     fn poll_catching(&mut self, waker: &Waker, poll: &mut dyn FnMut(&Waker)) {
         if let Err(payload) = catch_unwind(AssertUnwindSafe(|| self.poll(waker, poll))) {
-            let counts =
-                |node| with_state(node, |state, _| state.panics.tolerates_latest()) == Some(false);
-            if self.instance.as_deref().is_none_or(counts) {
+            if self.counts_latest_panic() {
                 self.end = TaskChange::Panicked(panic_text(&*payload));
             }
             resume_unwind(payload);
@@ -233,7 +257,13 @@ impl Running {
     fn annotate_preemption(&self) {
         if let Some(instance) = &self.instance {
             with_state(instance, |state, now| {
-                annotate_task(state, now, self.number, &TaskChange::Preempted);
+                if state.annotator.is_some()
+                    && !state.journal.is_closed()
+                    && let Some(task) = state.journal.ownership.tasks.get(Some(self.number))
+                {
+                    let event = ProgramEvent::Task(TaskChange::Preempted);
+                    annotate_as(state, now, task.source.clone(), event);
+                }
             });
         }
     }
@@ -262,6 +292,9 @@ impl Running {
                 return shared.lock().journal.ownership.tasks.set_wait(number, wait);
             }
         }
+        if HAS_TEST_ENDED.get() {
+            return;
+        }
         TIMERS.take();
         poll(waker);
         if self.reports_polls {
@@ -281,6 +314,9 @@ fn described_by_test(instance: &NodeInstance, output: &dyn Any) -> Option<String
 
 impl Drop for Running {
     fn drop(&mut self) {
+        if self.is_dropping && thread::panicking() && self.counts_latest_panic() {
+            self.end = TaskChange::Panicked("a destructor has panicked after its abort".to_owned());
+        }
         let instance = self.instance.as_deref();
         // The waker must be dropped outside the lock.
         let wakers = instance.map(|instance| &instance.shared.inspections.wakers);
@@ -304,7 +340,16 @@ pin_project! {
     pub struct Tracked<F> {
         #[pin]
         future: F,
+        // It is dropped after the future, and so can notice a panic of that destructor.
         running: Option<Running>,
+    }
+
+    impl<F> PinnedDrop for Tracked<F> {
+        fn drop(this: Pin<&mut Self>) {
+            if let Some(running) = this.project().running {
+                running.is_dropping = !thread::panicking();
+            }
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 #![expect(clippy::missing_errors_doc, reason = "the errors are those of Linux")]
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr};
 use std::sync::OnceLock;
@@ -55,6 +56,10 @@ struct Settings {
     /// Keeps an explicitly bound TCP port reserved.
     reservation: Option<PortReservation>,
 }
+
+/// The TCP ports that any socket of the run has been bound to.
+#[derive(Default)]
+struct BoundPorts(Mutex<BTreeSet<u16>>);
 
 /// A simulated socket.
 #[derive(Debug)]
@@ -119,8 +124,18 @@ impl Socket {
             return self.assume(Role::Datagrams(socket));
         }
         let reservation = PortReservation::bind_with(&self.runtime, address, &self.options())?;
+        let ports = self.runtime.shared_state::<BoundPorts>();
+        ports.0.lock().insert(reservation.local_addr().port());
         self.settings.lock().reservation = Some(reservation);
         Ok(())
+    }
+
+    /// Returns `true` for a local TCP address whose port the run has bound, even if it has closed it since.
+    #[must_use]
+    pub fn is_own_address(&self, address: SocketAddr) -> bool {
+        let host = address.ip().to_canonical();
+        let ports = self.runtime.shared_state::<BoundPorts>();
+        (host.is_loopback() || host.is_unspecified()) && ports.0.lock().contains(&address.port())
     }
 
     /// Starts listening, unless the socket already is. Linux queues one connection more than `backlog`.
