@@ -443,7 +443,9 @@ impl Runs {
         }
         let mut remarks = self.test.monitor.remarks().into_iter();
         if let Some(limit) = remarks.find(|remark| remark.is_limit) {
-            return Ok(Attempt::Unsupported(limit.text));
+            // Further lines have advice for other kinds of tests.
+            let reason = limit.text.lines().next().unwrap_or_default();
+            return Ok(Attempt::Unsupported(reason.to_owned()));
         }
         // A correct test can spin until another thread sets a flag.
         if outcome.has_timed_out() && (plan.seed == SEEDS.start || orders.has_workers()) {

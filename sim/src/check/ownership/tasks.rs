@@ -245,6 +245,8 @@ pub(super) struct SiteHistory {
     pub(super) aborted: u64,
     /// The number of times that the program has checked whether they have finished.
     checks: u64,
+    /// Whether the program has awaited one of them, or its `JoinSet`.
+    is_awaited: bool,
     /// The latest task that was spawned for a connection to each address.
     latest: BTreeMap<SocketAddr, u64>,
 }
@@ -255,6 +257,7 @@ pub(super) static NO_SIBLINGS: SiteHistory = SiteHistory {
     succeeded: 0,
     aborted: 0,
     checks: 0,
+    is_awaited: false,
     latest: BTreeMap::new(),
 };
 
@@ -393,11 +396,20 @@ impl Tasks {
         }
     }
 
+    /// Records that the program awaits a task that is running or has failed, and returns its group.
+    fn mark_awaited(&mut self, number: u64) -> Option<Group> {
+        let group = match self.running.get(&number) {
+            Some(task) => task.group(Kind::Tasks)?,
+            None => self.unread.get(&number)?.group.clone(),
+        };
+        if let Some(history) = self.sites.get_mut(&group) {
+            history.is_awaited = true;
+        }
+        Some(group)
+    }
+
     fn awaited(&mut self, now: u64, number: u64, waiter: Option<u64>, line: Option<u32>) {
-        let running = self.running.get(&number);
-        let group = (running.and_then(|task| task.group(Kind::Tasks)))
-            .or_else(|| Some(self.unread.get(&number)?.group.clone()));
-        let Some(Group { host, site, .. }) = group else {
+        let Some(Group { host, site, .. }) = self.mark_awaited(number) else {
             // It has finished without an error, so its join no longer matters.
             return self.joins.resume(number);
         };
@@ -440,10 +452,13 @@ impl Tasks {
         Some(unread.number) <= self.last_of_workload && !self.awaits_join(unread)
     }
 
-    /// Returns the tasks that have panicked, and whose handles are still held.
+    /// Returns the tasks that have panicked, and whose owners hold their handles without ever awaiting one
+    /// of that site. Another owner may be about to read the panic.
     pub(super) fn unread_panics(&self) -> BTreeSet<u64> {
+        let is_awaited = |group| self.sites.get(group).is_some_and(|site| site.is_awaited);
         let panics = self.unread.values().filter(|unread| unread.is_panic());
-        panics.map(|unread| unread.number).collect()
+        let unawaited = panics.filter(|unread| !is_awaited(&unread.group));
+        unawaited.map(|unread| unread.number).collect()
     }
 
     pub(super) fn remove_host(&mut self, host: NodeId) {
@@ -527,7 +542,10 @@ impl Ownership {
                 let join = Join::Awaited(Waiter::Task(number), Some(line));
                 tasks.joins.fail(join, None);
             }
-            TaskEvent::SetAwaited => tasks.joins.resume(number),
+            TaskEvent::SetAwaited => {
+                tasks.mark_awaited(number);
+                tasks.joins.resume(number);
+            }
             TaskEvent::Checked => tasks.checked(number)?,
             TaskEvent::Aborted => tasks.aborted(now, number),
             TaskEvent::Joined => self.released(now, number, None)?,

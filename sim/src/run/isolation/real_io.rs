@@ -259,7 +259,7 @@ impl Monitor {
             Access::Write(path) if self.has_fallback => {
                 // Another file would outlast the run, and no static lock would keep other tests from it.
                 if !is_within(path, &env::temp_dir()) && !is_interface(path) {
-                    let reason = "it writes to a file outside the temporary directory";
+                    let reason = "it writes to a file outside `std::env::temp_dir()`";
                     self.leave(&runtime, &|| reason.to_owned());
                 }
                 return true;

@@ -12,10 +12,10 @@ use steadfast_sim::__private::isolation::leave_simulation;
 use steadfast_sim::SimRuntime;
 use tokio::runtime::{Id, RuntimeFlavor, RuntimeMetrics, TryCurrentError};
 
-use crate::existing::is_current_thread;
+use crate::existing::{is_current_thread, is_existing_test};
 use crate::node::unsupported;
 use crate::task::{
-    JoinHandle, spawn_blocking_on, spawn_blocking_on_tokio, spawn_on, spawn_on_tokio,
+    JoinHandle, may_block, spawn_blocking_on, spawn_blocking_on_tokio, spawn_on, spawn_on_tokio,
 };
 
 /// A handle to a simulated node or a tokio runtime.
@@ -179,6 +179,11 @@ fn block_on_node<F: Future>(future: F) -> F::Output {
         }
     }
 
+    // The program of a host can stand for a `main` that is not async, but the body of a test cannot.
+    assert!(
+        !is_existing_test() || may_block(),
+        "Cannot start a runtime from within a runtime: `block_on` would block a thread that drives tasks"
+    );
     let woken = Arc::new(Woken(AtomicBool::new(true)));
     let waker = Waker::from(woken.clone());
     // The calling task's budget is not renewed between these polls.

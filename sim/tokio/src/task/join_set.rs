@@ -14,7 +14,7 @@ use super::LocalSet;
 use super::branch::enclosing_macro;
 use super::join_handle::mark_observed;
 use super::local_context::check_spawn_local;
-use super::spawn::{track, track_blocking};
+use super::spawn::{run_blocking, track, track_blocking};
 use crate::runtime::{Handle, Kind};
 
 /// A collection of tasks that are joined in completion order. Dropping it aborts them.
@@ -133,7 +133,9 @@ impl<T: 'static> JoinSet<T> {
         T: Send,
     {
         let runtime = match &handle.0 {
-            Kind::Simulated(node) => return self.spawn_simulated::<F, _>(node, async { work() }),
+            Kind::Simulated(node) => {
+                return self.spawn_simulated::<F, _>(node, async { run_blocking(work) });
+            }
             Kind::Tokio(runtime) => runtime,
         };
         let (work, owner) = collected(track_blocking(work));

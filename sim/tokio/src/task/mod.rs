@@ -26,7 +26,7 @@ pub use join_set::JoinSet;
 pub use local_set::{LocalEnterGuard, LocalSet, spawn_local};
 pub use spawn::{block_in_place, spawn, spawn_blocking};
 pub(crate) use spawn::{
-    spawn_blocking_on, spawn_blocking_on_tokio, spawn_on, spawn_on_tokio, track,
+    may_block, spawn_blocking_on, spawn_blocking_on_tokio, spawn_on, spawn_on_tokio, track,
 };
 pub use tokio::task::coop::{Unconstrained, consume_budget, unconstrained};
 pub use tokio::task::{AbortHandle, Id, JoinError, LocalKey, coop, futures, id, try_id, yield_now};

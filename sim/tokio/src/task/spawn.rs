@@ -1,13 +1,13 @@
 //! Spawning tasks.
 
 use std::any::Any;
+use std::cell::Cell;
 use std::future::Future;
 use std::io;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
 use steadfast_base::__private::audit::inner_error_in;
-use steadfast_sim::__private::isolation::leave_simulation;
 use steadfast_sim::__private::tokio::{self as simulated, Interest, TaskOwner, Thread, Tracked};
 use steadfast_sim::SimRuntime;
 use tokio::runtime::Handle;
@@ -61,11 +61,12 @@ where
 #[track_caller]
 pub fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
     if SimRuntime::current().is_some() {
-        if is_current_thread() {
-            leave_simulation(|| "it calls `block_in_place` on `current_thread`".to_owned());
-        }
+        assert!(
+            !is_current_thread() || may_block(),
+            "can call blocking only when running on the multi-threaded runtime"
+        );
         check_block_in_place();
-        without_budget(work)
+        run_blocking(work)
     } else {
         tokio::task::block_in_place(work)
     }
@@ -147,12 +148,32 @@ where
     F: FnOnce() -> T + 'static,
     T: 'static,
 {
-    spawn_as::<F, _>(node, async move { without_budget(work) })
+    spawn_as::<F, _>(node, async move { run_blocking(work) })
+}
+
+thread_local! {
+    /// Whether the running code on a node is within `spawn_blocking` or `block_in_place`.
+    static MAY_BLOCK: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Returns `true` if tokio would let the running code on a node block its thread.
+pub(crate) fn may_block() -> bool {
+    MAY_BLOCK.get()
+}
+
+/// Holds the earlier value of `MAY_BLOCK`, and restores it when it is dropped.
+struct BlockingSection(bool);
+
+impl Drop for BlockingSection {
+    fn drop(&mut self) {
+        MAY_BLOCK.set(self.0);
+    }
 }
 
 /// Runs blocking code outside the cooperative budget of its task, as tokio does. Nothing could renew
 /// that budget, so an executor within `work` would spin.
-fn without_budget<T>(work: impl FnOnce() -> T) -> T {
+pub(super) fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
+    let _section = BlockingSection(MAY_BLOCK.replace(true));
     let working = pin!(tokio::task::coop::unconstrained(async move { work() }));
     match working.poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(output) => output,

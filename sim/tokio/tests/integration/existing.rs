@@ -205,6 +205,58 @@ async fn simulated_panic_that_a_running_server_reads_later_passes() {
     sleep(MS).await;
 }
 
+#[tokio_test(flavor = "multi_thread")]
+async fn simulated_supervisor_that_is_stopped_before_it_reads_a_panic_passes() {
+    let (sender, receiver) = tokio::sync::oneshot::channel::<()>();
+    let worker = async {
+        let _sender = sender;
+        unnoticed().await;
+    };
+    let supervisor = tokio::spawn(async { tokio::spawn(worker).await.unwrap_err() });
+    receiver.await.unwrap_err();
+    supervisor.abort();
+}
+
+#[test]
+fn limit_after_the_body_hides_no_unread_panic() {
+    assert_loses_panic(|| {
+        Box::pin(async {
+            tokio::spawn(async {
+                let _handler = tokio::spawn(unnoticed());
+                sleep(1_000 * MS).await;
+                drop(tokio::fs::read("Cargo.toml").await);
+            });
+            sleep(MS).await;
+        })
+    });
+}
+
+#[test]
+fn task_that_blocks_its_runtime_panics_as_on_tokio() {
+    let nests: Body = || {
+        Box::pin(async {
+            tokio::spawn(async { Handle::current().block_on(async {}) });
+            sleep(MS).await;
+        })
+    };
+    assert_contains(&failure(|| run(false, nests)), &["within a runtime"]);
+    let blocks: Body = || {
+        Box::pin(async {
+            tokio::spawn(async { tokio::task::block_in_place(|| ()) });
+            sleep(MS).await;
+        })
+    };
+    assert_contains(&failure(|| run(false, blocks)), &["multi-threaded runtime"]);
+}
+
+#[tokio_test]
+async fn simulated_blocking_task_may_block() {
+    let mut tasks = JoinSet::new();
+    tasks
+        .spawn_blocking(|| tokio::task::block_in_place(|| Handle::current().block_on(async { 7 })));
+    assert_eq!(tasks.join_all().await, [7]);
+}
+
 #[test]
 fn panic_before_a_limit_fails() {
     assert_loses_panic(|| {
@@ -376,7 +428,7 @@ async fn on_tokio_because_it_passes_only_there() {
 /// A test that fails in the simulator can still pass on tokio, so only its record shows the difference.
 #[test]
 fn each_test_runs_where_its_name_says() {
-    for (prefix, entry, count) in [("simulated_", "Simulated", 12), ("on_tokio_", "OnTokio", 5)] {
+    for (prefix, entry, count) in [("simulated_", "Simulated", 14), ("on_tokio_", "OnTokio", 5)] {
         let results = tempfile::NamedTempFile::new().unwrap();
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.arg(format!("existing::{prefix}"));

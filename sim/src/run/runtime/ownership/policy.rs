@@ -234,6 +234,13 @@ pub(crate) fn conclude_findings(shared: &Shared, now: u64) {
 
 /// Concludes the findings so far, and returns `true` if the run has failed.
 pub(crate) fn has_failed(shared: &Shared) -> bool {
+    let mut state = shared.lock();
+    // The test has ended, and the run cannot go on to see whether these are read.
+    if state.journal.ownership.has_open_panics() {
+        state.journal.ownership.tasks.end_workload();
+        state.journal.ownership.report_unread_errors();
+    }
+    drop(state);
     conclude_findings(shared, shared.now());
     let state = shared.lock();
     (state.journal.outcome()).is_some_and(|outcome| *outcome != Outcome::Passed)
